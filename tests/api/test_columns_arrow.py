@@ -119,9 +119,17 @@ def test_more_fields_than_a_table_has():
         assert users.to_arrow(["f1", "f10000"]).to_pylist() == [{"_id": "a", "f1": 1, "f10000": 1}]
 
 
-def test_fields_to_leave_out_are_refused(users):
-    with pytest.raises(velocity.QueryError, match="leaves out all others"):
-        users.to_arrow({"age": 0})
+def test_fields_are_left_out(db):
+    some = db.create_collection("some")
+    some.put_many([("x", {"a": 1, "b": 2}), ("y", {"a": "no number", "b": 2})])
+    assert some.to_arrow(["-a"]).column_names == some.to_arrow({"a": 0}).column_names == ["_id", "b"]
+    assert some.to_arrow(iter(["-a"]), {"_id": "x"}).to_pylist() == [{"_id": "x", "b": 2}]
+    assert some.to_arrow({"b": 1, "_id": 0}).to_pylist() == [{"b": 2}] * 2
+    for wrong in (["-a", "b"], ["-a.b"], {"c": "$b"}):
+        with pytest.raises(velocity.QueryError, match="fields: "):
+            some.to_arrow(wrong)
+    with pytest.raises(velocity.QueryError, match="of one path"):
+        some.column("-a")
 
 
 def test_data_frame(users):

@@ -309,19 +309,19 @@ class QueryBase(QueryRuns):
     ) -> QueryResult: ...
     def find_one(
         self, filter: Mapping[str, Any] | None = None, sort: Any = None, *,
-        consistency: Any = None,
+        fields: Iterable[str] | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def find_one_and_update(
         self, filter: Mapping[str, Any] | None, update: Mapping[str, Any] | list[Mapping[str, Any]],
         sort: Any = None, upsert: bool = False, return_new: bool = True, *,
-        ttl: TimeToLive | None = None, array_filters: list[Mapping[str, Any]] | None = None,
-        consistency: Any = None,
+        fields: Iterable[str] | None = None, ttl: TimeToLive | None = None,
+        array_filters: list[Mapping[str, Any]] | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def _claim_soon(
         self, filter: Mapping[str, Any] | None, update: Mapping[str, Any] | list[Mapping[str, Any]],
         sort: Any = None, upsert: bool = False, return_new: bool = True, *,
-        ttl: TimeToLive | None = None, array_filters: list[Mapping[str, Any]] | None = None,
-        consistency: Any = None,
+        fields: Iterable[str] | None = None, ttl: TimeToLive | None = None,
+        array_filters: list[Mapping[str, Any]] | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def _shape(self, filter: Any, sort: Any, all: bool = False) -> Any:
         """What a filter and a sort look like without the filter's values, for _keep_plan; None: too

@@ -139,8 +139,10 @@ cdef class QueryBase(QueryRuns):
         finally:
             asked_close(&a)
 
-    def find_one(self, filter=None, sort=None, *, consistency=None):
+    def find_one(self, filter=None, sort=None, *, fields=None, consistency=None):
         """The first document that matches, or None. Arguments are those of find."""
+        if fields is not None:
+            return next(iter(self.find(filter, sort, 1, 0, fields, consistency=consistency)), None)
         if self._moved is not None:
             return self._moved.find_one(filter, sort, consistency=consistency)
         if consistency is not None:
@@ -208,15 +210,21 @@ cdef class QueryBase(QueryRuns):
                            filter)
 
     def find_one_and_update(self, filter, update, sort=None, upsert=False, return_new=True, *,
-                            ttl=None, array_filters=None, consistency=None):
+                            fields=None, ttl=None, array_filters=None, consistency=None):
         """Find the first document that matches, update it as `update` does, and return it; None
         when there is none. All is one step: no two callers get the same document in the same state.
 
         upsert: insert one, of the filter's equalities and the update, where none matches.
         return_new: the document after the update, else as it was before (None after an insert).
         ttl: seconds until it expires; None: an expiry stays. array_filters: which elements of lists
-        $[name] means in the update.
+        $[name] means in the update. fields: what to return of the document, as for find, but
+        without expressions and `$`.
         """
+        if fields is not None:
+            part = self._returned_part(fields)
+            return part(self.find_one_and_update(filter, update, sort, upsert, return_new, ttl=ttl,
+                                                 array_filters=array_filters,
+                                                 consistency=consistency))
         if self._moved is not None:
             return self._moved.find_one_and_update(filter, update, sort, upsert, return_new,
                                                    ttl=ttl, array_filters=array_filters,
@@ -242,13 +250,13 @@ cdef class QueryBase(QueryRuns):
         return self._claim(filter, update, sort, upsert, return_new, ttl, array_filters)
 
     def _claim_soon(self, filter, update, sort=None, upsert=False, return_new=True, *,
-                    ttl=None, array_filters=None, consistency=None):
+                    fields=None, ttl=None, array_filters=None, consistency=None):
         """find_one_and_update, if that is short: an index has a document among its first entries.
         None: nothing was done."""
         if consistency is not None:
             self._check_level(consistency, True)
         changes = None if ttl is not None or array_filters is not None else simple_changes(update)
-        if changes is None:
+        if changes is None or fields is not None:
             return None
         return self._claim_quick(filter, changes, sort, return_new, PATIENCE)
 

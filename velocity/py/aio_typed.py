@@ -36,4 +36,5 @@ class AsyncTypedCollection(Mirror[TypedCollection[T]], Generic[T]):
     find = waits(TypedCollection[T].find)
     find_one = waits(TypedCollection[T].find_one)
     find_one_and_update = waits(TypedCollection[T].find_one_and_update)
+    find_one_and_delete = waits(TypedCollection[T].find_one_and_delete)
     count = waits(TypedCollection[T].count)

@@ -37,7 +37,10 @@ class Columns(ColumnsBase):
         paths = checked_paths("path", [path])
         if isinstance(filter, Mapping) and names_id(filter):
             return self._chosen(filter).column(path)
-        return numpy_array(numpy, self._columns(paths, filter)[0])
+        [data] = self._columns(paths, filter)
+        if path.startswith("-") and data.met == NULL:  # else a field has this name
+            raise QueryError(f"path: {path!r}: a column is of one path; to_arrow leaves fields out")
+        return numpy_array(numpy, data)
 
     def _chosen(self, filter: Mapping[str, Any]) -> Columns:
         """A collection in memory of the documents that match a filter that speaks of "_id", which
@@ -54,21 +57,18 @@ class Columns(ColumnsBase):
     ) -> Any:
         """A pyarrow.Table of all documents, or of those that match: `_id`, and `fields`.
 
-        fields: paths; None: all top-level fields there are. Needs pyarrow. Raises QueryError where
-        values of a column do not go together in Arrow.
+        fields: paths, or top-level fields with a "-" in front to leave out; None: all top-level
+        fields there are. Needs pyarrow. Raises QueryError where values of a column do not go
+        together in Arrow.
         """
         pyarrow, numpy = needed("pyarrow", "arrow"), needed("numpy", "arrow")
-        paths = None
-        if fields is not None:
-            if isinstance(fields, str) or not isinstance(fields, Iterable):
-                raise QueryError(f"fields: wants a list of paths, not {type(fields).__name__}")
-            if isinstance(fields, Mapping) and not all(fields.values()):
-                raise QueryError("fields: name those that the table has; it leaves out all others")
-            paths = [None, *(p for p in checked_paths("fields", fields) if p is not None)]
+        paths, left_out = _wanted_columns(fields)
+        source = self
         if isinstance(filter, Mapping) and names_id(filter):
-            return self._chosen(filter).to_arrow(fields)
-        ids, *rest = self._columns(paths, filter)
+            source, filter = self._chosen(filter), None
+        ids, *rest = source._columns(paths, filter)
         columns = [ids, *(data for data in rest if data.name != ID)]
+        columns = [data for data in columns if data.name not in left_out]
         return pyarrow.Table.from_arrays(
             [arrow_array(numpy, pyarrow, data) for data in columns],
             names=[data.name for data in columns],
@@ -108,6 +108,29 @@ class Columns(ColumnsBase):
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
         """All documents as an Arrow stream, for what reads the Arrow PyCapsule interface."""
         return self.to_arrow().__arrow_c_stream__(requested_schema)
+
+
+def _wanted_columns(fields: Any) -> tuple[list[str | None] | None, list[str]]:
+    """The paths to read, None for all, and the names of the columns to leave out."""
+    if fields is None:
+        return None, []
+    if isinstance(fields, str) or not isinstance(fields, Iterable):
+        raise QueryError(f"fields: wants a list of paths, not {type(fields).__name__}")
+    named = [ID if path is None else path for path in checked_paths("fields", fields)]
+    if isinstance(fields, Mapping):
+        if not all(isinstance(meaning, (int, float)) for meaning in fields.values()):
+            raise QueryError("fields: a table keeps (1) or leaves out (0); aggregate computes")
+        left_out = [path for path in named if not fields[path]]
+        kept = [path for path in named if fields[path] and path != ID]
+    else:
+        left_out = [path[1:] for path in named if path.startswith("-")]
+        kept = [path for path in named if not path.startswith("-") and path != ID]
+    if kept and left_out not in ([], [ID]):
+        raise QueryError("fields: names either fields to keep or, with '-', to take out")
+    for path in left_out:
+        if "." in path:
+            raise QueryError(f"fields: a table leaves out whole columns, not {path!r}")
+    return None if left_out and not kept else [None, *kept], left_out
 
 
 def _names(data: Any) -> Iterable[Any]:

@@ -3,13 +3,14 @@ core leaves to Python, find_one_and_update."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import fitted_fields, merged_by, watched_query
 from velocity._core.errors import ConflictError, DuplicateKeyError, UniqueError
 from velocity._core.foreign import TimeToLive, plain
+from velocity.py.projections import returned_part
 from velocity.py.queries import Filters, Level, Queries
 from velocity.py.query_arguments import checked_count, checked_update
 from velocity.py.steps import one_at_a_time
@@ -64,6 +65,8 @@ class FilteredWrites(Queries):
 
     __slots__ = ()
 
+    _returned_part = staticmethod(returned_part)  # for the core's find_one_and_update
+
     def update_where(
         self,
         filter: Filters,
@@ -89,6 +92,9 @@ class FilteredWrites(Queries):
             self._check_level(consistency, True)
 
         def rewrite(each: Document) -> tuple[Any, ...]:
+            merged = merged_by(each, fields)
+            if merged is not None:
+                return "update", self, each.id, merged, None, each._stamp
             return "rewrite", self, each.id, change.apply(each.fields, each.id), None, each._stamp
 
         def write(filter: Mapping[str, Any]) -> int:
@@ -121,10 +127,18 @@ class FilteredWrites(Queries):
         return count
 
     def find_one_and_delete(
-        self, filter: Filters, sort: Any = None, *, consistency: Level = None
+        self,
+        filter: Filters,
+        sort: Any = None,
+        *,
+        fields: Iterable[str] | None = None,
+        consistency: Level = None,
     ) -> Document | None:
         """Delete the first document that matches, and return it; None when there is none. All is
-        one step: no two callers get the same document."""
+        one step: no two callers get the same document. fields: as for find_one_and_update."""
+        if fields is not None:
+            part = returned_part(fields)
+            return part(self.find_one_and_delete(filter, sort, consistency=consistency))
         filter = self._plain_filter(filter)
         if consistency is not None:
             self._check_level(consistency, True)

@@ -7,6 +7,11 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.engine import QueryResult
+from velocity.py.by_id import ID
+from velocity.py.expressions.sort import Sort
+from velocity.py.projections import Project, part_of
+from velocity.py.query_arguments import checked_count, sort_of
 
 Range = Callable[[bytes, bytes | None, bool], Any]  # low, high, reverse: a scan of that range
 
@@ -82,3 +87,17 @@ class OwnScan(Iterator[Document]):
 
 def _bytes(id: str) -> bytes:
     return id.encode("utf-8", "surrogatepass")
+
+
+def own_result(
+    found: list[Document], sort: Any, limit: int | None, offset: int, project: Project | None
+) -> QueryResult:
+    """What a transaction's find gives of all documents that match, its own among them."""
+    order, most = sort_of(sort), checked_count("limit", limit)
+    skipped = checked_count("offset", offset) or 0
+    if order:
+        key = Sort("sort", dict(order)).key
+        found.sort(key=lambda document: key({**document.fields, ID: document.id}))
+    end = len(found) if most is None else skipped + most
+    page = [part_of(each, project) for each in found[skipped:end]]
+    return QueryResult(page, end < len(found), len(found))

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, cast
 
-from velocity._core.document import Document
+from velocity._core.document import Document, _copied
 from velocity._core.errors import QueryError
 from velocity.py.by_id import ID
 from velocity.py.expressions.compiler import Compiler
@@ -44,11 +44,45 @@ def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
     return _kept([path.split(".") for path in paths])
 
 
+def part_of(document: Document, project: Project | None) -> Document:
+    """What a projection leaves of any document, stored or not, with its version and times."""
+    if project is None:
+        return document
+    id, _, version, times, _ = cast(Any, document.__reduce__())[1]
+    return _copied(id, project(document), version, times)
+
+
+def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
+    """What cuts the document that a write returns to `fields`. Projections that can fail on a
+    document are refused here, since by then it would be written."""
+    if not _only_chooses(fields):
+        raise QueryError(
+            "fields: a write returns paths, $slice and $elemMatch; expressions and $ are for find"
+        )
+    project = projection_of(fields, {})
+    return lambda document: None if document is None else part_of(document, project)
+
+
+def _only_chooses(fields: Any) -> bool:
+    from velocity.py.aggregate.projected_lists import is_slice  # few programs need it
+
+    if not isinstance(fields, Mapping):
+        paths = fields if isinstance(fields, (list, tuple, set, frozenset)) else ()
+        return not any(str(path).endswith(".$") for path in paths)
+    if is_slice(fields) or list(fields) == ["$elemMatch"]:
+        return True
+    return all(
+        not any(part.startswith("$") for part in str(path).split("."))
+        and (_only_chooses(each) if isinstance(each, Mapping) else isinstance(each, (int, float)))
+        for path, each in fields.items()
+    )
+
+
 def _projected(spec: Mapping[str, Any], filter: Mapping[str, Any]) -> Project:
     from velocity.py.aggregate.projection import compile_project  # few programs need it
-    from velocity.py.aggregate.registry import Context
+    from velocity.py.aggregate.registry import FIND, Context
 
-    context = Context(Compiler("fields"), None, found_by=filter)
+    context = Context(Compiler("fields"), None, within=FIND, found_by=filter)
     project = compile_project(context, spec)
 
     def fields_of(document: Document) -> dict[str, Any]:

@@ -35,7 +35,8 @@ class TypedCollection(MutableMapping[str, T]):
     """The methods of Collection that take and give documents; `untyped` has all others.
 
     Reading and writing raise SchemaError for a document that does not fit the type. Fields that the
-    type does not have are left out, and gone when the instance is put again.
+    type does not have are left out, and gone when the instance is put again. What `fields` leaves
+    out has the default of the type, so it must have one.
     """
 
     def __init__(self, collection: Collection, type: type[T]) -> None:
@@ -141,16 +142,31 @@ class TypedCollection(MutableMapping[str, T]):
         sort: str | Sequence[str] | None = None,
         limit: int | None = None,
         offset: int = 0,
+        fields: Iterable[str] | None = None,
     ) -> TypedResult[T]:
-        found = self.untyped.find(self._plain(filter), sort, limit, offset)
+        found = self.untyped.find(self._plain(filter), sort, limit, offset, fields)
         documents = found.documents
         ids = [each.id for each in documents]
         return TypedResult([self._made(each) for each in documents], ids, found.has_more)
 
     def find_one(
-        self, filter: Mapping[str, Any] | None = None, sort: str | Sequence[str] | None = None
+        self,
+        filter: Mapping[str, Any] | None = None,
+        sort: str | Sequence[str] | None = None,
+        *,
+        fields: Iterable[str] | None = None,
     ) -> T | None:
-        return self._made_or_none(self.untyped.find_one(self._plain(filter), sort))
+        return self._made_or_none(self.untyped.find_one(self._plain(filter), sort, fields=fields))
+
+    def find_one_and_delete(
+        self,
+        filter: Mapping[str, Any] | None,
+        sort: str | Sequence[str] | None = None,
+        *,
+        fields: Iterable[str] | None = None,
+    ) -> T | None:
+        found = self.untyped.find_one_and_delete(self._plain(filter), sort, fields=fields)
+        return self._made_or_none(found)
 
     def find_one_and_update(
         self,
@@ -159,9 +175,13 @@ class TypedCollection(MutableMapping[str, T]):
         sort: str | Sequence[str] | None = None,
         upsert: bool = False,
         return_new: bool = True,
+        *,
+        fields: Iterable[str] | None = None,
     ) -> T | None:
         filter, update = self._plain(filter), self._plain(update)
-        found = self.untyped.find_one_and_update(filter, update, sort, upsert, return_new)
+        found = self.untyped.find_one_and_update(
+            filter, update, sort, upsert, return_new, fields=fields
+        )
         return self._made_or_none(found)
 
     def count(self, filter: Mapping[str, Any] | None = None) -> int:

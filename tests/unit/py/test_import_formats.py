@@ -424,6 +424,12 @@ def test_a_line_that_cannot_be_taken_can_be_skipped(load, rows):
     assert rows(lines, "--skip", "2") == [{"id": 1}, {"id": 3}]
 
 
+def test_a_cell_of_spaces_stays_among_texts_and_is_named_among_numbers(rows):
+    says = "column 'n': a cell of spaces, as in line 3, is read as null"
+    assert rows("id,n\n1,5\n2,  \n", says=says) == [{"id": 1, "n": 5}, {"id": 2, "n": None}]
+    assert rows("id,t\n1,a\n2,  \n", "--clean") == [{"id": 1, "t": "a"}, {"id": 2, "t": ""}]
+
+
 def test_years_of_two_digits_are_named(load):
     says = "column 'v' stays text, since '03/04/24' in line 2 does not say the century"
     assert says in load("id,v\n1,03/04/24\n", "--id-field", "id", "--dates", "dmy")[2]

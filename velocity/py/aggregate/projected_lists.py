@@ -7,7 +7,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity.py.aggregate.registry import Context
+from velocity.py.aggregate.registry import FIND, Context
 from velocity.py.expressions.lists import checked_list
 from velocity.py.expressions.values import MISSING, Fields
 from velocity.py.operators.matched import Matched
@@ -52,10 +52,10 @@ def _cut(context: Context, wanted: Any) -> Callable[[Any], Any]:
     elif count < 1:
         context.fail(f"wants a count from 1, not {count}")
 
-    def cut(value: Any) -> Any:
-        if value is None:
-            return None
-        items = checked_list(context.place, value)
+    def cut(items: Any) -> Any:
+        if items is None or (context.within == FIND and not isinstance(items, list)):
+            return items
+        checked_list(context.place, items)
         start = skip if skip >= 0 else max(len(items) + skip, 0)
         return items[start : start + count]
 

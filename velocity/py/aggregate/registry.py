@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
 Stage = Callable[[Iterable[Fields]], Iterable[Fields]]
 
+FIND = "find"  # what a projection is within that is no stage
+
 
 class Database(Protocol):
     """The other collections, for the stages that use them."""

@@ -19,6 +19,7 @@ from velocity.py.cluster.replica import Failure
 from velocity.py.collection import Collection
 from velocity.py.config import Config
 from velocity.py.levels import Consistency
+from velocity.py.projections import returned_part
 from velocity.py.server.calls import execute, refuse_unknown
 from velocity.py.server.extra import Session, handle_of
 from velocity.py.signatures import method_signature
@@ -131,6 +132,10 @@ class ReplicatedDatabase(RemoteDatabase):
         line: Line | None = None,
     ) -> Any:
         """line: the Session of the client that calls, if one does."""
+        if method in CHOOSING and kwargs and "fields" in kwargs:  # not for the log: cut here
+            rest = dict(kwargs)
+            part = returned_part(rest.pop("fields"))
+            return part(self._chosen(method, collection, args, rest))
         if method in CHOOSING or (method in LIMITED and (kwargs or {}).get("limit") is not None):
             return self._chosen(method, collection, args, kwargs or {})
         call: dict[str, Any] = {"method": method}

@@ -93,11 +93,14 @@ class Column:
         self._texts = self._values = 0  # how many cells are text, and how many are not
         self._negatives = 0  # how many are numbers with a minus in an accountant's spelling
         self._negative = 0, ""  # the first of them
+        self.blank = 0  # the first line whose cell has nothing but spaces
         self.first_over_12 = self.second_over_12 = False
 
     def add(self, line: int, cell: str) -> None:
         kind, text = "text", _typed(cell)
         if not text:
+            if cell and not self.blank:
+                self.blank = line
             return
         if found := _KIND.fullmatch(text):
             kind = _checked(str(found.lastgroup), text)

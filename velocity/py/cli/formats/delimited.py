@@ -64,7 +64,7 @@ class Delimited:
                     yield line, cells
                     continue
                 values = [
-                    convert(cell) if cell.strip() else None
+                    convert(cell) if (cell if convert is unguarded else cell.strip()) else None
                     for convert, cell in zip(self._converts, cells)
                 ]
                 yield line, self._names.document(values)
@@ -104,6 +104,11 @@ class Delimited:
         converts = [column.convert(mark, choices.dates) for column in columns]
         doubts = [column.doubt(each is not None) for column, each in zip(columns, converts)]
         self.notes += filter(None, doubts)
+        self.notes += [
+            f"column {column.name!r}: a cell of spaces, as in line {column.blank}, is read as null"
+            for column, each in zip(columns, converts)
+            if column.blank and each
+        ]
         return [each or unguarded for each in converts]
 
     def _body(self) -> Iterator[Read]:
