@@ -30,3 +30,8 @@ def compound_key(parts: Iterable[tuple[Any, int]]) -> bytes:
     """The key of (value, direction) pairs. It sorts by the first pair, then by the second, and so
     on; -1 is descending."""
     return b"".join([order_key(value, direction < 0) for value, direction in parts])
+
+
+def as_integer(value: Any) -> Any:
+    """Turn a whole float into an int. Other values stay as they are."""
+    return int(value) if isinstance(value, float) and value.is_integer() else value

@@ -92,6 +92,8 @@ class _Densify:
             key = b"".join(value_key(value_at(document, path)) + b"\0" for path in self._by)
             parts.setdefault(key, []).append((value, document))
         yield from rest
+        if not self._by and not parts and not isinstance(self._bounds, str):
+            parts[b""] = []  # the range is filled all the same
         values = [value for part in parts.values() for value, _ in part]
         made = 0
         for _, part in sorted(parts.items()):

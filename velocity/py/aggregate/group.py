@@ -51,7 +51,7 @@ class Gathering:
 
     def begin(self, id: Any) -> list[State]:
         own = id if isinstance(id, dict) else {"_id": id}
-        return [start(own) for start in self._starts]
+        return [start(own, self._scope) for start in self._starts]
 
     def add(self, states: list[State], document: Fields) -> None:
         scope = self._scope
@@ -96,6 +96,8 @@ class Group:
 @stage("$sortByCount", "expression")
 def _sort_by_count(context: Context, spec: Any) -> Stage:
     """{_id, count} for each value of the expression, those with most documents first."""
+    if not isinstance(spec, Mapping) and not (isinstance(spec, str) and spec.startswith("$")):
+        context.fail(f"wants a path that begins with '$', or an operator, not {spec!r:.80}")
     group = Group(context, {"_id": spec, "count": {"$sum": 1}})
     return lambda documents: sorted(group(documents), key=lambda each: -each["count"])
 
@@ -150,6 +152,8 @@ def _bucket_auto(context: Context, spec: Any) -> Stage:
     preferred numbers for these bounds: 1-2-5 R5 R10 R20 R40 R80 E6 E12 E24 E48 E96 E192
     POWERSOF2."""
     spec = context.compiler.parts(spec, ("groupBy", "buckets"), ("output", "granularity"))
+    if spec.get("output") == {}:
+        spec = {name: part for name, part in spec.items() if name != "output"}
     count = checked_count(context.at("buckets"), spec["buckets"], 1)
     by, fields = context.at("groupBy").expression(spec["groupBy"]), _bucket_output(context, spec)
     series = spec.get("granularity")

@@ -6,6 +6,7 @@ from typing import Any
 
 from velocity.py.aggregate.registry import Database
 from velocity.py.expressions.values import MISSING, Fields, leaves
+from velocity.py.operators.paths import list_position
 from velocity.py.order import order_key
 
 INDEX_SHARE = 20  # documents that are read in the time in which an index finds those for one
@@ -57,11 +58,17 @@ def _wanted(document: Fields, parts: list[str]) -> dict[bytes, Any]:
     return found or {order_key(None): None}
 
 
-def offered(document: Fields, parts: list[str]) -> set[bytes]:
-    """Keys of what a filter would find in a document: a list's elements and the whole list."""
+def offered(document: Fields, parts: list[str], missing: bool = True) -> set[bytes]:
+    """Keys of what a filter would find in a document: a list's elements and the whole list.
+    missing: no value counts as null."""
     keys: set[bytes] = set()
+    whole: set[int] = set()  # a list that stands at a position is compared as a whole
+    if list_position(parts[-1]) is not None:
+        holders = (each for each in leaves(document, parts[:-1]) if isinstance(each, list))
+        whole = {id(item) for holder in holders for item in holder}
     for leaf in leaves(document, parts):
-        if isinstance(leaf, list):
+        if isinstance(leaf, list) and id(leaf) not in whole:
             keys.update(map(order_key, leaf))
-        keys.add(order_key(None if leaf is MISSING else leaf))
+        if missing or leaf is not MISSING:
+            keys.add(order_key(None if leaf is MISSING else leaf))
     return keys

@@ -193,7 +193,7 @@ class GraphLookup:
                 found = list(filter(self._fits, self._database.documents(self._name, [])))
                 by_value = {}
                 for at, each in enumerate(found):
-                    for key in offered(each, self._to):
+                    for key in offered(each, self._to, missing=False):
                         by_value.setdefault(key, []).append(at)
             yield with_value(document, self._as, self._reached(document, found, by_value))
 

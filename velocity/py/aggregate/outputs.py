@@ -63,7 +63,11 @@ def _out(context: Context, spec: Any) -> Stage:
     assert database is not None
 
     def out(documents: Iterable[Fields]) -> list[Fields]:
-        wanted = dict(map(_split, documents))
+        wanted: dict[str, Fields] = {}
+        for id, fields in map(_split, documents):
+            if id in wanted:
+                context.fail(f"two documents have the id {id!r}: $unset _id for new ids")
+            wanted[id] = fields
         collection = database.made(name)
         gone = [id for id in collection if id not in wanted]
         collection._engine.apply(
@@ -100,7 +104,7 @@ def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> 
         "keepExisting": lambda _old, _new: None,
         "fail": lambda old, _new: inner.fail(f"there is a document {old['_id']!r} already"),
     }
-    if spec not in ways:
+    if spec not in tuple(ways):
         inner.fail(f"wants a pipeline, or one of {' '.join(ways)}, not {spec!r:.80}")
     return ways[spec]
 

@@ -9,9 +9,9 @@ from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
 from velocity.py.aggregate.registry import FIND, Context
 from velocity.py.expressions.lists import checked_list
-from velocity.py.expressions.values import MISSING, Fields
+from velocity.py.expressions.values import MISSING, Fields, value_at
 from velocity.py.operators.matched import Matched
-from velocity.py.order import is_integer
+from velocity.py.order import as_integer, is_integer
 
 Pairs = list[tuple[str, Any]]
 
@@ -22,9 +22,8 @@ def is_slice(meaning: Any) -> bool:
     if not isinstance(meaning, Mapping) or list(meaning) != ["$slice"]:
         return False
     cut = meaning["$slice"]
-    return is_integer(cut) or (
-        isinstance(cut, (list, tuple)) and len(cut) == 2 and all(map(is_integer, cut))
-    )
+    numbers = cut if isinstance(cut, (list, tuple)) and len(cut) == 2 else [cut]
+    return all(is_integer(as_integer(each)) for each in numbers)
 
 
 def changed_list(context: Context, meaning: Any) -> Callable[[Any], Any] | None:
@@ -46,11 +45,12 @@ def changed_list(context: Context, meaning: Any) -> Callable[[Any], Any] | None:
 
 
 def _cut(context: Context, wanted: Any) -> Callable[[Any], Any]:
-    skip, count = wanted if not is_integer(wanted) else (None, wanted)
-    if skip is None:
-        skip, count = (0, count) if count >= 0 else (count, -count)
-    elif count < 1:
-        context.fail(f"wants a count from 1, not {count}")
+    if isinstance(wanted, (list, tuple)):
+        skip, count = map(int, wanted)
+        if count < 1:
+            context.fail(f"wants a count from 1, not {count}")
+    else:
+        skip, count = min(int(wanted), 0), abs(int(wanted))
 
     def cut(items: Any) -> Any:
         if items is None or (context.within == FIND and not isinstance(items, list)):
@@ -80,6 +80,8 @@ def first_found(
     def cut(document: Fields) -> Fields:
         position = matched.position(document, parts)
         if position is None:
+            if context.within == FIND and not isinstance(value_at(document, parts), list):
+                return document
             context.fail(f"{path!r}: the filter says nothing about an element of a list")
         return _only(document, parts, position)
 

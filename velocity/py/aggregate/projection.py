@@ -18,6 +18,7 @@ from velocity.py.expressions.values import (
     checked_path,
     fail,
 )
+from velocity.py.operators import has_operators
 from velocity.py.order import is_number
 
 _MANY_FIELDS = "an object of one or more fields"
@@ -89,9 +90,10 @@ class _Node:
 
     def exclude(self, fields: Fields) -> Fields:
         return {
-            name: self._inner(name, value, _Node._exclude_value)
+            name: inner
             for name, value in fields.items()
             if name not in self.kept
+            and (inner := self._inner(name, value, _Node._exclude_value)) is not MISSING
         }
 
     def _exclude_value(self, value: Any) -> Any:
@@ -126,9 +128,7 @@ def _flattened(place: str, spec: Mapping[str, Any], prefix: str = "") -> list[tu
     pairs: list[tuple[str, Any]] = []
     for name, meaning in checked_mapping(place, spec, _MANY_FIELDS).items():
         path = prefix + name
-        if isinstance(meaning, Mapping) and not any(str(key).startswith("$") for key in meaning):
-            if not meaning:
-                fail(place, f"{path!r}: an empty object is no expression")
+        if isinstance(meaning, Mapping) and meaning and not has_operators(meaning):
             pairs += _flattened(place, meaning, f"{path}.")
         else:
             pairs.append((path, meaning))
@@ -138,8 +138,6 @@ def _flattened(place: str, spec: Mapping[str, Any], prefix: str = "") -> list[tu
 def compile_add_fields(context: Context, spec: Any) -> Callable[[Fields], Fields]:
     place, scope = context.place, context.scope
     pairs = _flattened(place, spec)
-    if not pairs:
-        fail(place, f"wants {_MANY_FIELDS}")
     root = _Node()
     for path, meaning in pairs:
         root.add(place, path, context.at(path).expression(meaning))
@@ -156,6 +154,9 @@ def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
     pairs = _flattened(place, spec)
     if not pairs:
         fail(place, f"wants {_MANY_FIELDS}")
+    for path, meaning in pairs:
+        if meaning == {}:
+            fail(place, f"{path!r}: an empty object is no expression")
     before, pairs = first_found(context, pairs)
     changes = {path: changed_list(context.at(path), meaning) for path, meaning in pairs}
     others = [(path, meaning) for path, meaning in pairs if path != "_id"]
@@ -183,11 +184,12 @@ def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
 
 def _excludes(pairs: list[tuple[str, Any]], others: list[tuple[str, Any]]) -> bool:
     """Whether what is not named stays. "_id" may be taken out of an inclusion and kept in an
-    exclusion, and a $slice alone keeps all else."""
+    exclusion, and a $slice alone keeps all else. $elemMatch goes with either."""
     deciding = [meaning for _, meaning in others if not is_slice(meaning)]
     if others and not deciding:
         return True
-    meanings = deciding or [meaning for _, meaning in pairs]
+    plain = [each for each in deciding if not (isinstance(each, Mapping) and "$elemMatch" in each)]
+    meanings = plain or deciding or [meaning for _, meaning in pairs]
     return all(_is_switch(meaning) and not meaning for meaning in meanings)
 
 

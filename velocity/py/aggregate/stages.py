@@ -14,13 +14,12 @@ from velocity.py.expressions.registry import Expression, Scope
 from velocity.py.expressions.sort import Sort
 from velocity.py.expressions.values import (
     Fields,
-    as_integer,
     checked_mapping,
     checked_name,
     is_true,
     kind_of,
 )
-from velocity.py.order import INT_MAX, is_integer
+from velocity.py.order import INT_MAX, as_integer, is_integer
 
 
 @stage("$match", "a filter")
@@ -142,7 +141,12 @@ def _sample(context: Context, spec: Any) -> Stage:
 @stage("$documents", "a list of objects")
 def _documents(context: Context, spec: Any) -> Stage:
     """These documents in place of those of the collection."""
-    made = context.expression(spec)({}, context.scope)
-    if not isinstance(made, list) or not all(isinstance(each, dict) for each in made):
-        context.fail(f"wants a list of objects, not {kind_of(made)}")
-    return lambda _documents: made
+    source = context.expression(spec)
+
+    def given(_documents: Iterable[Fields]) -> list[Fields]:
+        made = source({}, context.scope)
+        if not isinstance(made, list) or not all(isinstance(each, dict) for each in made):
+            context.fail(f"wants a list of objects, not {kind_of(made)}")
+        return made
+
+    return given

@@ -88,7 +88,7 @@ def _output(context: Context, spec: Any, sorted_by: int) -> OfPartition:
     inner = context.at(name)
     if name in WINDOW_FUNCTIONS:
         known = WINDOW_FUNCTIONS[name]
-        if not sorted_by and name != "$covariancePop" and name != "$covarianceSamp":
+        if not sorted_by and name not in ("$covariancePop", "$covarianceSamp", "$locf"):
             inner.fail("wants a sortBy")
         if "window" in spec and not known.windowed:
             inner.fail("takes no window")
@@ -102,6 +102,8 @@ def _output(context: Context, spec: Any, sorted_by: int) -> OfPartition:
     if name not in ACCUMULATORS:
         context.fail(f"{name}: unknown; known: {' '.join([*ACCUMULATORS, *WINDOW_FUNCTIONS])}")
     bounds = read_window(context.at("window"), spec.get("window"), sorted_by)
+    if name in ("$push", "$addToSet", "$first", "$last", "$min", "$max"):
+        argument = [argument]  # here a list is a value, not the list of arguments
     return _accumulating(ACCUMULATORS[name].compile(inner.compiler, argument), bounds, context)
 
 
@@ -113,13 +115,13 @@ def _accumulating(accumulated: Accumulated, bounds: Bounds, context: Context) ->
         values = [accumulated.expression(each, scope) for each in partition.documents]
         results: list[Any] = []
         before = (0, 0)
-        state = accumulated.start({})
+        state = accumulated.start({}, scope)
         for start, end in bounds(partition.values or partition.keys):
             if results and (start, end) == before:
                 results.append(results[-1])
                 continue
             if start != before[0] or end < before[1]:
-                state, before = accumulated.start({}), (start, start)
+                state, before = accumulated.start({}, scope), (start, start)
             for value in values[before[1] : end]:
                 state.add(value)
             before = start, end
@@ -168,9 +170,9 @@ def _filling(context: Context, path: str, spec: Any, partitions: _Partitions) ->
     if ("value" in spec) is ("method" in spec):
         context.fail("wants either value or method")
     if "method" in spec:
-        if spec["method"] not in _METHODS:
+        if spec["method"] not in tuple(_METHODS):
             context.fail(f"method: {spec['method']!r:.80} is none of {' '.join(_METHODS)}")
-        if not partitions.sorted_by:
+        if not partitions.sorted_by and spec["method"] == "linear":
             context.fail("method: wants a sortBy")
         made: OfPartition = WINDOW_FUNCTIONS[_METHODS[spec["method"]]].compile(context, f"${path}")
         return made

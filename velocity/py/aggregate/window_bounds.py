@@ -13,8 +13,8 @@ from typing import Any
 
 from velocity.py.aggregate.registry import Context
 from velocity.py.expressions.date_units import checked_unit, shifted
-from velocity.py.expressions.values import as_integer, kind_of
-from velocity.py.order import is_integer, is_number
+from velocity.py.expressions.values import kind_of
+from velocity.py.order import as_integer, is_integer, is_number
 
 Bounds = Callable[[Sequence[Any]], Iterator[tuple[int, int]]]  # of the sorted values: from, to
 
@@ -39,7 +39,7 @@ def read_window(context: Context, spec: Any, sorted_by: int) -> Bounds:
     bounds, inner = parts[name], context.at(name)
     if not isinstance(bounds, (list, tuple)) or len(bounds) != 2:
         inner.fail(f"wants a list of two bounds, not {bounds!r:.80}")
-    if bounds != ["unbounded", "unbounded"] and not sorted_by:
+    if list(bounds) != ["unbounded", "unbounded"] and not sorted_by:
         context.fail("wants a sortBy for these bounds")
     low, high = (_checked(inner, bound, name == "documents") for bound in bounds)
     if low is not None and high is not None and low > high:
@@ -79,18 +79,22 @@ def _by_value(
         if not (isinstance(value, datetime) if unit else is_number(value)):
             wanted = "times to sort by" if unit else "numbers to sort by, or a unit and times"
             context.fail(f"wants {wanted}, not {kind_of(value)}")
+    if values and values[0] > values[-1]:
+        context.fail("wants a sortBy that ascends")
 
     def moved(value: Any, bound: Any) -> Any:
-        if bound == "current":
-            return value
         if unit is None:
             return value + bound
         return shifted(context.place, value, unit, int(bound), timezone.utc)
 
     low, high = bounds
-    for value in values:
-        start = 0 if low == "unbounded" else bisect_left(values, moved(value, low))
-        end = len(values) if high == "unbounded" else bisect_right(values, moved(value, high))
+    for at, value in enumerate(values):
+        start = 0 if low == "unbounded" else at
+        end = len(values) if high == "unbounded" else at + 1
+        if low not in _WORDS:
+            start = bisect_left(values, moved(value, low))
+        if high not in _WORDS:
+            end = bisect_right(values, moved(value, high))
         yield start, max(start, end)
 
 

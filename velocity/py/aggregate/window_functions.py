@@ -9,10 +9,11 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from velocity.py.aggregate.registry import Context
+from velocity.py.expressions.conversions import EPOCH
 from velocity.py.expressions.date_units import UNITS
 from velocity.py.expressions.totals import Sum
-from velocity.py.expressions.values import Fields, as_integer, is_nullish, kind_of
-from velocity.py.order import is_integer, is_number
+from velocity.py.expressions.values import MISSING, Fields, is_nullish, kind_of
+from velocity.py.order import as_integer, is_integer, is_number
 
 
 class Partition(NamedTuple):
@@ -92,7 +93,7 @@ def _shift(context: Context, argument: Any) -> OfPartition:
     """The output of the document so many positions further, or `default`."""
     parts = context.compiler.parts(argument, ("output", "by"), ("default",))
     output = context.at("output").expression(parts["output"])
-    other = context.at("default").expression(parts.get("default"))({}, context.scope)
+    other = context.at("default").expression(parts.get("default"))
     by = as_integer(parts["by"])
     if not is_integer(by):
         context.fail(f"by: wants a whole number, not {parts['by']!r:.80}")
@@ -100,7 +101,9 @@ def _shift(context: Context, argument: Any) -> OfPartition:
     def shift(partition: Partition) -> list[Any]:
         values = [output(each, context.scope) for each in partition.documents]
         count = len(values)
-        return [values[at + by] if 0 <= at + by < count else other for at in range(count)]
+        default = other({}, context.scope)
+        moved = (values[at + by] if 0 <= at + by < count else MISSING for at in range(count))
+        return [default if value is MISSING else value for value in moved]
 
     return shift
 
@@ -204,7 +207,7 @@ def _places(context: Context, partition: Partition) -> Sequence[Any]:
 def _unit_size(context: Context, unit: Any) -> int:
     """Milliseconds of a unit that always has the same."""
     sizes = dict(zip(UNITS[3:], (604_800_000, 86_400_000, 3_600_000, 60_000, 1000, 1)))
-    if unit not in sizes:
+    if unit not in tuple(sizes):
         context.fail(f"unit: {unit!r:.80} is none of {' '.join(sizes)}")
     return sizes[unit]
 
@@ -224,6 +227,8 @@ def _curve(
         found = []
         for place, document in zip(places, partition.documents[start:end]):
             value = source(document, context.scope)
+            if isinstance(value, datetime):
+                value = _distance(EPOCH, value)
             if is_number(value):
                 found.append((_distance(places[0], place) / (size or 1), value))
         return found

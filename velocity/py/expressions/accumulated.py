@@ -16,8 +16,7 @@ if TYPE_CHECKING:
     from velocity.py.expressions.compiler import Compiler
 
 
-def _gathered(start: Callable[[], State], values: Any) -> Any:
-    state = start()
+def _gathered(state: State, values: Any) -> Any:
     for value in values:
         state.add(value)
     return state.result()
@@ -31,7 +30,7 @@ def _declare(name: str, start: Callable[[], State], about: str) -> None:
             values = [item(document, scope) for item in arguments]
             if len(values) == 1 and isinstance(values[0], list):
                 values = values[0]
-            return _gathered(start, values)
+            return _gathered(start(), values)
 
         return accumulate
 
@@ -94,7 +93,7 @@ def _share(name: str, median: bool) -> None:
 
         def accumulate(document: Fields, scope: Scope) -> Any:
             value = source(document, scope)
-            return _gathered(start, value if isinstance(value, list) else [value])
+            return _gathered(start({}, scope), value if isinstance(value, list) else [value])
 
         return accumulate
 

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from velocity.py.expressions.compiler import Compiler
 
 
-Start = Callable[[Fields], State]  # of a group: takes the fields of its _id
+Start = Callable[[Fields, Scope], State]  # of a group: takes the fields of its _id
 
 
 class Accumulated(NamedTuple):
@@ -78,7 +78,7 @@ def _of_one(name: str, make: Callable[[], State], about: str) -> None:
             if len(argument) != 1:
                 compiler.fail(f"wants one expression, not {kind_of(argument)}")
             [argument] = argument
-        return Accumulated(compiler.expression(argument), lambda _id: make())
+        return Accumulated(compiler.expression(argument), lambda _id, _scope: make())
 
     compile.__doc__ = about
     accumulator(name, "value")(compile)
@@ -101,34 +101,34 @@ def _count(compiler: Compiler, argument: Any) -> Accumulated:
     """How many documents there are."""
     if argument != {}:
         compiler.fail(f"wants an empty object, not {argument!r}")
-    return Accumulated(lambda _document, _scope: 1, lambda _id: Sum())
+    return Accumulated(lambda _document, _scope: 1, lambda _id, _scope: Sum())
 
 
 @accumulator("$mergeObjects", "value")
 def _merge(compiler: Compiler, argument: Any) -> Accumulated:
     """One object with the fields of all; the last of a name counts."""
     place = compiler.place
-    return Accumulated(compiler.expression(argument), lambda _id: Merged(place))
+    return Accumulated(compiler.expression(argument), lambda _id, _scope: Merged(place))
 
 
 @accumulator("$concatArrays", "value")
 def _concatenate(compiler: Compiler, argument: Any) -> Accumulated:
     """One list of the elements of all lists."""
     place = compiler.place
-    return Accumulated(compiler.expression(argument), lambda _id: Joined(place, Push()))
+    return Accumulated(compiler.expression(argument), lambda _id, _scope: Joined(place, Push()))
 
 
 @accumulator("$setUnion", "value")
 def _unite(compiler: Compiler, argument: Any) -> Accumulated:
     """The same, each element once."""
     place = compiler.place
-    return Accumulated(compiler.expression(argument), lambda _id: Joined(place, AddToSet()))
+    return Accumulated(compiler.expression(argument), lambda _id, _scope: Joined(place, AddToSet()))
 
 
-def _number_of(compiler: Compiler, spec: Any) -> Callable[[Fields], int]:
+def _number_of(compiler: Compiler, spec: Any) -> Callable[[Fields, Scope], int]:
     """The n of an accumulator: an expression that may use the fields of the group's _id."""
     expression, place = compiler.at("n").expression(spec), compiler.place
-    return lambda id: whole(place, expression(id, {}), "n", 1)
+    return lambda id, scope: whole(place, expression(id, scope), "n", 1)
 
 
 def _several(name: str, about: str, reverse: bool) -> None:
@@ -142,7 +142,7 @@ def _several(name: str, about: str, reverse: bool) -> None:
             value = source(document, scope)
             return 0, None if value is MISSING else value
 
-        return Accumulated(pair, lambda id: Best(count(id), reverse))
+        return Accumulated(pair, lambda id, scope: Best(count(id, scope), reverse))
 
     compile.__doc__ = about
     accumulator(name, "{n, input}")(compile)
@@ -159,7 +159,8 @@ def _extremes(name: str, about: str, descending: bool) -> None:
         spec = compiler.parts(argument, ("n", "input"))
         count = _number_of(compiler, spec["n"])
         return Accumulated(
-            compiler.expression(spec["input"]), lambda id: Extremes(count(id), descending)
+            compiler.expression(spec["input"]),
+            lambda id, scope: Extremes(count(id, scope), descending),
         )
 
     compile.__doc__ = about
@@ -184,9 +185,9 @@ def _ranked(name: str, about: str, reverse: bool, one: bool) -> None:
             return order.key(document), None if value is MISSING else value
 
         if one:
-            return Accumulated(pair, lambda _id: Only(Best(1, reverse)))
+            return Accumulated(pair, lambda _id, _scope: Only(Best(1, reverse)))
         count = _number_of(compiler, spec["n"])
-        return Accumulated(pair, lambda id: Best(count(id), reverse))
+        return Accumulated(pair, lambda id, scope: Best(count(id, scope), reverse))
 
     compile.__doc__ = about
     accumulator(name, "{sortBy, output}" if one else "{n, sortBy, output}")(compile)
@@ -202,43 +203,40 @@ METHODS = ("approximate", "discrete", "continuous")
 
 def percentiles(
     compiler: Compiler, argument: Any, median: bool
-) -> tuple[Expression, Callable[[], State]]:
+) -> Accumulated:
     """The input of $median or $percentile, and what makes its state."""
     spec = compiler.parts(argument, ("input", "method") if median else ("input", "p", "method"))
     method = spec["method"]
     if method not in METHODS:
         compiler.fail(f"method: {method!r:.80} is none of {' '.join(METHODS)}")
-    shares: Any = [0.5] if median else spec["p"]
-    if isinstance(shares, Mapping) and list(shares) == ["$literal"]:
-        shares = shares["$literal"]
-    if not isinstance(shares, (list, tuple)) or not shares:
-        compiler.fail(f"p: wants a list of numbers from 0 to 1, not {shares!r:.80}")
-    for share in shares:
-        if not is_number(share) or not 0 <= share <= 1:
-            compiler.fail(f"p: wants numbers from 0 to 1, not {share!r:.80}")
-    wanted = [float(share) for share in shares]
-    source = compiler.at("input").expression(spec["input"])
+    shares_of = compiler.at("p").expression([0.5] if median else spec["p"])
 
-    def start() -> State:
-        state = Percentiles(wanted, method == "continuous")
+    def start(_id: Fields, scope: Scope) -> State:
+        shares = shares_of({}, scope)
+        if not isinstance(shares, list) or not shares:
+            compiler.fail(f"p: wants a list of numbers from 0 to 1, not {shares!r:.80}")
+        for share in shares:
+            if not is_number(share) or not 0 <= share <= 1:
+                compiler.fail(f"p: wants numbers from 0 to 1, not {share!r:.80}")
+        state = Percentiles(shares, method == "continuous")
         return Only(state) if median else state
 
-    return source, start
+    if not compiler.variables:
+        start({}, {})  # refuses a wrong p, also where no document comes
+    return Accumulated(compiler.at("input").expression(spec["input"]), start)
 
 
 @accumulator("$median", "{input, method}")
 def _median(compiler: Compiler, argument: Any) -> Accumulated:
     """The median of the numbers; method: "approximate" or "discrete" for one of them, "continuous"
     for a value between two."""
-    source, start = percentiles(compiler, argument, True)
-    return Accumulated(source, lambda _id: start())
+    return percentiles(compiler, argument, True)
 
 
 @accumulator("$percentile", "{input, p, method}")
 def _percentile(compiler: Compiler, argument: Any) -> Accumulated:
     """For each share of the list p, from 0 to 1, the number below which that share lies."""
-    source, start = percentiles(compiler, argument, False)
-    return Accumulated(source, lambda _id: start())
+    return percentiles(compiler, argument, False)
 
 
 def compile_accumulator(compiler: Compiler, spec: Any) -> Accumulated:

@@ -12,8 +12,8 @@ from operator import and_, or_, xor
 from typing import Any
 
 from velocity.py.expressions.registry import operator
-from velocity.py.expressions.values import as_integer, fail, kind_of
-from velocity.py.order import INT_MAX, INT_MIN, is_integer, is_number
+from velocity.py.expressions.values import fail, kind_of
+from velocity.py.order import INT_MAX, INT_MIN, as_integer, is_integer, is_number
 
 ROUND_PLACES = range(-20, 101)
 _ALL_DIGITS = Context(prec=500)  # of any float with so many places

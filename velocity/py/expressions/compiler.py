@@ -136,13 +136,15 @@ class Compiler:
             variable, *parts = text[2:].split(".")
             if variable not in _DOCUMENT:
                 return self._variable(text, variable, parts)
-            if variable == "ROOT" and "ROOT" in self.variables:
+            if variable in self.variables:
                 return self._variable(text, variable, parts)
             if not parts:
                 return lambda document, _scope: document
             path = ".".join(parts)
         elif text.startswith("$"):
             path = text[1:]
+            if "CURRENT" in self.variables:
+                return self._variable(text, "CURRENT", path.split("."))
         else:
             return lambda _document, _scope: text
         parts = checked_path(self.place, path)
@@ -160,7 +162,7 @@ class Compiler:
             now = self.now
             return lambda _document, _scope: now
         if name not in self.variables:
-            known = ("ROOT", "CURRENT", "NOW", "REMOVE", *sorted(self.variables - {"ROOT"}))
+            known = ("ROOT", "CURRENT", "NOW", "REMOVE", *sorted(self.variables - {*_DOCUMENT}))
             listed = " ".join(f"$${each}" for each in known)
             self.fail(f"{text!r}: unknown variable; known: {listed}")
         if parts:

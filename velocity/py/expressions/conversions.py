@@ -20,11 +20,11 @@ from velocity.py.order import INT_MAX, INT_MIN, is_number
 if TYPE_CHECKING:
     from velocity.py.expressions.compiler import Compiler
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _INT32 = range(-(1 << 31), 1 << 31)
 _INT64 = range(INT_MIN, INT_MAX + 1)
-_WHOLE = re.compile(r"[+-]?\d+")
-_REAL = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?|[+-]?(inf|infinity|nan)", re.I)
+_WHOLE = re.compile(r"[+-]?\d+", re.A)
+_REAL = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?|[+-]?(inf|infinity|nan)", re.I | re.A)
 _OBJECT_ID = re.compile(r"[0-9a-fA-F]{24}")
 
 
@@ -48,7 +48,7 @@ def _refuse(place: str, value: Any, what: str) -> Any:
 
 
 def _milliseconds(value: datetime) -> int:
-    return (value - _EPOCH) // timedelta(milliseconds=1)
+    return (value - EPOCH) // timedelta(milliseconds=1)
 
 
 def _as_whole(place: str, value: Any, bounds: range, what: str) -> int:
@@ -73,6 +73,8 @@ def _to_float(place: str, value: Any) -> float:
     if isinstance(value, str):
         if not _REAL.fullmatch(value):
             fail(place, f"cannot make a number of {value!r:.80}")
+        if math.isinf(float(value)) and "inf" not in value.lower():
+            fail(place, f"{value!r:.80} does not fit a float")
         return float(value)
     if isinstance(value, datetime):
         return float(_milliseconds(value))
@@ -107,7 +109,7 @@ def _to_time(place: str, value: Any) -> datetime:
     if not is_number(value):
         _refuse(place, value, "a time")
     try:
-        return _EPOCH + timedelta(milliseconds=int(value))
+        return EPOCH + timedelta(milliseconds=int(value))
     except (OverflowError, ValueError):
         fail(place, f"{value} milliseconds since 1970 are no time that can be stored")
 
@@ -150,6 +152,13 @@ _TARGETS |= {
 }  # fmt: skip
 
 
+# Types of MongoDB that nothing becomes here: that is a case for onError.
+_NO_TARGETS = (
+    "object", "array", "undefined", "null", "regex", "dbPointer", "javascript", "symbol",
+    "javascriptWithScope", "timestamp", "minKey", "maxKey",
+)  # fmt: skip
+
+
 def _from_base64url(text: str) -> bytes:
     padded = text + "=" * (-len(text) % 4)
     return base64.b64decode(padded, b"-_", validate=True)
@@ -186,6 +195,8 @@ def _formatted(place: str, change: Callable[[str, Any], Any], value: Any, format
 
 def _target(place: str, to: Any) -> Callable[[str, Any], Any]:
     name = to.get("type") if isinstance(to, dict) else to
+    if name in _NO_TARGETS:
+        return lambda place, value: _refuse(place, value, f"the type {name}")
     if isinstance(name, bool) or not isinstance(name, (str, int, float)) or name not in _TARGETS:
         known = " ".join(name for name in _TARGETS if isinstance(name, str))
         fail(place, f"to: {name!r:.80} is no type; known: {known}")
@@ -206,8 +217,9 @@ def convert(compiler: Compiler, argument: Any) -> Expression:
         value, wanted = source(document, scope), to(document, scope)
         if is_nullish(value):
             return on_null(document, scope) if on_null else None
-        format = form_of(document, scope) if form_of else "base64"
-        if is_nullish(wanted) or is_nullish(format):
+        format = form_of(document, scope) if form_of else None
+        format = "base64" if is_nullish(format) else format
+        if is_nullish(wanted):
             return None
         change = _target(place, wanted)
         if not isinstance(format, str) or format not in _FORMATS:

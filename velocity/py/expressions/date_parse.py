@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from velocity.py.expressions.compiler import Compiler
 
 _MONTH_NAMES = "|".join(name if len(name) < 4 else f"{name[:3]}(?:{name[3:]})?" for name in MONTHS)
+_MONTH_NAMES += "|Sept"
 _DATES = (
     r"(?P<Y>\d{4})-(?P<m>\d\d?)-(?P<d>\d\d?)",
     r"(?P<Y>\d{4})/(?P<m>\d\d?)/(?P<d>\d\d?)",
@@ -25,13 +26,17 @@ _DATES = (
     r"(?P<G>\d{4})-?W(?P<V>\d\d)-?(?P<u>[1-7])",
     r"(?P<Y>\d{4})[-.]?(?P<j>\d{3})",
     r"(?P<m>\d\d?)/(?P<d>\d\d?)/(?P<Y>\d{4})",
+    r"(?P<m>\d\d?)/(?P<d>\d\d?)/(?P<y>\d\d)",
+    rf"(?P<Y>\d{{4}})-(?P<B>{_MONTH_NAMES})-(?P<d>\d\d?)",
+    r"(?P<Y>\d{4})-(?P<m>\d\d)(?P<d>)(?![-\d])",
+    rf"(?P<B>{_MONTH_NAMES}) (?P<Y>\d{{4}})(?P<d>)",
     r"(?P<d>\d\d?)[-.](?P<m>\d\d?)[-.](?P<Y>\d{4})",
     rf"(?P<B>{_MONTH_NAMES})\.?[ -]*(?P<d>\d\d?)(?:st|nd|rd|th)?,?[ -]+(?P<Y>\d{{4}})",
     rf"(?P<d>\d\d?)(?:st|nd|rd|th)?[ -]*(?P<B>{_MONTH_NAMES})\.?,?[ -]*(?P<Y>\d{{4}})",
 )
 _TIME = (
     r"(?:(?:T|\s+)(?P<H>\d\d?)(?::?(?P<M>\d\d)(?::?(?P<S>\d\d)(?:[.,:](?P<f>\d+))?)?)?"
-    r"\s*(?P<p>[ap]\.?m\.?)?)?"
+    r"\s*(?P<p>[ap]\.?m\.?)?|\s+(?P<noon>noon)|\s+midnight)?"
 )
 _ZONE = r"\s*(?P<z>[A-Za-z]{1,5}|(?:GMT|UTC)?[+-]\d\d?(?::?\d\d)?)?\s*"
 _WEEKDAY = r"\s*(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]*,?\s+)?"
@@ -41,13 +46,16 @@ _PARTS = {  # of a format
     "M": r"(?P<M>\d\d?)", "S": r"(?P<S>\d\d?)", "L": r"(?P<f>\d{1,3})", "j": r"(?P<j>\d{1,3})",
     "G": r"(?P<G>\d{4})", "V": r"(?P<V>\d\d?)", "u": r"(?P<u>[1-7])",
     "b": rf"(?P<B>{_MONTH_NAMES})", "B": rf"(?P<B>{_MONTH_NAMES})",
-    "z": r"(?P<z>[A-Za-z]{1,5}|[+-]\d\d(?::?\d\d)?)", "Z": r"(?P<o>[+-]?\d{1,4})", "%": "%",
+    "z": r"(?P<z>[A-Za-z]{1,5}|(?:GMT|UTC)?[+-]\d\d(?::?\d\d)?)",
+    "Z": r"(?P<o>[+-]?\d{1,4})", "%": "%",
 }  # fmt: skip
 
 
 @lru_cache(maxsize=1)
 def _patterns() -> list[re.Pattern[str]]:
-    return [re.compile(_WEEKDAY + date + _TIME + _ZONE, re.I) for date in _DATES]
+    year_last = rf"(?P<B>{_MONTH_NAMES}) +(?P<d>\d\d?){_TIME}{_ZONE} (?P<Y>\d{{4}})"
+    forms = [*(date + _TIME + _ZONE for date in _DATES), year_last]
+    return [re.compile(_WEEKDAY + each, re.I) for each in forms]
 
 
 @lru_cache(maxsize=64)
@@ -83,14 +91,17 @@ def _zone_in(found: Mapping[str, str]) -> tzinfo | None:
 def _clock(found: Mapping[str, str]) -> datetime:
     """What the clocks show. Raises ValueError for what is no date."""
     if found.get("G"):
-        week = int(found.get("V") or 0), int(found.get("u") or 1)
-        date = datetime.fromisocalendar(int(found["G"]), *week)
+        week, day = int(found.get("V") or 1), int(found.get("u") or 1)
+        if not 1 <= week <= 53:
+            raise ValueError(f"there is no week {week}")
+        date = datetime.fromisocalendar(int(found["G"]), 1, day) + timedelta(weeks=week - 1)
     elif found.get("j"):
         date = datetime(int(found["Y"]), 1, 1) + timedelta(days=int(found["j"]) - 1)
     else:
         month = found.get("m") or str(_month(found["B"]))
-        date = datetime(int(found["Y"]), int(month), int(found["d"]))
-    hour = int(found.get("H") or 0)
+        year = 1970 + (int(found["y"]) - 70) % 100 if "y" in found else int(found["Y"])
+        date = datetime(year, int(month), int(found["d"] or 1))
+    hour = 12 if "noon" in found else int(found.get("H") or 0)
     if found.get("p"):
         hour = hour % 12 + (12 if found["p"][0] in "pP" else 0)
     fraction = (found.get("f") or "0")[:6].ljust(6, "0")

@@ -66,7 +66,7 @@ def date_to_string(
         return None
     moment = moment_in(place, date, zone_of(place, timezone))
     if format is ...:
-        format = FORMAT if moment.utcoffset() else f"{FORMAT}Z"
+        format = f"{FORMAT}Z" if moment.tzinfo == zone_of(place, UTC) else FORMAT
     if not isinstance(format, str):
         fail(place, f"format: wants a string, not {kind_of(format)}")
 

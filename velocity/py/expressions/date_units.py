@@ -9,8 +9,8 @@ from typing import Any
 from velocity.py.expressions.lists import whole
 from velocity.py.expressions.registry import operator
 from velocity.py.expressions.time_zones import UTC, instant_of, moment_in, zone_of
-from velocity.py.expressions.values import as_integer, fail
-from velocity.py.order import is_integer
+from velocity.py.expressions.values import fail, is_nullish
+from velocity.py.order import as_integer, is_integer
 
 _SMALL = {  # units of one length each
     "hour": timedelta(hours=1),
@@ -40,6 +40,11 @@ def _weekday(place: str, name: Any) -> int:
     fail(place, f"startOfWeek: {name!r:.80} is none of {' '.join(_WEEKDAYS)}")
 
 
+def _gives_null(unit: Any, start_of_week: Any, *others: Any) -> bool:
+    """Whether an argument is null or missing. The start of the week counts for weeks only."""
+    return any(map(is_nullish, (unit, *others))) or (unit == "week" and is_nullish(start_of_week))
+
+
 def _number(clock: datetime, unit: str, weekday: int) -> int:
     """The number of the unit, of a day or longer, that a clock's time lies in."""
     if unit in _MONTHS:
@@ -60,7 +65,7 @@ def _start(place: str, unit: str, number: int, weekday: int) -> datetime:
         fail(place, "the result is no time that can be stored")
 
 
-@operator("$dateTrunc", named=True)
+@operator("$dateTrunc", named=True, nulls=False)
 def date_trunc(
     place: str,
     date: Any,
@@ -71,13 +76,15 @@ def date_trunc(
 ) -> Any:
     """The beginning of the unit that the time lies in: year quarter month week day hour minute
     second millisecond. With `binSize` several units count as one, from the year 2000 on."""
+    if _gives_null(unit, startOfWeek, date, binSize, timezone):
+        return None
     unit, size = checked_unit(place, unit), whole(place, binSize, "binSize", 1)
     zone = zone_of(place, timezone)
     clock = moment_in(place, date, zone)
     if unit in _SMALL:
         reference = instant_of(place, _REFERENCE, zone)
         try:
-            return _utc(clock - (clock - reference) % (_SMALL[unit] * size))
+            return _utc(clock) - ((clock - reference) % (_SMALL[unit] * size))
         except OverflowError:
             fail(place, f"binSize: {size} is too large")
     weekday = _weekday(place, startOfWeek) if unit == "week" else 0
@@ -107,7 +114,7 @@ def difference(place: str, first: datetime, second: datetime, unit: str, zone: t
     return clocks[0] // size - clocks[1] // size
 
 
-@operator("$dateDiff", named=True)
+@operator("$dateDiff", named=True, nulls=False)
 def date_diff(
     place: str,
     startDate: Any,
@@ -115,8 +122,10 @@ def date_diff(
     unit: Any,
     timezone: Any = UTC,
     startOfWeek: Any = "sunday",
-) -> int:
+) -> int | None:
     """How often a unit begins between two times; below 0 when the second is the earlier one."""
+    if _gives_null(unit, startOfWeek, startDate, endDate, timezone):
+        return None
     unit, zone = checked_unit(place, unit), zone_of(place, timezone)
     weekday = _weekday(place, startOfWeek) if unit == "week" else 0
     for moment in (startDate, endDate):
@@ -130,12 +139,13 @@ def shifted(place: str, moment: datetime, unit: str, amount: int, zone: tzinfo) 
         if unit in _SMALL:
             return _utc(moment + _SMALL[unit] * amount)
         clock = moment_in(place, moment, zone).replace(tzinfo=None)
+        fold = int(amount < 0) if amount else clock.fold  # of two such times the nearer one
         if unit in _DAYS:
-            return instant_of(place, clock + timedelta(days=_DAYS[unit] * amount), zone)
+            return instant_of(place, clock + timedelta(days=_DAYS[unit] * amount), zone, fold)
         months = clock.year * 12 + clock.month - 1 + _MONTHS[unit] * amount
         last = datetime((months + 1) // 12, (months + 1) % 12 + 1, 1) - timedelta(days=1)
         day = min(clock.day, last.day)
-        return instant_of(place, clock.replace(months // 12, months % 12 + 1, day), zone)
+        return instant_of(place, clock.replace(months // 12, months % 12 + 1, day), zone, fold)
     except (OverflowError, ValueError):
         fail(place, "the result is no time that can be stored")
 

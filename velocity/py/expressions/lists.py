@@ -10,13 +10,12 @@ from velocity.py.expressions.sort import Sort
 from velocity.py.expressions.values import (
     MISSING,
     Fields,
-    as_integer,
     fail,
     is_nullish,
     kind_of,
     value_key,
 )
-from velocity.py.order import is_integer, order_key
+from velocity.py.order import as_integer, is_integer, order_key
 
 if TYPE_CHECKING:
     from velocity.py.expressions.compiler import Compiler
@@ -130,6 +129,8 @@ def zipped(
     checked_list(place, inputs, "a list of lists as inputs")
     if not isinstance(useLongestLength, bool):
         fail(place, f"useLongestLength: wants true or false, not {useLongestLength!r:.80}")
+    if defaults == []:
+        defaults = None
     if defaults is not None and not useLongestLength:
         fail(place, "defaults: wants useLongestLength beside it")
     if defaults is not None and len(checked_list(place, defaults)) != len(inputs):
@@ -153,7 +154,7 @@ def sort_array(compiler: Compiler, argument: Any) -> Expression:
     -1."""
     spec = compiler.parts(argument, ("input", "sortBy"))
     source = compiler.at("input").expression(spec["input"])
-    by, place = spec["sortBy"], compiler.place
+    by, place = as_integer(spec["sortBy"]), compiler.place
     key: Callable[[Any], bytes] = order_key
     descending = False
     if isinstance(by, Mapping):

@@ -50,7 +50,9 @@ def literal(compiler: Compiler, argument: Any) -> Expression:
 @operator("$mergeObjects", nulls=False)
 def merge_objects(place: str, *values: Any) -> Any:
     """One object with the fields of all; the last of a name counts. Null and missing are passed
-    over."""
+    over. One argument may be a list of them."""
+    if len(values) == 1 and isinstance(values[0], list):
+        values = tuple(values[0])
     merged: dict[str, Any] = {}
     for value in values:
         if not is_nullish(value):
@@ -112,7 +114,7 @@ def get_field(compiler: Compiler, argument: Any) -> Expression:
     if not isinstance(argument, Mapping) or any(str(name).startswith("$") for name in argument):
         argument = {"field": argument}
     spec = compiler.parts(argument, ("field",), ("input",))
-    name = _field_name(compiler, spec["field"])
+    name = compiler.at("field").expression(spec["field"])
     source = compiler.at("input").expression(spec.get("input", "$$CURRENT"))
     place = compiler.place
 

@@ -60,7 +60,7 @@ def find_all(place: str, input: Any, regex: Any, options: Any = None) -> list[Fi
     if _nothing_in(place, input, regex):
         return []
     finder, made, at = _finder(place, regex, options), [], 0
-    while at <= len(input) and (found := finder(input, at)) is not None:
+    while at < max(len(input), 1) and (found := finder(input, at)) is not None:
         made.append(_described(found))
         at = found.end() + (found.end() == found.start())
     return made

@@ -10,13 +10,12 @@ from velocity._core.document import EMPTY_LIST_KEY
 from velocity.py.expressions.values import (
     MISSING,
     Fields,
-    as_integer,
     checked_mapping,
     checked_path,
     fail,
     leaves,
 )
-from velocity.py.order import is_integer, order_key
+from velocity.py.order import as_integer, is_integer, order_key
 
 _INVERTED = bytes(255 - byte for byte in range(256))
 

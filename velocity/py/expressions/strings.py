@@ -3,6 +3,7 @@ operators whose names end in CP, in bytes of UTF-8 for the others."""
 
 from __future__ import annotations
 
+import math
 from datetime import datetime
 from typing import Any
 
@@ -79,11 +80,15 @@ def part(place: str, value: Any, start: Any, count: Any) -> str:
     return _as_text(place, value)[start : start + count]
 
 
+def _cut(number: Any) -> Any:
+    return math.modf(number)[1] if isinstance(number, float) else number
+
+
 @operator("$substrBytes", nulls=False)
 def part_of_bytes(place: str, value: Any, start: Any, count: Any) -> str:
     """So many bytes from a position on, to the end with a count below 0. It is an error to cut a
     character in two."""
-    start, count = whole(place, start, "start"), whole(place, count, "count")
+    start, count = whole(place, _cut(start), "start"), whole(place, _cut(count), "count")
     data = _as_text(place, value).encode()
     if start < 0:
         return ""
@@ -148,15 +153,19 @@ def trim_right(place: str, input: Any, chars: Any = _WHITE) -> str:
     return checked_text(place, input).rstrip(checked_text(place, chars))
 
 
-@operator("$replaceOne", named=True)
-def replace_one(place: str, input: Any, find: Any, replacement: Any) -> str:
+def _replaced(place: str, given: tuple[Any, Any, Any], count: int) -> str | None:
+    """What is no string is refused, also beside a null."""
+    texts = [checked_text(place, each) for each in given if not is_nullish(each)]
+    return texts[0].replace(texts[1], texts[2], count) if len(texts) == len(given) else None
+
+
+@operator("$replaceOne", named=True, nulls=False)
+def replace_one(place: str, input: Any, find: Any, replacement: Any) -> str | None:
     """With the first place at which `find` stands replaced."""
-    text, old = checked_text(place, input), checked_text(place, find)
-    return text.replace(old, checked_text(place, replacement), 1)
+    return _replaced(place, (input, find, replacement), 1)
 
 
-@operator("$replaceAll", named=True)
-def replace_all(place: str, input: Any, find: Any, replacement: Any) -> str:
+@operator("$replaceAll", named=True, nulls=False)
+def replace_all(place: str, input: Any, find: Any, replacement: Any) -> str | None:
     """With all places at which `find` stands replaced."""
-    text, old = checked_text(place, input), checked_text(place, find)
-    return text.replace(old, checked_text(place, replacement))
+    return _replaced(place, (input, find, replacement), -1)

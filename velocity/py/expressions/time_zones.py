@@ -65,9 +65,13 @@ def moment_in(place: str, value: Any, zone: tzinfo) -> datetime:
         fail(place, f"{value.isoformat()} is beyond the years 1 to 9999 in that time zone")
 
 
-def instant_of(place: str, clock: datetime, zone: tzinfo) -> datetime:
-    """The time, in UTC, at which the clocks of a zone show this."""
+def instant_of(place: str, clock: datetime, zone: tzinfo, fold: int = 0) -> datetime:
+    """The time, in UTC, at which the clocks of a zone show this. fold: 1 for the second time, in
+    an hour that they show twice."""
     try:
-        return clock.replace(tzinfo=zone, fold=0).astimezone(timezone.utc)
+        first = clock.replace(tzinfo=zone, fold=0).astimezone(timezone.utc)
+        if not fold:
+            return first
+        return max(first, clock.replace(tzinfo=zone, fold=1).astimezone(timezone.utc))
     except OverflowError:
         fail(place, "the result is no time that can be stored")

@@ -52,11 +52,6 @@ def is_true(value: Any) -> bool:
     return value is True or not isinstance(value, (int, float)) or value != 0
 
 
-def as_integer(value: Any) -> Any:
-    """Turn a whole float into an int. Other values stay as they are."""
-    return int(value) if isinstance(value, float) and value.is_integer() else value
-
-
 def value_key(value: Any) -> bytes:
     """The value's place in the order of values; missing comes first."""
     return b"" if value is MISSING else order_key(value)

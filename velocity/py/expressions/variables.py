@@ -20,11 +20,15 @@ if TYPE_CHECKING:
 
 @form("$let", "{vars, in}")
 def let(compiler: Compiler, argument: Any) -> Expression:
-    """The value of `in`, where each name of `vars` may be used as $$name."""
+    """The value of `in`, where each name of `vars` may be used as $$name. CURRENT among them is
+    where paths begin."""
     spec = compiler.parts(argument, ("vars", "in"))
     inner = compiler.at("vars")
     names = checked_mapping(inner.place, spec["vars"], "an object of names and expressions")
-    values = {inner.variable(name): inner.expression(value) for name, value in names.items()}
+    values = {
+        name if name == "CURRENT" else inner.variable(name): inner.expression(value)
+        for name, value in names.items()
+    }
     body = compiler.knowing(*values).at("in").expression(spec["in"])
 
     def call(document: Fields, scope: Scope) -> Any:

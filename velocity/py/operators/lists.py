@@ -23,7 +23,7 @@ from velocity.py.operators.paths import (
     make_holder,
     store,
 )
-from velocity.py.order import compound_key, is_integer, order_key
+from velocity.py.order import as_integer, compound_key, is_integer, order_key
 
 PUSH_MODIFIERS = ("$each", "$slice", "$sort", "$position")
 
@@ -73,6 +73,7 @@ def read_push(argument: Any) -> Push:
     items = _each(argument, PUSH_MODIFIERS)
     if not has_operators(argument):
         return Push(items, None, None, None)
+    argument = {name: as_integer(value) for name, value in argument.items()}
     for name in ("$slice", "$position"):
         if name in argument and not is_integer(argument[name]):
             raise QueryError(f"{name} wants a whole number, not {argument[name]!r}")
@@ -86,6 +87,7 @@ def _read_sort(sort: Any) -> Callable[[Any], bytes]:
         return lambda item: compound_key([(item, sort)])
     if not isinstance(sort, Mapping) or not sort:
         raise QueryError(f"$sort wants 1, -1 or an object of paths with 1 or -1, not {sort!r}")
+    sort = {path: as_integer(direction) for path, direction in sort.items()}
     for path, direction in sort.items():
         if not isinstance(path, str) or not all(path.split(".")):
             raise QueryError(f"$sort {path!r}: a path is a string without empty parts")

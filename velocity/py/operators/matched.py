@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.filter import Filter
+from velocity.py.operators.lists import has_operators
 from velocity.py.operators.paths import Fields, list_position
 
 Condition = tuple[list[str], Any]  # a path and what is asked of its value
@@ -16,7 +17,7 @@ class Matched:
 
     def __init__(self, filter: Mapping[str, Any]) -> None:
         self._filter = filter
-        self._tests: dict[tuple[int, int], Filter] = {}  # of a condition, from a part on
+        self._tests: dict[tuple[int, str], Filter | None] = {}  # by condition and rest of its path
 
     def position(self, fields: Fields, path: list[str]) -> int | None:
         """The position in the first list on a condition's way, of the element that met it.
@@ -48,11 +49,30 @@ class Matched:
         return self._among(value, parts, len(parts), wanted) if isinstance(value, list) else None
 
     def _among(self, items: list[Any], parts: list[str], place: int, wanted: Any) -> int | None:
-        key = id(wanted), place
+        path = ".".join(["item", *parts[place:]])
+        key = id(wanted), path
         if key not in self._tests:
-            self._tests[key] = Filter({".".join(["item", *parts[place:]]): wanted})
+            self._tests[key] = _finding(path, wanted)
         test = self._tests[key]
+        if test is None:
+            return None
         return next((at for at, item in enumerate(items) if test.matches({"item": [item]})), None)
+
+
+def _finding(path: str, wanted: Any) -> Filter | None:
+    """The part of a condition that finds an element; None: no part does. Negations hold for all
+    elements, and the size of the list itself says nothing about one."""
+    if has_operators(wanted):
+        wanted = {
+            name: argument
+            for name, argument in wanted.items()
+            if name not in ("$ne", "$nin", "$not")
+            and (name != "$exists" or argument)
+            and (name != "$size" or "." in path)
+        }
+        if not wanted:
+            return None
+    return Filter({path: wanted})
 
 
 def _conditions(filter: Mapping[str, Any], fields: Fields) -> list[Condition]:
