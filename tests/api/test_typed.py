@@ -168,3 +168,11 @@ async def typed_by_coroutines():
 
 def test_coroutines():
     asyncio.run(typed_by_coroutines())
+
+
+def test_a_class_given_as_a_schema_names_the_call_that_makes_one():
+    class Point(TypedDict):
+        x: int
+
+    with pytest.raises(velocity.SchemaError, match=r"Schema.from_dataclass\(Point\)"):
+        velocity.Schema.from_dict(Point)

@@ -18,6 +18,7 @@ pytest.importorskip("bson")
 pytest.importorskip("msgpack")
 pytest.importorskip("openpyxl")
 pytest.importorskip("pyarrow")
+pytest.importorskip("ruamel.yaml")
 
 TEXTS = [
     "", "a", "0150", "34", "1.5", "true", "=1+1", "+47 912", " x ", "a,b", '"q"', "l1\nl2", "é", "null", "NaN", "-", "'x", "😀",
@@ -34,7 +35,7 @@ KINDS = {  # each with a value that shows what its column is
     "time": (datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc), lambda rng: datetime(
         rng.choice([1969, 2024, 9998]), rng.randrange(1, 13), 3, 4, 5, 6, rng.choice([0, 1, 123456, 123000]), rng.choice(ZONES))),
 }  # fmt: skip
-NESTED = ["json", "msgpack", "bson"]
+NESTED = ["json", "msgpack", "bson", "yaml"]
 TABLES = ["parquet", "arrow", "sqlite", "xlsx", "csv", "tsv"]
 
 

@@ -184,6 +184,8 @@ class Schema:
 
         Raises SchemaError that names what is unknown or missing.
         """
+        if isinstance(d, type):
+            raise SchemaError(f"the schema of a class is Schema.from_dataclass({d.__name__})")
         if not isinstance(d, Mapping):
             raise SchemaError(f"a schema is made of a dict, not {type(d).__name__}")
         _check_keys(d, ("name", "strict", "fields"), "a schema")

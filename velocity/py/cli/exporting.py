@@ -32,22 +32,19 @@ from velocity.py.cli.formats.written import ONE_EACH, schema_line, write
 from velocity.py.cli.text import to_plain
 from velocity.py.collection import Collection
 
-_FORMATS = [name for name in FORMATS if name != "yaml"]
-
 
 def add_commands(commands: Any) -> None:
     save = add_command(commands, "export", run, "write documents to a file")
     add_database(save)
     save.add_argument("collection", nargs="*", help="default: all")
     save.add_argument("-o", "--output", metavar="FILE", default="-")
-    save.add_argument("--format", choices=_FORMATS, help="default: as FILE is named, or json")
+    save.add_argument("--format", choices=FORMATS, help="default: as FILE is named, or json")
     save.add_argument("--id-field", metavar="NAME", help="write the documents, their ids as NAME")
     save.add_argument("--schemas", action="store_true", help="with schemas, levels and indexes")
 
 
 def run(options: argparse.Namespace) -> int:
-    named = format_of(options.output)
-    format = options.format or (named if named in _FORMATS else "json")
+    format = options.format or format_of(options.output) or "json"
     with open_database(options, reads=True) as db:
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
         collections = [collection_of(db, name) for name in names]

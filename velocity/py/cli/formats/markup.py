@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from decimal import Decimal
 from math import isinf
-from typing import Any
+from typing import IO, Any
 
 from velocity.py.cli.common import DamageError, InputError
 from velocity.py.cli.formats.opened import Text, needs
@@ -54,6 +54,34 @@ def documents(text: Text) -> Iterator[tuple[int, Any]]:
         yield number + 1, DamageError(str(error))
     except RecursionError:
         yield number + 1, DamageError("not YAML: nested too deeply")
+
+
+def write_list(file: IO[bytes], items: Iterable[Any]) -> None:
+    """One list, an item at a time."""
+    try:
+        from ruamel.yaml import YAML
+        from ruamel.yaml.representer import SafeRepresenter
+    except ImportError:
+        raise needs("--format yaml", "ruamel.yaml") from None
+
+    class Representer(SafeRepresenter):
+        """Writes no aliases, whose names would come again in the next item."""
+
+        def ignore_aliases(self, data: Any) -> bool:
+            return True
+
+        def represent_str(self, data: Any) -> Any:
+            """Only double quotes keep every kind of line end."""
+            style = None if data.isprintable() else '"'
+            return self.represent_scalar("tag:yaml.org,2002:str", data, style)
+
+    Representer.add_representer(str, Representer.represent_str)
+    yaml = YAML(typ="safe", pure=True)
+    yaml.Representer = Representer
+    yaml.default_flow_style, yaml.width = False, TEXT_MAX
+    yaml.representer.sort_base_mapping_type_on_output = False
+    for item in items:
+        yaml.dump([item], file)
 
 
 def _whole(text: Text) -> str:

@@ -24,13 +24,14 @@ from velocity.py.cli.common import InputError, say
 from velocity.py.cli.formats.cells import guarded
 from velocity.py.cli.formats.extended_json import EXTENDED
 from velocity.py.cli.formats.json_values import msgpack
+from velocity.py.cli.formats.markup import write_list
 from velocity.py.cli.formats.opened import needs
 from velocity.py.cli.formats.tables import quoted
 from velocity.py.cli.text import dump_json, to_plain
 from velocity.py.collection import Collection
 from velocity.py.columns import array_of
 
-ONE_EACH = ("csv", "tsv", "parquet", "arrow", "bson")  # files that hold one collection
+ONE_EACH = ("csv", "tsv", "parquet", "arrow", "bson", "yaml")  # files that hold one collection
 
 CELL_MAX = 32_767  # characters in a cell of Excel
 ROWS_MAX = 1 << 20  # in a sheet of Excel, with the names
@@ -45,6 +46,8 @@ def write(file: IO[bytes], format: str, collections: Sequence[Collection], id_fi
                 file.write(pack(document))
     elif format in ("csv", "tsv"):
         _delimited(file, collections[0], id_field, "\t" if format == "tsv" else ",")
+    elif format == "yaml":
+        write_list(file, (document for _, document in _documents(collections[0], id_field)))
     elif format == "xlsx":
         _workbook(file, collections, id_field)
     elif format == "sqlite":
