@@ -508,6 +508,15 @@ def test_a_copy_with_schemas_and_indexes(tmp_path, capsys):
         assert (two["jobs"]["a"].fields, two["jobs"]["a"].expires) == ({"n": 1, "at": AT}, before)
 
 
+def test_a_copy_keeps_the_name_of_a_schema(tmp_path):
+    with velocity.open(tmp_path / "one") as db:
+        db.create_collection("users", {"name": "User", "fields": {"age": "INT"}})
+    assert main(["export", "--schemas", "-d", str(tmp_path / "one"), "-o", str(tmp_path / "all")]) == 0
+    assert main(["import", "-d", str(tmp_path / "two"), str(tmp_path / "all")]) == 0
+    with velocity.open(tmp_path / "two") as db:
+        assert db["users"].schema.name == "User"
+
+
 def test_an_export_says_what_does_not_fit(tmp_path, capsys):
     with velocity.open(tmp_path / "one") as db:
         db.create_collection("a").put("x", {"id": "y"})

@@ -194,9 +194,9 @@ class _Importer:
         """Make a collection as a line of `export --schemas` says."""
         name = self._target(line["collection"])
         schema, level = line.get("schema"), line.get("consistency")
-        collection = db.create_collection(
-            name, schema and {**schema, "name": name}, consistency=level, if_not_exists=True
-        )
+        if schema and name != line["collection"]:
+            schema = {**schema, "name": name}
+        collection = db.create_collection(name, schema, consistency=level, if_not_exists=True)
         there = {index.name for index in collection.indexes}
         for index in line["indexes"]:
             if index["name"] not in there:
