@@ -15,7 +15,7 @@ def message_encode(fields: dict[str, Any], mark: Callable[[Any], Any], most: int
     """The bytes of a dict. mark: gives for a value that no document has what is to stand for it.
     Raises: SchemaError when it takes more than `most` bytes, however many these are."""
 
-def message_decode(message: Buffer, unmark: Callable[[Any], Any]) -> dict[str, Any]:
+def message_decode(message: bytes, unmark: Callable[[Any], Any]) -> dict[str, Any]:
     """The dict of a message. unmark: gives the value for what stands for it. Raises: ValueError
     when it is malformed."""
 

@@ -3,11 +3,20 @@
 # have is a marker: an object of one field, whose name is MARK, and what stands for the value in it.
 
 from cpython.datetime cimport datetime
+from cpython.sequence cimport PySequence_GetItem, PySequence_SetItem
+from cpython.unicode cimport PyUnicode_AsUTF8AndSize
+from libc.string cimport memcmp
+
+cdef extern from "Python.h":
+    bint PyUnicode_IS_ASCII(object text)
 
 DEF MESSAGE_DEPTH_MAX = 160  # documents have 128 levels, and something is around them
+DEF RECENT_NAMES = 1024
+DEF RECENT_NAME_MAX = 64  # bytes
 
 cdef str MARK = "\x01"
 cdef vel_names *no_names = names_new()
+cdef list recent_names = [""] * RECENT_NAMES  # by their hashes
 
 
 def message_encode(fields not None, mark not None, size_t most):
@@ -22,12 +31,13 @@ def message_encode(fields not None, mark not None, size_t most):
         buffer_free(&w.out)
 
 
-def message_decode(const uint8_t[::1] message not None, unmark not None):
+def message_decode(bytes message not None, unmark not None):
     """The dict of a message. unmark: gives the value for what stands for it. Raises: ValueError
     when it is malformed."""
-    if not message.shape[0]:
+    cdef const uint8_t *begin = message
+    if not message:
         raise ValueError("malformed message: it is empty")
-    return get_fields(&message[0], &message[0] + message.shape[0], unmark, 0)
+    return get_fields(begin, begin + len(message), unmark, 0)
 
 
 cdef struct writer:
@@ -54,13 +64,14 @@ cdef int put_count(writer *w, size_t count) except -1:
 
 
 cdef int put_fields(writer *w, dict fields, mark, int depth) except -1:
-    cdef bytes text
+    cdef const char *text
+    cdef Py_ssize_t size
     put_count(w, <size_t>len(fields))
     for name, value in fields.items():
-        text = name.encode()
+        text = PyUnicode_AsUTF8AndSize(name, &size)
         put_bytes(w, b"\0", 1)
-        put_count(w, <size_t>len(text))
-        put_bytes(w, <const char *>text, <size_t>len(text))
+        put_count(w, <size_t>size)
+        put_bytes(w, text, <size_t>size)
         put_value(w, value, mark, depth)
     return 0
 
@@ -92,7 +103,7 @@ cdef bint is_plain(dict value):
     if len(value) == 1 and MARK in value:
         return False
     for name in value:
-        if type(name) is not str or not (<str>name).isascii():
+        if type(name) is not str or not PyUnicode_IS_ASCII(name):
             try:
                 if type(name) is not str:
                     return False
@@ -115,6 +126,20 @@ cdef int put_value(writer *w, value, mark, int depth) except -1:
     return put_container(w, {MARK: mark(value)}, mark, depth)
 
 
+cdef object get_name(const char *text, size_t size):
+    """Messages have the same few names again and again: these are made and hashed once."""
+    cdef Py_ssize_t known_size
+    if size > RECENT_NAME_MAX:
+        return text[:size].decode()
+    cdef Py_ssize_t place = <Py_ssize_t>(xxh3_64(text, size, 0) % RECENT_NAMES)
+    name = PySequence_GetItem(recent_names, place)  # safe without a GIL, too
+    cdef const char *known = PyUnicode_AsUTF8AndSize(name, &known_size)
+    if <size_t>known_size != size or memcmp(known, text, size):
+        name = text[:size].decode()
+        PySequence_SetItem(recent_names, place, name)
+    return name
+
+
 cdef dict get_fields(const uint8_t *p, const uint8_t *end, unmark, int depth):
     cdef uint32_t count, number, size
     cdef dict fields = {}
@@ -126,7 +151,7 @@ cdef dict get_fields(const uint8_t *p, const uint8_t *end, unmark, int depth):
         p = varint_read(p, end, &size)
         if p is NULL or <size_t>(end - p) < size:
             break
-        name = (<const char *>p)[:size].decode()
+        name = get_name(<const char *>p, size)
         p += size
         fields[name] = get_value(&p, end, unmark, depth)
         count -= 1

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import fields, is_dataclass
 from datetime import datetime, timedelta
 from enum import Enum
+from functools import partial
 from typing import Any
 
 from velocity._core.codec import message_decode, message_encode
@@ -65,7 +66,8 @@ def encoded(
     message: dict[str, Any], default: Default | None = None, most: int = MESSAGE_MAX
 ) -> bytes:
     """The bytes of a message, `most` at most. default: as in Config."""
-    return message_encode(message, lambda value: _mark(value, default), most)
+    mark = _mark if default is None else partial(_mark, default=default)
+    return message_encode(message, mark, most)
 
 
 def decoded(payload: bytes) -> dict[str, Any]:
@@ -73,7 +75,7 @@ def decoded(payload: bytes) -> dict[str, Any]:
     return message_decode(payload, _unmark)
 
 
-def _mark(value: Any, default: Default | None) -> list[Any]:
+def _mark(value: Any, default: Default | None = None) -> list[Any]:
     kind = type(value)
     known = _MARKS.get(kind)
     if known is not None:
