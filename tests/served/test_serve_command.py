@@ -124,3 +124,27 @@ def test_a_directory_that_is_open_elsewhere(tmp_path):
         assert said == []
         err = process.stderr.read()
         assert process.wait() == 2 and str(os.getpid()) in err and err.count("\n") == 1
+
+
+def test_who_shares_its_directory_is_served(tmp_path):
+    with serving("--data-dir", "data", cwd=tmp_path), velocity.open(tmp_path / "data", storage_mode="persistent", share=True) as db:
+        assert db.create_collection("users").put("a", {}) == 1
+        assert db.owner != os.getpid()
+
+
+def test_a_signal_that_another_thread_gets_ends_it_too(tmp_path):
+    program = """
+import signal, sys, threading
+from velocity.py.cli import main, serve
+serve.LOOK = 3600
+threading.Thread(target=threading.Event().wait, daemon=True).start()
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+sys.exit(main(sys.argv[1:]))
+"""
+    command = [sys.executable, "-c", program, "serve", "-d", tmp_path / "data", "--listen", f"unix:{tmp_path}/s"]
+    root = os.path.dirname(os.path.dirname(velocity.__file__))
+    with subprocess.Popen(command, cwd=root, stdout=subprocess.PIPE, text=True) as process:
+        with velocity.connect(process.stdout.readline().split()[1]) as db:
+            assert db.list_collections() == []
+        process.terminate()
+    assert process.returncode == 0

@@ -7,6 +7,7 @@ import logging
 import os
 import signal
 import threading
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
@@ -24,6 +25,7 @@ from velocity.py.tls import TLSConfig
 from velocity.py.wire.addresses import address_of
 
 SLOW_QUERY = 0.1  # seconds
+WAKE = 0.2  # seconds: a signal that another thread has got is handled when the main one runs
 LOOK = 30.0  # seconds between two looks at the health
 
 
@@ -156,8 +158,11 @@ def _wait(
             {"ready": True, "addresses": list(addresses), "page": url},
             " ".join(["ready", *addresses, *([url] if url else [])]),
         )
-        while not ended.wait(LOOK):
-            db.health()  # which logs alarms
+        looked = time.monotonic()
+        while not ended.wait(WAKE):
+            if time.monotonic() >= looked + LOOK:
+                db.health()  # which logs alarms
+                looked = time.monotonic()
 
 
 @contextmanager

@@ -57,7 +57,8 @@ class SharedPool(Pool):
 
     def _open(self, address: Address, timeout: float) -> Connection:
         connection = super()._open(address, timeout)
-        with contextlib.suppress(OSError, ValueError):  # without marks less is known, that is all
+        # Without marks less is known, that is all. `velocity serve` keeps none.
+        with contextlib.suppress(OSError, ValueError, KeyError):
             marks = Marks(self._directory, connection.about["instance"], connection.about["place"])
             own = weakref.proxy(connection)  # which closes as soon as nobody has it
             connection.had_no_effect = lambda: self._had_no_effect(own, marks)
