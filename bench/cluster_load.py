@@ -5,11 +5,13 @@
     python -m bench.cluster_load alone DIRECTORY                        without a cluster
 
 Each line of the standard input says the level and the act, as in `strong.put`, how many calls are in flight, and for how many seconds.
+Each call in flight has a thread; with `strong.put.tasks` a task of velocity.aio.
 The answer is calls in a second, and the median and the 99th percentile of their times in microseconds. etcd/main.go does the same there.
 """
 
 from __future__ import annotations
 
+import asyncio
 import sys
 import threading
 import time
@@ -20,6 +22,8 @@ import velocity
 from bench.data import document, document_id
 from bench.timing import percentile, together
 from velocity import ClusterConfig, Config, VelocityDB
+from velocity.py.aio import AsyncVelocityDB
+from velocity.py.mirror import Runner
 
 COUNT = 10_000
 IDS = [document_id(n) for n in range(COUNT)]
@@ -47,10 +51,11 @@ def call_of(db: Any, act: str) -> Callable[[int], object]:
 
 def load(call: Callable[[int], object], flying: int, seconds: float) -> tuple[float, ...]:
     times: list[int] = []
-    end = time.perf_counter() + seconds
+    ends: list[float] = []  # the first one counts: it takes time to start many threads
 
     def loop(at: int) -> None:
-        mine, clock = [], time.perf_counter_ns
+        ends.append(time.perf_counter() + seconds)
+        mine, clock, end = [], time.perf_counter_ns, ends[0]
         while time.perf_counter() < end:
             begun = clock()
             call(at)
@@ -58,7 +63,30 @@ def load(call: Callable[[int], object], flying: int, seconds: float) -> tuple[fl
             at += flying
         times.extend(mine)
 
-    took = together(loop, flying)
+    return figures(together(loop, flying), times)
+
+
+async def load_of_tasks(db: AsyncVelocityDB, act: str, flying: int, seconds: float) -> tuple[float, ...]:
+    level, verb, _ = act.split(".")
+    collection, clock = db[level], time.perf_counter_ns
+    times: list[int] = []
+    start = time.perf_counter()
+
+    async def loop(at: int) -> None:
+        while time.perf_counter() < start + seconds:
+            begun = clock()
+            if verb == "get":
+                assert (await collection.get(IDS[at % COUNT]) or {})["age"]
+            else:
+                await collection.put(IDS[at % COUNT], DOCUMENTS[at % COUNT])
+            times.append(clock() - begun)
+            at += flying
+
+    await asyncio.gather(*map(loop, range(flying)))
+    return figures(time.perf_counter() - start, times)
+
+
+def figures(took: float, times: list[int]) -> tuple[float, ...]:
     return len(times) / took, percentile(times, 0.5) / 1000, percentile(times, 0.99) / 1000
 
 
@@ -70,6 +98,7 @@ def compute(ended: threading.Event) -> None:
 def main() -> None:
     computing = threading.Event()
     with opened(*sys.argv[1:]) as db:
+        awaited = AsyncVelocityDB(db, Runner())
         print("ready", flush=True)
         for line in sys.stdin:
             act, *rest = line.split()
@@ -82,6 +111,8 @@ def main() -> None:
                 threading.Thread(target=compute, args=(computing,), daemon=True).start()
             elif act == "rest":
                 computing.set()
+            elif act.endswith(".tasks"):
+                print(*asyncio.run(load_of_tasks(awaited, act, int(rest[0]), float(rest[1]))), flush=True)
             else:
                 print(*load(call_of(db, act), int(rest[0]), float(rest[1])), flush=True)
 

@@ -34,6 +34,7 @@ RATE, MEDIAN, P99 = range(3)  # places in the answer of a process
 # What it is, the act, calls in flight, and which figure of the answer.
 BESIDE = (
     (f"writes/s, {FLYING} in flight", "put", FLYING, RATE),
+    ("the same by tasks of asyncio instead of threads", "put.tasks", FLYING, RATE),
     ("one write alone, µs", "put", 1, MEDIAN),
     (f"reads/s, {FLYING} in flight", "get", FLYING, RATE),
     ("reads/s, one thread", "get", 1, RATE),
@@ -132,7 +133,7 @@ def beside_etcd(etcd: Process, node: Process, client: Process, rounds: int, seco
         say(title)
         results = [
             [
-                etcd.figure(which, act, flying, seconds),
+                etcd.figure(which, act.removesuffix(".tasks"), flying, seconds),
                 *(process.figure(which, f"strong.{act}", flying, seconds) for process in (node, client)),
             ]
             for _ in range(rounds + 1)

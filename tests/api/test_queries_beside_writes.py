@@ -23,7 +23,7 @@ def jobs(persistent):
 def test_a_document_that_has_left_the_range_is_not_found(jobs, reverse):
     """The range says all that the filter says: what was read is held against the range again."""
     order = ["-n"] if reverse else ["n"]
-    query = Held(lambda: jobs.find({"state": "waiting"}, sort=order, limit=30))
+    query = Held(lambda: jobs.find({"state": "waiting"}, sort=order, limit=30), anywhere=False)
     left = [f"j{n:03}" for n in ((COUNT - 5, COUNT - 6) if reverse else (5, 6))]
     jobs.update(left[0], {"state": "running"})
     jobs.delete(left[1])

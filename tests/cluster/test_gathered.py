@@ -1,16 +1,20 @@
-"""Writes that many threads of a client make at once: they share a connection, and go into the log together."""
+"""Calls that many threads of a client make at once: they share a connection, and go into the log together."""
 
 from __future__ import annotations
 
 import os
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster  # noqa: E402
+from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
+from velocity.py.server import threads as server_threads  # noqa: E402
+from velocity.py.wire.frames import CALL, ERROR  # noqa: E402
+from velocity.py.wire.values import encoded  # noqa: E402
 
 THREADS, WRITES = 12, 20
 
@@ -51,6 +55,35 @@ def test_each_thread_gets_its_own_answers(cluster):
         assert db._gatherer._shared is not None, "no thread waited for another"
 
 
+def test_reads_on_a_follower_share_a_connection_and_see_all(tmp_path):
+    with Cluster(tmp_path, 2, timeout=60) as cluster:
+        leader = until(cluster.nodes["n1"].cluster.leader)
+        (follower,) = set(cluster.nodes) - {leader}
+        made = [cluster.nodes[leader].create_collection(level, consistency=level) for level in ("strong", "quorum")]
+        with velocity.connect(cluster.addresses[follower], timeout=60) as db:
+            assert [db[each.name].get("none", 5) for each in made] == [5, 5]
+            right = []
+
+            def work(n):
+                there, here = made[n % 2], db[made[n % 2].name]
+                for _ in range(WRITES):
+                    right.append(there.put(f"{n}", {}) == here[f"{n}"].version and "" not in here)
+
+            together(work)
+            assert right == [True] * THREADS * WRITES
+            assert len(db._pool._idle) <= 2
+
+
+def test_a_call_of_no_form_stops_no_node(cluster):
+    with velocity.connect(cluster.addresses["n1"]) as db:
+        jobs = db.create_collection("jobs", consistency="strong")
+        jobs.put("a", {})
+        call = {"method": "update", "collection": ["jobs", jobs._number], "args": ["a", {}]}
+        for wrong in ({"kwargs": 5}, {"args": 5}, {"collection": ["jobs"]}):
+            assert db._pool.exchange(CALL, encoded(call | wrong), False).kind == ERROR
+        assert jobs.put("a", {}) == 2
+
+
 def test_a_fork_has_a_connection_of_its_own(cluster):
     with velocity.connect(cluster.addresses["n1"]) as db:
         jobs = db.create_collection("jobs", consistency="strong")
@@ -62,6 +95,22 @@ def test_a_fork_has_a_connection_of_its_own(cluster):
         together(lambda n: jobs.put(f"parent{n}", {}))
         assert os.waitpid(child, 0)[1] == 0
         assert len(jobs) == 3 * THREADS
+
+
+def test_a_node_that_stops_still_hears_the_others(tmp_path, monkeypatch):
+    """Without them it could not answer a write that it has begun."""
+    monkeypatch.setattr(server_threads, "GRACE", 60)
+    with Cluster(tmp_path, 2, timeout=60) as cluster, ThreadPoolExecutor() as threads:
+        one = cluster.nodes["n1"]
+        with velocity.connect(cluster.addresses["n1"], timeout=60) as db:
+            jobs = db.create_collection("jobs", consistency="strong")
+            with disk_stands_still("/n2/journal/"):
+                written = threads.submit(jobs.put, "a", {})
+                until(one._node.writes.calls)
+                stopped = threads.submit(cluster.stop, "n1")
+                one._server._thread.join()
+            assert written.result() == 1
+            stopped.result()
 
 
 def test_a_server_that_stops_answers_what_it_has_begun(cluster):

@@ -1,4 +1,4 @@
-"""Links that fail, nodes that stand still, and a rolling restart: no acknowledged write is lost."""
+"""Links and disks that fail, nodes that stand still, and a rolling restart: no acknowledged write is lost."""
 
 from __future__ import annotations
 

@@ -41,3 +41,19 @@ def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):
         assert main(["status", *served]) == 1
         assert "\n  cluster: node 'n" in capsys.readouterr().out
         assert main(["top", "--count", "0", *served]) == 0
+
+
+def test_a_read_on_a_follower_counts_once_for_the_cache(tmp_path):
+    """Else a loop over all documents would push those out that are read often."""
+    with Cluster(tmp_path, 2, storage_mode="persistent", timeout=60) as cluster:
+        cluster.nodes["n1"].create_collection("jobs", consistency="quorum").put("a", {})
+        cluster.agree()
+        follower = until(lambda: [db for name, db in cluster.nodes.items() if db.cluster.leader() != name])[0]
+        replica = follower._node.replica.db
+
+        def hits_of_a_read():
+            before = replica.stats().cache_hits
+            assert follower["jobs"]["a"].version == 1
+            return replica.stats().cache_hits - before
+
+        until(lambda: hits_of_a_read() == 1)

@@ -201,7 +201,7 @@ def test_calls_that_wait_do_not_keep_a_node(tmp_path, monkeypatch):
 
             thread = threading.Thread(target=write)
             thread.start()
-            until(lambda: one._node._waiting or one._node._underway)
+            until(one._node.writes.calls)
             cluster.stop("n1")
             thread.join()
             assert errors == ["unknown"]

@@ -77,3 +77,9 @@ def test_a_call_of_a_newer_release(tmp_path):
             assert client["jobs"].put("a", {}) == 2
         with pytest.raises(velocity.DatabaseClosedError, match="a newer release wrote 'put_better' .* upgrade this node"):
             one._node.write(encoded({"method": "put_better", "collection": ["jobs", 1], "args": ["a", {}]}), 60)
+        assert not one.health().ok and "has stopped" in one.health().checks["cluster"]
+        with pytest.raises(velocity.UnavailableError) as error:
+            one["jobs"].put("b", {})
+        assert error.value.outcome == "not-applied"
+        with pytest.raises(velocity.UnavailableError, match="no server answers"):  # clients go to other nodes
+            until(lambda: velocity.connect(cluster.addresses["n1"], timeout=0.1).close())

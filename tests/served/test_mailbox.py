@@ -148,7 +148,7 @@ def test_closing_while_clients_write(db, tmp_path):
     with velocity.serve(db, f"unix:{tmp_path}/s") as server:
 
         def write(who):
-            with velocity.connect(f"unix:{tmp_path}/s", timeout=0.1) as remote:
+            with velocity.connect(f"unix:{tmp_path}/s", timeout=1) as remote:
                 users = remote["users"]
                 try:
                     while True:

@@ -206,7 +206,7 @@ def test_a_write_without_an_answer_may_have_been_applied(db, tmp_path):
 
 def test_a_server_that_stands_still_is_left(db, tmp_path, monkeypatch):
     """The next one answers what only reads. A write may yet be applied."""
-    monkeypatch.setattr(pool, "SILENCE", 0.1)
+    monkeypatch.setattr(pool, "SILENCE", 3600)  # a shorter timeout does not wait for it
     with contextlib.closing(Links(tmp_path)) as links:
         for name in ("client", "a", "b"):
             links.add(name)

@@ -12,7 +12,7 @@ CLIENTS = 3
 
 
 class Clients:
-    """Threads that do the same again and again, each on one node until that fails."""
+    """Threads that do the same again and again, each on another node: one is where the fault is, and the others go on."""
 
     def __init__(self, nodes):
         self.nodes, self.ended = nodes, threading.Event()
@@ -21,16 +21,17 @@ class Clients:
             thread.start()
 
     def run(self, at):
-        turn = at
         while not self.ended.is_set():
-            addresses = self.nodes.running()
-            turn += 1  # to another node each time: this one may be cut off
             try:
-                with velocity.connect(addresses[turn % len(addresses)], timeout=5) as db:
-                    while not self.ended.is_set():
+                with velocity.connect(address := self.address_of(at), timeout=1) as db:
+                    while not self.ended.is_set() and address == self.address_of(at):
                         self.act(at, db)
             except velocity.UnavailableError:
                 continue
+
+    def address_of(self, at):
+        addresses = sorted(self.nodes.running())
+        return addresses[at % len(addresses)]
 
     def end(self):
         self.ended.set()

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import threading
 import time
 from pathlib import Path
 
 from velocity import ClusterConfig, Config, VelocityDB
+from velocity._core import engine
 
 ROOT = Path(__file__).parents[2]
 
@@ -26,6 +28,24 @@ def until(what, seconds=30):
         assert time.monotonic() < end, "it takes too long"
         time.sleep(0.01)
     return found
+
+
+@contextlib.contextmanager
+def disk_stands_still(part):
+    """For files with that in their paths. Gives an event: a sync waits."""
+    waits, go = threading.Event(), threading.Event()
+
+    def watch(point, path, to, done, error):
+        if point == "sync" and part in path:
+            waits.set()
+            go.wait()
+
+    engine.file_watch(watch)
+    try:
+        yield waits
+    finally:
+        go.set()
+        engine.file_watch(None)
 
 
 class Cluster:

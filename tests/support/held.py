@@ -1,15 +1,18 @@
 """A call that is held where it reads a document from disk, so that others can be made meanwhile.
 
-What is served is read by a thread of the server, and nobody else reads then: `anywhere`."""
+What is served is read by a thread of the server. `anywhere`: any thread is held, since nobody else reads then."""
 
 from __future__ import annotations
 
+import sys
 import threading
+import traceback
 from collections.abc import Callable
 from typing import Any
 
 from support.store import Store
 from velocity._core import engine
+from velocity.py.server.calls import answer
 
 
 class Held:
@@ -32,7 +35,8 @@ class Held:
             self._result = error
 
     def _watch(self, point, path, to, done, error) -> None:
-        called = self._anywhere or threading.get_ident() == self._thread.ident
+        serves = any(frame.f_code is answer.__code__ for frame, _ in traceback.walk_stack(sys._getframe()))
+        called = self._anywhere or serves or threading.get_ident() == self._thread.ident
         if called and point == "read" and path.endswith(".seg") and not self._begun.is_set():
             self._begun.set()
             self._go.wait()

@@ -95,6 +95,8 @@ NEVER = {
     "test_the_ids_are_built_again_after_a_failed_sync": DISK,
     "test_a_write_that_is_taken_back_brings_its_list_back": DISK,
     "test_what_is_deleted_while_the_builder_reads_the_disk_stays_deleted": CORE,
+    "test_a_search_that_finds_no_room_for_its_index": DISK,
+    "test_a_slow_open": "each part of a node says how long it took",
     "test_a_fork_is_refused": "a fork of a node is told that by its calls",
     "test_a_level_that_the_collection_has_not": LOCAL,
     "test_a_store_that_fails_changes_nothing": DISK,

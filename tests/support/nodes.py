@@ -38,10 +38,10 @@ class Nodes:
             self.links.add(name)
         arguments = ["serve", "--node-id", name, "-d", "data", "--listen", f"unix:{name}"]
         arguments += ["--join", f"unix:{join}"] if join else []
-        program = ["support.other_release", *map(str, speaks)] if speaks else ["velocity"]
+        program = ["support.other_release", *map(str, speaks)] if speaks else ["support.node_disk"]
         process = subprocess.Popen(
             [sys.executable, "-m", *program, *arguments],
-            cwd=self.directory / name, stdout=subprocess.PIPE, text=True,
+            cwd=self.directory / name, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
             env=os.environ | {"PYTHONPATH": f"{ROOT}:{ROOT}/tests", "PYTHONFAULTHANDLER": "1"},
         )
         assert process.stdout.readline() == f"ready unix:{name}\n"
@@ -50,8 +50,7 @@ class Nodes:
     def kill(self, name):
         process = self.processes.pop(name)
         process.kill()
-        process.wait()
-        process.stdout.close()
+        process.communicate()
 
     def kill_all(self):
         for process in self.processes.values():
@@ -68,13 +67,19 @@ class Nodes:
         except subprocess.TimeoutExpired:
             process.send_signal(signal.SIGABRT)  # it says where its threads are
             raise
-        process.stdout.close()
+        process.communicate()
 
     def pause(self, name):
         self.processes[name].send_signal(signal.SIGSTOP)
 
     def go_on(self, name):
         self.processes[name].send_signal(signal.SIGCONT)
+
+    def disk(self, name, state):
+        """From now on the node's disk is "full", "slow" or "good"."""
+        process = self.processes[name]
+        print(state, file=process.stdin, flush=True)
+        assert process.stdout.readline() == f"{state}\n"
 
     def address(self, name):
         return f"unix:{self.directory}/{name}/{name}"

@@ -87,8 +87,24 @@ def all_start_again(nodes, counting, choose):
         counting.go_on()
 
 
+def disk_is_slow(nodes, counting, choose):
+    leader = nodes.leader()
+    nodes.disk(leader, "slow")
+    counting.go_on()
+    nodes.disk(leader, "good")
+
+
+def disk_is_full(nodes, counting, choose):
+    leader = nodes.leader()
+    nodes.disk(leader, "full")
+    counting.go_on()
+    nodes.kill(leader)
+    nodes.start(leader)
+
+
 FAULTS = (
     leader_is_cut_off, leader_is_not_heard, leader_does_not_hear, one_link_fails, leader_stands_still, all_start_again,
+    disk_is_slow, disk_is_full,
 )
 
 

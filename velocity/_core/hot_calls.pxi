@@ -315,18 +315,18 @@ cdef class HotCall:
             buffer_free(&body)
         return 0
 
-    def exchange(self, int fd, uint32_t request):
+    def exchange(self, int fd, uint32_t request, double silence):
         """Send the call on a connected socket, and give what `answer` gives of the answer; or ENDED
-        or WAITING."""
+        or WAITING, after `silence` seconds at most."""
         cdef uint8_t room[ANSWER_ROOM]
         cdef const uint8_t *payload = <const uint8_t *><const char *>self.payload
         cdef size_t size = len(self.payload)
         cdef int64_t come
-        cdef int kind = self.kind
+        cdef int kind = self.kind, ms = <int>min(1000 * silence, WAIT_MS)
         if size > FRAME_PAYLOAD_MAX:
             raise ValueError("a call that takes several frames")
         with nogil:
-            come = frame_exchange(fd, request, kind, payload, size, WAIT_MS, room, sizeof(room))
+            come = frame_exchange(fd, request, kind, payload, size, ms, room, sizeof(room))
             gil_want()
         gil_got()
         if come < 0:

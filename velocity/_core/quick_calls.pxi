@@ -3,7 +3,7 @@
 def exchange(connection not None, HotCall call not None):
     """As HotCall.exchange, over a client's connection."""
     connection.asked += 1
-    result = call.exchange(connection.socket.fileno(), 1)
+    result = call.exchange(connection.socket.fileno(), 1, connection.silence)
     if result is WAITING:
         connection.waits = True
         connection.put_back(call.come)

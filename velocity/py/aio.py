@@ -13,13 +13,14 @@ import asyncio
 import functools
 import os
 from collections.abc import AsyncIterator, Callable, Generator, Mapping
-from types import TracebackType
+from types import SimpleNamespace, TracebackType
 from typing import Any, ParamSpec, TypeVar, overload
 
 from velocity.py import database as sync
 from velocity.py.aio_cluster import AsyncCluster
+from velocity.py.aio_gathered import runner_of
 from velocity.py.aio_typed import AsyncTypedCollection
-from velocity.py.client.connect import connect_for_tasks
+from velocity.py.client.connect import connect as sync_connect
 from velocity.py.collection import Collection
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
@@ -165,8 +166,11 @@ class AsyncVelocityDB(Mirror[VelocityDB]):
     def __init__(self, db: VelocityDB, runner: Runner) -> None:
         super().__init__(db, runner)
         self._collections: dict[str, AsyncCollection] = {}
-        runner.reads_may_wait = db._engine.reads_may_wait
-        runner.writes_may_wait = db._engine.writes_may_wait
+        # A node's calls may wait for other nodes, wherever its own documents are.
+        side: Any = getattr(db, "_replicated", db)
+        runner.serve(side._engine)
+        if hasattr(side, "_writes"):  # calls of one task run on several threads
+            side._writes = SimpleNamespace(count=0)
 
     async def __aenter__(self) -> AsyncVelocityDB:
         self._sync.__enter__()
@@ -212,7 +216,7 @@ class AsyncVelocityDB(Mirror[VelocityDB]):
     def _handle(self, collection: Collection) -> AsyncCollection:
         known = self._collections.get(collection.name)
         if known is None or known._sync is not collection:
-            known = AsyncCollection(collection, self._runner)
+            known = AsyncCollection(collection, runner_of(collection, self._runner))
             self._collections[collection.name] = known
         return known
 
@@ -225,9 +229,12 @@ class AsyncVelocityDB(Mirror[VelocityDB]):
 
         type: documents are instances of it, as for VelocityDB.collection.
         """
-        if type is not None:
-            return AsyncTypedCollection(self._sync.collection(name, type), self._runner)
-        return self[name]
+        find: Any = self._sync.collection
+        if self._runner.reads_may_wait:  # a node may have to ask the others
+            found = await self._runner.wait(find, name, type)
+        else:
+            found = find(name, type)
+        return self._handle(found) if type is None else AsyncTypedCollection(found, self._runner)
 
     async def create_collection(
         self,
@@ -350,7 +357,7 @@ def _opens(make: Callable[P, VelocityDB]) -> Callable[P, _Opening]:
 
 
 open = _opens(sync.open)
-connect = _opens(connect_for_tasks)
+connect = _opens(sync_connect)
 
 
 async def verify(path: str | os.PathLike[str]) -> VerifyReport:

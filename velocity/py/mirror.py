@@ -31,11 +31,22 @@ Async = Callable[Concatenate["Mirror[S]", P], Coroutine[Any, Any, T]]
 class Runner:
     """Where calls of one database run: here, or on its executor."""
 
-    def __init__(self) -> None:
-        self._executor = ThreadPoolExecutor(THREADS_MAX, thread_name_prefix="velocity-aio")
+    def __init__(self, other: Runner | None = None) -> None:
+        """other: one whose executor is used, too."""
+        self._executor: ThreadPoolExecutor = (
+            other._executor if other else ThreadPoolExecutor(THREADS_MAX, "velocity-aio")
+        )
+        self.engine: Any = None
         self.reads_may_wait = True
         self.writes_may_wait = True
         self._ended = False  # only the event loop's thread changes it
+
+    def serve(self, engine: Any) -> None:
+        """The calls are those of this engine, which knows whether they may wait."""
+        self.engine = engine
+        self.reads_may_wait, self.writes_may_wait = engine.reads_may_wait, engine.writes_may_wait
+
+    loop = staticmethod(asyncio.get_running_loop)  # for modules that do without importing asyncio
 
     async def wait(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
         if self._ended:

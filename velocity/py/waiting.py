@@ -1,30 +1,34 @@
-"""Threads that wait for what others do, and how they wake."""
+"""Threads and tasks that wait for what others do, and how they wake."""
 
 from __future__ import annotations
 
+import contextlib
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable
+from typing import Any
 
 
 class Wait:
     """For what another thread does. A bare lock costs a fraction of what an Event does."""
 
-    gone = False  # its thread has given up
+    __slots__ = ("_open", "gone")
 
-    def __init__(self) -> None:
+    def __init__(self, gone: bool = False) -> None:
+        self.gone = gone  # no thread waits for it any more
         self._open = threading.Lock()
         self._open.acquire()
 
     def wait(self, timeout: float) -> bool:
         """Return when it has ended, or after seconds; whether it has."""
-        return self._open.acquire(timeout=timeout)
+        return self._open.acquire(True, timeout)
 
     def end(self) -> None:
         """Any thread, more than once."""
         try:
-            self._open.release()
-        except RuntimeError:  # it has ended before
+            if self._open.locked():
+                self._open.release()
+        except RuntimeError:  # another thread was quicker
             pass
 
 
@@ -35,7 +39,7 @@ class Line:
     processor's time.
     """
 
-    def __init__(self, ended: Callable[[], None]) -> None:
+    def __init__(self, ended: Callable[[], object]) -> None:
         """ended: called when all are awake."""
         self._waits: deque[Wait] = deque()
         self._ended = ended
@@ -77,3 +81,15 @@ class Line:
             if woken or wait.wait(0):
                 self.go_on()
         return woken
+
+
+def finish_futures(loop: Any, results: list[tuple[Any, Any]]) -> None:
+    """Give futures of an event loop their results, in one turn of it. Any thread."""
+    with contextlib.suppress(RuntimeError):  # the loop is closed
+        loop.call_soon_threadsafe(_finish, results)
+
+
+def _finish(results: list[tuple[Any, Any]]) -> None:
+    for future, result in results:
+        if not future.cancelled():
+            future.set_result(result)

@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import functools
-from types import SimpleNamespace
-from typing import Any
-
 from velocity._core.foreign import Default
 from velocity.py.database import VelocityDB
 from velocity.py.tls import TLSConfig
@@ -28,11 +24,3 @@ def connect(
     from velocity.py.client.database import open_remote  # it needs much that others do without
 
     return open_remote(addresses, tls, timeout, default, insecure)
-
-
-@functools.wraps(connect)
-def connect_for_tasks(*addresses: str, **settings: Any) -> VelocityDB:
-    """As connect, for velocity.aio, where calls of one task run on several threads."""
-    db: Any = connect(*addresses, **settings)
-    db._writes = SimpleNamespace(count=0)
-    return db  # type: ignore[no-any-return]

@@ -12,13 +12,13 @@ import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, cast
 
-from velocity._core.engine import RemoteNames
-from velocity._core.errors import ConfigError, DatabaseClosedError, SchemaError
+from velocity._core.errors import ConfigError, DatabaseClosedError
 from velocity._core.foreign import Default
 from velocity.py.backup import BackupReport
 from velocity.py.client.backup import backup
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.gathered import Gatherer
+from velocity.py.client.hot import result_of
 from velocity.py.client.pool import Line, Pool
 from velocity.py.client.transaction import RemoteTransaction
 from velocity.py.cluster.cluster import Cluster
@@ -30,12 +30,9 @@ from velocity.py.schema import Schema
 from velocity.py.tls import TLSConfig, tls_setting
 from velocity.py.transaction import Transaction
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.errors import error_of
-from velocity.py.wire.frames import CALL, ERROR, MESSAGE_MAX, Message
+from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.methods import DATABASE, only_reads
-from velocity.py.wire.values import decoded, encoded
-
-LARGE = 16 << 20  # bytes: a message that is longer may hold what no document can
+from velocity.py.wire.values import encoded
 
 
 class RemoteEngine:
@@ -94,8 +91,8 @@ class RemoteDatabase(VelocityDB):
 
     def close(self) -> None:
         """End the connections. The database itself stays open where it is served. Idempotent."""
-        self._gatherer.close()
         self._pool.close()
+        self._gatherer.close()
 
     def _call(
         self,
@@ -112,19 +109,7 @@ class RemoteDatabase(VelocityDB):
             reply = self._pool.exchange(CALL, payload, reads, line)
         finally:
             self._writes.count += not reads
-        return _result(reply)
-
-    def _write_documents(
-        self, method: str, collection: Any, args: Sequence[Any], kwargs: Mapping[str, Any]
-    ) -> Any:
-        """The same of a write that may go together with those of other threads."""
-        try:
-            payload = self._message(method, collection, args, kwargs, LARGE)
-        except SchemaError:  # what no document can be is refused here, before it fills the memory
-            known = RemoteNames(collection.name, collection._number, self._engine.default)
-            getattr(known, method)(*args, **kwargs)
-            payload = self._message(method, collection, args, kwargs)
-        return _result(self._gatherer.exchange(payload))
+        return result_of(reply)
 
     def _message(
         self,
@@ -191,12 +176,6 @@ class RemoteDatabase(VelocityDB):
     def transaction(self) -> Transaction:
         self._check_open()
         return RemoteTransaction(self)
-
-
-def _result(reply: Message) -> Any:
-    if reply.kind == ERROR:
-        raise error_of(decoded(reply.payload))
-    return decoded(reply.payload)["value"]
 
 
 def _calls(name: str) -> Callable[..., Any]:

@@ -1,4 +1,4 @@
-"""Writes of many threads over one connection, to a server that takes them together.
+"""Calls of many threads and tasks over one connection, to a server that takes them together.
 
 One thread sends what all have asked meanwhile, and one receives. So many calls take few turns of
 the operating system, here and there.
@@ -12,46 +12,51 @@ import os
 import socket
 import threading
 import time
-from collections import deque
+from collections import defaultdict, deque
+from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import UnavailableError
+from velocity._core.errors import UnavailableError, VelocityError
 from velocity.py.client.pool import (
     BROKEN,
-    SILENCE,
     Connection,
     Pool,
-    ask,
     unanswered,
     unknown_outcome,
 )
-from velocity.py.waiting import Line, Wait
-from velocity.py.wire.frames import CALL, Message, framed
+from velocity.py.waiting import Line, Wait, finish_futures
+from velocity.py.wire.frames import CALL, RESULT, Message, framed
+from velocity.py.wire.values import encoded
+
+if TYPE_CHECKING:
+    from velocity.py.mirror import Runner
 
 NUMBERS = 1 << 32  # a frame has room for these; 0 answers none, and who asks alone always has 1
 
 
-class _Asked(Wait):
-    """A request, until it is answered."""
+class _Asked:
+    """A request, until it is answered. waiter: a thread's Wait, or a task's future."""
 
-    def __init__(self, frames: bytes) -> None:
-        super().__init__()
+    __slots__ = ("frames", "reply", "sent", "waiter")
+
+    def __init__(self, frames: bytes, waiter: Any) -> None:
         self.frames = frames
-        self.sent = False  # perhaps in part
+        self.waiter = waiter
+        self.sent = False  # perhaps in part, to a server that still took requests
         self.reply: Message | None = None
 
 
 class _Shared:
     """The connection."""
 
-    def __init__(self, connection: Connection, silence: float) -> None:
-        """silence: seconds without an answer until the server is looked for."""
-        self.connection, self._silence = connection, silence
-        connection.socket.settimeout(None)
+    def __init__(self, connection: Connection) -> None:
+        self.connection = connection
+        self._look_for_server, connection.look = connection.look, self._look
+        self.silent = ""  # why the server is taken to stand still
         self._numbers = itertools.count()
         self._open: dict[int, _Asked] = {}
         self._waiting: deque[_Asked] = deque()  # to be sent
         self._bell = Wait()
-        self._awake = Line(self._bell.end)
+        self.awake = Line(self._bell.end)
         self._refusal = b""  # what the server says to all requests, once it stops
         self.stops = self.ended = False
         for work in (self._send, self._receive):
@@ -62,29 +67,30 @@ class _Shared:
         """Whether other threads ask now."""
         return bool(self._open)
 
-    def ask(self, payload: bytes) -> Message | None:
-        """The answer to a call. None: it had no effect. Raises UnavailableError when it may have
-        had one."""
+    def begin(self, payload: bytes, waiter: Any) -> _Asked:
         number = next(self._numbers) % (NUMBERS - 2) + 2
-        self._open[number] = asked = _Asked(framed(number, CALL, payload))
+        self._open[number] = asked = _Asked(framed(number, CALL, payload), waiter)
         self._waiting.append(asked)
         if self.ended:
             self._end_all()
-        elif not self._awake.holds_back(len(self._waiting), len(self._open) > len(self._waiting)):
+        elif not self.awake.holds_back(len(self._waiting), len(self._open) > len(self._waiting)):
             self._bell.end()
-        while not self._awake.wait(asked, self._silence):
-            try:
-                self.connection.still_there()
-            except UnavailableError:
-                self.stops = True  # the next calls go elsewhere
-                self.close()
-                raise
-        if asked.reply is None and asked.sent:
-            raise unknown_outcome("the server has ended")
-        return asked.reply
+        return asked
+
+    def _look(self) -> None:
+        """Nothing has come for long. One look for the server does for all who wait."""
+        self.awake.go_on()  # in case that a thread has died instead of waking the next
+        try:
+            self.silent = ""
+            if self._open:
+                self._look_for_server()
+        except UnavailableError as error:
+            self.silent = str(error)
+            raise
 
     def close(self) -> None:
         """End the connection. Who waits is told."""
+        self.stops = True
         with contextlib.suppress(OSError):
             self.connection.socket.shutdown(socket.SHUT_RDWR)
 
@@ -97,16 +103,16 @@ class _Shared:
             self._bell.wait(-1)
             asked = [self._waiting.popleft() for _ in range(len(self._waiting))]
             for each in asked:
-                each.sent = True
+                each.sent = not self._refusal
             try:
-                self.connection.socket.sendall(b"".join(each.frames for each in asked))
-            except OSError:
+                self.connection.write(b"".join([each.frames for each in asked]))
+            except (OSError, VelocityError):
                 self.close()
                 return
 
     def _receive(self) -> None:
-        answered: list[Wait] = []
-        with contextlib.suppress(*BROKEN):
+        answered: list[_Asked] = []
+        with contextlib.suppress(*BROKEN, VelocityError):
             while True:
                 message = self.connection.receive()
                 if message.request == 0:
@@ -117,23 +123,46 @@ class _Shared:
                     asked.reply = message if asked.sent else None
                     answered.append(asked)
                 if not self.connection.has_next():
-                    self._awake.wake(answered)
+                    self._wake(answered)
                     answered = []
                     if self.stops and not self._open:
                         break
-        self.stops = self.ended = True
-        self._awake.wake(answered)
+        self.close()  # first: what is not sent by now never is
+        self.ended = True
+        self._wake(answered)
         self._end_all()
         self._bell.end()
-        self.close()
         self.connection.close()
+
+    def _wake(self, answered: list[_Asked]) -> None:
+        waits = []
+        futures: defaultdict[Any, list[tuple[Any, Any]]] = defaultdict(list)  # by their loops
+        for asked in answered:
+            if type(asked.waiter) is Wait:
+                waits.append(asked.waiter)
+            else:
+                futures[asked.waiter.get_loop()].append((asked.waiter, None))
+        self.awake.wake(waits)
+        for loop, results in futures.items():
+            finish_futures(loop, results)
 
     def _end_all(self) -> None:
         """Nothing is answered any more."""
         for number in list(self._open):
             asked = self._open.pop(number, None)
             if asked is not None:
-                asked.end()
+                self._wake([asked])
+
+
+def _introduce(connection: Connection) -> bool:
+    """Let the server know, by a request's number, that the connection is shared. Only then it
+    answers every request when it stops. False: the connection has ended."""
+    with contextlib.suppress(*BROKEN, UnavailableError):
+        connection.send(2, CALL, encoded({"method": "owner"}))
+        if connection.receive().kind == RESULT:
+            return True
+    connection.close()
+    return False
 
 
 class Gatherer:
@@ -144,45 +173,68 @@ class Gatherer:
         self._shared: _Shared | None = None
         self._owner = 0  # the process that it is of
         self._lock = threading.Lock()  # held to connect
+        self._alone = threading.Lock()  # held by the thread that has a connection for itself
 
-    def exchange(self, payload: bytes) -> Message:
-        """As Pool.exchange, for a write. A thread that asks alone has a connection for itself,
-        which takes no turns of other threads."""
-        end = time.monotonic() + self._pool.timeout
-        while True:
-            shared = self._shared
-            alone = shared is None or shared.stops or not shared.busy
-            connection = self._pool.take_idle() if alone else None
-            if connection is not None:
-                reply = ask(connection, CALL, payload, False)
-                if reply is not None:
-                    self._pool.keep(connection)
-            else:
-                shared = self._connected(end)
-                if shared is None:
-                    return self._pool.exchange(CALL, payload, False)
-                reply, connection = shared.ask(payload), shared.connection
-            if reply is not None:
-                return reply
-            if time.monotonic() > end:
-                raise unanswered(connection)
-
-    def _connected(self, end: float) -> _Shared | None:
-        """None: the server takes no calls together."""
+    def exchange(self, payload: bytes, reads: bool) -> Message:
+        """As Pool.exchange. A thread that asks alone has a connection for itself, which takes no
+        turns of other threads."""
         shared = self._shared
-        if shared is not None and not shared.stops and self._owner == os.getpid():
-            return shared
+        if (shared is None or not shared.busy) and self._alone.acquire(blocking=False):
+            try:
+                return self._pool.exchange(CALL, payload, reads)
+            finally:
+                self._alone.release()
+        end = time.monotonic() + self._pool.timeout
+        while shared := self._current() or self._connect(end):
+            asked = shared.begin(payload, Wait())
+            shared.awake.wait(asked.waiter, -1)
+            if asked.reply is not None:
+                return asked.reply
+            end = self._again(shared, asked, reads, end)
+        return self._pool.exchange(CALL, payload, reads)
+
+    async def exchange_in_task(self, runner: Runner, payload: bytes, reads: bool) -> Message:
+        """The same for a task."""
+        end = time.monotonic() + self._pool.timeout
+        while shared := self._current() or await runner.wait(self._connect, end):
+            asked = shared.begin(payload, runner.loop().create_future())
+            await asked.waiter
+            if asked.reply is not None:
+                return asked.reply
+            end = self._again(shared, asked, reads, end)
+        return await runner.wait(self._pool.exchange, CALL, payload, reads)
+
+    def _again(self, shared: _Shared, asked: _Asked, reads: bool, end: float) -> float:
+        """Until when a call without an answer is tried again. Raises UnavailableError if never."""
+        if shared.silent and reads and len(self._pool.addresses) > 1:  # another may answer
+            return time.monotonic() + self._pool.timeout
+        if asked.sent and (shared.silent or not reads):
+            raise unknown_outcome(shared.silent or "the server has ended")
+        if time.monotonic() > end:
+            raise unanswered(shared.connection)
+        return end
+
+    def _current(self) -> _Shared | None:
+        shared = self._shared
+        return None if shared is None or shared.stops or self._owner != os.getpid() else shared
+
+    def _connect(self, end: float) -> _Shared | None:
+        """None: the server takes no calls together."""
         with self._lock:
             shared = self._shared
-            if shared is None or shared.stops or self._owner != os.getpid():
-                if shared is not None and self._owner != os.getpid():
-                    shared.forget()
+            if shared is not None and self._owner != os.getpid():
+                shared.forget()
+            while (shared := self._current()) is None:
                 connection = self._pool.take(end)
                 if not connection.gathers:
                     self._pool.keep(connection)
                     return None
-                self._shared = shared = _Shared(connection, max(self._pool.timeout, SILENCE))
-                self._owner = os.getpid()
+                if _introduce(connection):
+                    self._shared, self._owner = _Shared(connection), os.getpid()
+                elif time.monotonic() > end:
+                    raise unanswered(connection)
+        if self._pool.closed:  # perhaps just before
+            self.close()
         return shared
 
     def close(self) -> None:

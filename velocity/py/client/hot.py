@@ -20,18 +20,20 @@ from velocity._core.engine import (
     RemoteNames,
     exchange,
 )
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import NotFoundError, SchemaError
 from velocity.py.client.pool import BROKEN, Connection, ask, unanswered
 from velocity.py.ids import new_id
 from velocity.py.operators import has_operators
 from velocity.py.results import CASRequest
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.frames import CALL, ERROR, PIECE, READ
+from velocity.py.wire.frames import CALL, ERROR, PIECE, READ, Message
 from velocity.py.wire.values import decoded, encoded
 
 if TYPE_CHECKING:
     from velocity.py.client.collection import RemoteCollection
+    from velocity.py.mirror import Runner
 
+LARGE = 16 << 20  # bytes: a message that is longer may hold what no document can
 READS = {"get", "get_many"}
 WRITES = {
     "compare_and_swap", "delete", "delete_many", "insert", "insert_many", "put", "put_many",
@@ -42,10 +44,14 @@ WRITES = {
 class Documents(QuickCalls):
     """Makes these calls for one collection."""
 
+    # For `ask_in_task`: their methods return what `ask` or the collection's `_call` gives.
+    IN_TASKS = {"compare_and_swap", "delete", "get", "insert", "put", "replace", "update"}
+
     def __init__(self, collection: RemoteCollection) -> None:
         self._collection = collection
         self.db = collection._db
         self._calls_only = False  # the server's core has none of these documents
+        self._gathered: set[str] = set()  # calls that it takes together
 
     def call(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """As `ask`, with any connection."""
@@ -61,13 +67,8 @@ class Documents(QuickCalls):
             if connection is None or connection.calls_only:
                 if connection is not None:
                     pool.keep(connection)
-                    self._calls_only = True
-                if verb == "get":
-                    return _get_there(self._collection, args, kwargs)
-                if verb == "update":  # the core's call takes the time to live by its place
-                    args, kwargs = args[:2], {"ttl": args[2]}
-                call = self.db._call if reads else self.db._write_documents
-                return call(verb, self._collection, args, kwargs)
+                    self._learn(connection)
+                return self._call_there(verb, args, kwargs)
             try:
                 result = self._ask(connection, verb, args, kwargs)
             finally:
@@ -81,6 +82,47 @@ class Documents(QuickCalls):
             if end and time.monotonic() > end:
                 raise unanswered(connection)
             end = end or time.monotonic() + pool.timeout
+
+    def _learn(self, connection: Connection) -> None:
+        """The server is a node of a cluster."""
+        if connection.gathers:
+            self._gathered = WRITES | ({"get"} if connection.about.get("gathers_reads") else set())
+        self._calls_only = True
+
+    def _call_there(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        payload, default = self._message(verb, args, kwargs)
+        if verb in self._gathered:
+            found = result_of(self.db._gatherer.exchange(payload, verb in READS))
+        else:
+            found = result_of(self.db._pool.exchange(CALL, payload, verb in READS))
+        return default if found is None else found
+
+    async def ask_in_task(
+        self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Any:
+        """As `ask`. No thread waits for a server that takes calls together."""
+        if verb not in self._gathered:
+            return await runner.wait(self.ask, verb, args, kwargs)
+        payload, default = self._message(verb, args, kwargs)
+        reply = await self.db._gatherer.exchange_in_task(runner, payload, verb in READS)
+        self.db._writes.count += verb not in READS
+        found = result_of(reply)
+        return default if found is None else found
+
+    def _message(
+        self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> tuple[bytes, Any]:
+        """The payload of a CALL, and what the call gives instead of None."""
+        db, collection, default = self.db, self._collection, None
+        if verb == "get":
+            args, default = _without_default(args, kwargs)
+        args, kwargs = as_method(verb, args, kwargs)
+        try:
+            return db._message(verb, collection, args, kwargs, LARGE), default
+        except SchemaError:  # what no document can be is refused here, before it fills the memory
+            known = RemoteNames(collection._name, collection._number, db._engine.default)
+            getattr(known, verb)(*args, **kwargs)
+            return db._message(verb, collection, args, kwargs), default
 
     def finish(self, connection: Connection, call: HotCall) -> Any:
         """What a call gives whose answer comes over the connection, or does not come."""
@@ -110,13 +152,25 @@ class Documents(QuickCalls):
         reply = ask(connection, CALL, encoded({"method": "_collection", "args": [name]}), True)
         if reply is None:
             return None
-        if reply.kind == ERROR:
-            raise error_of(decoded(reply.payload))
-        if decoded(reply.payload)["value"] != number:
+        if result_of(reply) != number:
             raise NotFoundError(f"collection {name!r} was dropped")
         names = RemoteNames(name, number, self.db._engine.default)
         self.known = known = connection.instance, names
         return known
+
+
+def result_of(reply: Message) -> Any:
+    """What the answer to a CALL gives, or raises."""
+    if reply.kind == ERROR:
+        raise error_of(decoded(reply.payload))
+    return decoded(reply.payload)["value"]
+
+
+def as_method(
+    verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """The arguments for Collection's method: the core's update has the time to live by place."""
+    return (args[:2], {"ttl": args[2]}) if verb == "update" else (args, kwargs)
 
 
 def _read_out(argument: Any) -> Any:
@@ -168,20 +222,19 @@ def _method(verb: str) -> Callable[..., Any]:
     return method
 
 
-def _get_there(collection: RemoteCollection, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-    """The default may be anything, so it stays here."""
+def _without_default(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[tuple[Any, ...], Any]:
+    """Take the default out of the arguments of `get`. It may be anything, so it stays here."""
     default = kwargs.pop("default", None)
-    if len(args) == 2:
-        default, args = args[1], args[:1]
-    found = collection._call("get", *args, **kwargs)
-    return default if found is None else found
+    return (args[:1], args[1]) if len(args) == 2 else (args, default)
 
 
 def _get(
     self: RemoteCollection, /, *args: Any, consistency: Any = None, **kwargs: Any
 ) -> Any:
     if consistency is not None:
-        return _get_there(self, args, {**kwargs, "consistency": consistency})
+        args, default = _without_default(args, kwargs)
+        found = self._call("get", *args, consistency=consistency, **kwargs)
+        return default if found is None else found
     return self._documents.ask("get", args, kwargs)
 
 

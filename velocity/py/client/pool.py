@@ -27,6 +27,7 @@ from velocity.py.wire.greeting import hello, read_welcome
 from velocity.py.wire.values import decoded
 
 SILENCE, SILENCE_MOST = 1.0, 3600.0  # seconds without an answer until the server is looked for
+SILENCE_SHORT = 0.1  # the same for a timeout below SILENCE
 PAUSE = 0.05  # seconds between two rounds over addresses where nobody answers
 # A connection whose other end has vanished ends after half a minute. Seconds, seconds, times:
 KEEPALIVE = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
@@ -44,6 +45,7 @@ class Connection(Channel):
         self.text = text  # the address
         self.waits = False  # an answer is still to come, but for one in the mailbox
         self.open = True
+        self.silence = SILENCE
         self.about: dict[str, Any] = {}
         self.instance, self.calls_only = b"", False  # of what it says, what each call asks for
         self.gathers = False  # it answers many writes over one connection as they are done
@@ -52,7 +54,7 @@ class Connection(Channel):
         self.quick = False  # no TLS, and whether it has a mailbox is known
         # Whether the last request had no effect, once the server has ended. None: nobody knows.
         self.had_no_effect: Callable[[], bool] | None = None
-        self._look = still_there
+        self.look = still_there
         self._readable = select.poll()
         self._readable.register(connected, select.POLLIN)
 
@@ -64,13 +66,28 @@ class Connection(Channel):
             except TimeoutError:
                 if not self.about:
                     raise
+            try:
                 self.still_there()
+            except UnavailableError:
+                if not self.has_ended():  # else the answer may have come meanwhile
+                    raise
+
+    def write(self, frames: bytes | memoryview) -> None:
+        """Likewise. When it raises, not all has gone."""
+        rest = memoryview(frames)
+        while rest:
+            try:
+                rest = rest[self.socket.send(rest) :]
+            except TimeoutError:
+                if not self.about:
+                    raise
+                self.look()
 
     def still_there(self) -> None:
         """Called when a request has no answer for long. Raises UnavailableError when there is no
         server any more, or it stands still: it may yet do what it was asked."""
         try:
-            self._look()
+            self.look()
         except UnavailableError as error:
             raise unknown_outcome(_reason(error)) from None
 
@@ -91,7 +108,7 @@ class Connection(Channel):
                 raise FrameError("the server stops")
             self.waits = False
             for each in descriptors:
-                self.mailbox = Mailbox(each, self.socket.fileno(), SILENCE)
+                self.mailbox = Mailbox(each, self.socket.fileno(), min(self.silence, SILENCE))
         finally:
             for each in descriptors:
                 os.close(each)
@@ -249,7 +266,8 @@ class Pool:
             connection.about = about = read_welcome(payload)
             connection.instance, connection.calls_only = about["instance"], about["calls_only"]
             connection.gathers = about.get("gathers", False)
-            connected.settimeout(min(max(self.timeout, SILENCE), SILENCE_MOST))
+            connection.silence = _silence(self.timeout)
+            connected.settimeout(connection.silence)
         except BaseException:
             connection.close()
             raise
@@ -258,13 +276,19 @@ class Pool:
     def _look(self, address: Address) -> None:
         """Raise UnavailableError when no server is there any more. Others are no matter."""
         try:
-            self.keep(self._connect(time.monotonic() + self.timeout, address))
+            self._connect(time.monotonic() + self.timeout, address).close()
         except UnavailableError:
             for connection in [each for each in self._idle if each.text == address.text]:
                 with contextlib.suppress(ValueError):  # another thread has taken it
                     self._idle.remove(connection)
                     connection.close()
             raise
+
+
+def _silence(timeout: float) -> float:
+    """Seconds until a server is looked for, which takes the timeout when it stands still. With a
+    timeout of 0 that look is too short for a busy one, so it comes late."""
+    return SILENCE_SHORT if 0 < timeout < SILENCE else min(max(timeout, SILENCE), SILENCE_MOST)
 
 
 def ask(
@@ -288,7 +312,8 @@ def ask(
             raise
         if not sent or (reads and not isinstance(error, UnavailableError)):
             return None
-        if connection.had_no_effect is not None and connection.had_no_effect():
+        ended = isinstance(error, BROKEN)  # else it stands still, and was waited for already
+        if ended and connection.had_no_effect is not None and connection.had_no_effect():
             return None
         if isinstance(error, UnavailableError):
             raise

@@ -106,7 +106,7 @@ class Barriers:
         c, read = self.c, self.reads[number]
         read.asked = c.clock()
         if read.mode == "quorum":
-            read.ends[c.name] = self._end(read.document)
+            read.ends[c.name] = self._end(read.document, self._is_behind(read))
             self._count(read)
             named = {name for end in read.ends.values() for name in end["voters"]}
             for name in sorted(named - set(read.ends)):
@@ -151,14 +151,19 @@ class Barriers:
         if m["number"] in self.reads:
             self.reads[m["number"]].need = 0, m["index"]
 
-    def _end(self, document: Any) -> Message:
+    def _is_behind(self, read: _Read) -> bool:
+        """Whether a node has answered that is further than the state here. Only then the document's
+        state helps, and it takes a read."""
+        return any(end["last"][1] > self.c.raftLastApplied for end in read.ends.values())
+
+    def _end(self, document: Any, with_state: bool = True) -> Message:
         """How far this log goes, or where it touches the document last; committed or not. state:
         of the document, if nothing is to be applied to it."""
         c = self.c
         if document is None:
             return {"last": c.journal.end, "voters": c.voters, "state": None}
         last = c.machine.touched(document, c.journal.since(c.raftLastApplied + 1))
-        state = c.machine.state_of(document) if last is None else None
+        state = c.machine.state_of(document) if last is None and with_state else None
         index = c.raftLastApplied
         last = last or (c.journal.term_at(index), index)
         return {"last": last, "voters": c.voters, "state": state}
@@ -169,9 +174,12 @@ class Barriers:
         self.c.post(peer, {"type": "ends", "number": m["number"], "end": end})
 
     def on_ends(self, peer: str, m: Message) -> None:
-        if m["number"] in self.reads:
-            self.reads[m["number"]].ends[peer] = m["end"]
-            self._count(self.reads[m["number"]])
+        if read := self.reads.get(m["number"]):
+            read.ends[peer] = m["end"]
+            unread = read.document is not None and read.ends[self.c.name]["state"] is None
+            if unread and self._is_behind(read):
+                read.ends[self.c.name] = self._end(read.document)
+            self._count(read)
 
     def _count(self, read: _Read) -> None:
         """Enough answers are a majority of every list of members that an answer named."""

@@ -1,63 +1,64 @@
-"""Calls of one node that are to go into the log, and who gets their replies."""
+"""Calls that wait for a node, and how threads, tasks and clients get their replies."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import math
+import threading
+from collections import defaultdict
+from collections.abc import Callable, Iterable
 from typing import Any
 
-from velocity.py.cluster.replica import Failure
+from velocity.py.cluster.replica import Failure, Reply
 from velocity.py.server.calls import reply_of
 from velocity.py.server.served import Served
-from velocity.py.waiting import Wait
-
-AGAIN = 0.5  # seconds until an entry is proposed again
+from velocity.py.waiting import Line, Wait, finish_futures
 
 
-class Call(Wait):
-    """A call of a thread, which waits for the reply."""
+class Call:
+    """what: the bytes of a write, or the document that a read is about. place: the connection or
+    the event loop that it came by, with its request's number or its future. None: a thread waits
+    on `request`, and looks at the time itself. until: by the node's clock."""
 
-    place: Served | None = None  # the connection that it came by
+    __slots__ = ("answered", "place", "reply", "request", "until", "what")
+    reply: Reply
 
-    def __init__(self, payload: bytes) -> None:
-        super().__init__()
-        self.payload = payload
-        self.reply: Any = None
+    def __init__(self, what: Any, place: Any, request: Any, until: float = math.inf) -> None:
+        self.what = what
+        self.place = place
+        self.request = request
+        self.until = until
         self.answered = False
 
 
-class ServedCall(Call):
-    """A call that came over a connection, where no thread waits."""
+class Replies:
+    """Gives each call one reply, the first. Any thread."""
 
-    place: Served
+    def __init__(self, awake: Callable[[], object]) -> None:
+        """awake: called when all threads that got theirs run."""
+        self.line = Line(awake)
+        self._lock = threading.Lock()  # of `answered`
 
-    def __init__(self, payload: bytes, place: Served, request: int, until: float) -> None:
-        """until: by the node's clock."""
-        self.payload, self.place, self.request, self.until = payload, place, request, until
-        self.answered = False
+    def give(self, calls: Iterable[Call], replies: Iterable[Reply]) -> None:
+        """Those of one place go together."""
+        places: defaultdict[Any, list[Call]] = defaultdict(list)
+        with self._lock:
+            for call, reply in zip(calls, replies):
+                if not call.answered:
+                    call.reply = reply
+                    call.answered = True
+                    places[call.place].append(call)
+        for place, there in places.items():
+            if place is None:
+                waits: list[Wait] = [call.request for call in there]
+                self.line.wake(waits)
+            elif isinstance(place, Served):
+                for call in there:
+                    place.owe(call.request, *answer_of(call.reply))
+                place.flush()
+            else:
+                finish_futures(place, [(call.request, call.reply) for call in there])
 
 
-class Proposal:
-    """An entry that this node has proposed, with its calls."""
-
-    def __init__(self, data: bytes, calls: list[Call]) -> None:
-        self.data, self.calls = data, calls
-        self.to: tuple[str | None, int] = None, 0  # the leader that it was sent to, and its term
-        self.again = 0.0  # when it is sent there again
-        self.patience = AGAIN  # longer each time: who is slow gets no more work by it
-
-    def goes_to(self, to: tuple[str | None, int], now: float) -> None:
-        self.patience = 2 * self.patience if to == self.to else AGAIN
-        self.to, self.again = to, now + self.patience
-
-
-def send_replies(calls: Iterable[Call]) -> None:
-    """Answer those that came over connections. The answers of a connection go together."""
-    places = {}
-    for call in calls:
-        if isinstance(call, ServedCall):
-            reply = call.reply
-            failed = isinstance(reply, Failure)
-            call.place.owe(call.request, *reply_of(reply.error if failed else reply, failed))
-            places[id(call.place)] = call.place
-    for place in places.values():
-        place.flush()
+def answer_of(reply: Reply) -> tuple[int, bytes]:
+    """The kind of the frame that tells it to a client, and its payload."""
+    return reply_of(reply.error, failed=True) if type(reply) is Failure else reply_of(reply)

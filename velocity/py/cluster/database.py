@@ -98,6 +98,9 @@ class ClusterDatabase(VelocityDB):
                 self, listener.socket, cluster.tls, peers=self._serve_peer, gathering=gathering
             )
             self._servers.append(self._server)
+            self._node.on_failure = self._server.close  # its clients go to other nodes
+            if self._node.failure:  # just before
+                self._server.close()
             if not self._node.taken_in:
                 join(self._node, cluster, config.timeout)
             elif cluster.join is not None:

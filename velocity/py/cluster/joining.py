@@ -51,6 +51,8 @@ def _get_all(node: Node, timeout: float) -> None:
             node.barrier(min(timeout, 1.0))
             return
         except UnavailableError as error:
+            if node.failure:
+                raise
             has, now = node.progress(), clock()
             if has != had:
                 had, moved = has, now

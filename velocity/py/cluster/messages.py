@@ -8,6 +8,7 @@ from velocity.py.wire.values import decoded, encoded
 
 Message = dict[str, Any]
 
+_NESTED, _NUMBERS = (list, tuple, dict), (int, float)
 _FORMS: dict[str, dict[str, Any]] = {
     "append_entries": {
         "term": int, "commit_index": int, "prevLogIdx": int, "prevLogTerm": int, "entries": list,
@@ -38,16 +39,14 @@ _FORMS: dict[str, dict[str, Any]] = {
 
 
 def pack(message: Message) -> bytes:
-    return encoded({name: _plain(value) for name, value in message.items()})
+    return encoded(_plain(message))
 
 
 def _plain(value: Any) -> Any:
-    """Tuples as lists."""
-    if isinstance(value, (list, tuple)):
-        return [_plain(item) for item in value]
+    """A dict, list or tuple, with tuples as lists."""
     if isinstance(value, dict):
-        return {name: _plain(item) for name, item in value.items()}
-    return value
+        return {name: _plain(it) if isinstance(it, _NESTED) else it for name, it in value.items()}
+    return [_plain(it) if isinstance(it, _NESTED) else it for it in value]
 
 
 def unpack(payload: bytes) -> Message:
@@ -57,7 +56,7 @@ def unpack(payload: bytes) -> Message:
     if form is None:
         raise ValueError(f"a message of unknown type {message.get('type')!r:.80}")
     for name, kind in form.items():
-        if not isinstance(message.get(name), kind) or message[name] is True and kind is int:
+        if type(message.get(name)) is not kind:
             raise ValueError(f"{message['type']}: {name} is no {kind.__name__}")
     if not isinstance(message.get("time", 0), int):  # older releases say none
         raise ValueError(f"{message['type']}: time is no int")
@@ -78,12 +77,13 @@ def _is_pair(value: Any) -> bool:
     return (
         isinstance(value, list)
         and len(value) == 2
-        and all(isinstance(each, (int, float)) for each in value)
+        and isinstance(value[0], _NUMBERS)
+        and isinstance(value[1], _NUMBERS)
     )
 
 
 def _entry(row: Any) -> tuple[bytes, int, int]:
-    if not isinstance(row, list) or [type(each) for each in row] != [bytes, int, int]:
+    if not isinstance(row, list) or [*map(type, row)] != [bytes, int, int]:
         raise ValueError("append_entries: wants rows of bytes, an index and a term")
     command, index, term = row
     return command, index, term

@@ -5,40 +5,42 @@ from __future__ import annotations
 import logging
 import os
 import random
-import secrets
 import shutil
 import threading
-import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
 from velocity.py.clocks import steady_clock as clock
-from velocity.py.cluster.calls import AGAIN, Call, Proposal, ServedCall, send_replies
+from velocity.py.cluster.calls import Call
 from velocity.py.cluster.config import ClusterConfig
 from velocity.py.cluster.consensus import ENTRY_MAX, Consensus
-from velocity.py.cluster.entries import Entry
 from velocity.py.cluster.journal import Journal
 from velocity.py.cluster.journal_disk import JournalDisk
 from velocity.py.cluster.links import Links
 from velocity.py.cluster.members import Members
+from velocity.py.cluster.proposals import AGAIN, Proposals
+from velocity.py.cluster.readers import Readers
 from velocity.py.cluster.replica import Failure, Reply
 from velocity.py.cluster.roster import Roster
 from velocity.py.cluster.state import State
-from velocity.py.cluster.versions import SPOKEN, refuse_other, speaks
-from velocity.py.waiting import Line, Wait
+from velocity.py.cluster.versions import refuse_other, speaks
+from velocity.py.waiting import Wait
 from velocity.py.wire.frames import FrameError
 from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
 BEAT = 0.01  # seconds that the driver rests at most
-TOGETHER = 1 << 20  # bytes of calls in one entry, unless one is larger
-UNDERWAY = 2  # entries of this node that are proposed and not applied
+LATE = 0.05  # seconds between two looks for calls that have taken too long
 KEPT = 10_000  # entries that stay for nodes that were away
 CALL_MAX = ENTRY_MAX - (64 << 10)  # bytes
 EXPIRE = encoded({"method": "_expire", "args": []})
+
+
+class NodeFailedError(UnavailableError, DatabaseClosedError):
+    """The node has stopped for a fault of its own, such as a full disk. Others may go on."""
 
 
 class Node:
@@ -51,17 +53,16 @@ class Node:
         alone = Members(version=speaks()[0])
         begun = alone._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
         members, start = (begun, 1) if cluster.join is None else (alone, 0)
-        self._session = secrets.randbits(63)
-        self._number = 0
-        self._waiting: deque[Call] = deque()
-        self._underway: dict[int, Proposal] = {}
+        self._bell, self._clerk_bell = Wait(), Wait()
+        self.writes = Proposals(self._bell.end, self._loss)
+        self.reads = Readers(self._clerk_bell.end, self._loss)
         self._inbox: deque[tuple[Callable[..., Any], tuple[Any, ...]]] = deque()
-        self._seeing: set[Wait] = set()  # of reads that wait
-        self._awake = Line(self._look)
         self._driving = threading.RLock()  # held by the thread that drives the consensus
         self._given = False  # something, since that one began
-        self._bell = Wait()
+        self._turned = 0.0  # when that was
         self._stopped: str | None = None  # why
+        self.failure: str | None = None  # the same, if nobody has asked for it
+        self.on_failure: Callable[[], object] = int  # called then
         self._listed = threading.Condition()  # the members have changed
         self._known: tuple[Members, Members] | None = None  # newest and committed
         self.left = False  # the others have removed this node
@@ -72,7 +73,7 @@ class Node:
         try:
             journal = Journal(self._disk)
             refuse_other(journal.members()[1].version)
-            self.state = State(data_dir, settings, self.name, members, start, self._applied)
+            self.state = State(data_dir, settings, self.name, members, start, self.writes.applied)
         except BaseException:
             self._disk.close()
             raise
@@ -88,14 +89,19 @@ class Node:
         )  # fmt: skip
         self._consensus.membership.reports[self.name] = self.roster.about
         self.taken_in = bool(self.members.all)
-        self._thread = threading.Thread(target=self._run, name="velocity-node", daemon=True)
-        self._thread.start()
+        self._threads = [
+            threading.Thread(target=self._run, name="velocity-node", daemon=True),
+            threading.Thread(target=self._attend, name="velocity-clerk", daemon=True),
+        ]
+        for thread in self._threads:
+            thread.start()
 
     def close(self) -> None:
         """Stop, and leave the others in peace. Idempotent."""
         self._stop("the database is closed: open it again")
-        if threading.current_thread() is not self._thread:
-            self._thread.join()
+        for thread in self._threads:
+            if thread is not threading.current_thread():
+                thread.join()
         with self._driving:
             pass  # another thread may have begun a turn just before
         self.links.close()
@@ -125,13 +131,23 @@ class Node:
         if peer in self.replica.members.left:
             raise FrameError(f"node {peer!r} has left the cluster")  # it asks again, and is told
         self.roster.hear(peer, message.get("time"))
-        if message["type"] != "alive":
+        if message["type"] != "alive" and self._stopped is None:
             self._inbox.append((self._consensus.receive, (peer, message)))
-            self._drive(wait=False)
+            if not self._can_wait(message):
+                self._drive(wait=False)
+
+    def _can_wait(self, message: dict[str, Any]) -> bool:
+        """Whether the next turn is soon enough: it confirms what a majority has already."""
+        return bool(
+            message["type"] == "next_node_idx"
+            and message["success"]
+            and message["next_node_idx"] <= self._consensus.raftCommitIndex + 1
+            and not self._consensus.barriers.rounds
+        )
 
     @property
     def leader(self) -> str | None:
-        return self._consensus.elections.leader()
+        return None if self.failure else self._consensus.elections.leader()
 
     @property
     def term(self) -> int:
@@ -170,48 +186,28 @@ class Node:
                 self._listed.wait(AGAIN / 5)
 
     def write(self, payload: bytes, timeout: float) -> Reply:
-        """The reply to a call that all nodes execute. payload: CALL_MAX bytes at most. Raises
-        UnavailableError."""
-        self._refuse_left()
-        call = Call(payload)
-        self._waiting.append(call)
-        self._refuse_stopped()  # who stops it from here on ends the wait
-        if self._may_propose():
-            self._wake()
-        self._awake.wait(call, timeout)
-        if not call.answered:
-            raise self._loss_of(call)
-        return call.reply
+        """What a call gives or raises that all nodes execute. payload: CALL_MAX bytes at most.
+        Raises UnavailableError."""
+        call = Call(payload, None, Wait())
+        self.submit(self.writes, call)
+        self.writes.look()
+        return _wait_for(call, self.writes, timeout)
 
-    def submit(self, call: ServedCall) -> None:
-        """The same without waiting. `go` has the node look at it."""
-        self._waiting.append(call)
-        if self.left or self._stopped is not None:
-            self._release()
+    def submit(self, kind: Proposals | Readers, call: Call) -> None:
+        """Begin a write or a read. `go` has the node look at it."""
+        kind.waiting.append(call)
+        if self.left or self._stopped is not None:  # who stops it from here on ends the wait
+            kind.lose([call])
 
     def go(self) -> None:
-        if self._may_propose():
+        if self.reads.waiting or self.writes.are_due():
             self._drive(wait=False)
 
-    def _loss_of(self, call: Call) -> VelocityError:
-        """Why a call gets no reply."""
-        if self._stopped is not None:
+    def _loss(self, outcome: str) -> VelocityError:
+        """Why a call gets no other reply."""
+        if self._stopped is not None and not (self.left or self.failure):
             return DatabaseClosedError(self._stopped)
-        try:
-            self._waiting.remove(call)
-            return self.unavailable("not-applied")
-        except ValueError:
-            return self.unavailable("unknown")  # it is in an entry, which may yet be applied
-
-    def _lose(self, calls: Iterable[Call]) -> None:
-        """They get no reply."""
-        served = [call for call in calls if isinstance(call, ServedCall) and not call.answered]
-        for lost in served:
-            lost.reply, lost.answered = Failure(self._loss_of(lost)), True
-        send_replies(served)
-        for call in calls:
-            if call.place is None:
-                call.end()
+        return self.unavailable(outcome)
 
     def has_all(self) -> bool:
         """Whether this node certainly has all that was acknowledged before, so that a read need not
@@ -221,51 +217,23 @@ class Node:
     def barrier(self, timeout: float, document: Any = None) -> None:
         """Return when this node has all that was acknowledged before, or with a document, all of
         that. Raises UnavailableError."""
-        self._refuse_left()
-        if self.has_all():
-            return
-        seen = Wait()
-        done: list[bool] = []
-        numbers: list[int] = []
-
-        def finish() -> None:
-            done.append(True)
-            seen.end()
-
-        self._seeing.add(seen)
-        self._refuse_stopped()  # who stops it from here on ends the wait
-        mode = "lease" if document is None or self._consensus.leads else "quorum"
-        read = self._consensus.barriers.read
-        self._do(lambda: numbers.append(read(finish, mode, document)))
-        seen.wait(timeout)
-        self._seeing.discard(seen)
-        if not done:
-            self._do(lambda: self._consensus.barriers.forget(numbers[0]))
-            self._refuse_stopped()
-            raise self.unavailable("not-applied")
+        if not self.has_all():
+            call = Call(document, None, Wait())
+            self.submit(self.reads, call)
+            self._bell.end()
+            _wait_for(call, self.reads, timeout)
 
     def _do(self, call: Callable[..., Any], *values: Any) -> None:
         self._inbox.append((call, values))
-        self._wake()
-
-    def _wake(self) -> None:
-        """Have the node's thread look at what was given to it."""
         self._bell.end()
-
-    def _look(self) -> None:
-        """All who got their replies are awake, and some may have called again."""
-        if self._waiting:
-            self._wake()
 
     def _refuse_stopped(self) -> None:
         if self._stopped is not None:
             raise DatabaseClosedError(self._stopped)
 
-    def _refuse_left(self) -> None:
-        if self.left:
-            raise self.unavailable("not-applied")
-
     def unavailable(self, outcome: str) -> UnavailableError:
+        if self.failure:
+            return NodeFailedError(self.failure, outcome)
         leader, voters = self.leader, self.members.voters
         why = f"the leader {leader!r} does not answer" if leader else "there is no leader"
         if self.left:
@@ -280,10 +248,24 @@ class Node:
 
     def _run(self) -> None:
         while self._stopped is None:
-            if not self._bell.wait(BEAT):
-                self._awake.go_on()  # in case that a thread has died instead of waking the next
-                self._give_up()
-            self._drive(wait=True)
+            if self._bell.wait(BEAT) or clock() > self._turned + BEAT / 2:
+                self._drive(wait=True)
+
+    def _attend(self) -> None:
+        """Do for tasks and clients what threads do themselves: read, and give up in time, also
+        while the driver waits for the disk."""
+        looked = 0.0
+        while self._stopped is None:
+            self._clerk_bell.wait(LATE)
+            self.reads.serve()
+            if (now := clock()) >= looked + LATE:
+                looked = now
+                for kind in (self.writes, self.reads):
+                    kind.line.go_on()  # in case that a thread has died instead of waking the next
+                    kind.lose([c for c in kind.calls() if c.until < now and not c.answered])
+        if self.failure:
+            self.links.close()  # the others take it for dead
+            self.on_failure()
 
     def _drive(self, wait: bool) -> None:
         """Do what there is to do. Without waiting, the thread that is at it does it."""
@@ -294,10 +276,10 @@ class Node:
             finally:
                 self._driving.release()
             if self._given:
-                self._wake()
+                self._bell.end()
 
     def _turn(self) -> None:
-        self._given = False
+        self._given, self._turned = False, clock()
         if self._stopped is not None:
             return
         try:
@@ -306,10 +288,13 @@ class Node:
                 call(*values)
             if self.left:
                 return
+            self.reads.ask(self._consensus)
+            if not self.writes.waiting and self.replica.has_expired() and self._consensus.leads:
+                self.writes.waiting.append(Call(EXPIRE, None, Wait(gone=True)))
             for _ in range(2):  # entries that were applied make room for others
-                self._propose()
+                self.writes.propose(self._consensus, self.replica)
                 self._consensus.tick()
-                if not self._may_propose():
+                if not self.writes.are_due():
                     break
             if (self.members, self.replica.members) != self._known:
                 self._meet()
@@ -317,7 +302,8 @@ class Node:
                 self._consensus.compact(KEPT)
         except Exception as error:
             logger.exception("node %s stops", self.name)
-            self._stop(f"node {self.name!r} has stopped: {error}")
+            self.failure = f"node {self.name!r} has stopped: {error}"
+            self._stop(self.failure)
 
     def _meet(self) -> None:
         """Have connections to the members."""
@@ -339,60 +325,19 @@ class Node:
     def _stop(self, why: str) -> None:
         self._stopped = self._stopped or why
         self._bell.end()
+        self._clerk_bell.end()
         self._release()
 
     def _release(self) -> None:
         """Nobody waits for an answer any more."""
-        self._lose(self._calls())
-        for seen in list(self._seeing):
-            seen.end()
+        for kind in (self.writes, self.reads):
+            kind.lose(kind.calls())
 
-    def _calls(self) -> list[Call]:
-        """All that have no reply yet."""
-        underway = [call for proposal in list(self._underway.values()) for call in proposal.calls]
-        return [*self._waiting, *underway]
 
-    def _give_up(self) -> None:
-        """Answer clients whose calls have taken too long. Threads look at the time themselves."""
-        served = [call for call in self._calls() if isinstance(call, ServedCall)]
-        self._lose([call for call in served if call.until < clock()])
-
-    def _may_propose(self) -> bool:
-        count, underway = len(self._waiting), len(self._underway)
-        return underway < UNDERWAY and count > 0 and not self._awake.holds_back(count, underway > 0)
-
-    def _propose(self) -> None:
-        """Put the calls that wait into an entry, and again what nobody seems to have heard."""
-        now, leads = clock(), self._consensus.leads
-        to = self._consensus.leader, self._consensus.raftCurrentTerm
-        if leads and not self._waiting and self.replica.has_expired():
-            self._waiting.append(Call(EXPIRE))
-        pack = SPOKEN[self.replica.members.version].pack_entry
-        while self._consensus.takes and self._may_propose():  # until then a call can be taken back
-            calls = [self._waiting.popleft()]
-            size = len(calls[0].payload)
-            while self._waiting and size + len(self._waiting[0].payload) < TOGETHER:
-                calls.append(self._waiting.popleft())
-                size += len(calls[-1].payload)
-            self._number += 1
-            floor = min(self._underway, default=self._number)
-            payloads = [call.payload for call in calls]
-            entry = Entry(self._session, self._number, floor, time.time_ns(), payloads)
-            self._underway[self._number] = Proposal(pack(entry), calls)
-        for number, proposal in list(self._underway.items()):
-            if self.replica.knows(self._session, number):  # a snapshot had it: its replies are lost
-                self._lose(self._underway.pop(number).calls)
-                continue
-            waits = to == proposal.to and (leads or now < proposal.again)  # its own log has it
-            if not waits and self._consensus.propose(proposal.data):
-                proposal.goes_to(to, now)
-
-    def _applied(self, entry: Entry, replies: list[Reply]) -> None:
-        ours = entry.session == self._session
-        proposal = self._underway.pop(entry.number, None) if ours else None
-        if proposal is not None:
-            calls = [call for call in proposal.calls if not call.answered]  # nor given up
-            for call, reply in zip(proposal.calls, replies):
-                call.reply, call.answered = reply, True
-            self._awake.wake(call for call in calls if call.place is None)
-            send_replies(calls)
+def _wait_for(call: Call, kind: Proposals | Readers, timeout: float) -> Reply:
+    """What a thread's call gives, or raises."""
+    if not kind.line.wait(call.request, timeout):
+        kind.lose([call])
+    if type(call.reply) is Failure:
+        raise call.reply.error
+    return call.reply

@@ -16,6 +16,7 @@ from velocity._core.errors import (
     CorruptionError,
     DatabaseClosedError,
     MemoryLimitError,
+    NotFoundError,
     QueryError,
     StorageError,
     VelocityError,
@@ -27,6 +28,7 @@ from velocity.py.cluster.members import OWN, Members
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.dictated import dictate
+from velocity.py.levels import Consistency
 from velocity.py.restore import restore
 from velocity.py.server.calls import execute, refuse_unknown
 from velocity.py.server.extra import Session
@@ -141,7 +143,7 @@ class Replica:
     # --- applying ---
 
     def apply(self, index: int, term: int, entry: Entry | None, members: Members) -> None:
-        fresh = entry is not None and (self._begun > 0 or not self._is_known(entry))
+        fresh = entry is not None and (self._begun > 0 or not self.knows(*entry[:2]))
         replies = self._execute(entry) if entry is not None and fresh else []
         self.applied, self._begun = (index, term), 0
         writes: list[tuple[Any, ...]] = [("put", self._own, AT, self._state(), None, None)]
@@ -155,13 +157,10 @@ class Replica:
         if entry is not None and fresh:
             self._hears(entry, replies)
 
-    def _is_known(self, entry: Entry) -> bool:
-        """Whether the same entry was applied before: a node sends it again when it is not sure."""
-        life = self._sessions.get(entry.session)
-        return life is not None and (entry.number < life.floor or entry.number in life.seen)
-
     def knows(self, session: int, number: int) -> bool:
-        return self._is_known(Entry(session, number, 0, 0, ()))
+        """Whether that entry was applied before: a node sends it again when it is not sure."""
+        life = self._sessions.get(session)
+        return life is not None and (number < life.floor or number in life.seen)
 
     def _remember(self, entry: Entry) -> list[tuple[Any, ...]]:
         """The writes that store that the entry is known."""
@@ -222,6 +221,19 @@ class Replica:
                 if any(may_change(call, *document) for call in calls):
                     return row.term, row.at
         return None
+
+    def one_document(self, name: str, id: Any) -> tuple[str, str] | None:
+        """What a read by id is about, if its collection is a quorum one."""
+        try:
+            collection = self.db.collection(name)
+        except NotFoundError:
+            return None
+        if not isinstance(id, str) or collection.consistency is not Consistency.QUORUM:
+            return None
+        # What is no id must raise here, not on all nodes. The document itself is left alone, or the
+        # cache would take it for one that is read often.
+        self._own.get(id)
+        return name, id
 
     def state_of(self, document: Any) -> int:
         name, id = document

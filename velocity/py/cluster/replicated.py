@@ -6,14 +6,16 @@ import functools
 import inspect
 import time
 from collections.abc import Mapping, Sequence
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.errors import ConsistencyError, ReadOnlyError, UnavailableError
 from velocity._core.foreign import Default
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.database import RemoteDatabase
-from velocity.py.client.hot import WRITES, Documents
+from velocity.py.client.hot import WRITES, Documents, as_method
 from velocity.py.client.pool import Line, Pool
+from velocity.py.clocks import steady_clock
+from velocity.py.cluster.calls import Call
 from velocity.py.cluster.node import CALL_MAX, Node
 from velocity.py.cluster.replica import Failure
 from velocity.py.collection import Collection
@@ -26,6 +28,9 @@ from velocity.py.signatures import method_signature
 from velocity.py.watch import ChangeEvent, Watch
 from velocity.py.wire.methods import READS
 from velocity.py.wire.values import MARKED, decoded, encoded
+
+if TYPE_CHECKING:
+    from velocity.py.mirror import Runner
 
 # These choose among documents that match, in an order that each node may have for itself.
 CHOOSING, LIMITED = {"find_one_and_delete", "find_one_and_update"}, {"delete_where", "update_where"}
@@ -50,8 +55,10 @@ class _Documents:
     """Takes the place of client/hot.py, which speaks with a server's core. Writes of documents are
     most of what a log has, so they go there in few steps."""
 
+    IN_TASKS = Documents.IN_TASKS - {"get"}
+
     def __init__(self, collection: ReplicatedCollection) -> None:
-        self._collection, self._write = collection, collection._replicated._write_message
+        self._collection, self._db = collection, collection._replicated
         named = [collection._name, collection._number]
         heads = {verb: encoded({"method": verb, "collection": named}) for verb in WRITES}
         # A message begins with the count of its fields: one more follows.
@@ -59,15 +66,30 @@ class _Documents:
         self._heads_named = {verb: b"\x04" + head[1:] for verb, head in heads.items()}
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        if verb == "update":  # the core's call takes the time to live by its place
-            args, kwargs = args[:2], {"ttl": args[2]}
         if verb not in self._heads:
             return self._collection._call(verb, *args, **kwargs)
-        rest: dict[str, Any] = {"args": list(args)}  # last, as in _call
-        if kwargs:
-            rest = {"kwargs": kwargs, **rest}
-        head = (self._heads_named if kwargs else self._heads)[verb]
-        return self._write(head, rest)
+        return self._db._write_message(self._message(verb, args, kwargs))
+
+    async def ask_in_task(
+        self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Any:
+        """The same of a write, for which no thread waits."""
+        db, node, loop = self._db, self._db._node, runner.loop()
+        future, until = loop.create_future(), steady_clock() + db._config.timeout
+        node.submit(node.writes, Call(self._message(verb, args, kwargs), loop, future, until))
+        node.writes.look()
+        reply = await future
+        db._writes.count += 1
+        if type(reply) is Failure:
+            raise reply.error
+        return reply
+
+    def _message(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        args, kwargs = as_method(verb, args, kwargs)
+        if kwargs:  # before the others, as in _call
+            rest = self._db._encoded({"kwargs": kwargs, "args": [*args]})
+            return self._heads_named[verb] + rest[1:]
+        return self._heads[verb] + self._db._encoded({"args": [*args]})[1:]
 
 
 class ReplicatedCollection(RemoteCollection):
@@ -164,13 +186,9 @@ class ReplicatedDatabase(RemoteDatabase):
 
     def _one_document(self, method: str, collection: Any, args: Sequence[Any]) -> Any:
         """What a read of a quorum collection is about, if that is one document."""
-        if method not in BY_ID or not args or not isinstance(args[0], str):
+        if method not in BY_ID or not args:
             return None
-        db = self._node.replica.db
-        if collection.name not in db or db[collection.name].consistency is not Consistency.QUORUM:
-            return None
-        db[collection.name].get(args[0])  # what is no id must raise here, not on all nodes
-        return collection.name, args[0]
+        return self._node.replica.one_document(collection.name, args[0])
 
     def _chosen(
         self, method: str, collection: Any, args: Sequence[Any], kwargs: Mapping[str, Any]
@@ -206,22 +224,19 @@ class ReplicatedDatabase(RemoteDatabase):
 
     def _write(self, call: dict[str, Any]) -> Any:
         refuse_unknown(call["method"], call.get("collection"))
-        return self._write_message(b"", call)
+        return self._write_message(self._encoded(call))
 
-    def _write_message(self, head: bytes, rest: dict[str, Any]) -> Any:
-        """head: the beginning of a call's message, before the fields of `rest`."""
-        message = encoded(rest, self._engine.default, CALL_MAX)
-        if head:
-            message = head + message[1:]
-        if MARKED in message:
+    def _encoded(self, fields: dict[str, Any]) -> bytes:
+        message = encoded(fields, self._engine.default, CALL_MAX)
+        if message.find(MARKED) >= 0:  # `in` takes longer: it tries it as a number first
             decoded(message)  # what nobody can read must raise here, not on all nodes
+        return message
+
+    def _write_message(self, message: bytes) -> Any:
         try:
-            reply = self._node.write(message, self.config.timeout)
+            return self._node.write(message, self._config.timeout)
         finally:
             self._writes.count += 1  # scans of this thread see what it wrote
-        if isinstance(reply, Failure):
-            raise reply.error
-        return reply
 
 
 @functools.cache

@@ -67,6 +67,8 @@ class Sender:
             try:
                 self._node.write(call, PATIENCE)
                 return True
+            except DatabaseClosedError:
+                raise
             except UnavailableError:  # the log takes the same twice without harm
                 continue
         return False

@@ -27,6 +27,7 @@ from velocity.py.levels import Consistency
 from velocity.py.restore import restore
 from velocity.py.wire.values import decoded, encoded
 
+_MERGE = MERGE.encode()
 NOTED = 1000  # entries after which it is stored that they held no eventual writes
 
 
@@ -36,7 +37,7 @@ def merge_call(node: str, promise: int, groups: list[Any]) -> bytes:
 
 
 def is_merge(call: bytes) -> bool:
-    return MERGE.encode() in call[:16]  # where each call has its method
+    return call.find(_MERGE, 0, 16) >= 0  # where each call has its method
 
 
 class State:
@@ -114,7 +115,7 @@ class State:
         if index > self.merger.applied[0]:
             same = self.merger.applied == self.replica.applied
             again = same and entry is not None and self.replica.knows(entry.session, entry.number)
-            has_merges = data is not None and MERGE.encode() in data  # few have, and it is quick
+            has_merges = data is not None and data.find(_MERGE) >= 0  # few have, and it is quick
             calls = entry.calls if entry is not None and has_merges and not again else ()
             self._merge(index, term, calls, members)
         if index > self.replica.applied[0]:

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable
 
 from velocity.py.waiting import Wait
-from velocity.py.wire.frames import MESSAGE_MAX, Channel, Message, framed
+from velocity.py.wire.frames import AT_ONCE, MESSAGE_MAX, Channel, Message, framed
 
 OWED_MAX = 1024  # requests that wait for other threads' answers
 
@@ -25,6 +25,7 @@ class Served(Channel):
         self._stops = stops
         self._sending = threading.Lock()
         self._frames: deque[bytes] = deque()  # of answers that wait for who sends
+        self._held = bytearray()  # answers of its own thread
         self._left = self._sent = 0  # requests that were left to other threads, and their answers
         self._settled: Wait | None = None
 
@@ -50,6 +51,19 @@ class Served(Channel):
         with self._sending:
             super().send(request, kind, payload)
         self.flush()
+
+    def send_soon(self, request: int, kind: int, payload: bytes) -> None:
+        """Answer with the next `send_held`: small answers go together."""
+        self._held += framed(request, kind, payload)
+        if len(self._held) >= AT_ONCE:
+            self.send_held()
+
+    def send_held(self) -> None:
+        if self._held:
+            held, self._held = self._held, bytearray()
+            with self._sending:
+                self.socket.sendall(held)
+            self.flush()
 
     def leave(self) -> bool:
         """Leave a request to another thread. False: there are too many, or it has TLS."""

@@ -92,6 +92,7 @@ class ThreadServer:
         self._connections: dict[socket.socket, threading.Thread] = {}
         self._shared: set[Served] = set()
         self._clients: set[Served] = set()  # those that are no other nodes
+        self._nodes: set[threading.Thread] = set()  # of the connections that are
         self._lock = threading.Lock()  # of the connections
         self._closed = False
         self._thread = threading.Thread(target=self._accept, name="velocity-serve", daemon=True)
@@ -103,7 +104,8 @@ class ThreadServer:
         return len(self._clients)
 
     def close(self) -> None:
-        """Answer what has begun, and end all connections. Idempotent."""
+        """Answer what has begun, and end all connections. Those of other nodes come last, for the
+        answers need them. Idempotent."""
         self._closed = True
         with self._lock:
             shared = list(self._shared)
@@ -111,17 +113,25 @@ class ThreadServer:
             channel.say(*_refusal())
         self._end(socket.SHUT_RD)
         with self._lock:
-            threads = [self._thread, *self._connections.values()]
+            threads = {self._thread, *self._connections.values()} - self._nodes
         join_soon(threads)
+        with self._lock:
+            nodes, self._nodes = self._nodes, set()
         self._end(socket.SHUT_RDWR)  # who does not read its answers would keep it
+        join_soon(nodes)
         self._listener.close()
 
     def _end(self, how: int) -> None:
         with self._lock:
             kept = {each.socket for each in self._shared} if how == socket.SHUT_RD else set()
+            kept |= {each for each, thread in self._connections.items() if thread in self._nodes}
             for each in {self._listener, *self._connections} - kept:
                 with contextlib.suppress(OSError):
                     socket.socket.shutdown(each, how)  # that of TLS would end it
+
+    def _stops(self) -> bool:
+        """Whether the connection of this thread is to end."""
+        return self._closed and threading.current_thread() not in self._nodes
 
     def _accept(self) -> None:
         while not self._closed:
@@ -148,7 +158,7 @@ class ThreadServer:
             secured = connection
             if self._tls is not None:
                 secured = self._tls.wrap_socket(connection.dup(), server_side=True)
-            with contextlib.closing(Served(secured, lambda: self._closed)) as channel:
+            with contextlib.closing(Served(secured, self._stops)) as channel:
                 try:
                     self._answer_all(channel, session)
                 finally:
@@ -165,7 +175,7 @@ class ThreadServer:
         finally:
             session.close()
             with self._lock:
-                del self._connections[connection]
+                self._nodes.discard(self._connections.pop(connection))
             connection.close()
 
     def _answer_all(self, channel: Served, session: Session) -> None:
@@ -173,13 +183,18 @@ class ThreadServer:
         try:
             request, kind, payload = channel.receive(HELLO_MAX)
             if kind == PEER and self._peers is not None:
+                with self._lock:
+                    if self._closed:
+                        return
+                    self._nodes.add(threading.current_thread())
                 self._peers(channel, payload)
                 return
             if kind != HELLO:
                 raise FrameError("a connection begins with HELLO")
             check_hello(payload)
             gathers = self._gathering is not None and channel.plain
-            channel.send(request, WELCOME, welcome(self._db, gathers=gathers))
+            about = welcome(self._db, gathers=gathers, gathers_reads=gathers)
+            channel.send(request, WELCOME, about)
             channel.greeted = True
             self._clients.add(channel)
             while True:
@@ -200,11 +215,12 @@ class ThreadServer:
             channel.shared = True
             with self._lock:
                 self._shared.add(channel)
-        if self._closed:
-            channel.send(request, *_refusal())
-            return
-        gathered = gathering is not None and gathering.begin(payload, channel, request)
-        if gathering is not None and not (gathered and channel.has_next()):
-            gathering.go()
-        if not gathered:
-            channel.send(request, *answer(self._db, payload, session))
+        closed = self._closed
+        if gathering is not None:
+            gathered = not closed and gathering.begin(payload, channel, request)
+            if not (gathered and channel.has_next()):
+                channel.send_held()
+                gathering.go()
+            if gathered:
+                return
+        channel.send(request, *(_refusal() if closed else answer(self._db, payload, session)))

@@ -70,10 +70,13 @@ class Channel:
 
     def send(self, request: int, kind: int, payload: bytes) -> None:
         if len(payload) <= PIECE:
-            self.socket.sendall(framed(request, kind, payload))
+            self.write(framed(request, kind, payload))
             return
         for piece in _pieces(request, kind, payload):
-            self.socket.sendall(piece)
+            self.write(piece)
+
+    def write(self, frames: bytes | memoryview) -> None:
+        self.socket.sendall(frames)
 
     def write_now(self, frames: bytes) -> bytes:
         """Send what goes without waiting; what is left. Not for TLS."""
@@ -93,7 +96,7 @@ class Channel:
         self.begun = bool(self._come)
         request, kind, flags, payload = self._frame(most)
         if not flags & MORE:
-            return Message(request, kind, payload)
+            return tuple.__new__(Message, (request, kind, payload))  # in a third of the time
         pieces, size = [payload], len(payload)
         while flags & MORE:
             again, same, flags, payload = self._frame(most)
@@ -112,7 +115,7 @@ class Channel:
         if len(come) < HEADER.size:
             self._gather(HEADER.size)
         size, request, kind, flags, zero = HEADER.unpack_from(come)
-        if not REST <= size <= min(FRAME_MAX, REST + most) or flags & ~MORE or zero:
+        if not REST <= size <= FRAME_MAX or size > REST + most or flags & ~MORE or zero:
             raise FrameError("what came is no frame of VelocityDB")
         end = HEADER.size - REST + size
         if len(come) < end:

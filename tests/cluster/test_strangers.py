@@ -1,0 +1,70 @@
+"""A node with TLS refuses who does not belong to it, logs that, and serves on."""
+
+from __future__ import annotations
+
+import contextlib
+import select
+import socket
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+pytest.importorskip("pysyncobj")
+
+import velocity  # noqa: E402
+from support.clusters import free_ports, until  # noqa: E402
+from velocity import ClusterConfig, TLSConfig  # noqa: E402
+from velocity.py.cli import main  # noqa: E402
+
+HOST = "127.0.0.1"
+
+
+def relay(listener, port):
+    """Pass one connection on; all that its client has sent."""
+    sent = b""
+    with listener.accept()[0] as client, socket.create_connection((HOST, port)) as server:
+        while data := (source := select.select([client, server], [], [])[0][0]).recv(1 << 16):
+            sent += data if source is client else b""
+            (server if source is client else client).sendall(data)
+    return sent
+
+
+def say(port, data, context=None):
+    """Until the node ends the connection."""
+    with contextlib.suppress(OSError), socket.create_connection((HOST, port)) as plain:
+        with context.wrap_socket(plain, server_hostname=HOST) if context else plain as connected:
+            connected.sendall(data)
+            while connected.recv(1 << 16):
+                pass
+
+
+def test_strangers_are_refused(tmp_path, caplog):
+    for authority in ("ours", "theirs"):
+        assert main(["cluster", "init-certs", str(tmp_path / authority), f"n1={HOST}", f"n2={HOST}"]) == 0
+
+    def tls(name, by="ours"):
+        return TLSConfig(tmp_path / "ours/ca.pem", tmp_path / by / f"{name}.pem", tmp_path / by / f"{name}.key")
+
+    port, other = free_ports(2)
+    address = f"{HOST}:{port}"
+    with velocity.open(tmp_path / "n1", cluster=ClusterConfig("n1", address, tls=tls("n1")), timeout=60) as db:
+        db.create_collection("jobs", consistency="strong")
+        with socket.create_server((HOST, 0)) as listener, ThreadPoolExecutor() as threads:
+            recorded = threads.submit(relay, listener, port)
+            with velocity.connect(f"{HOST}:{listener.getsockname()[1]}", tls=tls("n2"), timeout=60) as client:
+                client["jobs"].put("a", {})
+        strangers = {
+            "replayed frames": (recorded.result(), None),
+            "no certificate": (b"x", ssl.create_default_context(cafile=tmp_path / "ours/ca.pem")),
+            "another authority": (b"x", tls("n2", "theirs").for_client()),
+            "garbage": (b"\xff" * 100, tls("n2").for_client()),
+        }
+        for stranger in strangers.values():
+            caplog.clear()
+            say(port, *stranger)
+            until(lambda: "a connection was" in caplog.text)
+        with velocity.open(tmp_path / "n2", cluster=ClusterConfig("n2", f"{HOST}:{other}", {"n1": address}, tls=tls("n2"))):
+            until(lambda: "'n2' is no node of this cluster" in caplog.text)
+        with velocity.connect(address, tls=tls("n2"), timeout=60) as client:
+            assert client["jobs"].put("a", {}) == 2

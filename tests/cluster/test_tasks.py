@@ -1,0 +1,81 @@
+"""velocity.aio on a node and as its client: calls about one document take no thread, and the loop never waits."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+import pytest
+
+pytest.importorskip("pysyncobj")
+
+import velocity  # noqa: E402
+from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
+from velocity import aio  # noqa: E402
+
+TASKS = 100
+
+
+@contextlib.asynccontextmanager
+async def opened(cluster, client):
+    """The database of the tasks, and the node n1."""
+    config = cluster.config("n1")
+    async with contextlib.AsyncExitStack() as stack:
+        db = await stack.enter_async_context(aio.open(config.data_dir, cluster=config.cluster, **cluster.settings))
+        node = db._sync._node
+        if client:
+            db = await stack.enter_async_context(aio.connect(config.cluster.listen, timeout=60))
+        yield db, node
+
+
+@pytest.mark.parametrize("client", [False, True], ids=["embedded", "client"])
+def test_many_are_in_flight_and_each_gets_its_own_answer(tmp_path, client):
+    async def work(jobs, id):
+        assert await jobs.insert(id, {"n": 0}) == 1
+        with pytest.raises(velocity.DuplicateKeyError, match=f"'{id}'"):
+            await jobs.insert(id, {})
+        with pytest.raises(velocity.SchemaError):
+            await jobs.put(id, {"n": object()})
+        assert await jobs.update(id, {"id": id}, ttl=3600) == 2
+        assert await jobs.update(id, {"$inc": {"n": 1}}) == 3
+        assert (await jobs.compare_and_swap(id, {"n": 1}, {"n": 2})).success
+        assert (await jobs.get(id)).fields == {"n": 2, "id": id}
+        assert await jobs.replace(id, fields={}, consistency="strong") == 5
+        assert await jobs.delete(id) is True
+        assert await jobs.get(id, work) is work
+
+    async def main():
+        async with opened(Cluster(tmp_path, 1, timeout=60), client) as (db, node):
+            jobs = await db.create_collection("jobs", consistency="strong")
+            await jobs.put("a", {})
+            with disk_stands_still("/journal/") as waits:
+                first = asyncio.create_task(db.put("jobs", "a", {}))
+                await asyncio.to_thread(waits.wait)
+                given_up, *tasks = [asyncio.create_task(work(jobs, f"j{n}")) for n in range(TASKS)]
+                await asyncio.to_thread(until, lambda: len(node.writes.calls()) > TASKS)
+                given_up.cancel()
+            await asyncio.gather(first, *tasks)
+            assert await jobs.keys() == ["a", "j0"]
+
+    asyncio.run(main())
+
+
+def test_without_a_majority_they_end_in_time(tmp_path):
+    with Cluster(tmp_path, 2, storage_mode="memory-first", timeout=60) as cluster:
+        cluster.nodes["n1"].create_collection("jobs", consistency="strong")
+    cluster.settings["timeout"] = 0.05
+
+    async def main(client):
+        async with opened(cluster, client) as (db, _):
+            jobs = db["jobs"]
+            for call in (jobs.get("a"), db.get("jobs", "a"), jobs.put("a", {}), jobs.get("a")):
+                went_on = asyncio.Event()
+                asyncio.get_running_loop().call_soon(went_on.set)
+                with pytest.raises(velocity.UnavailableError, match="a majority") as error:
+                    await call
+                assert error.value.outcome == "not-applied" and went_on.is_set()
+        with pytest.raises(velocity.DatabaseClosedError):
+            await jobs.put("a", {})
+
+    for client in (False, True):
+        asyncio.run(main(client))

@@ -1,0 +1,34 @@
+"""`velocity` on a disk that is as each line of the standard input says: "full", "slow" or "good"."""
+
+from __future__ import annotations
+
+import errno
+import os
+import sys
+import threading
+import time
+
+from velocity._core import engine
+from velocity.py.cli import main
+
+SLOW = 0.05  # seconds that a sync takes longer
+
+
+def slowly(point, path, to, done, error):
+    if point == "sync" and not done:
+        time.sleep(SLOW)
+
+
+def obey():
+    while state := os.read(0, 100).decode().strip():
+        engine.file_watch(slowly if state == "slow" else None)
+        if state == "full":
+            engine.fault_set("sync", 0, errno.ENOSPC)
+        else:
+            engine.fault_clear()
+        print(state, flush=True)
+
+
+if __name__ == "__main__":
+    threading.Thread(target=obey, daemon=True).start()
+    sys.exit(main(sys.argv[1:]))
