@@ -13,7 +13,7 @@ SOURCES := setup.py $(filter-out $(wildcard velocity/_core/*.html), \
 	$(wildcard $(foreach at,* */*,$(addprefix velocity/_core/$(at).,c h pyx pxd pxi))))
 BUILT := build/.built
 
-.PHONY: build demo cluster-demo test handles crash debug asan tsan freethreaded fuzz soak replacing bench lint docs wheel sdist clean
+.PHONY: build demo cluster-demo test handles crash debug asan tsan freethreaded fuzz soak replacing simulate bench lint docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -65,11 +65,12 @@ test: build $(VENV)/.test
 	$(PYTEST) -n $(shell expr $(JOBS) + 1) --modes=some $(ARGS)
 
 # The tests of the API on databases that are served, on shared ones and on clusters: docs/testing.md.
+TESTS ?= tests/api
 handles: build $(VENV)/.test
-	$(PYTEST) tests/api --handles=served $(ARGS)
-	$(PYTEST) tests/api --handles=shared -k "not memory-only" $(ARGS)
+	$(PYTEST) $(TESTS) --handles=served $(ARGS)
+	$(PYTEST) $(TESTS) --handles=shared -k "not memory-only" $(ARGS)
 	for level in strong quorum eventual strong-client quorum-client eventual-client; do \
-		$(PYTEST) tests/api --handles=$$level -n $(shell expr 3 \* $(JOBS)) \
+		$(PYTEST) $(TESTS) --handles=$$level -n $(shell expr 3 \* $(JOBS)) \
 		-k "not memory-only and not memory-first and not hybrid" $(ARGS) || exit 1; done
 
 # Many crash states under the log, and each call on files failing in turn: see docs/durability.md.
@@ -95,6 +96,12 @@ soak: build $(VENV)/.test
 # Ten minutes in which nodes of a cluster are killed and replaced: docs/testing.md. Needs Go.
 replacing: build $(VENV)/.test build/porcupine
 	PYTHONPATH=tests $(PY) -m support.replacing $(ARGS)
+
+# Schedules of a cluster in the simulation, shared among the processors: docs/testing.md.
+SCHEDULES ?= 100000
+simulate: build $(VENV)/.cluster
+	seq 1 500 $(SCHEDULES) | xargs -P $(JOBS) -I SEED \
+		$(PY) -m velocity simulate --seed SEED --schedules 500 $(ARGS)
 
 build/porcupine: $(wildcard tests/porcupine/*)
 	cd tests/porcupine && go build -o ../../$@ .

@@ -34,17 +34,27 @@ def test_rare_faults_are_caught_by_their_scenes(name):
     assert play(name, planted=True)
 
 
-OFTEN = (
-    "ack_before_disk", "leader_counts_before_disk", "local_reads", "cut_without_conflict",
-    "log_cut_before_state", "index_apart_from_data", "session_forgotten",
-    "reads_before_settled", "reads_without_lease", "seat_stays_empty", "leader_removes_itself", "seat_changes_hands_at_once",
-)  # fmt: skip
+# Each with a seed that catches it. A change of the consensus changes the schedules: then later ones are tried.
+OFTEN = {
+    "ack_before_disk": 1,
+    "leader_counts_before_disk": 60,
+    "local_reads": 1,
+    "cut_without_conflict": 2,
+    "log_cut_before_state": 6,
+    "index_apart_from_data": 6,
+    "session_forgotten": 7,
+    "reads_before_settled": 1,
+    "reads_without_lease": 26,
+    "seat_stays_empty": 4,
+    "leader_removes_itself": 4,
+    "seat_changes_hands_at_once": 65,
+}
 
 
 @pytest.mark.parametrize("name", OFTEN)
 def test_common_faults_are_caught_by_random_schedules(name):
     with pytest.raises((BrokenPromise, CorruptionError, IndexError)):
-        for seed in range(1, 200):
+        for seed in range(OFTEN[name], OFTEN[name] + 400):
             world_with(name)(3, seed).run(1500)
 
 
