@@ -130,6 +130,8 @@ def test_fields_are_left_out(db):
             some.to_arrow(wrong)
     with pytest.raises(velocity.QueryError, match="of one path"):
         some.column("-a")
+    some.update("x", {"-a": 3})
+    assert some.to_arrow(["-a", "b"]).column_names == ["_id", "-a", "b"]
 
 
 def test_data_frame(users):

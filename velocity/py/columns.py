@@ -8,7 +8,7 @@ pyarrow and pandas are imported at the first use. Any thread may call.
 from __future__ import annotations
 
 import importlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -42,6 +42,9 @@ class Columns(ColumnsBase):
             raise QueryError(f"path: {path!r}: a column is of one path; to_arrow leaves fields out")
         return numpy_array(numpy, data)
 
+    def _has_values(self, path: str) -> bool:
+        return self._columns([path], None)[0].met not in (0, NULL)
+
     def _chosen(self, filter: Mapping[str, Any]) -> Columns:
         """A collection in memory of the documents that match a filter that speaks of "_id", which
         the encoded documents do not hold."""
@@ -62,7 +65,7 @@ class Columns(ColumnsBase):
         together in Arrow.
         """
         pyarrow, numpy = needed("pyarrow", "arrow"), needed("numpy", "arrow")
-        paths, left_out = _wanted_columns(fields)
+        paths, left_out = _wanted_columns(fields, self._has_values)
         source = self
         if isinstance(filter, Mapping) and names_id(filter):
             source, filter = self._chosen(filter), None
@@ -110,7 +113,9 @@ class Columns(ColumnsBase):
         return self.to_arrow().__arrow_c_stream__(requested_schema)
 
 
-def _wanted_columns(fields: Any) -> tuple[list[str | None] | None, list[str]]:
+def _wanted_columns(
+    fields: Any, is_field: Callable[[str], bool]
+) -> tuple[list[str | None] | None, list[str]]:
     """The paths to read, None for all, and the names of the columns to leave out."""
     if fields is None:
         return None, []
@@ -123,8 +128,9 @@ def _wanted_columns(fields: Any) -> tuple[list[str | None] | None, list[str]]:
         left_out = [path for path in named if not fields[path]]
         kept = [path for path in named if fields[path] and path != ID]
     else:
-        left_out = [path[1:] for path in named if path.startswith("-")]
-        kept = [path for path in named if not path.startswith("-") and path != ID]
+        signed = [path for path in named if path.startswith("-") and not is_field(path)]
+        left_out = [path[1:] for path in signed]
+        kept = [path for path in named if path not in signed and path != ID]
     if kept and left_out not in ([], [ID]):
         raise QueryError("fields: names either fields to keep or, with '-', to take out")
     for path in left_out:
