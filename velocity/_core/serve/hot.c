@@ -173,7 +173,7 @@ vel_status hot_check_body(const uint8_t *body, size_t size, const vel_names *nam
                           const char **why) {
     size_t where;
     vel_status status = body_validate(body, size, names_count(names), &where, why);
-    if (status || names_right(body, body + size, names, true)) return status;
+    if (status || !where || names_right(body, body + size, names, true)) return status;
     return refuse(why, "a name written out that has a number");
 }
 

@@ -6,7 +6,10 @@ bool ascii_valid(const uint8_t *s, size_t size) {
     const uint8_t *end = s + size;
     uint64_t high = 0;
     for (; end - s >= 8; s += 8) high |= load_u64(s);
-    for (; s < end; s++) high |= *s;
+    /* The last word may overlap the one before. */
+    if (size >= 8) high |= load_u64(end - 8);
+    else if (size >= 4) high = load_u32(s) | load_u32(end - 4);
+    else if (size) high = s[0] | s[size / 2] | end[-1];
     return !(high & 0x8080808080808080u);
 }
 

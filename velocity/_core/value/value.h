@@ -164,7 +164,7 @@ VEL_INLINE vel_status fields_next(vel_fields *it, vel_field *out) {
 
 /* Check everything: bounds, tags, counts, shortest forms, UTF-8, depth, no trailing bytes, name
  * numbers in 1..name_count, no name twice. Returns VEL_OK, or VEL_E_CORRUPT with the byte offset in
- * *where and a static text in *why. */
+ * *where and a static text in *why. With VEL_OK *where is 0 unless a name is written out. */
 vel_status body_validate(const uint8_t *body, size_t size, uint32_t name_count, size_t *where,
                          const char **why);
 

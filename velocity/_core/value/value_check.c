@@ -90,6 +90,14 @@ static const uint8_t *check_value(checker *c, const uint8_t *p, const uint8_t *e
     }
 }
 
+/* The same, without a call for small ints and short strings. */
+VEL_INLINE const uint8_t *check_field_value(checker *c, const uint8_t *p, const uint8_t *end,
+                                            int depth) {
+    const uint8_t *next = p < end && *p >= TAG_SHORT ? value_skip(p, end) : NULL;
+    if (next && ascii_valid(p + 1, (size_t)(next - p - 1))) return next;
+    return check_value(c, p, end, depth);
+}
+
 static bool names_unique(checker *c, const uint8_t *body, const uint8_t *end) {
     vel_lookup names;
     vel_fields it;
@@ -121,12 +129,13 @@ static const uint8_t *check_body(checker *c, const uint8_t *p, const uint8_t *en
         ascending = ascending && number > last;
         last = number;
         if (!number) {
+            c->where = (size_t)(at - c->base);
             p = varint_read(p, end, &name_size);
             if (!p || (size_t)(end - p) < name_size || !utf8_valid(p, name_size))
                 return reject(c, at, "a bad field name");
             p += name_size;
         }
-        p = check_value(c, p, end, depth);
+        p = check_field_value(c, p, end, depth);
         if (!p) return NULL;
     }
     if (p != end) return reject(c, p, "bytes after the last field");
@@ -137,8 +146,9 @@ vel_status body_validate(const uint8_t *body, size_t size, uint32_t name_count, 
                          const char **why) {
     checker c = {.base = body, .name_count = name_count};
     if (size > BODY_SIZE_MAX) reject(&c, body + BODY_SIZE_MAX, "a document over 16 MiB");
-    else if (check_body(&c, body, body + size, 0)) return VEL_OK;
+    bool valid = !c.why && check_body(&c, body, body + size, 0);
     *where = c.where;
+    if (valid) return VEL_OK;
     *why = c.why;
     return VEL_E_CORRUPT;
 }
