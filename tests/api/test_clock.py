@@ -56,6 +56,7 @@ def test_a_session_in_the_future(mode, tmp_path, clock):
         db["users"].put("newer", {})
         assert is_right(db["users"]["newer"])
     with velocity.open(tmp_path, storage_mode=mode) as db:
+        assert "the clock was ahead" in db.health().checks["clock"]
         assert sorted(db["users"]) == ["new", "newer", "u0", "u1", *(f"u{n}" for n in range(3, 9))]
 
 

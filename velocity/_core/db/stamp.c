@@ -10,6 +10,7 @@ static bool are_ahead(const vel_stamps *s, int64_t now) {
 }
 
 int64_t stamp_set_back(vel_engine *e) {
+    engine_requires_lock(e);
     vel_stamps *s = &e->stamps;
     if (e->options.steady) return s->last;
     int64_t now = clock_wall_ns();  /* the caller read it before it waited */
@@ -23,6 +24,7 @@ int64_t stamp_set_back(vel_engine *e) {
 }
 
 bool stamp_forget_cleaned(vel_engine *e) {
+    engine_requires_lock(e);
     int64_t now = clock_wall_ns();
     bool ahead = are_ahead(&e->stamps, now);
     for (uint32_t i = 0; ahead && i < e->log.count; i++) {
@@ -34,6 +36,9 @@ bool stamp_forget_cleaned(vel_engine *e) {
 }
 
 int64_t stamp_future(const vel_engine *e) {
+    engine_requires_lock(e);
     int64_t newest = e->stamps.last > e->stamps.future ? e->stamps.last : e->stamps.future;
+    for (uint32_t i = 0; i < e->log.count; i++)
+        if (e->log.list[i]->max_stamp > newest) newest = e->log.list[i]->max_stamp;
     return newest - clock_wall_ns() > STAMP_AHEAD_MAX ? newest : 0;
 }
