@@ -60,7 +60,6 @@ class Ours:
             self.users = self.database.create_collection("users")
             for fields in ("age", ["state", "-priority"], "email"):
                 self.users.create_index(fields)
-            list(self.users.scan(limit=1))  # the ids in order, too
 
     def put_all(self, numbers: range) -> None:
         self.users.put_many((document_id(number), document(number)) for number in numbers)
@@ -206,12 +205,14 @@ STORES: dict[str, Callable[[Path], Store]] = {
 
 
 def fill(store: Store, count: int) -> dict[str, Any]:
-    start = time.process_time()
+    start, most = time.process_time(), 0
     for first in range(0, count, BATCH):
         store.put_all(range(first, min(first + BATCH, count)))
+        if first % (10 * BATCH) == 0:
+            most = max(most, private_bytes())
     seconds = time.process_time() - start
     store.close()
-    return {"seconds": seconds}
+    return {"seconds": seconds, "private": most}
 
 
 def write_until_killed(store: Store, count: int) -> None:
@@ -286,16 +287,19 @@ def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
             rows.append([f"{name}, after `{end}`", *steps, f"{all[end]['private'] / 2**20:,.0f}"])
     head = ["", "open, ms", "first get", "first find", "first scan of 10", "private MB"]
     rates = [
-        [name, f"{count / all['fill']['seconds']:,.0f}", f"{all['bytes'] / count:,.0f}"]
+        [
+            name,
+            f"{count / all['fill']['seconds']:,.0f}",
+            f"{all['fill']['private'] / 2**20:,.0f}",
+            f"{all['bytes'] / count:,.0f}",
+            f"{all['close']['cold']:.1f}",
+            f"{all['kill']['worked'] / 2**20:,.0f}",
+        ]
         for name, all in results.items()
     ]
-    load = table(["", "documents loaded a second", "bytes a document"], rates)
-    worked = [
-        [name, f"{all['kill']['cold']:.1f}", f"{all['kill']['worked'] / 2**20:,.0f}"]
-        for name, all in results.items()
-    ]
-    random_work = table(["", "a cold get, µs", "private MB after random work"], worked)
-    return f"{table(head, rows)}\n\n{load}\n\n{random_work}"
+    works = ["", "loaded a second", "most private MB meanwhile", "bytes a document"]
+    works += ["a cold get, µs", "private MB after random work"]
+    return f"{table(head, rows)}\n\n{table(works, rates)}"
 
 
 def main(arguments: list[str] | None = None) -> None:

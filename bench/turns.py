@@ -116,8 +116,8 @@ def writes(db: Any, users: Any) -> Iterator[tuple[str, Operation]]:
     def swap(n: int) -> object:
         return users.compare_and_swap(f"u{n % COUNT}", {"state": STATES[n % 4]}, {"name": "x"})
 
-    yield "put, new", lambda n: users.put(f"n{next(new)}", fields(n))
     yield "put, existing", lambda n: users.put(f"u{n % COUNT}", fields(n))
+    yield "put, new", lambda n: users.put(f"n{next(new)}", fields(n))
     yield "put_many of 100", lambda n: users.put_many(
         (f"u{(n + i) % COUNT}", fields(n + i)) for i in range(100)
     )
@@ -163,6 +163,13 @@ def rows(velocity: Any, folder: Path, opened: ExitStack) -> Iterator[tuple[str, 
             yield from finding(db, users)
         for title, operation in (*writes(db, users), *large(db.create_collection("large"))):
             yield f"{mode}: {title}", operation
+    for mode in ("memory-first", "hybrid", "persistent"):
+        db = opened.enter_context(velocity.open(folder / f"bare-{mode}", storage_mode=mode))
+        users = db.create_collection("users")
+        fill(users)
+        for title, operation in (*reads(users), *writes(db, users)):
+            if title in ("get", "put, existing", "put, new"):
+                yield f"{mode}, no index: {title}", operation
 
 
 def run(operation: Operation, seconds: float, at: Iterator[int]) -> float:

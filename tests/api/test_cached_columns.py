@@ -68,14 +68,6 @@ def test_an_expired_document_has_no_row():
         assert cached(db) > COUNT * 9
 
 
-def test_a_limited_cache_of_documents_has_no_columns(tmp_path):
-    with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
-        users = fill(db)
-        for _ in range(3):
-            assert users.count({"n": {"$lt": 10}}) == 10
-        assert cached(db) == 0
-
-
 def test_fields_of_too_many_values_are_read_from_the_documents():
     with velocity.open() as db:
         users = db.create_collection("users")

@@ -48,8 +48,8 @@ def test_documents_of_other_sizes_find_room(db):
     cache = db.create_collection("cache")
     for size in (50, 5_000, 200, 300_000, 20):
         fill(cache, 3 * MEMORY // (size + 200), size, f"{size}-")
-        stored = sum(len(doc["data"]) + 100 for doc in cache.scan(prefix=f"{size}-"))
-        assert stored > MEMORY / 3, size
+        stored = sum(size + 100 for id in cache if id.startswith(f"{size}-"))  # what is read stays
+        assert stored > MEMORY / 2, size
         assert db.stats().memory_usage <= MEMORY
 
 
@@ -142,3 +142,21 @@ def test_settings_that_make_no_cache(tmp_path, monkeypatch, settings, cause):
     with pytest.raises(ConfigError, match=cause):
         velocity.open(**{"evict": True, **settings})
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("indexed", [False, True])
+def test_a_few_documents_do_not_keep_the_memory_of_their_size(indexed):
+    with velocity.open(max_memory="2MB", evict=True) as db:
+        cache, read = db.create_collection("cache"), {}
+        if indexed:
+            cache.create_index("n")
+        for size in (20, 300, 440, 900, 100, 2000, 20):
+            count = 5_000_000 // (80 + size) // 20
+            for turn in range(20):
+                for n in range(count):
+                    cache.put(f"{size}-{turn}-{n}", {"text": "x" * size, "n": n})
+                read[f"{size}-{turn}-{n}"] = size
+                assert [len(doc["text"]) for doc in cache.get_many(read)] == list(read.values())
+            assert len(cache) * (size + 100) > 1_300_000, size
+            assert cache.count({"n": {"$gte": 0}}) == len(cache)
+            assert db.stats().memory_usage <= 2**21

@@ -97,9 +97,10 @@ def test_expired_documents_that_cannot_be_removed_are_not_returned(durable):
     db = durable.open(flush_interval=3600.0)  # nothing is synced before it fails
     users = db.create_collection("users")
     users.insert("ever", {"n": 2})
-    users.insert("short", {"n": 1}, ttl=1.0)
-    expired = datetime.now(timezone.utc) + timedelta(seconds=1.0)
-    with fault("sync", errno.EIO):
+    db.flush()
+    with fault("sync", errno.EIO):  # before the write: its expiry wakes the thread that syncs
+        users.insert("short", {"n": 1}, ttl=1.0)
+        expired = datetime.now(timezone.utc) + timedelta(seconds=1.0)
         with pytest.raises(StorageError):
             db.flush()
     eventually(lambda: datetime.now(timezone.utc) > expired)

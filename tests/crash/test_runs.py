@@ -328,3 +328,14 @@ def test_a_kill_just_after_segments_were_replaced(durable):
     with Store(durable.mode, images[0]).open() as db:
         assert memory(db["jobs"])["n_1"] == EMPTY
         check(db["jobs"], expected)
+
+
+def test_the_very_first_scan_builds_nothing(durable):
+    with durable.open() as db:
+        db.create_collection("jobs").put_many((f"job{n:05}", {}) for n in range(20_000))
+    with durable.open() as db:
+        db["jobs"].delete("job00001")
+        db["jobs"].put("job", {})
+    with Store("persistent", durable.path).open() as db:
+        assert [doc.id for doc in db["jobs"].scan(limit=3)] == ["job", "job00000", "job00002"]
+        assert db.stats().extra["index_memory"] < 60_000  # all ids take 200,000

@@ -204,7 +204,7 @@ VEL_INLINE void buffer_free(vel_buffer *b) {
 }
 /* From here on large arrays are kept. */
 void buffers_keep(void);
-/* Free those that were kept, unless some were used since the last call. */
+/* Free those that were kept and not used since the last call. */
 void buffers_trim(void);
 
 /* A malloc'ed array of at least `needed` items of `size` bytes: `array` grown, by doubling.

@@ -6,21 +6,32 @@
  */
 #include "base/base.h"
 
+#include <sys/mman.h>
+
+#define PAGE_MAX ((uintptr_t)64 << 10)
 #define KEPT_COUNT 8
 #define KEPT_BYTES_MAX ((size_t)32 << 20)  /* of all together */
 
-typedef struct { uint8_t *data; size_t capacity; } array;
+typedef struct { uint8_t *data; size_t capacity; bool old; } array;
 
 /* Who finds the lock taken does without: a fork may have left it so. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static array kept[KEPT_COUNT];
 static size_t kept_count, kept_bytes;
-static bool keeping, kept_used;
+static bool keeping;
 
 void buffers_keep(void) {
 #ifndef __SANITIZE_ADDRESS__  /* which is to see who uses freed memory */
     keeping = true;
 #endif
+}
+
+/* malloc may keep the pages of an array, for the thread that had it. */
+static void array_release(array x) {
+    uintptr_t from = ((uintptr_t)x.data + PAGE_MAX - 1) & ~(PAGE_MAX - 1);
+    uintptr_t to = ((uintptr_t)x.data + x.capacity) & ~(PAGE_MAX - 1);
+    if (from < to) (void)madvise((void *)from, to - from, MADV_DONTNEED);
+    free(x.data);
 }
 
 static array kept_remove(size_t at) {
@@ -40,7 +51,6 @@ static array array_take(size_t capacity) {
             (best == KEPT_COUNT || kept[i].capacity < kept[best].capacity))
             best = i;
     if (best < KEPT_COUNT) x = kept_remove(best);
-    kept_used = true;
     pthread_mutex_unlock(&lock);
     return x;
 }
@@ -55,21 +65,22 @@ void buffer_free_array(uint8_t *data, size_t capacity) {
     size_t count = 0;
     while (kept_count == KEPT_COUNT || kept_bytes + capacity > KEPT_BYTES_MAX)
         out[count++] = kept_remove(0);
-    kept[kept_count++] = (array){data, capacity};
+    kept[kept_count++] = (array){data, capacity, false};
     kept_bytes += capacity;
-    kept_used = true;
     pthread_mutex_unlock(&lock);
-    while (count) free(out[--count].data);
+    while (count) array_release(out[--count]);
 }
 
 void buffers_trim(void) {
     array out[KEPT_COUNT];
     size_t count = 0;
     if (pthread_mutex_trylock(&lock)) return;
-    while (!kept_used && kept_count) out[count++] = kept_remove(0);
-    kept_used = false;
+    for (size_t i = kept_count; i-- > 0;) {
+        if (kept[i].old) out[count++] = kept_remove(i);
+        else kept[i].old = true;
+    }
     pthread_mutex_unlock(&lock);
-    while (count) free(out[--count].data);
+    while (count) array_release(out[--count]);
 }
 
 vel_status buffer_grow(vel_buffer *b, size_t more) {

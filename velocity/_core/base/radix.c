@@ -52,10 +52,10 @@ VEL_INLINE uint64_t string_head(const uint8_t *string, size_t depth) {
 static void insert_strings(const uint8_t *strings, radix_item *items, size_t count) {
     for (size_t i = 1; i < count; i++) {
         radix_item item = items[i];
-        const uint8_t *string = strings + item.value;
+        const uint8_t *string = radix_string(strings, item.value);
         size_t at = i;
         for (; at; at--) {
-            const uint8_t *before = strings + items[at - 1].value;
+            const uint8_t *before = radix_string(strings, items[at - 1].value);
             if (bytes_order(before + 4, load_u32(before), string + 4, load_u32(string)) <= 0) break;
             items[at] = items[at - 1];
         }
@@ -73,13 +73,14 @@ static void sort_from(const uint8_t *strings, radix_item *items, radix_item *spa
     bool ended = true;
     for (size_t i = 0; i < count; i++) {
         if (i + PREFETCH_DISTANCE < count)
-            __builtin_prefetch(strings + items[i + PREFETCH_DISTANCE].value + depth);
-        const uint8_t *string = strings + items[i].value;
+            __builtin_prefetch(radix_string(strings, items[i + PREFETCH_DISTANCE].value) + depth);
+        const uint8_t *string = radix_string(strings, items[i].value);
         items[i].key = string_head(string, depth);
         if (depth < load_u32(string)) ended = false;
     }
     if (ended) {  /* only zeros tell them apart, and of these a shorter string has fewer */
-        for (size_t i = 0; i < count; i++) items[i].key = load_u32(strings + items[i].value);
+        for (size_t i = 0; i < count; i++)
+            items[i].key = load_u32(radix_string(strings, items[i].value));
         radix_sort(items, spare, count);
         return;
     }

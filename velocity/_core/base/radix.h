@@ -15,6 +15,10 @@ void radix_sort(radix_item *items, radix_item *spare, size_t count);
 
 #define STRING_SLACK 8u  /* bytes that may be read behind the last string */
 
+/* The string at a place. With `strings` NULL places are addresses. */
+VEL_INLINE const uint8_t *radix_string(const uint8_t *strings, uint64_t place) {
+    return (const uint8_t *)((uintptr_t)strings + place);
+}
 /* Sort strings as memcmp orders them; a prefix comes before longer strings. A value is the place of
  * a string in `strings`: a u32 size, then the bytes. Keys need not be set, and are overwritten. */
 void radix_sort_strings(const uint8_t *strings, radix_item *items, radix_item *spare, size_t count);

@@ -10,6 +10,7 @@
 #define CREDIT ((uint64_t)1 << 59)   /* times 0 to 7: rounds that the record may pass unread */
 #define CREDIT_MAX (7 * CREDIT)
 #define ROOM_MAX ((uint64_t)4 << 10)  /* bytes that may be made free beyond what is needed */
+#define SLOT_BYTES 16u      /* of a table that is half full, for each record */
 #define GHOST_SET 16u       /* of each queue; both take a cache line */
 /* Records of the main queue that are passed over, at most, until one must go: where all were read
  * since their last turn, the first would otherwise go after a walk through all. */
@@ -187,12 +188,13 @@ static vel_ref queue_oldest(const vel_engine *e, cache_queue *q) {
 
 /* --- records -------------------------------------------------------------------------------- */
 
-void cache_insert(vel_engine *e, vel_ref ref, uint32_t collection_index, uint64_t hash) {
+void cache_insert(vel_engine *e, vel_collection *of, vel_ref ref, uint64_t hash) {
     engine_requires_lock(e);
     vel_cache *c = &e->cache;
     bool again = ghost_take(c, hash, slab_block_size(&e->slab, ref));
     queue_push(e, again ? &c->main : &c->small, ref,
-               table_slot_value(hash, (uint64_t)collection_index + 1));
+               table_slot_value(hash, (uint64_t)of->index + 1));
+    of->cached++;
 }
 
 void cache_replace(vel_engine *e, vel_ref old, vel_ref ref) {
@@ -207,12 +209,14 @@ void cache_replace(vel_engine *e, vel_ref old, vel_ref ref) {
         slab_block_size(&e->slab, ref) - slab_block_size(&e->slab, old);
 }
 
-void cache_remove(vel_engine *e, vel_ref ref) {
+void cache_remove(vel_engine *e, vel_collection *of, vel_ref ref) {
     engine_requires_lock(e);
     queue_remove(e, queue_of(&e->cache, cached_at(e, ref)), ref);
+    of->cached--;
 }
 
 bool cache_has(const vel_engine *e, const vel_collection *c, uint64_t slot) {
+    engine_requires_lock(e);
     vel_ref place = place_of(cached_at(e, table_slot_ref(slot)));
     return !place || *place_at(e, place) == table_slot_value(slot, (uint64_t)c->index + 1);
 }
@@ -264,6 +268,7 @@ static bool cache_leave(vel_engine *e, cache_queue *q, const turn *t, epoch_grou
     store_u64(slab_at(&e->slab, cold), (header & ~BLOCK_VISITED) | BLOCK_COLD);
     ghost_add(&e->cache, q, t->name);
     queue_remove(e, q, t->ref);
+    collection_of(e, t->name)->cached--;
     table_replace_found(&t->probe, t->position, cold);
     epoch_group_add(left, &e->limbo, &e->slab, t->ref);
     return true;
@@ -302,6 +307,12 @@ static uint32_t next_turns(vel_engine *e, bool main, cache_queue **q, turn *turn
     return queue_turns(e, *q, turns);
 }
 
+/* Bytes that count against the budget. */
+static uint64_t taken(const vel_engine *e) {
+    const vel_cache *c = &e->cache;
+    return cache_memory(c) + (c->small.count + c->main.count) * SLOT_BYTES + e->column_memory;
+}
+
 void cache_evict(vel_engine *e, uint64_t more) {
     engine_requires_lock(e);
     vel_cache *c = &e->cache;
@@ -311,11 +322,11 @@ void cache_evict(vel_engine *e, uint64_t more) {
     turn turns[CACHE_TURNS];
     epoch_group left;
     left.count = 0;
-    while (cache_memory(c) + more > c->budget) {
+    while (taken(e) + more > c->budget) {
         cache_queue *q;
         uint32_t count = next_turns(e, false, &q, turns);
         bool goes = count != 0;
-        for (uint32_t i = 0; goes && i < count && cache_memory(c) + more + room > c->budget; i++)
+        for (uint32_t i = 0; goes && i < count && taken(e) + more + room > c->budget; i++)
             goes = turn_stays(e, q, &turns[i], turn_find(e, &turns[i]), &chances) ||
                    cache_leave(e, q, &turns[i], &left);
         epoch_retire_group(&e->limbo, &e->slab, &left);
@@ -340,4 +351,39 @@ uint32_t cache_leavers(vel_engine *e, bool main, uint64_t bytes, cache_leaver *l
         }
     }
     return leaving;
+}
+
+/* --- moving --------------------------------------------------------------------------------- */
+
+/* Whether the tables lead to all records of a run: see queue_oldest. */
+static bool run_is_reached(const vel_engine *e, vel_ref ref) {
+    for (vel_ref place = ref + RUN_FIRST; place < ref + RUN_GRANULES; place++)
+        if (*place_at(e, place) && collection_of(e, *place_at(e, place))->dropped) return false;
+    return true;
+}
+
+static void run_moved(vel_engine *e, cache_queue *q, vel_ref from, vel_ref to) {
+    const run *r = run_at(e, to);
+    for (vel_ref place = from + RUN_FIRST; place < from + RUN_GRANULES; place++) {
+        turn t = {.place = place, .name = *place_at(e, place)};
+        if (!t.name) continue;
+        table_probe_begin(&collection_of(e, t.name)->table, t.name, &t.probe);
+        t.ref = table_probe_next(&t.probe, &t.position);
+        turn_find(e, &t)->home += to - from;
+    }
+    if (r->older) run_at(e, r->older)->newer = to;
+    if (r->newer) run_at(e, r->newer)->older = to;
+    if (run_ref(q->oldest - 1) == from) q->oldest += to - from;
+    if (queue_newest(q) == from) q->next += to - from;
+}
+
+void cache_move(vel_engine *e, block_mover move, void *context) {
+    engine_requires_lock(e);
+    cache_queue *queues[] = {&e->cache.small, &e->cache.main};
+    for (int i = 0; i < 2; i++) {
+        for (vel_ref ref = queue_newest(queues[i]); ref; ref = run_at(e, ref)->older) {
+            vel_ref to = run_is_reached(e, ref) ? move(context, ref) : ref;
+            if (to != ref) run_moved(e, queues[i], ref, to);
+        }
+    }
 }

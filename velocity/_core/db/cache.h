@@ -55,14 +55,16 @@ uint64_t cache_memory(const vel_cache *c);
 /* Prefetch what cache_insert reads. */
 void cache_prefetch(const vel_cache *c, uint64_t hash);
 /* Call it before a block is published for a document that has no record in memory. */
-void cache_insert(struct vel_engine *e, vel_ref ref, uint32_t collection_index, uint64_t hash);
+void cache_insert(struct vel_engine *e, struct vel_collection *of, vel_ref ref, uint64_t hash);
 /* Call it before a block is published instead of `old`. It takes over the place. From the second
  * time on this counts as a visit: a document that is read and then written was used only once. */
 void cache_replace(struct vel_engine *e, vel_ref old, vel_ref ref);
 /* Call it when a block leaves the table, before or after. */
-void cache_remove(struct vel_engine *e, vel_ref ref);
+void cache_remove(struct vel_engine *e, struct vel_collection *of, vel_ref ref);
 /* Whether the document of a table's slot is in the place that its block names (debug). */
 bool cache_has(const struct vel_engine *e, const struct vel_collection *c, uint64_t slot);
+/* Call `move` for each block of the queues themselves. */
+void cache_move(struct vel_engine *e, block_mover move, void *context);
 /* Remove records until the budget has room for `more` bytes. Of small records several go at once.
  */
 void cache_evict(struct vel_engine *e, uint64_t more);

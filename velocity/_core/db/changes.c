@@ -13,6 +13,7 @@ static uint64_t visible_seq(const vel_engine *e) {
 /* The segment with frame seq, if the log has all frames from it on as they were written; else NULL
  * and *floor. Requires commit_lock. */
 static vel_segment *find_segment(const vel_log *log, uint64_t seq, uint64_t *floor) {
+    log_requires_lock(log);
     uint64_t next = log->seq + 1;
     for (uint32_t i = log->count; i-- > 0;) {
         vel_segment *s = log->list[i];

@@ -25,10 +25,13 @@ typedef struct vel_collection {
     /* Guarded by commit_lock; `dropped`, `documents` and `change_count` are read with atomics. */
     vel_table table;
     struct vel_parts *parts;  /* atomic; what the table lacks (parts.h); NULL: nothing */
+    uint64_t turn;            /* atomic: changes when documents come from the map or leave */
+    struct tag_filter *filter;  /* owned; NULL: none (tag_filter.h) */
     uint32_t map;             /* key space of where its documents are; 0: none */
     bool notes_map;           /* the journal gets what changes there */
     uint32_t whole;           /* atomic: who keeps parts of the table from leaving (parts.h) */
     uint64_t documents;       /* also those that are not in the table */
+    uint64_t cached;          /* of them in the cache; bounded modes */
     uint32_t handles;         /* atomic: Python objects that use it; once it is dropped the last of
                                * them frees the names */
     uint32_t names_logged;    /* names 1..names_logged are in the log or the manifest */

@@ -14,16 +14,18 @@ void cached_column_clear(cached_column *column) {
 bool column_cache_charge(vel_engine *e, column_cache *x, uint64_t memory) {
     vel_slab *s = &e->slab;
     pthread_mutex_lock(&e->commit_lock);
-    bool room = memory <= x->memory;
+    bool room = memory <= x->memory, cached = e->options.bounded && e->directory;
     if (!room) {
         uint64_t all = e->column_memory + memory - x->memory;
-        room = all <= s->used && (!s->budget || s->memory + s->charged + memory - x->memory <=
-                                                    s->budget - s->budget / 8);
+        room = all <= (cached ? e->cache.budget / 2 : s->used) &&
+               (!s->budget ||
+                s->memory + s->charged + memory - x->memory <= s->budget - s->budget / 8);
     }
     if (room) room = !slab_charge(s, (int64_t)(memory - x->memory));
     if (room) {
         atomic_set_relaxed(&e->column_memory, e->column_memory + memory - x->memory);
         x->memory = memory;
+        if (cached) cache_evict(e, 0);
     }
     pthread_mutex_unlock(&e->commit_lock);
     return room;

@@ -98,6 +98,7 @@ struct vel_engine {
     vel_expiry expiry;
     uint64_t expiry_charged;  /* bytes of its heap counted in the slab's budget */
     uint64_t column_memory;   /* bytes of columns kept beside records; read relaxed */
+    uint64_t idle_memory;     /* bytes between blocks that the last repack has left */
     vel_cache cache;
     vel_buffer scratch;       /* merged bodies and cold records of the batch being planned */
     vel_undo *undo;
@@ -153,6 +154,15 @@ VEL_INLINE const vel_times *engine_sync_times(const vel_engine *e) { return &e->
 /* Whether documents that leave memory are gone: no directory has them, too. */
 VEL_INLINE bool engine_drops(const vel_engine *e) {
     return e->options.bounded && !e->directory;
+}
+/* Whether tables and trees leave memory, too (shed.h). */
+VEL_INLINE bool engine_sheds(const vel_engine *e) {
+    return e->options.bounded && e->directory && !e->options.read_only;
+}
+/* Whether the reader of the runs adds the journals (spaces.h). That takes memory, which max_memory
+ * might refuse. */
+VEL_INLINE bool engine_reads_journals(const vel_engine *e) {
+    return e->directory && !e->options.read_only && !e->slab.budget;
 }
 /* Announce a call that may wait inside; close waits for it. engine_enter fails as engine_usable
  * does. */

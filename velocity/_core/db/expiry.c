@@ -16,6 +16,13 @@ void expiry_set_horizon(vel_expiry *x, int64_t horizon) {
     update_next(x);
 }
 
+void expiry_forget(vel_expiry *x) {
+    free(x->entries);
+    x->entries = NULL;
+    x->count = x->capacity = x->kept = 0;
+    x->horizon = x->next;
+}
+
 void expiry_close(vel_expiry *x) {
     free(x->entries);
     expiry_open(x);

@@ -21,7 +21,7 @@ typedef struct {
     uint64_t count, capacity;
     uint64_t kept;        /* by the last filter: it may have to keep stale ones */
     uint64_t live;        /* documents with an expiry; read relaxed without the owner's lock */
-    int64_t horizon;      /* from then on some may be on disk only (parts.h); INT64_MAX: none */
+    int64_t horizon;      /* from then on some may be on disk only (map.h); INT64_MAX: none */
     int64_t next;         /* when to look next: the smallest expiry, or the horizon */
 } vel_expiry;
 
@@ -37,6 +37,8 @@ bool expiry_pop(vel_expiry *x, int64_t now, expiry_entry *out);
 void expiry_filter(vel_expiry *x, bool (*keep)(void *context, const expiry_entry *entry),
                    void *context);
 void expiry_set_horizon(vel_expiry *x, int64_t horizon);
+/* Free all entries; the horizon moves to the first of them. */
+void expiry_forget(vel_expiry *x);
 VEL_INLINE bool expiry_is_stale(const vel_expiry *x) {
     return x->count > 2 * x->live + 4096 && x->count > 2 * x->kept;
 }

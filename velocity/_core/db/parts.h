@@ -1,144 +1,107 @@
-/* parts.h: where documents are on disk: the *map* of a collection; tables read it in parts.
+/* parts.h: the documents that a table lacks, and bringing them in from the map (map.h).
  *
- * The runs hold a key for each document: the tag of its id's hash, and its place in the log. After
- * opening a table is empty, and all of its parts are *away*. A part has the documents whose tags
- * begin with the same bits. It is brought in when one of them is asked for, and before one is
- * written. So the runs have all of a part that is away.
+ * A part has the documents whose tags begin with the same bits. It is *away* if the table may lack
+ * some of them. After opening a table is empty, and all of its parts are away. In the bounded modes
+ * documents on disk leave the table again, and then their part is away, too.
  *
- * In the bounded modes parts also leave again, when the runs have what changed in them. Documents
- * that are in the cache stay in the table; bringing in a part passes over them.
+ * The documents of one tag come and leave together. So a table that has one of them has all.
  *
- *   key of a map: tag, big-endian (4); place, big-endian (8): see BLOCK_PLACE
- *   key of the expiries of all collections: time, big-endian and its sign inverted (8); collection
- *   (4), hash (8), place (8), all big-endian
+ * Who asks for a tag gets its whole part, as long as the table is likely to fit in memory. A
+ * *sparse* table gets that tag alone.
  *
- * Threads: commit_lock, but for parts_away. */
+ * Threads: commit_lock, unless a function says otherwise. */
 #ifndef VEL_PARTS_H
 #define VEL_PARTS_H
 
-#include "base/radix.h"
-#include "db/block.h"
-#include "db/engine.h"
+#include "db/map.h"
 
-#define MAP_KEY_SIZE 12u
-#define EXPIRIES_KEY_SIZE 28u
+#define PARTS_BITS_MAX 20u
 #define PART_DOCUMENTS 128u  /* a part has half to all of it when it is made */
+#define PLACE_BYTES 24u      /* about as many takes a document on disk: its block and its slot */
 
 typedef struct vel_parts {
     uint32_t shift, count;
     uint32_t left;            /* that are away */
-    uint64_t *changed;        /* a bit for each that has changed in `journal`; NULL: none leaves */
-    uint64_t journal;         /* spaces.journals */
-    uint64_t turn;            /* atomic: how often some have come or left */
+    bool sparse;
+    uint64_t hand;            /* of table_walk: where documents leave next */
+    struct vel_parts *coarser;  /* owned: what these replaced; readers may still look at it */
     uint64_t away[];          /* a bit for each; atomic */
 } vel_parts;
 
-/* Whether the documents with this tag are on disk only. Who has not found a document asks this, and
- * looks again: the part may have come meanwhile. Requires: pinned since before, or commit_lock. */
-VEL_INLINE bool parts_away(const vel_collection *c, uint64_t hash) {
-    const vel_parts *p = atomic_get_acquire(&c->parts);
-    if (vel_likely(!p)) return false;
-    uint64_t part = table_tag(hash) >> p->shift;
+VEL_INLINE bool part_is_away(const vel_parts *p, uint64_t part) {
     return atomic_get_acquire(&p->away[part / 64]) >> part % 64 & 1;
 }
-
-/* A function that goes through a table calls this first. It keeps parts from leaving. */
-VEL_INLINE void parts_hold(vel_collection *c) {
-    __atomic_add_fetch(&c->whole, 1, __ATOMIC_SEQ_CST);
-}
-VEL_INLINE void parts_let(vel_collection *c) {
-    __atomic_sub_fetch(&c->whole, 1, __ATOMIC_RELEASE);
-}
-
-/* Parts may leave while a reader looks for a document. So the reader takes the turn first. If it
- * finds nothing and parts_moved is true, it looks again. Require: pinned throughout. */
-VEL_INLINE uint64_t parts_turn(const vel_collection *c) {
+/* Whether the part of a hash is away. Requires: pinned, or commit_lock. */
+VEL_INLINE bool parts_away(const vel_collection *c, uint64_t hash) {
     const vel_parts *p = atomic_get_acquire(&c->parts);
-    return vel_likely(!p) ? 0 : atomic_get_acquire(&p->turn);
-}
-VEL_INLINE bool parts_moved(const vel_collection *c, uint64_t hash, uint64_t turn) {
-    return parts_away(c, hash) || parts_turn(c) != turn;
+    return vel_unlikely(p != NULL) && part_is_away(p, table_tag(hash) >> p->shift);
 }
 
-/* The runs do not have a part as it is until the present journal is written. Requires:
- * commit_lock. */
-void parts_forget_changes(vel_parts *p, uint64_t journal);
-VEL_INLINE void parts_change(const vel_engine *e, const vel_collection *c, uint64_t hash) {
-    engine_requires_lock(e);
-    vel_parts *p = c->parts;
-    if (vel_likely(!p) || !p->changed) return;
-    uint64_t part = table_tag(hash) >> p->shift, bit = (uint64_t)1 << part % 64;
-    if (vel_unlikely(p->journal != e->spaces.journals)) parts_forget_changes(p, e->spaces.journals);
-    p->changed[part / 64] |= bit;
+/* Bits of a collection's turn: the table may have only some documents of a tag, for a moment or
+ * until parts_forget. */
+#define TURN_MOVING 1u
+#define TURN_RESTORING 2u
+#define TURN_STEP 4u
+VEL_INLINE uint64_t parts_turn(const vel_collection *c) { return atomic_get_acquire(&c->turn); }
+VEL_INLINE void parts_move_begin(vel_collection *c, uint64_t bit) {
+    atomic_set_release(&c->turn, c->turn | bit);
+}
+VEL_INLINE void parts_move_end(vel_collection *c, uint64_t bit) {
+    atomic_set_release(&c->turn, (c->turn & ~bit) + TURN_STEP);
+}
+/* Whether a probe has met all documents of a tag. `turn` was taken before it; `any`: it met one.
+ * Requires: pinned throughout, or commit_lock. */
+VEL_INLINE bool parts_met_all(const vel_collection *c, uint64_t hash, uint64_t turn, bool any) {
+    return ((any && turn % TURN_STEP == 0) || !parts_away(c, hash)) && parts_turn(c) == turn;
 }
 
-/* A reader that looks again holds the parts meanwhile. */
-VEL_INLINE void parts_again(vel_collection *c, bool *held) {
-    if (!*held) parts_hold(c);
-    *held = true;
-}
-/* And then gives up the hold, if it had one; the keeper may have waited in vain. */
-void parts_done(vel_engine *e, vel_collection *c, bool held);
-
-/* Note in the journal that a document came to a place, or went. */
-VEL_INLINE void map_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
-                         bool comes) {
-    uint8_t key[MAP_KEY_SIZE];
-    if (!c->notes_map) return;
-    store_u32(key, __builtin_bswap32((uint32_t)table_tag(hash)));
-    store_u64(key + 4, __builtin_bswap64(header & BLOCK_PLACE));
-    journal_add(&e->spaces.journal, c->map, key, sizeof key, comes);
-    parts_change(e, c, hash);
-}
-void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
-                   int64_t expiry, bool comes);
-
-/* Append place and tag of each document of a map to *out, as radix_item. VEL_OK, VEL_E_*. */
-vel_status map_list(sum_cursor *in, uint32_t space, vel_buffer *out, vel_error *error);
-
-/* Give a new collection a key space for its map, if the engine keeps runs. */
-void parts_begin_map(vel_engine *e, vel_collection *c);
-/* Parts for a table of `count` documents, none of them away; NULL: no memory. leave: they may leave
- * again. */
-vel_parts *parts_new(uint64_t count, bool leave);
+/* Parts for a table of `count` documents, none of them away; NULL: no memory. */
+vel_parts *parts_new(uint64_t count);
 /* All of `count` documents of an empty table are away. VEL_OK or VEL_E_NOMEM. */
 vel_status parts_open(const vel_engine *e, vel_collection *c, uint64_t count);
 void parts_close(vel_collection *c);
-/* The table has all documents. Requires: commit_lock. */
+/* The table has all documents. */
 void parts_forget(vel_collection *c);
-
-/* Bring in the documents with this tag. Returns VEL_OK; VEL_BUSY after damage, when all was built
- * anew: begin again; VEL_E_*. Requires: commit_lock. */
-vel_status parts_bring(vel_engine *e, vel_collection *c, uint64_t hash, vel_error *error);
-/* Bring in the documents of some tags alone: the keys of `tags`, in order and each once. Their
- * parts stay away. Opening does this with what the log has changed behind the runs. parts_bring
- * then brings nothing, until the runs have these changes. */
-vel_status parts_bring_tags(vel_engine *e, vel_collection *c, const radix_item *tags, size_t count,
-                            vel_error *error);
-/* The same for who does not hold commit_lock, and is not pinned. */
-vel_status parts_need(vel_engine *e, vel_collection *c, uint64_t hash, vel_error *error);
-/* Bring in all that is away. locked: the caller holds commit_lock. Who gives that up before it has
- * gone through the table calls parts_hold before. */
-vel_status parts_bring_all(vel_engine *e, vel_collection *c, bool locked, vel_error *error);
-/* The same of some thousand documents: all whose tags are from `tag` on and below *end are in the
- * table then. Requires: parts_hold, not commit_lock, not pinned. */
-vel_status parts_bring_next(vel_engine *e, vel_collection *c, uint64_t tag, uint64_t *end,
-                            vel_error *error);
-/* Forget the parts of tables that are whole. Requires: not commit_lock, not pinned. */
+/* Forget the parts of tables that are whole for good. Requires: not commit_lock, not pinned. */
 void parts_end(vel_engine *e);
 
-/* --- parts_leave.c: only in bounded modes ---------------------------------------------------- */
+/* Let the table have all documents with this tag, until commit_lock is given up. Returns VEL_OK;
+ * VEL_BUSY if the disk must be read and `nonblock` is set; else as spaces_mend. */
+vel_status parts_bring(vel_engine *e, vel_collection *c, uint64_t hash, bool nonblock,
+                       vel_error *error);
+/* Bring in the documents of some tags alone: the keys of `tags`, in order and each once. Opening
+ * does this with what the log has changed behind the runs. parts_bring then brings nothing, until
+ * the runs have these changes. VEL_OK, VEL_E_*. */
+vel_status parts_bring_tags(vel_engine *e, vel_collection *c, const radix_item *tags, size_t count,
+                            vel_error *error);
+/* Bring in some thousand documents from the tag *tag on. The table then has all from there to
+ * below the new *tag. As spaces_mend. */
+vel_status parts_bring_next(vel_engine *e, vel_collection *c, uint64_t *tag, vel_error *error);
+/* Bring in all that is away. As spaces_mend. */
+vel_status parts_bring_all(vel_engine *e, vel_collection *c, vel_error *error);
 
-/* Memory that documents take which are on disk only. Requires: commit_lock. */
-uint64_t parts_memory(const vel_engine *e);
-/* Let the parts of a table be as small as its documents ask for. Requires: not commit_lock. */
-void parts_fit(vel_engine *e, vel_collection *c);
-/* Let some parts from `from` on leave, if the runs have them. Returns the next one; `from`:
- * they are held; UINT32_MAX: there is none. slots: room for TABLE_WALK_MIN. Requires: commit_lock;
- * all journals but the present one are in the runs. */
-uint32_t parts_leave(vel_engine *e, vel_collection *c, uint32_t from, uint64_t *slots);
+/* --- parts_read.c: for readers. Without the GIL, not pinned, and without commit_lock. --------- */
 
-/* Bring in what expires next, until the heap has all that is due at `now`. */
-vel_status expiries_bring(vel_engine *e, int64_t now, vel_error *error);
+/* Call `visit` for the block of each document with the tag of a hash, pinned, until it returns
+ * another status than VEL_OK. locked: the caller does hold commit_lock. Returns that status,
+ * VEL_OK, or as engine_readable and parts_bring. */
+typedef vel_status (*block_visit)(void *context, const uint8_t *block);
+vel_status parts_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
+                       block_visit visit, void *context, vel_error *error);
+/* Let the table have about `count` documents from a cursor of table_walk on, or more: all whose
+ * tags are below *end. They stay until parts_let, which follows also a failure. VEL_OK, VEL_E_*. */
+vel_status parts_hold(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
+                      uint64_t *end, vel_error *error);
+VEL_INLINE void parts_let(vel_collection *c) {
+    __atomic_sub_fetch(&c->whole, 1, __ATOMIC_RELEASE);
+}
+/* table_walk below the tag `end`, into TABLE_WALK_MIN slots. Requires: pinned, or commit_lock. */
+size_t parts_walk(const vel_collection *c, uint64_t *cursor, uint64_t end, uint64_t *slots,
+                  bool *done);
+
+/* --- parts_leave.c --------------------------------------------------------------------------- */
+
+/* Take documents on disk out of a table until about `bytes` are free. Requires: spaces.read. */
+void parts_leave(vel_engine *e, vel_collection *c, uint64_t bytes);
 
 #endif

@@ -1,111 +1,81 @@
-/* parts_leave.c: parts of tables leave memory again. See parts.h. */
+/* parts_leave.c: documents on disk leave their table. See parts.h. */
 #include "db/parts.h"
 
-#include "db/wake.h"
+#define BLOCKS_AHEAD 16u  /* are being fetched while one is looked at */
+#define TAG_BLOCKS_MAX 64u  /* more documents of one tag stay */
 
-#define PLACE_BYTES 24u      /* about as many takes a document on disk: its block and its slot */
-#define DOCUMENTS_MIN 1024u  /* smaller tables stay */
-#define TOGETHER 512u        /* documents, and parts, under one hold of commit_lock */
-
-uint64_t parts_memory(const vel_engine *e) {
-    engine_requires_lock(e);
-    uint64_t documents = 0, cached = e->cache.small.count + e->cache.main.count;
-    for (uint32_t i = 0; i < e->alive_count; i++) documents += e->alive[i]->table.used;
-    return documents > cached ? (documents - cached) * PLACE_BYTES : 0;
+static void mark_away(vel_parts *p, uint64_t part) {
+    if (part_is_away(p, part)) return;
+    atomic_set_release(&p->away[part / 64], p->away[part / 64] | (uint64_t)1 << part % 64);
+    p->left++;
 }
 
-void parts_forget_changes(vel_parts *p, uint64_t journal) {
-    memset(p->changed, 0, ((size_t)p->count + 63) / 64 * sizeof *p->changed);
-    p->journal = journal;
+/* Let the parts of a table be as small as its documents ask for. */
+static void fit(vel_collection *c) {
+    vel_parts *old = c->parts;
+    if (old && (old->count == 1u << PARTS_BITS_MAX ||
+                (uint64_t)old->count * 4 * PART_DOCUMENTS >= c->documents))
+        return;
+    vel_parts *p = parts_new(c->documents);
+    if (!p) return;
+    for (uint32_t i = 0; old && i < p->count; i++)
+        if (part_is_away(old, i >> (old->shift - p->shift))) mark_away(p, i);
+    p->coarser = old;
+    atomic_set_release(&c->parts, p);
 }
 
-static bool has_bit(const uint64_t *bits, uint32_t at) { return bits[at / 64] >> at % 64 & 1; }
-
-/* Take over what is away. What has changed is known again with the next journal. */
-static void take_over(const vel_engine *e, const vel_parts *old, vel_parts *p) {
-    for (uint32_t i = 0; old && old->left && i < p->count; i++) {
-        if (!has_bit(old->away, i / (p->count / old->count))) continue;
-        p->away[i / 64] |= (uint64_t)1 << i % 64;
-        p->left++;
-    }
-    if (old) p->turn = old->turn + 1;
-    p->journal = e->spaces.journals;
-    if (!e->spaces.journal.count) return;
-    memset(p->changed, 0xff, ((size_t)p->count + 63) / 64 * sizeof *p->changed);
-}
-
-void parts_fit(vel_engine *e, vel_collection *c) {
-    uint64_t documents = collection_count(c);
-    pthread_mutex_lock(&e->commit_lock);
-    vel_parts *old = c->parts, *p;
-    bool fits = documents < DOCUMENTS_MIN ||
-                (old && (uint64_t)old->count * 4 * PART_DOCUMENTS >= documents);
-    pthread_mutex_unlock(&e->commit_lock);
-    if (fits || !(p = parts_new(documents, true))) return;
-    pthread_mutex_lock(&e->commit_lock);
-    old = c->parts;
-    if (!c->dropped && c->notes_map && (!old || (old->changed && old->count < p->count / 2))) {
-        take_over(e, old, p);
-        atomic_set_release(&c->parts, p);
-    } else {
-        old = p;
-    }
-    pthread_mutex_unlock(&e->commit_lock);
-    epoch_wait();
-    free(old);
-}
-
-void parts_done(vel_engine *e, vel_collection *c, bool held) {
-    if (vel_likely(!held)) return;
-    parts_let(c);
-    if (e->options.bounded && c->notes_map) background_wake_keeper(e);
-}
-
-/* A write that may still be undone needs its document in the table. */
-static void keep_undone(const vel_engine *e, const vel_collection *c) {
+/* From which location on documents stay: a write that may be undone needs its own in the table. */
+static uint64_t first_staying(const vel_engine *e) {
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
-    for (uint64_t i = e->undo_count; i-- > 0 && e->undo[i].seq > durable;)
-        if (e->undo[i].collection == c) parts_change(e, c, e->undo[i].hash);
+    if (e->spaces.stay_seq > durable) return 0;
+    for (uint64_t i = 0; i < e->undo_count; i++)
+        if (e->undo[i].seq > durable) return e->undo[i].location;
+    return UINT64_MAX;
 }
 
-/* Take the documents on disk of parts that are away out of the table. */
-static void clear(vel_engine *e, vel_collection *c, uint32_t end, const uint64_t *slots,
-                  size_t count) {
-    const vel_parts *p = c->parts;
+/* Take all documents of a tag out, or none. */
+static void tag_leave(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t staying,
+                      epoch_group *left) {
+    vel_ref refs[TAG_BLOCKS_MAX + 1];
+    table_probe probe;
+    uint32_t position, count = 0;
+    table_probe_begin(&c->table, hash, &probe);
+    for (; (refs[count] = table_probe_next(&probe, &position)); count++) {
+        uint64_t header = block_header(slab_at(&e->slab, refs[count]));
+        if (!(header & BLOCK_COLD) || (header & BLOCK_LOCATION) >= staying) return;
+        if (count == TAG_BLOCKS_MAX) return;
+    }
+    mark_away(c->parts, table_tag(hash) >> c->parts->shift);
+    for (uint32_t i = 0; i < count; i++) {
+        table_remove(&c->table, hash, refs[i]);
+        epoch_group_add(left, &e->limbo, &e->slab, refs[i]);
+    }
+}
+
+void parts_leave(vel_engine *e, vel_collection *c, uint64_t bytes) {
+    engine_requires_lock(e);
+    uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
+    uint64_t staying = first_staying(e), before = c->table.used, passed = 0;
     epoch_group left;
     left.count = 0;
-    for (size_t i = 0; i < count; i++) {
-        uint64_t tag = slots[i] >> SLAB_REF_BITS;
-        uint32_t part = (uint32_t)(tag >> p->shift);
-        vel_ref ref = table_slot_ref(slots[i]);
-        if (part >= end || !has_bit(p->away, part) || !block_is_cold(e, slab_at(&e->slab, ref)))
-            continue;
-        table_remove(&c->table, table_hash(tag), ref);
-        epoch_group_add(&left, &e->limbo, &e->slab, ref);
-    }
-    epoch_retire_group(&e->limbo, &e->slab, &left);
-}
-
-uint32_t parts_leave(vel_engine *e, vel_collection *c, uint32_t from, uint64_t *slots) {
-    engine_requires_lock(e);
+    fit(c);
     vel_parts *p = c->parts;
-    if (!p || !p->changed || c->dropped || from >= p->count) return UINT32_MAX;
-    if (atomic_get_seq(&c->whole)) return from;
-    uint64_t each = c->table.used / p->count + 1, cursor = ((uint64_t)from << p->shift) << 32;
-    uint32_t end = from + (each < TOGETHER ? (uint32_t)(TOGETHER / each) : 1);
-    bool done;
-    size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
-    uint32_t seen = (uint32_t)(cursor >> 32 >> p->shift);
-    if (end > seen) end = seen;
-    if (end <= from) return from + 1;  /* too many have one tag: they stay */
-    keep_undone(e, c);
-    atomic_set_release(&p->turn, p->turn + 1);
-    bool changes = p->journal == e->spaces.journals;
-    for (uint32_t part = from; part < end; part++) {
-        if (has_bit(p->away, part) || (changes && has_bit(p->changed, part))) continue;
-        atomic_set_release(&p->away[part / 64], p->away[part / 64] | (uint64_t)1 << part % 64);
-        p->left++;
+    parts_move_begin(c, TURN_MOVING);
+    while (slots && p && passed < TABLE_TAGS && (before - c->table.used) * PLACE_BYTES < bytes) {
+        bool done;
+        uint64_t from = p->hand;
+        size_t count = table_walk(&c->table, &p->hand, slots, TABLE_WALK_MIN, &done);
+        passed += (p->hand >> 32) - (from >> 32);
+        if (done) p->hand = 0;
+        p->sparse = true;
+        for (size_t i = 0; i < count; i++) {
+            if (i + BLOCKS_AHEAD < count)
+                __builtin_prefetch(slab_at(&e->slab, table_slot_ref(slots[i + BLOCKS_AHEAD])));
+            tag_leave(e, c, slots[i], staying, &left);
+        }
+        for (size_t i = 0; i < count; i++) table_tighten(&c->table, slots[i]);
     }
-    clear(e, c, end, slots, count);
-    return end;
+    parts_move_end(c, TURN_MOVING);
+    epoch_retire_group(&e->limbo, &e->slab, &left);
+    free(slots);
 }

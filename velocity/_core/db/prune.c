@@ -36,7 +36,7 @@ static bool entry_is_due(vel_engine *e, const expiry_entry *entry) {
     vel_ref ref;
     bool due = false;
     if (!c) return false;
-    if (parts_bring(e, c, entry->hash, NULL)) return true;
+    if (parts_bring(e, c, entry->hash, false, NULL)) return true;
     table_probe_begin(&c->table, entry->hash, &probe);
     while (!due && (ref = table_probe_next(&probe, &position))) {
         const uint8_t *block = slab_at(&e->slab, ref), *record = block_record(e, block);

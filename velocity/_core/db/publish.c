@@ -3,7 +3,8 @@
 
 #include "db/block.h"
 #include "db/engine.h"
-#include "db/parts.h"
+#include "db/map.h"
+#include "db/tag_filter.h"
 
 /* New documents, and many that are replaced, are in the newest one. */
 VEL_INLINE vel_segment *segment_of(const vel_log *log, uint64_t location) {
@@ -29,8 +30,8 @@ static void publish_cached(vel_engine *e, vel_collection *c, uint64_t hash, vel_
     bool leaves = old && !block_is_cold(e, slab_at(&e->slab, old));
     bool enters = !block_is_cold(e, slab_at(&e->slab, with));
     if (leaves && enters) cache_replace(e, old, with);
-    else if (enters) cache_insert(e, with, c->index, hash);
-    else if (leaves) cache_remove(e, old);
+    else if (enters) cache_insert(e, c, with, hash);
+    else if (leaves) cache_remove(e, c, old);
 }
 
 void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old,
@@ -40,6 +41,7 @@ void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_publ
     if (old->ref) table_replace(&c->table, hash, old->ref, with->ref);
     else table_insert(&c->table, hash, with->ref);
     if (!old->ref) atomic_set_relaxed(&c->documents, c->documents + 1);
+    if (!old->ref && vel_unlikely(c->filter != NULL)) tag_filter_add(c->filter, table_tag(hash));
     count_live(e, c, hash, with, 1);
     /* A document that keeps its expiry keeps its entry, too. */
     if (with->expiry && with->expiry != old->expiry)
@@ -51,9 +53,11 @@ void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_publ
 void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old) {
     engine_requires_lock(e);
     table_remove(&c->table, hash, old->ref);
+    /* An undo would put it back without the others of its tag, if these had left. */
+    if (e->options.sync_writes && table_has_tag(&c->table, hash)) e->spaces.stay_seq = e->log.seq;
     atomic_set_relaxed(&c->documents, c->documents - 1);
     count_live(e, c, hash, old, -1);
     if (e->options.bounded && !block_is_cold(e, slab_at(&e->slab, old->ref)))
-        cache_remove(e, old->ref);
+        cache_remove(e, c, old->ref);
     collection_changed(c, hash);
 }

@@ -5,6 +5,8 @@
 #include "db/block.h"
 #include "db/engine.h"
 #include "db/parts.h"
+#include "db/shed.h"
+#include "db/tag_filter.h"
 
 #define READ_AHEAD 16  /* keys in flight in a batch read: the knee measured on this layout */
 
@@ -149,38 +151,6 @@ vel_status engine_has(vel_engine *e, vel_collection *c, uint64_t hash, const uin
     return status;
 }
 
-/* As find_resident, reading those on disk into *out; *header gets the header of the block found.
- * Requires: pinned slot of our own. */
-static vel_status find_anywhere(vel_engine *e, const vel_collection *c, uint64_t hash,
-                                const uint8_t *id, size_t id_size, vel_buffer *out, size_t *at,
-                                uint64_t *header, vel_error *error) {
-    table_probe probe;
-    uint32_t position;
-    vel_ref ref;
-    size_t base = out->size;
-    table_probe_begin(&c->table, hash, &probe);
-    while ((ref = table_probe_next(&probe, &position))) {
-        const uint8_t *block = slab_at(&e->slab, ref), *record;
-        vel_status status;
-        *header = e->directory ? block_header(block) : 0;
-        if (block_is_cold(e, block)) {
-            status = engine_read_location(e, *header, out, at, error);
-        } else if (record_has_id(record = block_record(e, block), id, id_size)) {
-            *at = out->size;
-            status = record_append(out, record);
-            if (!status) engine_mark_visited(e, block);
-        } else {
-            continue;
-        }
-        if (status) return status;
-        record = out->data + *at;
-        if (record_has_id(record, id, id_size))
-            return engine_is_expired(record_expiry(record)) ? VEL_NOT_FOUND : VEL_OK;
-        out->size = base;
-    }
-    return VEL_NOT_FOUND;
-}
-
 vel_status engine_put_in_memory(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t header,
                                 const uint8_t *record) {
     engine_requires_lock(e);
@@ -199,7 +169,7 @@ vel_status engine_put_in_memory(vel_engine *e, vel_collection *c, uint64_t hash,
     uint8_t *block = slab_at(&e->slab, hot);
     store_u64(block, header & ~BLOCK_COLD);
     memcpy(block + e->record_offset, record, record_size(record));
-    if (e->options.bounded) cache_insert(e, hot, c->index, hash);
+    if (e->options.bounded) cache_insert(e, c, hot, hash);
     table_replace(&c->table, hash, ref, hot);
     epoch_retire(&e->limbo, &e->slab, ref);
     return VEL_OK;
@@ -211,33 +181,58 @@ void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t head
     if (e->options.bounded && size > e->cache.budget / 8) return;
     if (pthread_mutex_trylock(&e->commit_lock)) return;
     if (!engine_usable(e)) (void)engine_put_in_memory(e, c, hash, header, record);
+    shed(e);
     pthread_mutex_unlock(&e->commit_lock);
+}
+
+/* A search for an id among the documents of its tag. */
+typedef struct {
+    vel_engine *e;
+    const vel_key *key;
+    vel_buffer *out;
+    vel_error *error;
+    size_t at;                /* of its record in `out` */
+    uint64_t cold;            /* the header of its block if it came from disk, else 0 */
+} search;
+
+/* block_visit. VEL_END: this is the one. */
+static vel_status copy_if_sought(void *context, const uint8_t *block) {
+    search *s = context;
+    size_t base = s->at = s->out->size;
+    s->cold = block_is_cold(s->e, block) ? block_header(block) : 0;
+    vel_status status = s->cold ? engine_read_location(s->e, s->cold, s->out, &s->at, s->error)
+                                : record_append(s->out, block_record(s->e, block));
+    if (status) return status;
+    const uint8_t *record = s->out->data + s->at;
+    if (!record_has_id(record, s->key->id, s->key->id_size) ||
+        engine_is_expired(record_expiry(record))) {
+        s->out->size = base;
+        return VEL_OK;
+    }
+    if (!s->cold) engine_mark_visited(s->e, block);
+    return VEL_END;
+}
+
+/* Append the record of a key to *out, from memory or disk, and set key->at. Requires: not
+ * pinned. */
+static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, vel_buffer *out,
+                                vel_error *error) {
+    search s = {e, key, out, error, 0, 0};
+    vel_status status = parts_visit(e, c, key->hash, false, copy_if_sought, &s, error);
+    if (status != VEL_END) return status;
+    key->at = s.at + 1;
+    if (s.cold) engine_admit(e, c, key->hash, s.cold, out->data + s.at);
+    if (e->options.bounded) tally_add(s.cold ? &e->cache_misses : &e->cache_hits, 1);
+    return VEL_OK;
 }
 
 vel_status engine_read_cold(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
                             size_t id_size, vel_buffer *out, vel_error *error) {
-    uint64_t header = 0;
-    size_t at = 0;
-    vel_status status;
-    bool moved = false, held = false;
-    do {
-        if (moved) parts_again(c, &held);
-        out->size = 0;
-        moved = false;
-        if ((status = parts_need(e, c, hash, error))) break;
-        epoch_slot *slot = epoch_pin_take();
-        if (!(status = engine_readable(e, c))) {
-            uint64_t turn = parts_turn(c);
-            status = find_anywhere(e, c, hash, id, id_size, out, &at, &header, error);
-            moved = status == VEL_NOT_FOUND && parts_moved(c, hash, turn);
-        }
-        epoch_pin_give(slot);
-    } while (moved);
-    parts_done(e, c, held);
-    if (status) return status;
-    if (header & BLOCK_COLD) engine_admit(e, c, hash, header, out->data + at);
-    if (e->options.bounded)
-        tally_add(header & BLOCK_COLD ? &e->cache_misses : &e->cache_hits, 1);
+    vel_key key = {id, (uint32_t)id_size, hash, 0};
+    out->size = 0;
+    vel_status status = read_anywhere(e, c, &key, out, error);
+    if (status || !key.at) return status ? status : VEL_NOT_FOUND;
+    size_t at = key.at - 1;
     out->size = record_size(out->data + at);
     memmove(out->data, out->data + at, out->size);
     return VEL_OK;
@@ -255,39 +250,30 @@ static vel_status copy_resident(vel_engine *e, vel_key *key, const uint8_t *bloc
     return VEL_OK;
 }
 
-/* One group of keys, pinned. Cold ones end it when attached, else are read; headers[i] then is
- * their block's. VEL_BUSY without `attached`: parts of the table have left, so begin again. */
+/* One group of keys, pinned. Those that are done count in *done. VEL_BUSY: the next one may be on
+ * disk. */
 static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                             bool attached, vel_buffer *arena, uint64_t *headers,
-                             vel_error *error) {
+                             vel_buffer *arena, size_t *done) {
     for (size_t i = 0; i < count; i++) {
         keys[i].hash = engine_hash(e, keys[i].id, keys[i].id_size);
         table_prefetch(&c->table, keys[i].hash);
     }
     for (size_t i = 0; i < count; i++) prefetch_block(e, c, keys[i].hash);
-    uint64_t hits = 0, misses = 0, turn = parts_turn(c);
+    uint64_t hits = 0, misses = 0;
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status; i++) {
         vel_ref ref;
         vel_key *key = &keys[i];
         key->at = 0;
-        headers[i] = 0;
         status = find_resident(e, c, key->hash, key->id, key->id_size, &ref);
         if (!status) {
             status = copy_resident(e, key, slab_at(&e->slab, ref), arena);
             hits++;
-        } else if (status == VEL_BUSY && !attached) {
-            size_t at;
-            status = find_anywhere(e, c, key->hash, key->id, key->id_size, arena, &at, &headers[i],
-                                   error);
-            if (!status) key->at = at + 1;
-            else headers[i] = 0;
-            if (status == VEL_NOT_FOUND && parts_moved(c, key->hash, turn)) return VEL_BUSY;
-            misses++;
+        } else if (status == VEL_NOT_FOUND) {
+            misses += engine_drops(e);
+            status = VEL_OK;
         }
-        if (status != VEL_NOT_FOUND) continue;
-        misses += engine_drops(e);
-        status = VEL_OK;
+        *done += !status;
     }
     if (e->options.bounded) {
         tally_add(&e->cache_hits, hits);
@@ -299,32 +285,16 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
 vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
                             bool attached, vel_buffer *arena, vel_error *error) {
     vel_status status = VEL_OK;
-    bool held = false;
-    for (size_t i = 0; i < count && !status; i += READ_AHEAD) {
-        size_t n = count - i < READ_AHEAD ? count - i : READ_AHEAD, before = arena->size;
-        for (size_t j = i; j < i + n && !attached && atomic_get_acquire(&c->parts) && !status; j++)
-            status = parts_need(e, c, engine_hash(e, keys[j].id, keys[j].id_size), error);
-        if (status) break;
+    for (size_t i = 0; i < count && !status;) {
+        size_t n = count - i < READ_AHEAD ? count - i : READ_AHEAD;
         epoch_slot *slot = attached ? epoch_slot_attached() : epoch_pin_take();
         if (attached) epoch_pin(slot);
         status = engine_readable(e, c);
-        uint64_t headers[READ_AHEAD] = {0};
-        if (!status) status = read_group(e, c, keys + i, n, attached, arena, headers, error);
+        if (!status) status = read_group(e, c, keys + i, n, arena, &i);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);
-        if (status == VEL_BUSY && !attached) {
-            status = VEL_OK;
-            arena->size = before;
-            i -= READ_AHEAD;
-            parts_again(c, &held);
-            continue;
-        }
-        for (size_t j = 0; j < n && !status; j++)
-            if (headers[j] & BLOCK_COLD)
-                engine_admit(e, c, keys[i + j].hash, headers[j],
-                             arena->data + keys[i + j].at - 1);
+        if (status == VEL_BUSY && !attached) status = read_anywhere(e, c, &keys[i++], arena, error);
     }
-    parts_done(e, c, held);
     return status;
 }
 
@@ -338,7 +308,7 @@ static bool may_be_cold(const vel_engine *e, const vel_collection *c, uint64_t h
     table_probe_begin(&c->table, hash, &probe);
     while ((ref = table_probe_next(&probe, &position)))
         if (block_is_cold(e, slab_at(&e->slab, ref))) return true;
-    return parts_away(c, hash);
+    return parts_away(c, hash) && !table_has_tag(&c->table, hash);
 }
 
 bool engine_may_read_disk(const vel_engine *e, const vel_collection *c, uint64_t hash) {
@@ -347,6 +317,19 @@ bool engine_may_read_disk(const vel_engine *e, const vel_collection *c, uint64_t
     bool cold = !engine_readable(e, c) && may_be_cold(e, c, hash);
     epoch_pin_give(slot);
     return cold;
+}
+
+/* Leave out the writes whose ids are surely new. Returns how many are left. */
+static size_t without_new(vel_engine *e, const vel_write **writes, size_t count) {
+    size_t left = 0;
+    pthread_mutex_lock(&e->commit_lock);
+    for (size_t i = 0; i < count; i++)
+        tag_filter_prefetch(writes[i]->collection->filter, table_tag(writes[i]->hash));
+    for (size_t i = 0; i < count; i++)
+        if (!tag_filter_denies(writes[i]->collection->filter, table_tag(writes[i]->hash)))
+            writes[left++] = writes[i];
+    pthread_mutex_unlock(&e->commit_lock);
+    return left;
 }
 
 void engine_warm(vel_engine *e, const vel_write *writes, size_t count) {
@@ -365,6 +348,7 @@ void engine_warm(vel_engine *e, const vel_write *writes, size_t count) {
         for (size_t j = 0; j < n; j++)
             if (may_be_cold(e, group[j]->collection, group[j]->hash)) group[cold++] = group[j];
         epoch_pin_give(slot);
+        if (cold > 1) cold = without_new(e, group, cold);
         for (size_t j = 0; j < cold; j++)  /* the batch reads again what failed, and tells of it */
             (void)engine_read_cold(e, group[j]->collection, group[j]->hash, group[j]->id,
                                    group[j]->id_size, &unused, NULL);

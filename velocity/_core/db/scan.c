@@ -7,52 +7,60 @@
 
 #define WALK_AHEAD 16  /* records being fetched ahead of the one visited */
 
-/* The next part of a table, as far as it is in memory. */
-static size_t walk_below(const vel_table *t, vel_walk *walk, uint64_t end, uint64_t *slots) {
-    size_t count = table_walk(t, &walk->cursor, slots, TABLE_WALK_MIN, &walk->done), kept = 0;
-    if (walk->cursor >> 32 < end || walk->cursor == end << 32) return count;
-    for (size_t i = 0; i < count; i++) {
-        slots[kept] = slots[i];
-        kept += slots[i] >> SLAB_REF_BITS < end;
+typedef struct {
+    vel_engine *e;
+    record_visit visit;
+    void *context;
+    vel_error *error;
+    vel_buffer cold;
+} visitor;
+
+/* block_visit */
+static inline vel_status visit_block(void *context, const uint8_t *block) {
+    visitor *v = context;
+    const uint8_t *record = block_record(v->e, block);
+    if (block_is_cold(v->e, block)) {
+        size_t at;
+        v->cold.size = 0;
+        vel_status status =
+            engine_read_location(v->e, block_header(block), &v->cold, &at, v->error);
+        if (status) return status;
+        record = v->cold.data + at;
     }
-    walk->cursor = end << 32;
-    walk->done = false;
-    return kept;
+    return engine_is_expired(record_expiry(record)) ? VEL_OK : v->visit(v->context, v->e, record);
+}
+
+vel_status engine_visit_tag(vel_engine *e, vel_collection *c, uint64_t tag, record_visit visit,
+                            void *context, vel_error *error) {
+    visitor v = {e, visit, context, error, {0}};
+    vel_status status = parts_visit(e, c, table_hash(tag), false, visit_block, &v, error);
+    buffer_free(&v.cold);
+    return status;
 }
 
 vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
                              void *context, vel_error *error) {
     uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
-    vel_buffer cold = {0};
+    visitor v = {e, visit, context, error, {0}};
     if (!slots) return VEL_E_NOMEM;
     uint64_t end;
     size_t count = 0;
-    parts_hold(c);
-    vel_status status = parts_bring_next(e, c, walk->cursor >> 32, &end, error);
+    vel_status status = parts_hold(e, c, walk->cursor, 0, &end, error);
     epoch_slot *slot = epoch_pin_take();
     if (!status) status = engine_readable(e, c);
-    if (!status) count = walk_below(&c->table, walk, end, slots);
-    parts_done(e, c, true);
+    if (!status) count = parts_walk(c, &walk->cursor, end, slots, &walk->done);
+    parts_let(c);
     for (size_t i = 0; i < count && !status; i++) {
         if (i + WALK_AHEAD < count) {
             const uint8_t *ahead = slab_at(&e->slab, table_slot_ref(slots[i + WALK_AHEAD]));
             __builtin_prefetch(ahead);
             __builtin_prefetch(ahead + 64);
         }
-        const uint8_t *block = slab_at(&e->slab, table_slot_ref(slots[i]));
-        const uint8_t *record = block_record(e, block);
-        if (block_is_cold(e, block)) {
-            size_t at;
-            cold.size = 0;
-            status = engine_read_location(e, block_header(block), &cold, &at, error);
-            if (!status) record = cold.data + at;
-        }
-        if (!status && !engine_is_expired(record_expiry(record)))
-            status = visit(context, e, record);
+        status = visit_block(&v, slab_at(&e->slab, table_slot_ref(slots[i])));
     }
     epoch_pin_give(slot);
     free(slots);
-    buffer_free(&cold);
+    buffer_free(&v.cold);
     return status;
 }
 

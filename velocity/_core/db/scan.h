@@ -14,6 +14,9 @@ typedef struct { uint64_t cursor; bool done; } vel_walk;
 typedef vel_status (*record_visit)(void *context, vel_engine *e, const uint8_t *record);
 vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
                              void *context, vel_error *error);
+/* The same for the records with one tag. */
+vel_status engine_visit_tag(vel_engine *e, vel_collection *c, uint64_t tag, record_visit visit,
+                            void *context, vel_error *error);
 
 /* Ids with from <= id < to; to NULL: no end. */
 typedef struct {

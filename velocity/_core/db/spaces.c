@@ -6,7 +6,6 @@
 
 #define PART_KEYS 256u         /* brought in together */
 #define PART_KEYS_BEHIND 2048u /* likewise, when nobody waits for them */
-#define TREE_SHARE 8u          /* of the cache's budget: then trees may be given back */
 
 void spaces_begin(vel_spaces *s) {
     memset(s, 0, sizeof *s);
@@ -14,14 +13,30 @@ void spaces_begin(vel_spaces *s) {
     s->next_run = 1;
     s->expiries = 1;
     s->next = 2;
-    s->room = UINT64_MAX;
+    s->room = s->shed_at = UINT64_MAX;
 }
 
 void spaces_close(vel_spaces *s) {
     buffer_free(&s->listed.data);
     journal_free(&s->journal);
+    unwritten_free(s->sorted);
+    s->sorted = NULL;
+    for (uint32_t i = 0; i < TAKEN_MAX; i++) taken_journal_free(&s->taken[i]);
     sum_close(&s->reader);
+    free(s->pages);
     runs_close(&s->runs);
+}
+
+void taken_journal_free(taken_journal *t) {
+    journal_free(&t->journal);
+    unwritten_free(t->sorted);
+    t->sorted = NULL;
+}
+
+uint64_t spaces_sorted_memory(const vel_spaces *s) {
+    uint64_t memory = unwritten_memory(s->sorted);
+    for (uint32_t i = 0; i < TAKEN_MAX; i++) memory += unwritten_memory(s->taken[i].sorted);
+    return memory;
 }
 
 bool spaces_note(const vel_engine *e) {
@@ -80,13 +95,58 @@ void spaces_taken(vel_engine *e, uint32_t collection) {
     background_wake_flusher(e);  /* documents may have expired */
 }
 
-/* Who reads runs that were merged since reads the same, and keeps their files open. */
-vel_status spaces_open_reader(vel_engine *e) {
+static vel_status open_runs(vel_spaces *s) {
+    sum_close(&s->reader);
+    if (s->read && !s->pages) s->pages = calloc(1, sizeof *s->pages);  /* NULL: it does without */
+    vel_status status = sum_open(&s->reader, &s->runs, 0, RUNS_MAX);
+    if (status) sum_close(&s->reader);
+    for (uint32_t i = 0; i < s->reader.count; i++) s->reader.sources[i].run->kept = s->pages;
+    return status;
+}
+
+static vel_status add_journal(vel_engine *e, vel_unwritten **sorted, const vel_journal *j,
+                              uint32_t space, vel_error *error) {
+    if (j->lost) return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "changes found no memory");
+    return unwritten_add(sorted, j, space, &e->slab, &e->spaces.reader);
+}
+
+/* Let the reader read a key space as it is now. */
+static vel_status open_reader(vel_engine *e, uint32_t space, vel_error *error) {
     engine_requires_lock(e);
     vel_spaces *s = &e->spaces;
-    if (s->reader.count && s->reader.changes == atomic_get_relaxed(&s->runs.changes)) return VEL_OK;
-    sum_close(&s->reader);
-    return sum_open(&s->reader, &s->runs, 0, RUNS_MAX);
+    bool same = s->reader.count && s->reader.changes == atomic_get_relaxed(&s->runs.changes);
+    vel_status status = same ? VEL_OK : open_runs(s);
+    s->reader.trees = 0;
+    for (uint32_t i = 0; i < TAKEN_MAX && !status; i++)
+        status = add_journal(e, &s->taken[i].sorted, &s->taken[i].journal, space, error);
+    if (!status && s->read) status = add_journal(e, &s->sorted, &s->journal, space, error);
+    return status;
+}
+
+vel_status spaces_seek(vel_engine *e, uint32_t space, const uint8_t *key, uint32_t size,
+                       vel_error *error) {
+    engine_requires_lock(e);
+    uint8_t whole[RUN_KEY_MAX];
+    store_u32(whole, __builtin_bswap32(space));
+    memcpy(whole + JOURNAL_SPACE_SIZE, key, size);
+    vel_status status = open_reader(e, space, error);
+    if (status) return status;
+    return sum_seek(&e->spaces.reader, whole, JOURNAL_SPACE_SIZE + size, NULL, error);
+}
+
+vel_status spaces_next(vel_engine *e, uint32_t space, vel_error *error) {
+    engine_requires_lock(e);
+    sum_cursor *in = &e->spaces.reader;
+    vel_status status = sum_next(in, error);
+    return status || load_u32(in->key) == __builtin_bswap32(space) ? status : VEL_END;
+}
+
+vel_status spaces_mend(vel_engine *e, vel_status status, vel_error *error) {
+    engine_requires_lock(e);
+    bool damaged = status == VEL_E_CORRUPT || status == VEL_E_IO;
+    if (!damaged || e->closed || e->spaces.replaying) return status;
+    status = e->spaces.build_anew(e, error);
+    return status ? status : VEL_BUSY;
 }
 
 static vel_status bring(vel_engine *e, vel_btree *t, vel_latch *latch, const btree_gap *gap,
@@ -97,27 +157,21 @@ static vel_status bring(vel_engine *e, vel_btree *t, vel_latch *latch, const btr
     if (!error) error = &own;
     sum_part part = {.keys = {0}};
     engine_requires_lock(e);
-    vel_status status = spaces_open_reader(e);
+    vel_status status = open_reader(e, t->space, error);
     if (!status)
         status = sum_read_part(&s->reader, t->space, gap, key, size, below, count, &part,
                                error);
-    if ((status == VEL_E_CORRUPT || status == VEL_E_IO) && !e->closed) {
-        buffer_free(&part.keys);
-        status = s->build_anew(e, error);
-        return status ? status : VEL_BUSY;
-    }
     if (!status) {
         if (latch) latch_close(latch);
         status = btree_fill(t, gap, &part.part);
         if (latch) latch_open(latch);
     }
-    if (e->options.bounded && t->memory > e->cache.budget / TREE_SHARE) background_wake_keeper(e);
     if (!e->options.bounded && !s->wants_all) {
         s->wants_all = true;
         background_wake_keeper(e);
     }
     buffer_free(&part.keys);
-    return status;
+    return spaces_mend(e, status, error);
 }
 
 vel_status spaces_bring(vel_engine *e, vel_btree *t, vel_latch *latch, const uint8_t *key,

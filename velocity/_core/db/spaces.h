@@ -6,7 +6,9 @@
  * writes them to runs (upkeep/keep.h). After the opening a tree is one gap. Reads and writes then
  * bring the parts that they need from the runs.
  *
- * The runs may be newer than a gap. All that has changed since lies in parts that are in memory.
+ * The reader adds the journals that are not written yet to the runs, and so sees all as it is now.
+ * Then any part may leave memory at any time (shed.h), and a write need not bring in what it
+ * changes. Without `read`, a part is brought in before it changes, and stays.
  *
  * Threads: commit_lock guards everything except `runs`, which has a lock of its own.
  */
@@ -15,24 +17,37 @@
 
 #include "base/latch.h"
 #include "runs/listing.h"
-#include "runs/sum.h"
+#include "runs/unwritten.h"
 
 struct vel_engine;
 
+/* A journal that was taken to be written. */
 typedef struct {
     vel_journal journal;
+    vel_unwritten *sorted;    /* owned */
+} taken_journal;
+void taken_journal_free(taken_journal *t);
+/* The keeper's, a writer's, the one begun when both turned out unwritable, and that of an undo. */
+#define TAKEN_MAX 4u
+_Static_assert(2 * (TAKEN_MAX + 1) <= SUM_TREES_MAX, "the reader has two trees of each journal");
+
+typedef struct {
+    vel_journal journal;
+    bool read;                /* the reader adds `journal` to the runs */
+    vel_unwritten *sorted;    /* owned: of `journal` */
+    taken_journal taken[TAKEN_MAX];  /* it adds these, too; those that cannot be written stay */
     vel_runs runs;
     sum_cursor reader;        /* over all runs */
+    run_pages *pages;         /* owned: the reader's */
     uint32_t next;            /* key space */
-    uint32_t expiries;        /* key space of what expires, in all collections (db/parts.h) */
+    uint32_t expiries;        /* key space of what expires, in all collections (db/map.h) */
     uint64_t first_run;       /* where the log was read instead: older ones are of no use */
     uint64_t next_run;        /* id; who writes runs */
-    uint64_t journals;        /* that were taken to be written */
-    int64_t journal_begun;    /* when the present one was; monotonic ns */
-    uint64_t brought;         /* documents since the keeper was last told; db/parts.c */
-    bool rests;               /* atomic: the last journal filled slowly */
+    uint64_t shed_at;         /* bytes in the slab at which shed looks next; UINT64_MAX: never */
+    uint64_t stay_seq;        /* no document leaves a table until the log is on disk up to here */
     uint64_t room;            /* bytes that the journal may take; UINT64_MAX: any */
     void (*make_room)(struct vel_engine *e);  /* keep_make_room in upkeep/keep.h */
+    void (*give_back)(struct vel_engine *e);  /* keep_give_back, likewise */
     /* See keep_anew in upkeep/keep.h. */
     vel_status (*build_anew)(struct vel_engine *e, vel_error *error);
     bool lost;                /* the runs are not what the trees are: nobody may open with them */
@@ -61,8 +76,17 @@ bool spaces_wait(const struct vel_engine *e);
 /* Note that the indexes of a collection are made. Requires: commit_lock. */
 void spaces_taken(struct vel_engine *e, uint32_t collection);
 
-/* Let `reader` read all present runs. VEL_OK or VEL_E_NOMEM. Requires: commit_lock. */
-vel_status spaces_open_reader(struct vel_engine *e);
+/* Put `reader` before the first key of a key space that is not less than this one. spaces_next then
+ * goes to the next key of that space, or returns VEL_END. Both return VEL_OK or VEL_E_*. Require:
+ * commit_lock throughout. */
+vel_status spaces_seek(struct vel_engine *e, uint32_t space, const uint8_t *key, uint32_t size,
+                       vel_error *error);
+vel_status spaces_next(struct vel_engine *e, uint32_t space, vel_error *error);
+/* Call it with what reading the runs has returned. If that tells of damage, all is built anew and
+ * VEL_BUSY comes back: the caller begins again. Requires: commit_lock. */
+vel_status spaces_mend(struct vel_engine *e, vel_status status, vel_error *error);
+/* Bytes in the slab that the reader has sorted journals into. Requires: commit_lock. */
+uint64_t spaces_sorted_memory(const vel_spaces *s);
 
 void spaces_begin(vel_spaces *s);
 void spaces_close(vel_spaces *s);

@@ -10,14 +10,22 @@
 
 vel_status sweep_open(vel_sweep *s, vel_engine *e, vel_collection *c, bool locked,
                       vel_error *error) {
-    *s = (vel_sweep){.e = e, .c = c, .error = error};
-    parts_hold(c);
-    s->slots = malloc(TABLE_WALK_MIN * sizeof *s->slots);
-    return s->slots ? parts_bring_all(e, c, locked, error) : VEL_E_NOMEM;
+    *s = (vel_sweep){.e = e, .c = c, .locked = locked, .end = TABLE_TAGS, .error = error};
+    if (!(s->slots = malloc(TABLE_WALK_MIN * sizeof *s->slots))) return VEL_E_NOMEM;
+    return locked ? parts_bring_all(e, c, error) : VEL_OK;
 }
 
+/* Let the documents of the last slice leave the table, and bring in those of the next one. */
+static vel_status hold_next(vel_sweep *s, size_t count) {
+    if (s->held) parts_let(s->c);
+    s->held = true;
+    return parts_hold(s->e, s->c, s->cursor, count, &s->end, s->error);
+}
+
+static bool holds_more(const vel_sweep *s) { return s->cursor >> 32 < s->end; }
+
 void sweep_close(vel_sweep *s) {
-    parts_done(s->e, s->c, true);
+    if (s->held) parts_let(s->c);
     free(s->slots);
     buffer_free(&s->places);
     buffer_free(&s->piece);
@@ -35,7 +43,7 @@ static vel_status add_place(vel_sweep *s, uint64_t header) {
 /* Visit the documents of a part of the table that are in memory, and note the others. */
 static vel_status visit_memory(vel_sweep *s, size_t *found, sweep_visit visit, void *context) {
     vel_engine *e = s->e;
-    size_t count = table_walk(&s->c->table, &s->cursor, s->slots, TABLE_WALK_MIN, &s->done);
+    size_t count = parts_walk(s->c, &s->cursor, s->end, s->slots, &s->done);
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status; i++) {
         if (i + 16 < count)
@@ -136,9 +144,9 @@ static vel_status visit_nothing(void *context, const uint8_t *record, uint64_t h
 }
 
 vel_status sweep_note(vel_sweep *s, size_t count) {
-    vel_status status = VEL_OK;
+    vel_status status = hold_next(s, count);
     s->places.size = 0;
-    while (!s->done && !status && s->places.size < count * sizeof(radix_item)) {
+    while (holds_more(s) && !status && s->places.size < count * sizeof(radix_item)) {
         size_t found = 0;
         epoch_slot *slot = epoch_pin_take();
         status = engine_readable(s->e, s->c);
@@ -149,11 +157,14 @@ vel_status sweep_note(vel_sweep *s, size_t count) {
 }
 
 vel_status sweep_next(vel_sweep *s, size_t count, sweep_visit visit, void *context) {
-    vel_status status = VEL_OK;
+    vel_status status = s->locked ? VEL_OK : hold_next(s, count);
+    epoch_slot *slot = s->locked ? NULL : epoch_pin_take();
+    if (!status && slot) status = engine_readable(s->e, s->c);
     s->places.size = 0;
-    for (size_t found = 0; found < count && !s->done && !status;)
+    for (size_t found = 0; found < count && holds_more(s) && !status;)
         status = visit_memory(s, &found, visit, context);
     if (!status) status = sort_places(s);
     while (!status && !sweep_ended(s)) status = sweep_piece(s, visit, context);
+    if (slot) epoch_pin_give(slot);
     return status;
 }

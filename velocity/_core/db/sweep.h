@@ -13,6 +13,8 @@ typedef struct {
     vel_engine *e;
     vel_collection *c;
     uint64_t cursor, *slots;  /* of table_walk */
+    uint64_t end;             /* the table has the documents from there to below this tag */
+    bool locked, held;
     bool done;                /* all documents were visited */
     vel_buffer places;        /* radix_item: location and header of documents on disk */
     size_t at;                /* the next of them */
@@ -24,19 +26,18 @@ typedef struct {
  * than VEL_OK ends the sweep. */
 typedef vel_status (*sweep_visit)(void *context, const uint8_t *record, uint64_t header);
 
-/* Brings in what the table lacks. locked: the caller holds commit_lock. VEL_OK, VEL_E_*. Call
- * sweep_close in all cases. */
+/* locked: the caller holds commit_lock. VEL_OK, VEL_E_*. Call sweep_close in all cases. */
 vel_status sweep_open(vel_sweep *s, vel_engine *e, vel_collection *c, bool locked,
                       vel_error *error);
 void sweep_close(vel_sweep *s);
 /* Visit the next documents: about `count`, expired ones included. More at a time are read in larger
- * pieces. Each document that stays during the whole sweep comes once. Requires: commit_lock, or
- * pinned by epoch_pin_take. */
+ * pieces. Each document that stays during the whole sweep comes once. The table has those visited
+ * until the next call. Returns also as engine_readable. Requires: not pinned. */
 vel_status sweep_next(vel_sweep *s, size_t count, sweep_visit visit, void *context);
 
 /* Another way, for long work between the documents: note the next documents, about `count`, that
  * are on disk, and then visit these in pieces until there are no more. sweep_note requires: not
- * pinned; sweep_piece as sweep_next. The records stay until the next piece. */
+ * pinned; sweep_piece: pinned. The records stay until the next piece. */
 vel_status sweep_note(vel_sweep *s, size_t count);
 bool sweep_ended(const vel_sweep *s);
 vel_status sweep_piece(vel_sweep *s, sweep_visit visit, void *context);

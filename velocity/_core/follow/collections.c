@@ -24,6 +24,7 @@ static vel_status take_metadata(vel_collection *c, const manifest_collection *m,
 /* Requires commit_lock. */
 static vel_status take_collection(vel_engine *e, const manifest_collection *m, bool *changed,
                                   vel_error *error) {
+    engine_requires_lock(e);
     vel_collection *c = catalog_by_id(e, m->id);
     vel_status status = VEL_OK;
     if (!c) {
@@ -54,6 +55,7 @@ static bool is_listed(const vel_manifest *m, const vel_collection *c) {
 
 /* One that the manifest does not have; NULL: none is left. Requires commit_lock. */
 static vel_collection *find_gone(const vel_engine *e, const vel_manifest *m) {
+    engine_requires_lock(e);
     for (uint32_t i = 0; i < e->alive_count; i++)
         if (e->alive[i]->id < m->next_collection_id && !is_listed(m, e->alive[i]))
             return e->alive[i];

@@ -87,6 +87,7 @@ static void pass_counts(const exchange *x) {
 
 /* Whether somebody still reads changes in a segment that goes. Requires commit_lock. */
 static bool is_read(vel_engine *e, const exchange *x) {
+    engine_requires_lock(e);
     uint64_t held = changes_held(e);
     for (uint32_t i = 0; i < x->gone_count; i++)
         if (x->gone[i]->kind == SEGMENT_LOG && x->gone[i]->last_seq > held) return true;

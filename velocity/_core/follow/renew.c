@@ -70,6 +70,7 @@ static vel_segment *find_before(renewal *x, const vel_segment *s) {
 
 /* Have the segments that the engine aside has. Requires commit_lock. */
 static vel_status take_segments(renewal *x) {
+    engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
     const vel_log *from = &x->aside->log;
     vel_status status = VEL_OK;
@@ -90,6 +91,7 @@ static vel_status take_segments(renewal *x) {
 /* While documents change, those until now are found in the segments until now, and those that come
  * in the others: they are behind all that the log had. Requires commit_lock. */
 static vel_status find_both(renewal *x) {
+    engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
     uint32_t count = 0, after_count = x->aside->log.count;
     uint64_t end = x->end;
@@ -110,6 +112,7 @@ static vel_status find_both(renewal *x) {
 /* Find everything in the segments that the engine aside has. Requires commit_lock, and epoch_wait
  * since the documents changed. */
 static vel_status list_segments(renewal *x) {
+    engine_requires_lock(x->e);
     const vel_log *from = &x->aside->log;
     for (uint32_t i = 0; i < from->count; i++) {
         const vel_segment *s = from->list[i];
@@ -128,6 +131,7 @@ static vel_status list_segments(renewal *x) {
 /* After a failure: documents that have come stay, so those segments are needed until the log is
  * closed. Requires commit_lock. */
 static void keep_segments(renewal *x) {
+    engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
     for (uint32_t i = 0; x->came && i < x->aside->log.count; i++) {
         if (!x->came[i] || !x->after[i]) continue;
@@ -153,7 +157,7 @@ static void free_segments(renewal *x) {
 static vel_status list_places(vel_engine *e, vel_collection *c, vel_buffer *out) {
     uint64_t slots[TABLE_WALK_MIN], cursor = 0;
     bool done = false;
-    vel_status status = parts_bring_all(e, c, true, NULL);
+    vel_status status = parts_bring_all(e, c, NULL);
     size_t count = c->table.used;
     if (!status) status = buffer_reserve(out, count * sizeof(radix_item));
     while (!status && !done) {
@@ -226,6 +230,7 @@ typedef struct {
 
 /* Requires commit_lock. */
 static vel_status find_difference(renewal *x, vel_collection *c, difference *d) {
+    engine_requires_lock(x->e);
     vel_collection *with = catalog_by_id(x->aside, c->id);
     d->c = c;
     vel_status status = list_places(x->e, c, &d->gone);
@@ -239,6 +244,7 @@ static vel_status find_difference(renewal *x, vel_collection *c, difference *d) 
 
 /* Requires commit_lock. */
 static vel_status make_difference(renewal *x, const difference *d) {
+    engine_requires_lock(x->e);
     const radix_item *items = (const radix_item *)(const void *)d->come.data;
     vel_status status = VEL_OK;
     for (size_t i = 0; !status && i < d->come.size / sizeof *items; i++)
@@ -251,6 +257,7 @@ static vel_status make_difference(renewal *x, const difference *d) {
 
 /* Requires commit_lock. */
 static vel_status change_documents(renewal *x) {
+    engine_requires_lock(x->e);
     vel_engine *e = x->e;
     difference *all = calloc(e->alive_count + (size_t)1, sizeof *all);
     vel_status status = all ? VEL_OK : VEL_E_NOMEM;

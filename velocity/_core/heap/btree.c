@@ -81,6 +81,27 @@ void btree_close(vel_btree *t) {
     memset(t, 0, sizeof *t);
 }
 
+static uint32_t node_move(uint32_t ref, block_mover move, void *context) {
+    return (uint32_t)(move(context, (vel_ref)ref << NODE_REF_SHIFT) >> NODE_REF_SHIFT);
+}
+
+static void children_move(vel_btree *t, btree_node *n, block_mover move, void *context) {
+    for (uint32_t child = 0; n->level && child <= n->count; child++) {
+        node_set_child(n, child, node_move(node_child(n, child), move, context));
+        if (n->level > 1) children_move(t, node_at(t, node_child(n, child)), move, context);
+    }
+}
+
+void btree_move(vel_btree *t, block_mover move, void *context) {
+    t->root = node_move(t->root, move, context);
+    children_move(t, node_at(t, t->root), move, context);
+    for (int kind = SMALL; kind <= LARGE; kind++) {
+        for (void *link = &t->spares[kind].first; load_u32(link); link = node_at(t, load_u32(link)))
+            store_u32(link, node_move(load_u32(link), move, context));
+    }
+    t->shape++;
+}
+
 vel_status btree_reserve(vel_btree *t, size_t inserts) {
     /* One insert may split a node of each level and put a root above them. The two lowest may be
      * small, or become large before. */
@@ -193,12 +214,29 @@ void btree_link(vel_btree *t, btree_way *w, uint32_t level, node_entry right) {
     root_push(t, &right);
 }
 
+/* A key has come or gone. Returns true. */
+VEL_INLINE bool note_change(vel_btree *t, const uint8_t *key, uint32_t size, bool comes) {
+    atomic_set_relaxed(&t->count, comes ? t->count + 1 : t->count - 1);
+    if (t->journal) journal_add(t->journal, t->space, key, size, comes);
+    return true;
+}
+
+static bool change_gap(vel_btree *t, const btree_way *w, const uint8_t *key, uint32_t size,
+                       bool comes) {
+    btree_node *gap = node_at(t, w->node[0]);
+    uint64_t by = comes ? 1 : UINT64_MAX;
+    vel_assert(t->journal && (comes || node_entries(gap)));
+    store_u64(gap->below, load_u64(gap->below) + by);
+    count_above(t, w, by);
+    return note_change(t, key, size, comes);
+}
+
 bool btree_insert_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size) {
     bool equal;
     vel_assert(size <= BTREE_KEY_MAX);
     if (vel_unlikely(w->shape != t->shape)) way_down(t, w, key, size);
     btree_node *leaf = node_at(t, w->node[0]);
-    vel_assert(!leaf->gap);
+    if (vel_unlikely(leaf->gap)) return change_gap(t, w, key, size, true);
     uint32_t position = node_find(leaf, key, size, &equal);
     if (equal) return false;
     leaf = node_for(t, w, 0, size);
@@ -210,9 +248,7 @@ bool btree_insert_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t 
         split(t, w, 0, position, &entry, &up, up_key);
         btree_link(t, w, 0, up);
     }
-    atomic_set_relaxed(&t->count, t->count + 1);
-    if (t->journal) journal_add(t->journal, t->space, key, size, true);
-    return true;
+    return note_change(t, key, size, true);
 }
 
 bool btree_insert(vel_btree *t, const uint8_t *key, uint32_t size) {
@@ -301,7 +337,7 @@ bool btree_remove_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t 
     bool equal;
     if (vel_unlikely(w->shape != t->shape)) way_down(t, w, key, size);
     btree_node *leaf = node_at(t, w->node[0]);
-    vel_assert(!leaf->gap);
+    if (vel_unlikely(leaf->gap)) return change_gap(t, w, key, size, false);
     uint32_t position = node_find(leaf, key, size, &equal);
     if (!equal) return false;
     node_remove(leaf, position);
@@ -314,9 +350,7 @@ bool btree_remove_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t 
         t->height--;
         node_free(t, ref, root->size);
     }
-    atomic_set_relaxed(&t->count, t->count - 1);
-    if (t->journal) journal_add(t->journal, t->space, key, size, false);
-    return true;
+    return note_change(t, key, size, false);
 }
 
 vel_status btree_build(vel_btree *t, btree_source next, void *context) {

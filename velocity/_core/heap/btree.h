@@ -13,7 +13,9 @@
  *
  * Some keys may be on disk only. A gap is a leaf that stands for all keys of its range and knows
  * how many they are (btree_gap.c). Who needs them brings a part of it into memory with btree_fill.
- * Changes, and btree_has, require that the key's leaf is no gap.
+ * A change of a gap is *blind*: the gap counts it and the journal gets it. So the caller must know
+ * that a key which comes is not there, and that one which goes is. btree_has requires that the
+ * key's leaf is no gap.
  *
  * Threads: the tree locks nothing. Functions that take a const tree may run beside one another. The
  * others require the slab's commit lock, and that nobody else is inside.
@@ -53,6 +55,8 @@ VEL_INLINE uint32_t btree_spares(const vel_btree *t) {
 vel_status btree_open(vel_btree *t, vel_slab *slab);
 /* Free all nodes. */
 void btree_close(vel_btree *t);
+/* Call `move` for the block of each node. */
+void btree_move(vel_btree *t, block_mover move, void *context);
 
 /* Make sure that the next `inserts` btree_insert calls cannot fail, whatever their keys are, also
  * with removals in between. This reserves a node per level for each insert. For many inserts it is
@@ -109,8 +113,8 @@ void btree_seek(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_
 bool btree_next(btree_cursor *c);
 
 /* How many keys are in [from, to); `to` NULL: no end. Inner nodes count the keys below them, so
- * this takes some microseconds, however many there are. Of a gap that a bound lies in, half counts:
- * see btree_bound_in_gap. */
+ * this takes some microseconds, however many there are. Of a gap that a bound lies in, half counts,
+ * rounded up: see btree_bound_in_gap. */
 uint64_t btree_count_range(const vel_btree *t, const uint8_t *from, uint32_t from_size,
                            const uint8_t *to, uint32_t to_size);
 /* --- btree_gap.c ----------------------------------------------------------------------------- */
@@ -125,6 +129,8 @@ typedef struct {
 
 /* Make an empty tree one gap of `count` keys. */
 void btree_begin_gap(vel_btree *t, uint64_t count);
+/* Open such a tree in the key space of another one, to replace it. As btree_open. */
+vel_status btree_open_gap(vel_btree *t, vel_slab *slab, const vel_btree *former, uint64_t count);
 /* Whether a key belongs to a gap, which *out then gets. */
 bool btree_find_gap(const vel_btree *t, const uint8_t *key, uint32_t size, btree_gap *out);
 /* Whether a bound of a range lies in a gap: then btree_count_range only estimates. */

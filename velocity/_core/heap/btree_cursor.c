@@ -87,7 +87,7 @@ uint64_t node_entries_of(const vel_btree *t, const btree_node *n, uint32_t first
 /* Keys of a cursor's leaf behind its position, or before it. `whole`: there is no bound in it. */
 static uint64_t leaf_entries(const btree_cursor *c, bool whole) {
     const btree_node *leaf = node_at(c->tree, c->nodes[0]);
-    if (vel_unlikely(leaf->gap)) return whole ? node_entries(leaf) : node_entries(leaf) / 2;
+    if (vel_unlikely(leaf->gap)) return whole ? node_entries(leaf) : (node_entries(leaf) + 1) / 2;
     return c->reverse ? c->at : leaf->count - c->at;
 }
 

@@ -13,6 +13,16 @@ void btree_begin_gap(vel_btree *t, uint64_t count) {
     t->begun_as_gap = true;
 }
 
+vel_status btree_open_gap(vel_btree *t, vel_slab *slab, const vel_btree *former, uint64_t count) {
+    vel_status status = btree_open(t, slab);
+    if (status) return status;
+    btree_begin_gap(t, count);
+    t->space = former->space;
+    t->journal = former->journal;
+    t->shape = former->shape + 1;  /* ways in that one are wrong */
+    return VEL_OK;
+}
+
 /* The bounds of a leaf: the nearest keys above it on both sides of the way. */
 static void gap_of(const vel_btree *t, const uint32_t *nodes, const uint32_t *children,
                    btree_gap *out) {

@@ -17,7 +17,7 @@ bool journal_grow(vel_journal *j, uint32_t size) {
     uint32_t room = j->last && 2 * j->last->room < PIECE_MAX ? 2 * j->last->room
                     : j->last                                ? PIECE_MAX
                                                              : PIECE_MIN;
-    journal_piece *piece = j->lost ? NULL : malloc(sizeof *piece + room);
+    journal_piece *piece = j->lost ? NULL : malloc(sizeof *piece + room + JOURNAL_SLACK);
     vel_assert(size <= PIECE_MIN);
     if (!piece) {
         j->lost = true;

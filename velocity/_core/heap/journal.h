@@ -12,6 +12,7 @@
 
 #define JOURNAL_HEAD 9u  /* bytes of an entry in front of the key */
 #define JOURNAL_SPACE_SIZE 4u
+#define JOURNAL_SLACK 16u  /* bytes that may be read behind an entry */
 
 typedef struct journal_piece {
     struct journal_piece *next;

@@ -65,7 +65,7 @@ static vel_status class_open_region(vel_slab *s, unsigned class) {
     return VEL_OK;
 }
 
-static void partial_push(vel_slab *s, slab_class *c, uint32_t number) {
+void slab_partial_push(vel_slab *s, slab_class *c, uint32_t number) {
     region *r = &s->p->regions[number];
     r->previous = 0;
     r->next = c->partial;
@@ -181,7 +181,7 @@ void slab_free(vel_slab *s, vel_ref ref) {
     block_freed(slab_at(s, ref), c->size, r->free);
     if (c->partial != number) {
         if (r->free != NO_BLOCK) partial_remove(s, c, number);
-        partial_push(s, c, number);
+        slab_partial_push(s, c, number);
     }
     r->free = (uint32_t)granule;
     slab_used_add(s, -(int64_t)c->size);

@@ -14,8 +14,8 @@
  * regions or more asks for huge pages; for small databases these would only waste memory. It asks
  * when a region is opened or, if the opener would have to wait, when the region is full.
  *
- * Region numbers start at 1, so no block has reference 0. Blocks never move. Their contents are raw
- * memory. A block whose class is a power of two is aligned to its size, at most to a page.
+ * Region numbers start at 1, so no block has reference 0. Only its owner moves a block. Contents
+ * are raw memory. A block whose class is a power of two is aligned to its size, at most to a page.
  *
  * Threads: whoever changes a slab holds the owner's commit lock. slab_at needs no lock for a
  * reference that the reader got by an acquire load while it was pinned (epoch.h), because `bases`
@@ -94,6 +94,17 @@ VEL_INLINE uint8_t *slab_at(const vel_slab *s, vel_ref ref) {
  * requires the commit lock; it unmaps the region when the budget is nearly used up. */
 uint8_t *slab_spare_map(void);
 void slab_spare_add(vel_slab *s, uint8_t *base);
+
+/* --- slab_pack.c: a class keeps the memory of its free blocks while others lie behind them ---- */
+
+/* Give back the free blocks at the end of each class, and let the first free ones be used first.
+ * False: there was no memory for that. */
+bool slab_sort(vel_slab *s);
+/* If a block lies behind where its class could end, allocate one in front for its owner to move it
+ * to. Else 0. Requires: slab_sort, and no other allocation or freeing since. */
+vel_ref slab_better_place(vel_slab *s, vel_ref ref);
+/* Returns the block that it is given, or a copy for its owner to use instead. */
+typedef vel_ref (*block_mover)(void *context, vel_ref ref);
 
 /* Check every invariant (debug and tests): free counts, no block twice, sums. Requires: commit
  * lock. Returns VEL_OK or VEL_E_CORRUPT with *why; VEL_E_NOMEM. */

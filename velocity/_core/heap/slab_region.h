@@ -1,4 +1,4 @@
-/* slab_region.h: shared by slab.c, slab_region.c and slab_check.c. Nobody else includes it.
+/* slab_region.h: shared by the slab's files. Nobody else includes it.
  *
  * The bookkeeping is one mapping, virtually reserved for SLAB_REGIONS_MAX regions and touched from
  * the front: `bases`, then a struct region per region number. A region number is free when its base
@@ -45,6 +45,7 @@ typedef struct {
     uint32_t regions;
     uint32_t fresh;        /* region with blocks never handed out, 0: none */
     uint32_t partial;      /* first region with freed blocks, 0: none */
+    uint64_t end;          /* after slab_sort: where it would end without free blocks */
 } slab_class;
 
 #define LARGE_TAIL sizeof(slab_mapping)  /* bytes at the end of a large block's mapping */
@@ -113,10 +114,17 @@ slab_mapping *slab_hold_tail(const vel_slab *s, uint64_t number);
 /* Give back the mapping that was kept longest; false: none is kept. */
 bool slab_large_spare_drop(vel_slab *s);
 
-/* Read the link in a freed block. The address sanitizer would refuse that elsewhere. */
+/* Put a region with freed blocks in front of the list of its class. */
+void slab_partial_push(vel_slab *s, slab_class *c, uint32_t number);
+
+/* Read or write the link in a freed block. The address sanitizer would refuse that elsewhere. */
 __attribute__((no_sanitize("address")))
 static inline uint32_t slab_link_read(const uint8_t *block) {
     return *(const uint32_t *)(const void *)block;
+}
+__attribute__((no_sanitize("address")))
+static inline void slab_link_write(uint8_t *block, uint32_t link) {
+    *(uint32_t *)(void *)block = link;
 }
 
 #endif

@@ -126,6 +126,13 @@ void table_remove(vel_table *t, uint64_t hash, vel_ref old) {
     (void)table_leaf_resize(t, table_tag(hash), log2);  /* without memory: at a later removal */
 }
 
+void table_tighten(vel_table *t, uint64_t hash) {
+    const table_leaf *leaf = leaf_of(t, table_tag(hash));
+    if (leaf->log2 == TABLE_LOG2_MIN || leaf->used > leaf_slot_count(leaf->log2) / 3) return;
+    unsigned log2 = table_log2_for(leaf->used + leaf->used / 4);
+    if (log2 < leaf->log2) (void)table_leaf_resize(t, table_tag(hash), log2);
+}
+
 /* Walking. */
 
 /* The tags [tag, end) of the leaf that `entry` names. Returns SIZE_MAX when out is too small. */

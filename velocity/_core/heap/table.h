@@ -34,6 +34,7 @@
 #include "heap/slab.h"
 
 #define TABLE_TAG_BITS 30
+#define TABLE_TAGS ((uint64_t)1 << TABLE_TAG_BITS)
 #define TABLE_REF_MASK (((uint64_t)1 << SLAB_REF_BITS) - 1)
 #define TABLE_EMPTY ((uint64_t)0)
 #define TABLE_DELETED ((uint64_t)1 << SLAB_REF_BITS)
@@ -135,6 +136,14 @@ VEL_INLINE vel_ref table_probe_next(table_probe *p, uint32_t *position) {
     return 0;
 }
 
+/* Whether a slot has the tag of a hash. Requires: pinned, or commit lock. */
+VEL_INLINE bool table_has_tag(const vel_table *t, uint64_t hash) {
+    table_probe p;
+    uint32_t position;
+    table_probe_begin(t, hash, &p);
+    return table_probe_next(&p, &position) != 0;
+}
+
 /* Writers. Require: commit lock. */
 
 /* Make room, so that the next `count` table_insert calls with these hashes cannot fail.
@@ -156,6 +165,11 @@ VEL_INLINE void table_replace_found(const table_probe *p, uint32_t position, vel
 /* Remove a reference. Requires: `old` is in the table under hash. It may shrink a leaf, and never
  * fails: without memory, or while room is reserved, the leaf is rebuilt later. */
 void table_remove(vel_table *t, uint64_t hash, vel_ref old);
+/* Shrink the leaf of a hash if a third of it is in use, or less; table_remove waits for an eighth.
+ * Requires: nothing is reserved. */
+void table_tighten(vel_table *t, uint64_t hash);
+/* Call `move` for each block of the table itself. */
+void table_move(vel_table *t, block_mover move, void *context);
 
 /* Prepare an empty table for `count` entries, so that it need not grow while they are inserted.
  * This only saves time: without memory, or if the table has entries, nothing changes. Requires: no

@@ -72,6 +72,19 @@ vel_status table_leaf_resize(vel_table *t, uint64_t tag, unsigned log2) {
     return VEL_OK;
 }
 
+void table_move(vel_table *t, block_mover move, void *context) {
+    const table_directory *d = t->directory;
+    for (uint64_t at = 0, range; at < directory_size(d); at += range) {
+        vel_ref ref = move(context, d->entries[at].leaf);
+        table_leaf *leaf = (table_leaf *)(void *)slab_at(t->slab, ref);
+        leaf->block = move(context, leaf->block);
+        range = (uint64_t)1 << (d->depth - leaf->depth);
+        publish(t, at, range, ref);
+    }
+    t->directory_ref = move(context, t->directory_ref);
+    atomic_set_release(&t->directory, (void *)slab_at(t->slab, t->directory_ref));
+}
+
 static vel_status directory_double(vel_table *t) {
     table_directory *old = t->directory;
     uint64_t size = directory_size(old);

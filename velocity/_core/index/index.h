@@ -282,10 +282,10 @@ typedef struct {
     uint32_t id_size;
     vel_buffer cold;
 } index_twin;
-/* Whether there surely is none. Requires commit_lock. */
+/* Whether there surely is none. Requires commit_lock, and parts_bring for the hash. */
 bool index_has_no_twin(const index_write *w);
 /* One that has a key, after the operations before in the batch; not one that has expired by `now`.
- * The caller frees out->cold. VEL_OK, VEL_BUSY, VEL_E_*. Requires commit_lock. */
+ * The caller frees out->cold. VEL_OK, VEL_BUSY, VEL_E_*. Requires the same. */
 vel_status index_find_twin(vel_engine *e, vel_index *ix, const index_write *w, const uint8_t *key,
                            uint32_t size, int64_t now, bool nonblock, index_twin *out,
                            vel_error *error);
@@ -345,6 +345,10 @@ vel_status index_bring_bounds(vel_engine *e, vel_index *ix, const uint8_t *from,
  * Requires: commit_lock. */
 vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_t size,
                        uint64_t hash, bool nonblock, vel_error *error);
+/* Let a unique index go on at a gap, as spaces_go_on. VEL_END: no entry has the key that the cursor
+ * was sought by. An index that is too large for memory finds that out without bringing a part. */
+vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor *at, bool nonblock,
+                               vel_error *error);
 
 /* A hash to read the documents of. */
 typedef struct {
@@ -355,9 +359,10 @@ typedef struct {
 } index_read;
 /* Copy the documents of many hashes into *arena, as engine_read_many does. attached: the thread is
  * attached, and VEL_BUSY comes back when a record is on disk; else it runs without the GIL and
- * reads the disk. Returns also VEL_NOT_FOUND: the collection was dropped; VEL_E_*. */
+ * reads the disk. locked: the caller holds commit_lock. Returns also VEL_NOT_FOUND: the collection
+ * was dropped; VEL_E_*. */
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,
-                              bool attached, vel_buffer *arena, vel_error *error);
+                              bool attached, bool locked, vel_buffer *arena, vel_error *error);
 
 /* Start fetching documents that will be read soon, in this order: the first one, whose slot was
  * fetched by a call before, and the slots of the others. Requires commit_lock. */

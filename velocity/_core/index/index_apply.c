@@ -1,6 +1,6 @@
 /* index_apply.c: what the operations of a batch change in indexes: noted while it is planned, made
  * when it is published, taken back when it is undone. See index.h. */
-#include "db/engine.h"
+#include "db/parts.h"
 #include "index/index.h"
 
 #define PLACES_MIN 64u
@@ -180,7 +180,9 @@ static vel_status check_holder(vel_engine *e, vel_index *ix, const index_write *
     index_twin holder;
     any.hash = hash;
     any.in_table = any.twin = false;
-    vel_status status = index_find_twin(e, ix, &any, key, size, now, nonblock, &holder, error);
+    vel_status status = parts_bring(e, ix->collection, hash, nonblock, error);
+    if (status) return status;
+    status = index_find_twin(e, ix, &any, key, size, now, nonblock, &holder, error);
     if (!status && holder.id) status = refuse(ix, w, key, size, holder.id, holder.id_size, error);
     buffer_free(&holder.cold);
     return status;
@@ -224,9 +226,9 @@ static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *
                 status = check_holder(e, ix, w, key, size, hash, now, nonblock, error);
         }
         if (vel_unlikely(cursor.gap) && !status)
-            status = spaces_go_on(e, &ix->tree, &ix->latch, &cursor, nonblock, error);
+            status = index_bring_holders(e, ix, &cursor, nonblock, error);
     } while (cursor.gap && !status);
-    return status;
+    return status == VEL_END ? VEL_OK : status;
 }
 
 /* --- planning -------------------------------------------------------------------------------- */
@@ -255,7 +257,9 @@ static vel_status note_difference(vel_engine *e, vel_index *ix, const index_writ
         bool comes = order > 0 || (order == 0 && checks && w->expired);
         if (checks && comes)
             status = check_unique(e, ix, w, key, spot->size, now, nonblock, error);
-        if (vel_unlikely(ix->tree.gaps) && !status)
+        /* A change may be blind if it is sure to change something. */
+        if (vel_unlikely(ix->tree.gaps) && !status &&
+            (order ? !(e->spaces.read && w->alone) : comes))
             status = index_bring(e, ix, key, spot->size, w->hash, nonblock, error);
         index_twin other = {0};
         if (!status && order < 0 && vel_unlikely(!w->alone)) {
@@ -272,14 +276,17 @@ static vel_status note_difference(vel_engine *e, vel_index *ix, const index_writ
 
 /* Note that the document comes to have lists, or to have none, or has them at a field where no
  * other has one. */
-static vel_status note_lists(index_batch *b, vel_index *ix, const index_write *w, size_t first) {
+static vel_status note_lists(vel_engine *e, vel_index *ix, const index_write *w, size_t first,
+                             bool nonblock, vel_error *error) {
+    index_batch *b = e->index_batch;
     uint32_t after = b->after.lists;
     int8_t listed = (int8_t)((after != 0) - (b->before.lists != 0));
     if (!listed && !(after & ~(uint32_t)index_multikey(ix))) return VEL_OK;
     if (b->count == first) {  /* its keys stay as they are: one comes that is there */
         const index_spot *spot = index_keys_spots(&b->after);
-        vel_status status = add_change(b, ix, w, b->after.bytes.data + spot->at, spot->size, true,
-                                       true);
+        const uint8_t *key = b->after.bytes.data + spot->at;
+        vel_status status = index_bring(e, ix, key, spot->size, w->hash, nonblock, error);
+        if (!status) status = add_change(b, ix, w, key, spot->size, true, true);
         if (status) return status;
     }
     /* Lists are known before there are entries of them, and until there is none. */
@@ -309,7 +316,7 @@ static vel_status plan_one(vel_engine *e, vel_index *ix, const index_write *w, u
     size_t first = e->index_batch->count;
     if (!status) status = note_difference(e, ix, w, before, after, now, nonblock, error);
     if (vel_unlikely(before->lists | after->lists) && !status)
-        status = note_lists(e->index_batch, ix, w, first);
+        status = note_lists(e, ix, w, first, nonblock, error);
     return status;
 }
 
@@ -327,8 +334,8 @@ vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
         vel_index *ix = list->at[i];
         if (!((ix->looks_at | ix->where_looks_at) & changed) && !(w->expired && ix->unique))
             continue;
-        /* Once for all the entries that go. */
-        if (w->before.body && !w->alone) w->alone = index_has_no_twin(w);
+        /* Once for all the entries that go, or that come blindly. */
+        if ((w->before.body || ix->tree.gaps) && !w->alone) w->alone = index_has_no_twin(w);
         status = plan_one(e, ix, w, changed, now, nonblock, error);
     }
     return status;

@@ -1,6 +1,8 @@
 /* index_bring.c: gets into memory what a read or a write needs of an index. See index.h. */
-#include "db/engine.h"
+#include "db/shed.h"
 #include "index/index.h"
+
+#define ENTRY_BYTES 32u  /* about as many takes an entry in a tree */
 
 vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_t size,
                        uint64_t hash, bool nonblock, vel_error *error) {
@@ -11,20 +13,37 @@ vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_
     return spaces_bring(e, &ix->tree, &ix->latch, entry, size + INDEX_HASH_SIZE, nonblock, error);
 }
 
+vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor *at, bool nonblock,
+                               vel_error *error) {
+    engine_requires_lock(e);
+    const sum_cursor *in = &e->spaces.reader;
+    bool large = engine_sheds(e) && ix->tree.count * ENTRY_BYTES > e->cache.budget / SHED_SHARE;
+    if (large && e->spaces.read && !nonblock) {
+        vel_status status = spaces_seek(e, ix->tree.space, at->from, at->from_size, error);
+        if (!status) status = spaces_next(e, ix->tree.space, error);
+        if (status) return spaces_mend(e, status, error);
+        if (in->size < JOURNAL_SPACE_SIZE + at->from_size ||
+            memcmp(in->key + JOURNAL_SPACE_SIZE, at->from, at->from_size))
+            return VEL_END;
+    }
+    return spaces_go_on(e, &ix->tree, &ix->latch, at, nonblock, error);
+}
+
 vel_status index_bring_next(vel_engine *e, const index_cursor *c, bool locked, vel_error *error) {
     vel_index *ix = c->index;
     btree_cursor at;
     vel_status status = VEL_OK;
     if (!locked) pthread_mutex_lock(&e->commit_lock);
-    if (index_state_of(ix) != INDEX_GONE) {
+    if (!locked) shed(e);
+    while (!status && index_state_of(ix) != INDEX_GONE) {
         index_cursor_seek(c, &at);
         /* Forwards a walk goes on at the entry given last, when that is still there. */
         bool more = btree_next(&at);
         if (more && c->begun && !c->reverse &&
             bytes_order(at.key, at.size, c->last, c->last_size) == 0)
             more = btree_next(&at);
-        if (!more && at.gap)
-            status = spaces_go_on(e, &ix->tree, &ix->latch, &at, false, error);
+        if (more || !at.gap) break;
+        status = spaces_go_on(e, &ix->tree, &ix->latch, &at, false, error);
     }
     if (!locked) pthread_mutex_unlock(&e->commit_lock);
     return status;
@@ -34,6 +53,7 @@ vel_status index_bring_bounds(vel_engine *e, vel_index *ix, const uint8_t *from,
                               const uint8_t *to, uint32_t to_size, vel_error *error) {
     vel_status status = VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
+    shed(e);
     if (index_state_of(ix) != INDEX_GONE) {
         if (from_size)
             status = spaces_bring(e, &ix->tree, &ix->latch, from, from_size, false, error);

@@ -100,6 +100,7 @@ vel_status index_enlist(vel_engine *e, vel_collection *c, vel_index *ix) {
 
 /* Nobody reads or changes it any more. Requires: commit_lock. */
 static void close_tree(vel_engine *e, vel_index *ix) {
+    engine_requires_lock(e);
     for (uint64_t i = 0; i < e->undo_count; i++)
         if (e->undo[i].indexes) index_undo_forget(e->undo[i].indexes, ix);
     latch_close(&ix->latch);

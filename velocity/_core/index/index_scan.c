@@ -84,16 +84,18 @@ vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_s
 typedef struct {
     vel_engine *e;
     vel_collection *c;
-    bool attached;
+    bool in_memory;           /* a document on disk gives VEL_BUSY */
     vel_buffer *arena;
     vel_error *error;
     uint64_t hits, misses;
+    index_read *read;         /* the one at hand */
+    uint64_t cold;            /* the header of its block if it came from disk, else 0 */
 } hash_reader;
 
-/* One candidate: its record, read or copied to the arena, when it is of the hash. *cold: the header
- * of its block when it came from disk. Requires: pinned. */
-static vel_status read_block(hash_reader *r, index_read *read, const uint8_t *block,
-                             uint64_t *cold) {
+/* block_visit: read or copy the record to the arena, if it is of the hash. */
+static inline vel_status read_block(void *context, const uint8_t *block) {
+    hash_reader *r = context;
+    index_read *read = r->read;
     vel_engine *e = r->e;
     __builtin_prefetch(block + 64);
     size_t base = r->arena->size, at = base;
@@ -101,22 +103,21 @@ static vel_status read_block(hash_reader *r, index_read *read, const uint8_t *bl
     bool is_cold = block_is_cold(e, block);
     vel_status status = VEL_OK;
     if (is_cold) {
-        if (r->attached) return VEL_BUSY;
+        if (r->in_memory) return VEL_BUSY;
         uint64_t header = block_header(block);
         status = engine_read_location(e, header, r->arena, &at, r->error);
         if (status) return status;
         record = r->arena->data + at;
-        *cold = header;
     }
     uint32_t size = record_size(record);
     if (engine_hash(e, record_id(record), record_id_size(record)) != read->hash ||
         engine_is_expired(record_expiry(record))) {
         r->arena->size = base;
-        *cold = 0;
         return VEL_OK;
     }
     if (is_cold) {
         memmove(r->arena->data + base, record, size);
+        r->cold = block_header(block);
         r->misses++;
     } else {
         if ((status = buffer_reserve(r->arena, vel_align8(size)))) return status;
@@ -156,57 +157,55 @@ static void fetch_group(const hash_reader *r, const index_read *reads, size_t co
     }
 }
 
-static vel_status read_group(hash_reader *r, index_read *reads, size_t count, uint64_t *colds) {
-    vel_collection *c = r->c;
+/* VEL_BUSY, with nothing read: a document may be on disk. Requires: pinned. */
+static vel_status read_resident(hash_reader *r, index_read *read) {
+    table_probe probe;
+    uint32_t position;
+    vel_ref ref;
     vel_status status = VEL_OK;
-    uint64_t turn = parts_turn(c);
-    for (size_t i = 0; vel_unlikely(atomic_get_acquire(&c->parts) != NULL) && i < count; i++)
-        if (parts_away(c, reads[i].hash)) return VEL_BUSY;
-    if (count > 1) fetch_group(r, reads, count);
-    for (size_t i = 0; i < count && !status; i++) {
-        table_probe probe;
-        uint32_t position;
-        vel_ref ref;
-        reads[i].count = 0;
-        reads[i].at = 0;
-        colds[i] = 0;
-        table_probe_begin(&c->table, reads[i].hash, &probe);
-        while (!status && (ref = table_probe_next(&probe, &position)))
-            status = read_block(r, &reads[i], slab_at(&r->e->slab, ref), &colds[i]);
-    }
-    if (!status && vel_unlikely(parts_turn(c) != turn)) return VEL_BUSY;  /* some may have left */
+    uint64_t turn = parts_turn(r->c);
+    size_t base = r->arena->size;
+    bool any = false;
+    r->read = read;
+    read->at = read->count = 0;
+    table_probe_begin(&r->c->table, read->hash, &probe);
+    for (; !status && (ref = table_probe_next(&probe, &position)); any = true)
+        status = read_block(r, slab_at(&r->e->slab, ref));
+    if (!status && vel_unlikely(!parts_met_all(r->c, read->hash, turn, any))) status = VEL_BUSY;
+    if (vel_likely(status != VEL_BUSY)) return status;
+    r->arena->size = base;
+    r->hits -= read->count;
+    read->at = read->count = 0;
+    return VEL_BUSY;
+}
+
+/* Read the one at hand, from disk too. Requires: not pinned. */
+static vel_status read_anywhere(hash_reader *r, bool locked) {
+    const index_read *read = r->read;
+    r->cold = 0;
+    r->in_memory = false;
+    vel_status status = parts_visit(r->e, r->c, read->hash, locked, read_block, r, r->error);
+    r->in_memory = true;
+    if (!status && !locked && r->cold && read->count == 1)
+        engine_admit(r->e, r->c, read->hash, r->cold, r->arena->data + read->at);
     return status;
 }
 
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,
-                              bool attached, vel_buffer *arena, vel_error *error) {
-    hash_reader r = {e, c, attached, arena, error, 0, 0};
-    bool held = false;
+                              bool attached, bool locked, vel_buffer *arena, vel_error *error) {
+    hash_reader r = {.e = e, .c = c, .in_memory = true, .arena = arena, .error = error};
     vel_status status = VEL_OK;
-    for (size_t i = 0; i < count && !status; i += READ_AHEAD) {
-        size_t n = count - i < READ_AHEAD ? count - i : READ_AHEAD, before = arena->size;
-        uint64_t colds[READ_AHEAD];
-        for (size_t j = i; j < i + n && !attached && !status; j++)
-            status = parts_need(e, c, reads[j].hash, error);
-        if (status) break;
+    for (size_t i = 0; i < count && !status;) {
+        size_t end = count - i < READ_AHEAD ? count : i + READ_AHEAD;
         epoch_slot *slot = attached ? epoch_slot_attached() : epoch_pin_take();
         if (attached) epoch_pin(slot);
         status = engine_readable(e, c);
-        if (!status) status = read_group(&r, reads + i, n, colds);
+        if (!status && end - i > 1) fetch_group(&r, reads + i, end - i);
+        while (!status && i < end) status = read_resident(&r, &reads[i++]);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);
-        if (status == VEL_BUSY && !attached) {
-            status = VEL_OK;
-            arena->size = before;
-            i -= READ_AHEAD;
-            parts_again(c, &held);
-            continue;
-        }
-        for (size_t j = 0; j < n && !status; j++)
-            if (colds[j] && reads[i + j].count == 1)
-                engine_admit(e, c, reads[i + j].hash, colds[j], arena->data + reads[i + j].at);
+        if (status == VEL_BUSY && !attached) status = read_anywhere(&r, locked);
     }
-    parts_done(e, c, held);
     if (e->options.bounded && e->directory) {
         tally_add(&e->cache_hits, r.hits);
         tally_add(&e->cache_misses, r.misses);

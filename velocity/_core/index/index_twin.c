@@ -1,5 +1,5 @@
 /* index_twin.c: documents of one hash, which share their entries. See index.h. */
-#include "db/parts.h"
+#include "db/block.h"
 #include "db/read.h"
 #include "index/index.h"
 
@@ -61,17 +61,13 @@ static void find_twin_in_batch(const index_batch *b, const vel_index *ix, const 
 }
 
 /* Mostly there is no other candidate in the table, and nothing is read. */
-VEL_INLINE bool is_alone(const index_write *w) {
+bool index_has_no_twin(const index_write *w) {
     table_probe probe;
     uint32_t position, candidates = 0;
     if (vel_unlikely(w->twin)) return false;
     table_probe_begin(&w->collection->table, w->hash, &probe);
     while (table_probe_next(&probe, &position)) candidates++;
     return candidates <= w->in_table;
-}
-
-bool index_has_no_twin(const index_write *w) {
-    return vel_likely(!parts_away(w->collection, w->hash)) && is_alone(w);
 }
 
 vel_status index_find_twin(vel_engine *e, vel_index *ix, const index_write *w, const uint8_t *key,
@@ -82,12 +78,7 @@ vel_status index_find_twin(vel_engine *e, vel_index *ix, const index_write *w, c
     const uint8_t *record;
     index_keys keys;
     *out = (index_twin){0};
-    if (vel_unlikely(parts_away(ix->collection, w->hash))) {
-        vel_status brought =
-            nonblock ? VEL_BUSY : parts_bring(e, ix->collection, w->hash, error);
-        if (brought) return brought;
-    }
-    if (vel_likely(is_alone(w))) return VEL_OK;
+    if (vel_likely(index_has_no_twin(w))) return VEL_OK;
     if (w->twin) find_twin_in_batch(e->index_batch, ix, w, key, size, out);
     if (out->id) return VEL_OK;
     index_keys_open(&keys);

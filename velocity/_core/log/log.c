@@ -127,6 +127,7 @@ vel_status log_set_segments(vel_log *log, vel_segment *const *list, uint32_t cou
 }
 
 uint64_t log_disk_usage(const vel_log *log) {
+    log_requires_lock(log);
     uint64_t total = log->replaced_bytes;
     for (uint32_t i = 0; i < log->count; i++) total += log->list[i]->allocated;
     return total;
@@ -156,12 +157,14 @@ vel_status log_refuse(const vel_log *log, vel_error *error) {
 /* After a store that may get lost without harm: those that come must reach the file. Requires
  * commit_lock. */
 static void restore_map(vel_log *log, const vel_segment *s) {
+    log_requires_lock(log);
     vel_error error;
     if (mapped_lost(s->map) && file_map_again(s->fd, s->path, s->map_size, s->map, &error))
         log_fail(log, &error);
 }
 
 void log_discard(vel_log *log) {
+    log_requires_lock(log);
     for (uint32_t i = 0; i < log->count; i++) {
         vel_segment *s = log->list[i];
         uint64_t from = s->synced > SEGMENT_HEADER_SIZE ? s->synced : SEGMENT_HEADER_SIZE;

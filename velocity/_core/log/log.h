@@ -78,7 +78,11 @@ typedef struct vel_log {
     uint64_t ahead_asked;     /* active segment's `ready` when more was asked for; commit_lock */
     uint64_t ahead_id;        /* of a segment prepared or being prepared, 0: none; commit_lock */
     vel_segment *next;        /* prepared: without a header, not in the list; commit_lock */
+    const pthread_mutex_t *guard;  /* commit_lock, once other threads may know the log */
 } vel_log;
+
+/* Stands first in functions that require commit_lock. Debug builds check it. */
+#define log_requires_lock(log) vel_assert(!(log)->guard || mutex_is_held((log)->guard))
 
 VEL_INLINE uint64_t log_location(const vel_segment *s, uint64_t at) {
     return s->first + at / 8;
@@ -100,6 +104,7 @@ VEL_INLINE vel_segment *log_segment(const vel_log *log, uint64_t location) {
 
 /* All that is in the log has a lower address, and what comes has none. Requires commit_lock. */
 VEL_INLINE uint64_t log_end_address(const vel_log *log) {
+    log_requires_lock(log);
     return log->active ? log_location(log->active, log->active->tail) : log->next_address;
 }
 
@@ -132,6 +137,7 @@ vel_status log_make_room(vel_log *log, uint64_t size, bool nonblock, uint8_t **t
 /* Bytes that should be ready beyond the tail: nothing while there is little in the log, then an
  * eighth of it. Requires commit_lock. */
 VEL_INLINE uint64_t log_ahead_size(const vel_log *log) {
+    log_requires_lock(log);
     uint64_t size = (log->bytes_before + log->active->tail) / 8;
     if (size < LOG_AHEAD_MIN) return size < LOG_AHEAD_MIN / 4 ? 0 : LOG_AHEAD_MIN;
     return size < LOG_AHEAD_MAX ? size : LOG_AHEAD_MAX;
@@ -143,6 +149,7 @@ VEL_INLINE uint64_t log_ahead_size(const vel_log *log) {
  * Requires commit_lock. */
 VEL_INLINE vel_status log_begin(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                                 vel_error *error) {
+    log_requires_lock(log);
     const vel_segment *s = log->active;
     if (vel_unlikely(!s || s->tail + size > s->ready))
         return log_make_room(log, size, nonblock, to, error);
@@ -155,10 +162,12 @@ vel_status log_store_again(vel_log *log, vel_error *error);
  * file: a full disk may have refused it (mapped.h). VEL_OK; VEL_BUSY: begin again; VEL_E_IO.
  * Requires commit_lock. */
 VEL_INLINE vel_status log_check_stored(vel_log *log, vel_error *error) {
+    log_requires_lock(log);
     return mapped_lost(log->active->map) ? log_store_again(log, error) : VEL_OK;
 }
 /* Count that frame in. Requires commit_lock. */
 VEL_INLINE void log_end(vel_log *log, uint64_t size) {
+    log_requires_lock(log);
     log->active->tail += size;
     vel_assert(log->active->tail <= log->active->ready);
     log->active->last_seq = log->seq + 1;
@@ -167,6 +176,7 @@ VEL_INLINE void log_end(vel_log *log, uint64_t size) {
 
 /* Whether log_ahead should be called now; says so once for each need. Requires commit_lock. */
 VEL_INLINE bool log_wants_ahead(vel_log *log) {
+    log_requires_lock(log);
     const vel_segment *s = log->active;
     if (vel_likely(!s || s->ready - s->tail > log_ahead_size(log) / 2)) return false;
     if (log->ahead_asked == s->ready) return false;

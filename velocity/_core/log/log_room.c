@@ -40,12 +40,14 @@ vel_status log_segment_size_set(uint64_t size_min) {
 }
 
 uint64_t log_merged_size(const vel_log *log) {
+    log_requires_lock(log);
     uint64_t size = log->count > 2 * SEGMENTS_WISHED ? log_segment_size(log)
                                                      : atomic_get_relaxed(&segment_size_min);
     return size < SEGMENT_SIZE_MAX / 2 ? size : SEGMENT_SIZE_MAX / 2;
 }
 
 uint64_t log_segment_size(const vel_log *log) {
+    log_requires_lock(log);
     uint64_t wished = log_disk_usage(log) / SEGMENTS_WISHED;
     uint64_t least = atomic_get_relaxed(&segment_size_min);
     if (wished < least) wished = least;
@@ -79,6 +81,7 @@ static vel_status segment_make_ready(vel_segment *s, uint64_t needed, vel_error 
 /* Bytes of the disk that the log leaves free: compaction gives files back only after it has stored
  * a manifest. Nothing in a small database. Requires commit_lock. */
 static uint64_t bytes_left(const vel_log *log) {
+    log_requires_lock(log);
     uint64_t left = (log->bytes_before + (log->active ? log->active->tail : 0)) / 64;
     return left < LEFT_MAX ? left : LEFT_MAX;
 }
@@ -189,6 +192,7 @@ static vel_status segment_grow(const vel_log *log, uint64_t size, vel_error *err
 /* Whether the files of full segments are as many as may be open: they stay so until they are
  * synced. Requires commit_lock. */
 static bool seals_first(const vel_log *log) {
+    log_requires_lock(log);
     uint32_t limit = log->files.limit;
     return log->count >= limit && !log->list[log->count - limit]->sealed;
 }

@@ -29,8 +29,6 @@ static bool find_all(vel_collection *c, column_request *r) {
     return true;
 }
 
-/* --- memory --------------------------------------------------------------------------------- */
-
 /* --- reading -------------------------------------------------------------------------------- */
 
 /* Note that a field is asked for. Whether it was before, and can be kept. */
@@ -97,9 +95,8 @@ static bool none_expired(vel_engine *e) {
 }
 
 bool column_cache_enter(vel_engine *e, vel_collection *c, column_request *r) {
-    if (!r->count || atomic_get_relaxed(&e->has_cold) ||
-        collection_count(c) < COLUMN_CACHE_ROWS_MIN || collection_count(c) >= UINT32_MAX ||
-        collection_dropped(c) || !none_expired(e))
+    if (!r->count || collection_count(c) < COLUMN_CACHE_ROWS_MIN ||
+        collection_count(c) >= UINT32_MAX || collection_dropped(c) || !none_expired(e))
         return false;
     pthread_rwlock_rdlock(&c->columns_lock);
     if (c->columns && c->columns->changes == collection_changes(c) && find_all(c, r)) return true;
@@ -136,6 +133,3 @@ const uint8_t *cached_value(const cached_column *column, size_t row, uint8_t *ro
         return room;
     }
 }
-
-/* --- giving back ---------------------------------------------------------------------------- */
-

@@ -13,7 +13,8 @@
  * Memory: 9 bytes per document and column, 4 and a half beside them, and the distinct values; at
  * most as much as the slab has handed out, and of max_memory an eighth is left free. It is given
  * back when a write finds no room, when no column was asked for in a while, and with the
- * collection. In the bounded modes nothing is kept.
+ * collection. In the bounded modes columns may take half of the cache's budget instead, and
+ * records make way for them.
  *
  * Threads: vel_collection.columns_lock guards a cache. It is held for reading from
  * column_cache_enter to column_cache_leave, for writing while rows are read from the documents; a

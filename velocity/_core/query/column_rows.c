@@ -10,8 +10,7 @@
 #define NOTES_SHARE 8              /* or one for so many documents */
 #define NOTES_SLICE 8192u          /* of them that are copied while writers wait */
 #define NO_TAG UINT32_MAX
-#define SLOTS_AHEAD 16             /* changed documents whose slots are being fetched */
-#define RECORDS_AHEAD 8            /* and whose records are */
+#define FETCHED 16u                /* changed documents that are fetched together */
 
 /* --- rows ----------------------------------------------------------------------------------- */
 
@@ -173,37 +172,30 @@ static void remove_rows(column_cache *x, const tag_set *s) {
         }
 }
 
-/* Add the documents with a tag as they are now. Requires: pinned. */
-static vel_status add_documents(vel_engine *e, vel_collection *c, uint32_t tag) {
-    table_probe probe;
-    uint32_t position;
-    vel_ref ref;
-    vel_status status = VEL_OK;
-    table_probe_begin(&c->table, table_hash(tag), &probe);
-    while (!status && (ref = table_probe_next(&probe, &position)))
-        status = add_row(c->columns, tag, block_record(e, slab_at(&e->slab, ref)));
-    return status;
-}
-
-/* Start fetching a document whose slot is there. Likewise. */
-static void prefetch_document(const vel_engine *e, const vel_collection *c, uint32_t tag) {
-    table_probe probe;
-    uint32_t position;
-    table_probe_begin(&c->table, table_hash(tag), &probe);
-    vel_ref ref = table_probe_next(&probe, &position);
-    if (ref) __builtin_prefetch(block_record(e, slab_at(&e->slab, ref)));
+/* Let the cache misses of some documents overlap. */
+static void fetch_documents(const vel_engine *e, const vel_collection *c, const uint32_t *tags,
+                            size_t count) {
+    epoch_slot *slot = epoch_pin_take();
+    if (engine_readable(e, c)) count = 0;
+    for (size_t i = 0; i < count; i++) table_prefetch(&c->table, table_hash(tags[i]));
+    for (size_t i = 0; i < count; i++) {
+        table_probe probe;
+        uint32_t position;
+        table_probe_begin(&c->table, table_hash(tags[i]), &probe);
+        vel_ref ref = table_probe_next(&probe, &position);
+        if (ref) __builtin_prefetch(block_record(e, slab_at(&e->slab, ref)));
+    }
+    epoch_pin_give(slot);
 }
 
 static vel_status read_changed(vel_engine *e, vel_collection *c, const tag_set *s) {
-    epoch_slot *slot = epoch_pin_take();
-    vel_status status = engine_readable(e, c);
+    vel_error error;
+    vel_status status = VEL_OK;
     for (size_t i = 0; i < s->count && !status; i++) {
-        if (i + SLOTS_AHEAD < s->count)
-            table_prefetch(&c->table, table_hash(s->tags[i + SLOTS_AHEAD]));
-        if (i + RECORDS_AHEAD < s->count) prefetch_document(e, c, s->tags[i + RECORDS_AHEAD]);
-        status = add_documents(e, c, s->tags[i]);
+        if (i % FETCHED == 0)
+            fetch_documents(e, c, s->tags + i, s->count - i < FETCHED ? s->count - i : FETCHED);
+        status = engine_visit_tag(e, c, s->tags[i], add_document, c->columns, &error);
     }
-    epoch_pin_give(slot);
     return status;
 }
 
@@ -252,8 +244,15 @@ vel_status column_cache_check(vel_engine *e, vel_collection *c, const char **why
     while (!done) {
         size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < count; i++) {
-            vel_status status =
-                set_row(x, x->rows, block_record(e, slab_at(&e->slab, table_slot_ref(slots[i]))));
+            const uint8_t *block = slab_at(&e->slab, table_slot_ref(slots[i]));
+            const uint8_t *record = block_record(e, block);
+            if (block_is_cold(e, block)) {
+                size_t at = e->scratch.size = 0;
+                if (engine_read_location(e, block_header(block), &e->scratch, &at, NULL))
+                    return VEL_OK;  /* a disk that fails */
+                record = e->scratch.data + at;
+            }
+            vel_status status = set_row(x, x->rows, record);
             if (status) return status;
             documents += sum_row(x, x->rows, (uint32_t)(slots[i] >> SLAB_REF_BITS));
         }

@@ -1,8 +1,7 @@
 /* column_top.c: see column_top.h. */
 #include "query/column_top.h"
 
-#include "db/block.h"
-#include "db/read.h"
+#include "db/scan.h"
 #include "query/column_filter.h"
 #include "value/value_key.h"
 
@@ -141,29 +140,36 @@ static bool still_first(const top_rows *t, const sort_field *field, const vel_re
     return !t->barred || compare_rows(&row, &t->bar) <= 0;
 }
 
+typedef struct {
+    top_rows *t;
+    vel_filter *f;
+    vel_sort *order;
+    vel_error *error;
+    uint32_t tag;
+} giver;
+
+/* record_visit */
+static vel_status give_document(void *context, vel_engine *e, const uint8_t *record) {
+    const giver *g = context;
+    vel_record r;
+    record_read(record, &r);
+    if (!still_first(g->t, g->order->fields, &r, g->tag) ||
+        (g->f && filter_try(g->f, r.body, r.body_size) != FILTER_YES))
+        return VEL_OK;
+    return sort_add(g->order, record, g->error);
+}
+
 /* Give the documents of these rows to the sort. Tags may be those of several documents. */
 static vel_status give(vel_engine *e, vel_collection *c, vel_filter *f, top_rows *t,
                        vel_sort *order, vel_error *error) {
-    epoch_slot *slot = epoch_pin_take();
-    vel_status status = engine_readable(e, c);
+    vel_status status = VEL_OK;
     if (f) filter_resolve(f);
     qsort(t->rows, t->count, sizeof *t->rows, compare_tags);
     for (size_t i = 0; i < t->count && !status; i++) {
-        table_probe probe;
-        uint32_t position, tag = t->rows[i].tag;
-        vel_ref ref;
-        if (i && tag == t->rows[i - 1].tag) continue;
-        table_probe_begin(&c->table, table_hash(tag), &probe);
-        while (!status && (ref = table_probe_next(&probe, &position))) {
-            const uint8_t *record = block_record(e, slab_at(&e->slab, ref));
-            vel_record r;
-            record_read(record, &r);
-            if (!engine_is_expired(r.expiry) && still_first(t, order->fields, &r, tag) &&
-                (!f || filter_try(f, r.body, r.body_size) == FILTER_YES))
-                status = sort_add(order, record, error);
-        }
+        giver g = {t, f, order, error, t->rows[i].tag};
+        if (!i || g.tag != t->rows[i - 1].tag)
+            status = engine_visit_tag(e, c, g.tag, give_document, &g, error);
     }
-    epoch_pin_give(slot);
     return status;
 }
 

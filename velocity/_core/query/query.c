@@ -1,7 +1,6 @@
 /* query.c: see query.h. */
 #include "query/query.h"
 
-#include "db/parts.h"
 
 #define SET_MIN 1024u
 #define CLAIMS_AHEAD 2u  /* documents that are being fetched for the next claims */
@@ -140,12 +139,8 @@ VEL_INLINE bool agrees(const vel_query *q) {
 /* Read the documents of entries that were read since `turn`. */
 static vel_status read_documents(vel_query *q, uint64_t turn, index_read *reads, size_t count,
                                  bool attached, vel_buffer *records, vel_error *error) {
-    vel_status status = VEL_OK;
-    /* What is away is brought in here: engine_read_hashes would take the lock that is held. */
-    for (size_t i = 0; q->locked && !attached && i < count && !status; i++)
-        status = parts_bring(q->e, q->c, reads[i].hash, error);
-    if (!status)
-        status = engine_read_hashes(q->e, q->c, reads, count, attached, records, error);
+    vel_status status =
+        engine_read_hashes(q->e, q->c, reads, count, attached, q->locked, records, error);
     __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* what was read was there before this is looked at */
     q->settled = !(turn % 2) && atomic_get_relaxed(&q->e->index_turn) == turn;
     return status;

@@ -5,6 +5,7 @@
  * to remember between two slices. In a slice each range has a cursor, and a heap of these tells
  * which comes next.
  */
+#include "db/shed.h"
 #include "query/query.h"
 
 typedef struct {
@@ -140,14 +141,15 @@ vel_status query_merge_bring(query_merge *m, vel_engine *e, const index_cursor *
     vel_index *ix = c->index;
     vel_status status = VEL_OK;
     if (!locked) pthread_mutex_lock(&e->commit_lock);
-    for (size_t i = 0; i < m->range_count && !status && index_state_of(ix) != INDEX_GONE; i++) {
+    if (!locked) shed(e);
+    for (size_t i = 0; i < m->range_count && !status && index_state_of(ix) != INDEX_GONE;) {
         merge_head *h = &m->heads[i];
         bool more = head_seek(h, c);
         if (more && c->begun && !c->reverse &&
             bytes_order(h->key, h->size, c->last, c->last_size) == 0)
             more = head_next(h, false);
-        if (!more && h->at.gap)
-            status = spaces_go_on(e, &ix->tree, &ix->latch, &h->at, false, error);
+        if (more || !h->at.gap) i++;
+        else status = spaces_go_on(e, &ix->tree, &ix->latch, &h->at, false, error);
     }
     if (!locked) pthread_mutex_unlock(&e->commit_lock);
     return status;

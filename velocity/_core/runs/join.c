@@ -6,10 +6,12 @@
 #define KEYS_WENT_MIN 4096u  /* fewer keys are left for later, too, whatever they are */
 #define KEYS_BETWEEN 4096u   /* keys written between two questions whether to go on */
 
-void runs_add(vel_runs *r, vel_run *run) {
+void runs_add(vel_runs *r, vel_run *run, uint32_t older) {
     pthread_mutex_lock(&r->lock);
     vel_assert(r->count < RUNS_MAX);
-    r->at[r->count] = run;
+    if (older > r->count) older = r->count;
+    memmove(r->at + older + 1, r->at + older, (r->count - older) * sizeof *r->at);
+    r->at[older] = run;
     atomic_set_relaxed(&r->count, r->count + 1);
     atomic_add_relaxed(&r->changes, 1);
     pthread_mutex_unlock(&r->lock);
@@ -60,17 +62,18 @@ static bool replace(vel_runs *r, const vel_directory *in, const runs_choice *x, 
     return there;
 }
 
-bool runs_choose(vel_runs *r, uint64_t living, uint64_t pages_max, runs_choice *out) {
+bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max,
+                 runs_choice *out) {
     pthread_mutex_lock(&r->lock);
     uint32_t first = r->count;
     uint64_t pages = 0, keys = 0;
     for (uint32_t i = 0; i < r->count; i++) keys += r->at[i]->info.entries;
-    bool most_went = r->count > 1 && keys / 2 > living && keys > KEYS_WENT_MIN;
+    bool most_went = !busy && r->count > 1 && keys / 2 > living && keys > KEYS_WENT_MIN;
     /* Up to the first that is much larger than all behind it. */
-    while (first && (first == r->count || r->at[first - 1]->info.pages <= 2 * pages || most_went ||
-                     r->count > RUNS_MAX / 2))
+    while (first > busy && (first == r->count || r->at[first - 1]->info.pages <= 2 * pages ||
+                            most_went || r->count > RUNS_MAX / 2))
         pages += r->at[--first]->info.pages;
-    *out = (runs_choice){first, r->count, r->count ? r->at[first]->info.id : 0};
+    *out = (runs_choice){first, r->count, first < r->count ? r->at[first]->info.id : 0};
     pthread_mutex_unlock(&r->lock);
     return (out->to - first >= JOINED_MIN || most_went) && pages <= pages_max;
 }
@@ -79,8 +82,7 @@ static vel_status join(sum_cursor *c, bool oldest, const runs_asks *asks, run_wr
                        vel_error *error) {
     uint32_t space = 0;
     bool there = false;
-    int64_t before;
-    vel_status status = sum_seek(c, NULL, 0, &before, error);
+    vel_status status = sum_seek(c, NULL, 0, NULL, error);
     for (uint64_t n = 1; !status && !(status = sum_next(c, error)); n++) {
         uint32_t now = __builtin_bswap32(load_u32(c->key));
         if (now != space) there = asks->is_there(asks->context, now);
@@ -102,7 +104,8 @@ vel_status runs_join(vel_runs *r, const vel_directory *in, const runs_choice *x,
     run_writer *w = calloc(1, sizeof *w);
     if (!w) return VEL_E_NOMEM;
     vel_status status = sum_open(&c, r, x->from, x->to);
-    if (!status && (!c.count || c.at[0]->run->info.id != x->first)) status = VEL_E_CLOSED;
+    if (!status && (!c.count || c.sources->run->run->info.id != x->first))
+        status = VEL_E_CLOSED;
     if (!status) status = run_write_begin(w, in, id, salt, error);
     if (!status) status = join(&c, !x->from, asks, w, error);
     if (!status) status = run_write_end(w, &run, error);

@@ -40,7 +40,8 @@ typedef struct {
 
 /* Whether a tree is taken up only when the collection's indexes are made (db/spaces.h). */
 VEL_INLINE bool listed_waits(const listed_tree *t) {
-    return t->definition != LISTED_MAP && t->definition != LISTED_EXPIRIES;
+    return t->definition != LISTED_MAP && t->definition != LISTED_EXPIRIES &&
+           t->definition != LISTED_IDS;
 }
 
 /* As vel_segment has them. */

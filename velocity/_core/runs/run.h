@@ -15,6 +15,9 @@
  *     4   2  level, 0: a leaf     6   2  zero
  *     8   4  count of entries     12  4  bytes in use, this header included
  *     16     entries, then zeros
+ *     4012   seven restarts, unless entries reach there; those not in use are zeros
+ *   restart: u16 offset of an entry that shares no bytes; u16 count of the entries before it; i64
+ *   sum of their signs. A search of the page may begin there.
  *   entry: varint: how many bytes it shares with the key before; varint: 2 * bytes that follow, + 1
  *   if the key went; these bytes; in an inner node then u32 number of the child, and i64 sum of the
  *   signs below it. An inner node's key is greater than all keys left of the child, and not greater
@@ -33,8 +36,36 @@
 #define RUN_FORMAT 1
 #define RUN_PAGE_SIZE 4096u
 #define RUN_PAGE_HEAD 16u
+#define RUN_RESTARTS 7u
+#define RUN_RESTART_SIZE 12u
+#define RUN_RESTARTS_AT (RUN_PAGE_SIZE - RUN_RESTARTS * RUN_RESTART_SIZE)
 #define RUN_KEY_MAX (JOURNAL_SPACE_SIZE + BTREE_KEY_MAX)
 #define RUN_HEIGHT_MAX 12u
+#define RUN_SLACK 16u  /* bytes behind a key that may be read and written: keys go by words */
+#define RUN_KEY_ROOM (RUN_KEY_MAX + RUN_SLACK)
+
+/* How many bytes two keys begin with alike. Both have RUN_SLACK. */
+VEL_INLINE uint32_t run_keys_share(const uint8_t *a, uint32_t a_size, const uint8_t *b,
+                                   uint32_t b_size) {
+    uint32_t size = a_size < b_size ? a_size : b_size;
+    for (uint32_t at = 0; at < size; at += 8) {
+        uint64_t differ = load_u64(a + at) ^ load_u64(b + at);
+        if (!differ) continue;
+        at += (uint32_t)__builtin_ctzll(differ) / 8;
+        return at < size ? at : size;
+    }
+    return size;
+}
+/* bytes_order of keys that begin with `shared` equal bytes, and no more. */
+VEL_INLINE int run_keys_order(const uint8_t *a, uint32_t a_size, const uint8_t *b, uint32_t b_size,
+                              uint32_t shared) {
+    return shared < a_size && shared < b_size ? a[shared] - b[shared] : (int)a_size - (int)b_size;
+}
+/* memcpy of a few bytes. Both places have RUN_SLACK. */
+VEL_INLINE void run_key_copy(uint8_t *to, const uint8_t *from, uint32_t size) {
+    memcpy(to, from, RUN_SLACK);
+    for (uint32_t at = RUN_SLACK; at < size; at += RUN_SLACK) memcpy(to + at, from + at, RUN_SLACK);
+}
 
 /* What the list of runs says of one. */
 typedef struct {
@@ -66,11 +97,12 @@ vel_status run_sync(vel_run *r, vel_error *error);
 
 typedef struct {
     uint8_t *page;            /* being filled; NULL: none was begun */
-    uint32_t used, count;
+    uint32_t used, count, restarts;
     uint64_t pages;           /* written on this level */
     int64_t sum;              /* of the signs in the page and below */
+    uint8_t restart[RUN_RESTARTS][RUN_RESTART_SIZE];
     uint32_t first_size, last_size;
-    uint8_t first[RUN_KEY_MAX], last[RUN_KEY_MAX];
+    uint8_t first[RUN_KEY_ROOM], last[RUN_KEY_ROOM];
 } run_level;
 
 typedef struct {
@@ -84,7 +116,7 @@ typedef struct {
 /* Begin a run. After any failure of these functions call run_write_drop. */
 vel_status run_write_begin(run_writer *w, const vel_directory *in, uint64_t id, uint64_t salt,
                            vel_error *error);
-/* Add a key. It must be greater than the key before. */
+/* Add a key. It must be greater than the key before, and have RUN_SLACK. */
 vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool comes,
                      vel_error *error);
 /* End the run, without syncing it. The caller gets one hold on *out. If no key was added, *out is
@@ -103,15 +135,23 @@ typedef struct {
     uint32_t child;           /* in inner nodes its child */
     int64_t sum;
     uint32_t size;
-    uint8_t key[RUN_KEY_MAX];
-    uint8_t bytes[RUN_PAGE_SIZE];
+    uint8_t key[RUN_KEY_ROOM];
+    uint8_t bytes[RUN_PAGE_SIZE + RUN_SLACK];
 } run_node;
+
+/* Inner pages that were read and checked, so that a seek reads one page of a run. Zeroed: none. */
+#define RUN_PAGES_KEPT 512u
+typedef struct {
+    uint64_t seeds[RUN_PAGES_KEPT];  /* of their checksums, which tell pages of all runs apart */
+    uint8_t bytes[RUN_PAGES_KEPT][RUN_PAGE_SIZE];
+} run_pages;
 
 typedef struct {
     const vel_run *run;
+    run_pages *kept;          /* the caller's; NULL: none */
     int64_t before;           /* after run_seek: the sum of the signs of all keys before */
     uint32_t low_size;        /* after run_seek: no key of the leaf is less than `low` */
-    uint8_t low[RUN_KEY_MAX];
+    uint8_t low[RUN_KEY_ROOM];
     run_node nodes[];         /* by level */
 } run_cursor;
 
@@ -119,7 +159,8 @@ typedef struct {
  * VEL_E_NOMEM. */
 vel_status run_cursor_new(const vel_run *r, run_cursor **out);
 /* Go before the first key that is not less than this one. With `below` go to the leaf where the
- * greatest key less than this one belongs. VEL_OK, VEL_E_CORRUPT, VEL_E_IO. */
+ * greatest key less than this one belongs. The key has RUN_SLACK. VEL_OK, VEL_E_CORRUPT,
+ * VEL_E_IO. */
 vel_status run_seek(run_cursor *c, const uint8_t *key, uint32_t size, bool below, vel_error *error);
 /* The same for a key after the one at hand, without `below`. It costs less where that is near. */
 vel_status run_skip(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error);

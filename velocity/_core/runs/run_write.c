@@ -7,7 +7,10 @@
 #include <fcntl.h>
 
 #define PAGES_TOGETHER (256u * RUN_PAGE_SIZE)  /* bytes written by one call */
+/* Bytes between two syncs. The keeper lists no journal while it waits for one, so each is short. */
+#define SYNCED_TOGETHER (16u * PAGES_TOGETHER)
 #define CHILD_SIZE 12u
+#define RESTART_SHARED_MAX 48u  /* bytes that a restart may repeat */
 
 static const char RUN_MAGIC[8] = {'V', 'E', 'L', 'R', 'U', 'N', '0', '1'};
 
@@ -87,6 +90,8 @@ static vel_status pages_flush(run_writer *w, vel_error *error) {
     vel_status status = file_write(r->fd, r->path, w->written, w->pages.data, w->pages.size, error);
     w->written += w->pages.size;
     w->pages.size = 0;
+    if (!status && w->written % SYNCED_TOGETHER == 0 && !w->in->only_read)
+        status = file_sync(r->fd, r->path, error);
     return status;
 }
 
@@ -101,23 +106,19 @@ static vel_status page_end(run_writer *w, uint32_t level, uint32_t *number, vel_
     store_u32(l->page + 4, level);
     store_u32(l->page + 8, l->count);
     store_u32(l->page + 12, l->used);
-    memset(l->page + l->used, 0, RUN_PAGE_SIZE - l->used);
+    memset(l->page + l->used, 0, RUN_RESTARTS_AT - l->used);
+    memcpy(l->page + RUN_RESTARTS_AT, l->restart, sizeof l->restart);
+    memset(l->restart, 0, sizeof l->restart);
     *number = info->pages++;
     uint64_t sum = xxh3_64(l->page + 4, RUN_PAGE_SIZE - 4, info->salt + *number);
     store_u32(l->page, (uint32_t)sum);
     memcpy(w->pages.data + w->pages.size, l->page, RUN_PAGE_SIZE);
     w->pages.size += RUN_PAGE_SIZE;
     l->pages++;
-    l->count = 0;
+    l->count = l->restarts = 0;
     l->used = RUN_PAGE_HEAD;
     if (!info->pages) return too_large(w, error);
     return w->pages.size == PAGES_TOGETHER ? pages_flush(w, error) : VEL_OK;
-}
-
-static uint32_t shared_size(const uint8_t *a, uint32_t a_size, const uint8_t *b, uint32_t b_size) {
-    uint32_t size = a_size < b_size ? a_size : b_size, i = 0;
-    while (i < size && a[i] == b[i]) i++;
-    return i;
 }
 
 typedef struct {
@@ -130,13 +131,16 @@ typedef struct {
 
 static vel_status level_add(run_writer *w, uint32_t level, const run_entry *x, vel_error *error) {
     run_level *l = &w->levels[level];
-    uint32_t shared = shared_size(l->last, l->last_size, x->key, x->size);
+    uint32_t shared = run_keys_share(l->last, l->last_size, x->key, x->size);
     uint32_t child_size = level ? CHILD_SIZE : 0;
     if (!l->page) {
         if (!(l->page = malloc(RUN_PAGE_SIZE))) return VEL_E_NOMEM;
         l->used = RUN_PAGE_HEAD;
     }
-    if (l->count && l->used + 4 + x->size - shared + child_size > RUN_PAGE_SIZE) {
+    bool restarts = l->used >= (l->restarts + 1) * (RUN_PAGE_SIZE / (RUN_RESTARTS + 1)) &&
+                    shared <= RESTART_SHARED_MAX;
+    uint32_t end = l->used + 4 + x->size - (restarts ? 0 : shared) + child_size;
+    if (l->count && end > RUN_RESTARTS_AT) {
         run_entry up = {.key = l->first, .size = l->first_size, .sum = l->sum};
         vel_status status = page_end(w, level, &up.child, error);
         if (status) return status;
@@ -150,10 +154,16 @@ static vel_status level_add(run_writer *w, uint32_t level, const run_entry *x, v
         l->first_size = level ? x->size : l->pages ? shared + 1 : 0;
         memcpy(l->first, x->key, l->first_size);
         shared = 0;
+    } else if (restarts) {
+        uint8_t *restart = l->restart[l->restarts++];
+        store_u16(restart, (uint16_t)l->used);
+        store_u16(restart + 2, (uint16_t)l->count);
+        store_i64(restart + 4, l->sum);
+        shared = 0;
     }
     uint8_t *to = varint_write(l->page + l->used, shared);
     to = varint_write(to, 2 * (x->size - shared) + x->went);
-    memcpy(to, x->key + shared, x->size - shared);
+    run_key_copy(to, x->key + shared, x->size - shared);
     to += x->size - shared;
     if (level) {
         store_u32(to, x->child);
@@ -163,7 +173,7 @@ static vel_status level_add(run_writer *w, uint32_t level, const run_entry *x, v
     l->used = (uint32_t)(to - l->page);
     l->count++;
     l->sum += x->sum;
-    memcpy(l->last, x->key, x->size);
+    run_key_copy(l->last, x->key, x->size);
     l->last_size = x->size;
     return VEL_OK;
 }

@@ -27,7 +27,7 @@ vel_status sum_open(sum_cursor *c, vel_runs *r, uint32_t from, uint32_t to) {
     if (to > r->count) to = r->count;
     c->changes = r->changes;
     for (uint32_t i = from; i < to && !status; i++) {
-        if ((status = run_cursor_new(r->at[i], &c->at[c->count]))) break;
+        if ((status = run_cursor_new(r->at[i], &c->sources[c->count].run))) break;
         run_hold(r->at[i]);
         c->count++;
     }
@@ -37,72 +37,89 @@ vel_status sum_open(sum_cursor *c, vel_runs *r, uint32_t from, uint32_t to) {
 
 void sum_close(sum_cursor *c) {
     for (uint32_t i = 0; i < c->count; i++) {
-        run_release((vel_run *)(uintptr_t)c->at[i]->run);
-        free(c->at[i]);
+        run_release((vel_run *)(uintptr_t)c->sources[i].run->run);
+        free(c->sources[i].run);
     }
-    c->count = c->left = 0;
+    c->count = c->trees = c->left = 0;
 }
 
-/* The cursor at `i` has ended. */
-static void set_aside(sum_cursor *c, uint32_t i) {
-    run_cursor *ended = c->at[i];
-    c->at[i] = c->at[--c->left];
-    c->at[c->left] = ended;
+void sum_add_tree(sum_cursor *c, const vel_btree *t, btree_cursor *at, int sign) {
+    vel_assert(c->trees < SUM_TREES_MAX);
+    at->tree = t;
+    c->sources[c->count + c->trees++] = (sum_source){.tree = at, .sign = sign};
+}
+
+VEL_INLINE int source_order(const sum_source *s, const uint8_t *key, uint32_t size) {
+    return run_keys_order(s->key, s->size, key, size, run_keys_share(s->key, s->size, key, size));
+}
+
+/* Read the next key of a source that is not in the order, and put it there unless it has ended. */
+VEL_INLINE vel_status source_next(sum_cursor *c, sum_source *s, vel_error *error) {
+    if (vel_likely(s->run != NULL)) {
+        vel_status status = run_next(s->run, error);
+        if (status) return status == VEL_END ? VEL_OK : status;
+        s->key = s->run->nodes->key;
+        s->size = s->run->nodes->size;
+        s->sign = s->run->nodes->went ? -1 : 1;
+    } else {
+        if (!btree_next(s->tree)) return VEL_OK;
+        s->key = s->tree->key;
+        s->size = s->tree->size;
+    }
+    uint32_t at = c->left++;
+    for (; at && source_order(c->order[at - 1], s->key, s->size) < 0; at--)
+        c->order[at] = c->order[at - 1];
+    c->order[at] = s;
+    return VEL_OK;
+}
+
+static int64_t source_before(const sum_source *s, const uint8_t *key, uint32_t size) {
+    if (s->run) return s->run->before;
+    return s->sign * (int64_t)btree_count_range(s->tree->tree, key, 0, key, size);
 }
 
 vel_status sum_seek(sum_cursor *c, const uint8_t *key, uint32_t size, int64_t *before,
                     vel_error *error) {
-    *before = 0;
-    c->left = c->count;
-    for (uint32_t i = 0; i < c->left;) {
-        vel_status status = run_seek(c->at[i], key, size, false, error);
-        if (!status) *before += c->at[i]->before;
-        if (!status) status = run_next(c->at[i], error);
-        if (status < 0) return status;
-        if (status == VEL_END) set_aside(c, i);
-        else i++;
+    vel_status status = VEL_OK;
+    if (before) *before = 0;
+    if (size) memcpy(c->key, key, size);
+    c->left = 0;
+    for (uint32_t i = 0; i < c->count + c->trees && !status; i++) {
+        sum_source *s = &c->sources[i];
+        if (s->run) status = run_seek(s->run, c->key, size, false, error);
+        else btree_seek(s->tree->tree, s->tree, c->key, size, false);
+        if (!status && before) *before += source_before(s, c->key, size);
+        if (!status) status = source_next(c, s, error);
     }
-    return VEL_OK;
+    return status;
 }
 
 vel_status sum_skip(sum_cursor *c, const uint8_t *key, uint32_t size, vel_error *error) {
-    for (uint32_t i = 0; i < c->left;) {
-        const run_node *n = c->at[i]->nodes;
-        vel_status status = VEL_OK;
-        if (bytes_order(n->key, n->size, key, size) < 0) {
-            status = run_skip(c->at[i], key, size, error);
-            if (!status) status = run_next(c->at[i], error);
-        }
-        if (status < 0) return status;
-        if (status == VEL_END) set_aside(c, i);
-        else i++;
+    vel_status status = VEL_OK;
+    memcpy(c->key, key, size);
+    while (!status && c->left && source_order(c->order[c->left - 1], c->key, size) < 0) {
+        sum_source *s = c->order[--c->left];
+        if (s->run) status = run_skip(s->run, c->key, size, error);
+        else btree_seek(s->tree->tree, s->tree, c->key, size, false);
+        if (!status) status = source_next(c, s, error);
     }
-    return VEL_OK;
+    return status;
 }
 
 vel_status sum_next(sum_cursor *c, vel_error *error) {
     do {
         if (!c->left) return VEL_END;
-        const run_node *least = c->at[0]->nodes;
-        for (uint32_t i = 1; i < c->left; i++) {
-            const run_node *n = c->at[i]->nodes;
-            if (bytes_order(n->key, n->size, least->key, least->size) < 0) least = n;
-        }
-        memcpy(c->key, least->key, least->size);
-        c->size = least->size;
+        sum_source *s = c->order[c->left - 1];
+        run_key_copy(c->key, s->key, s->size);
+        c->size = s->size;
         c->sum = 0;
-        for (uint32_t i = 0; i < c->left;) {
-            const run_node *n = c->at[i]->nodes;
-            if (n->size != c->size || memcmp(n->key, c->key, c->size)) {
-                i++;
-                continue;
-            }
-            c->sum += n->went ? -1 : 1;
-            vel_status status = run_next(c->at[i], error);
-            if (status < 0) return status;
-            if (status == VEL_END) set_aside(c, i);
-            else i++;
-        }
+        do {
+            s = c->order[--c->left];
+            c->sum += s->sign;
+            vel_status status = source_next(c, s, error);
+            if (status) return status;
+        } while (c->left && c->order[c->left - 1] != s &&
+                 !source_order(c->order[c->left - 1], c->key, c->size));
     } while (!c->sum);
     return VEL_OK;
 }
@@ -113,21 +130,9 @@ static vel_status unsound(vel_error *error) {
     return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs contradict one another");
 }
 
-vel_status sum_count(sum_cursor *c, uint32_t space, uint64_t *count, vel_error *error) {
-    uint8_t key[JOURNAL_SPACE_SIZE];
-    int64_t first, end = 0;
-    store_u32(key, __builtin_bswap32(space));
-    vel_status status = sum_seek(c, key, sizeof key, &first, error);
-    store_u32(key, __builtin_bswap32(space + 1));
-    if (!status) status = sum_seek(c, key, sizeof key, &end, error);
-    if (!status && end < first) status = unsound(error);
-    *count = (uint64_t)(end - first);
-    return status;
-}
-
 typedef struct {
     uint32_t size;
-    uint8_t key[RUN_KEY_MAX];
+    uint8_t key[RUN_KEY_ROOM];
 } bound;
 
 static bound bound_of(uint32_t space, const uint8_t *key, uint32_t size) {
@@ -146,7 +151,7 @@ static vel_status find_low(sum_cursor *c, const bound *key, bool below, bound *l
                            vel_error *error) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < c->count && !status; i++) {
-        run_cursor *x = c->at[i];
+        run_cursor *x = c->sources[i].run;
         status = run_seek(x, key->key, key->size, below, error);
         if (status || order_of(low, x->low, x->low_size) >= 0) continue;
         memcpy(low->key, x->low, x->low_size);
@@ -184,8 +189,8 @@ vel_status sum_read_part(sum_cursor *c, uint32_t space, const btree_gap *gap, co
     int64_t gap_at, part_at;
     memset(&out->part, 0, sizeof out->part);
     out->keys = (vel_buffer){0};
-    vel_status status = find_low(c, &at, below, &low, error);
-    if (!status) status = sum_seek(c, first.key, first.size, &gap_at, error);
+    vel_status status = sum_seek(c, first.key, first.size, &gap_at, error);
+    if (!status) status = find_low(c, &at, below, &low, error);
     if (!status) status = sum_seek(c, low.key, low.size, &part_at, error);
     if (!status)
         status = read_keys(c, whole ? &high : &at, &at, below ? UINT64_MAX : count, out, &ended,

@@ -27,8 +27,9 @@ void runs_begin(vel_runs *r);
 void runs_close(vel_runs *r);
 /* Empty the list; the files stay. */
 void runs_forget(vel_runs *r);
-/* Add a run. The list owns it from then on. Requires: the list has fewer than RUNS_MAX. */
-void runs_add(vel_runs *r, vel_run *run);
+/* Add a run behind `older` others, or behind all. The list owns it from then on. Requires: the list
+ * has fewer than RUNS_MAX. */
+void runs_add(vel_runs *r, vel_run *run, uint32_t older);
 /* Take all runs with ids below this one off the list. */
 void runs_drop(vel_runs *r, const vel_directory *in, uint64_t id);
 /* Remove the files of the runs that were taken off the list. Requires: the file RUNS names none of
@@ -39,8 +40,9 @@ void runs_sweep(vel_runs *r, const vel_directory *in);
 typedef struct { uint32_t from, to; uint64_t first; } runs_choice;
 /* Choose the runs to join next. They are some of the newest, with at most pages_max pages together.
  * So few runs are left, and each key is written only a few times. It is all runs if most of their
- * keys have gone: `living` counts those left. Returns false if there is nothing to join. */
-bool runs_choose(vel_runs *r, uint64_t living, uint64_t pages_max, runs_choice *out);
+ * keys have gone: `living` counts those left. The first `busy` runs are not chosen. Returns false
+ * if there is nothing to join. */
+bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max, runs_choice *out);
 /* What runs_join asks its caller: whether a key space still exists, and now and then whether to go
  * on. */
 typedef struct {
@@ -53,23 +55,38 @@ typedef struct {
 vel_status runs_join(vel_runs *r, const vel_directory *in, const runs_choice *x, uint64_t id,
                      uint64_t salt, const runs_asks *asks, vel_error *error);
 
+#define SUM_TREES_MAX 10u
+
+/* What a cursor adds up: a run, or a tree whose keys all have one sign. */
+typedef struct {
+    run_cursor *run;          /* owned; NULL: a tree */
+    btree_cursor *tree;
+    const uint8_t *key;       /* the next one */
+    uint32_t size;
+    int sign;
+} sum_source;
+
 /* A cursor over several runs. It has a hold on each. */
 typedef struct {
-    uint32_t count;
+    uint32_t count, trees;
     uint64_t changes;         /* of the list when it was opened */
-    run_cursor *at[RUNS_MAX]; /* those that have ended are behind `left` */
-    uint32_t left;
+    sum_source sources[RUNS_MAX + SUM_TREES_MAX];  /* the runs, then the trees */
+    sum_source *order[RUNS_MAX + SUM_TREES_MAX];   /* those with a next key, the least one last */
+    uint32_t left;            /* in `order` */
     uint32_t size;            /* the key at hand, and the sum of its signs */
     int sum;
-    uint8_t key[RUN_KEY_MAX];
+    uint8_t key[RUN_KEY_ROOM];
 } sum_cursor;
 
 /* Open a cursor over the runs [from, to) of the list. The caller calls sum_close, also after a
  * failure. A zeroed cursor may be closed, too. VEL_OK or VEL_E_NOMEM. */
 vel_status sum_open(sum_cursor *c, vel_runs *r, uint32_t from, uint32_t to);
 void sum_close(sum_cursor *c);
-/* Go before the first key that is not less than this one. *before gets the sum of all keys before
- * it. */
+/* From the next seek on count the keys of a tree, too, until the caller sets `trees` to 0. The
+ * cursor reads them through *at. Requires: fewer than SUM_TREES_MAX; the tree has no gaps. */
+void sum_add_tree(sum_cursor *c, const vel_btree *t, btree_cursor *at, int sign);
+/* Go before the first key that is not less than this one. *before, unless NULL, gets the sum of all
+ * keys before it. */
 vel_status sum_seek(sum_cursor *c, const uint8_t *key, uint32_t size, int64_t *before,
                     vel_error *error);
 /* The same for a key after the one at hand; it costs less where that is near. */
@@ -91,7 +108,5 @@ typedef struct {
 vel_status sum_read_part(sum_cursor *c, uint32_t space, const btree_gap *gap, const uint8_t *key,
                          uint32_t size, bool below, uint64_t count, sum_part *out,
                          vel_error *error);
-/* Count the keys of a tree. */
-vel_status sum_count(sum_cursor *c, uint32_t space, uint64_t *count, vel_error *error);
 
 #endif

@@ -2,6 +2,7 @@
 #include "upkeep/background.h"
 
 #include "base/thread.h"
+#include "db/shed.h"
 #include "db/wake.h"
 #include "query/column_cache.h"
 #include "upkeep/catalog_change.h"
@@ -63,6 +64,7 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     do reap_failed = engine_reap(e, clock_wall_ns(), &more, &error) != VEL_OK;
     while (more && !reap_failed && !atomic_get_relaxed(&e->closing) && clock_monotonic_ns() < end);
     pthread_mutex_lock(&e->commit_lock);
+    shed(e);
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
     bool pays = e->directory && compaction_pays(e);
@@ -207,10 +209,8 @@ static void *flusher_main(void *argument) {
         pthread_mutex_lock(&e->wake_lock);
         if (flusher_wait(e, wait) && delay < 0) {
             pthread_mutex_unlock(&e->wake_lock);
-            if (!trimmed) {
-                log_trim(&e->log, &e->commit_lock);
-                keep_rest(e);
-            }
+            if (!trimmed) log_trim(&e->log, &e->commit_lock);
+            buffers_trim();
             trimmed = true;
             continue;
         }

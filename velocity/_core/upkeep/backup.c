@@ -24,6 +24,7 @@ static size_t source_place(const vel_backup *b, uint32_t id) {
 
 /* Hold a collection. Requires commit_lock. */
 static vel_status source_add(vel_backup *b, vel_collection *c) {
+    engine_requires_lock(b->e);
     size_t at = source_place(b, c->id);
     if (array_reserve(b->sources, b->source_count, b->source_capacity, 1, 16)) return VEL_E_NOMEM;
     memmove(b->sources + at + 1, b->sources + at, (b->source_count - at) * sizeof *b->sources);
@@ -101,9 +102,8 @@ static vel_status sweep(vel_backup *b, vel_collection *c) {
     size_t slice = b->e->options.bounded ? DISK_SLICE : MEMORY_SLICE;
     vel_status status = sweep_open(&s, b->e, c, false, b->out.error);
     while (!status && !s.done && !collection_dropped(c)) {
-        epoch_slot *slot = epoch_pin_take();
-        if (!collection_dropped(c)) status = sweep_next(&s, slice, visit, &to);
-        epoch_pin_give(slot);
+        status = sweep_next(&s, slice, visit, &to);
+        if (status == VEL_NOT_FOUND && collection_dropped(c)) status = VEL_OK;
         if (!status) status = follow(b, atomic_get_acquire(&b->e->log.seq));
         if (!status && atomic_get_relaxed(&b->e->closing)) status = VEL_E_CLOSED;
     }
@@ -116,6 +116,7 @@ static vel_status sweep(vel_backup *b, vel_collection *c) {
 /* The collections as they are after the last batch so far, one behind the other in *out, each with
  * its size and id before it. Requires commit_lock. */
 static vel_status copy_catalog(vel_backup *b, vel_buffer *out) {
+    engine_requires_lock(b->e);
     vel_engine *e = b->e;
     vel_status status = VEL_OK;
     b->last = e->log.seq;

@@ -4,6 +4,7 @@
 #include "db/catalog.h"
 #include "db/column_memory.h"
 #include "db/parts.h"
+#include "db/tag_filter.h"
 #include "db/wake.h"
 #include "index/index.h"
 #include "log/manifest.h"
@@ -27,6 +28,7 @@ static vel_status describe_collection(const vel_collection *c, manifest_collecti
 /* The engine's state as a manifest. Requires commit_lock.
  * Owns: manifest_free, also after failure. */
 static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
+    engine_requires_lock(e);
     memset(m, 0, sizeof *m);
     memcpy(m->uuid, e->uuid, sizeof m->uuid);
     m->hash_seed = e->hash_seed;
@@ -262,7 +264,7 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     return status;
 }
 
-static void forget_block(vel_engine *e, vel_ref ref) {
+static void forget_block(vel_engine *e, vel_collection *c, vel_ref ref) {
     uint8_t *block = slab_at(&e->slab, ref);
     bool cold = block_is_cold(e, block), expires = false;
     if (e->directory) {
@@ -275,7 +277,7 @@ static void forget_block(vel_engine *e, vel_ref ref) {
         expires = record_expiry(block_record(e, block)) != 0;
     }
     if (expires) e->expiry.live--;
-    if (e->options.bounded && !cold) cache_remove(e, ref);
+    if (e->options.bounded && !cold) cache_remove(e, c, ref);
     slab_free(&e->slab, ref);
 }
 
@@ -285,19 +287,27 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
     uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
     uint64_t cursor = 0;
     bool done = slots == NULL;  /* without memory for the walk the blocks stay until close */
-    (void)parts_bring_all(e, c, false, NULL);  /* to count them off their segments */
     epoch_wait();
     column_cache_free(e, c);
     while (!done) {
         pthread_mutex_lock(&e->commit_lock);
-        size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
-        for (size_t i = 0; i < count; i++) forget_block(e, table_slot_ref(slots[i]));
+        /* Those that are away count in their segments, too. */
+        uint64_t end = cursor >> 32;
+        if (parts_bring_next(e, c, &end, NULL)) parts_forget(c);
+        size_t count = parts_walk(c, &cursor, end, slots, &done);
+        /* The table would grow with them. A walk within one tag needs its leaf as it is. */
+        bool removes = c->parts && c->parts->left && !(uint32_t)cursor;
+        for (size_t i = 0; i < count; i++) {
+            if (removes) table_remove(&c->table, slots[i], table_slot_ref(slots[i]));
+            forget_block(e, c, table_slot_ref(slots[i]));
+        }
         pthread_mutex_unlock(&e->commit_lock);
     }
     if (slots) {
         pthread_mutex_lock(&e->commit_lock);
         index_drop_all(e, c);
         table_close(&c->table);
+        tag_filter_free(e, c);
         ids_close(c);
         slab_uncharge(&e->slab, c->names_charged + catalog_own_memory(c->name_size));
         c->names_charged = 0;

@@ -68,12 +68,15 @@ static vel_status check_collection(vel_engine *e, vel_collection *c, uint64_t *s
     uint64_t cursor = 0;
     bool done = false;
     CHECK(c->documents == c->table.used, "documents are miscounted");
+    uint64_t cached = t->cached;
     vel_status status = table_check(&c->table, why);
     while (!status && !done) {
         size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < count && !status; i++)
             status = check_block(e, c, slots[i], t, why);
     }
+    CHECK(status || !e->options.bounded || c->cached == t->cached - cached,
+          "a collection miscounts its records in the cache");
     if (!status && c->ids.root) status = btree_check(&c->ids, why);
     CHECK(status || !c->ids_complete || c->ids.count == c->table.used,
           "the ordered ids are not those of the table");
@@ -85,7 +88,7 @@ static vel_status check_collection(vel_engine *e, vel_collection *c, uint64_t *s
 }
 
 static vel_status check_totals(const vel_engine *e, const totals *t, const char **why) {
-    uint64_t used = t->block_bytes + e->limbo.bytes +
+    uint64_t used = t->block_bytes + e->limbo.bytes + spaces_sorted_memory(&e->spaces) +
                     (e->cache.small.runs + e->cache.main.runs) * CACHE_RUN_SIZE;
     for (uint64_t i = 0; i < e->undo_count; i++)
         if (e->undo[i].old_ref) used += slab_block_size(&e->slab, e->undo[i].old_ref);
@@ -110,7 +113,7 @@ static bool bring_tables(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         vel_collection *c = e->collections[i];
         if (!c->parts || !c->parts->left || !c->table.directory) continue;
-        if (!e->spaces.runs.count || parts_bring_all(e, c, true, NULL)) return false;
+        if (!e->spaces.runs.count || parts_bring_all(e, c, NULL)) return false;
     }
     return true;
 }

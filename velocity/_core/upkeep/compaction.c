@@ -2,8 +2,8 @@
  *
  * A pass goes over the segments from the oldest to the newest and rewrites those worth it;
  * neighbours are merged into one output, which takes their place in sequence order. What is kept
- * keeps its address, so that nobody who knows of it is touched. A put is live when a slot of the
- * table still names its location. A tombstone is needed while an older segment
+ * keeps its address, so that nobody who knows of it is touched. A put is live when its
+ * collection still names its location. A tombstone is needed while an older segment
  * may hold a dead record of its id: it goes when every older segment either has no dead puts or
  * was cleaned after the tombstone was written.
  *
@@ -16,12 +16,12 @@
 
 #include "base/report.h"
 #include "db/catalog.h"
-#include "db/parts.h"
 #include "db/wake.h"
 #include "log/manifest.h"
 #include "upkeep/catalog_change.h"
 #include "upkeep/compaction_choice.h"
 #include "upkeep/entries.h"
+#include "upkeep/living.h"
 #include "upkeep/replaced.h"
 
 #include <fcntl.h>
@@ -45,6 +45,8 @@ typedef struct {
     int64_t started_stamp;
     uint64_t stamp_steps;         /* when it started */
     vel_buffer input;
+    living puts;                  /* of the input */
+    size_t next_put;
     uint64_t given_back;
     bool no_room;                 /* the last output did not fit on the disk */
     vel_error *error;
@@ -101,28 +103,22 @@ static vel_status keep(compaction *k, const segment_op *op, uint64_t address) {
     return VEL_OK;
 }
 
+static vel_status ask_if_live(compaction *k, const segment_op *op, uint64_t address) {
+    const vel_collection *c = op->kind == OP_PUT ? catalog_by_id(k->e, op->collection) : NULL;
+    if (!c) return VEL_OK;
+    uint64_t hash = engine_hash(k->e, record_id(op->payload), record_id_size(op->payload));
+    return living_ask(&k->puts, c, hash, address);
+}
+
 static vel_status keep_if_live(compaction *k, const segment_op *op, uint64_t address) {
     vel_engine *e = k->e;
     /* The manifest that will list the output holds all names. */
     if (op->kind == OP_DEFINE || op->kind == OP_SKIP) return VEL_OK;
-    uint64_t hash = engine_hash(e, record_id(op->payload), record_id_size(op->payload));
     bool live = false;
     /* catalog_lock keeps the list of collections as it is. */
     vel_collection *c = catalog_by_id(e, op->collection);
     if (c && op->kind == OP_PUT) {
-        vel_status status;
-        bool moved = false, held = false;
-        do {
-            if (moved) parts_again(c, &held);
-            if ((status = parts_need(e, c, hash, k->error))) break;
-            epoch_slot *slot = epoch_pin_take();
-            uint64_t turn = parts_turn(c);
-            live = engine_find_location(e, c, hash, address) != 0;
-            moved = !live && parts_moved(c, hash, turn);
-            epoch_pin_give(slot);
-        } while (moved);
-        parts_done(e, c, held);
-        if (status) return status;
+        live = living_says(&k->puts, k->next_put++);
     } else if (c) {
         /* Those before in this run are being cleaned right now: only segments before the run
          * count. */
@@ -133,9 +129,11 @@ static vel_status keep_if_live(compaction *k, const segment_op *op, uint64_t add
     return live ? keep(k, op, address) : VEL_OK;
 }
 
-static vel_status copy_segment(compaction *k, vel_segment *s) {
+/* Go through the operations of a segment that is loaded. */
+static vel_status walk_input(compaction *k, const vel_segment *s,
+                             vel_status (*visit)(compaction *, const segment_op *, uint64_t)) {
     uint64_t at = SEGMENT_HEADER_SIZE, next = s->first;
-    vel_status status = segment_load(s, &k->input, k->error);
+    vel_status status = VEL_OK;
     while (!status && at < s->tail) {
         segment_frame frame;
         const char *why = "a frame is missing";
@@ -150,13 +148,24 @@ static vel_status copy_segment(compaction *k, vel_segment *s) {
                 return vel_fail(k->error, VEL_E_CORRUPT, 0, s->path, op_at,
                                 "damage in synced data: %s", why);
             op.at = op_at;
-            status = keep_if_live(k, &op, op_address(s->kind, s->first, &op, &next));
+            status = visit(k, &op, op_address(s->kind, s->first, &op, &next));
             op_at += op.size;
         }
         if (!status) k->out->last_seq = frame.seq;
         at += frame.length;
         if (atomic_get_relaxed(&k->e->closing)) return VEL_E_CLOSED;
     }
+    return status;
+}
+
+static vel_status copy_segment(compaction *k, vel_segment *s) {
+    k->puts = (living){.e = k->e};
+    k->next_put = 0;
+    vel_status status = segment_load(s, &k->input, k->error);
+    if (!status) status = walk_input(k, s, ask_if_live);
+    if (!status) status = living_settle(&k->puts, k->error);
+    if (!status) status = walk_input(k, s, keep_if_live);
+    living_free(&k->puts);
     return status;
 }
 
@@ -310,6 +319,7 @@ static vel_status compact_pass(compaction *k) {
 
 /* One in which damage was found, if any. Requires commit_lock. */
 static const vel_segment *damaged_segment(const vel_engine *e) {
+    engine_requires_lock(e);
     for (uint32_t i = 0; i < e->log.count; i++)
         if (e->log.list[i]->damaged) return e->log.list[i];
     return NULL;

@@ -101,6 +101,7 @@ static bool is_reported(const vel_buffer *report, const uint8_t *id, size_t size
 /* Add a document to the report if it breaks `next` now. Requires commit_lock. */
 static vel_status report_one(vel_engine *e, vel_collection *c, search *s, const uint8_t *id,
                              size_t size, vel_buffer *report, size_t *reported) {
+    engine_requires_lock(e);
     vel_found found;
     vel_record r;
     vel_error wrong;

@@ -1,30 +1,43 @@
-/* give_back.c: see keep_give_back in keep.h. */
+/* give_back.c: chooses what leaves memory. See db/shed.h. */
 #include "db/parts.h"
-#include "db/prune.h"
-#include "db/wake.h"
+#include "db/shed.h"
 #include "index/index.h"
 #include "upkeep/keep.h"
+#include "write/repack.h"
 
-#define HELD_MAX 100u  /* a sweep holds parts for long, and wakes the keeper when it ends */
+/* Memory may grow by a step until the next look. So what was just brought in is used before it
+ * leaves, and a look takes a few milliseconds at most. */
+#define STEP_SHARE 64u
+#define STEP_MIN ((uint64_t)64 << 10)
+#define STEP_MAX ((uint64_t)1 << 20)
+#define LEAVING_MIN 4096u  /* bytes: what is smaller stays */
 
-/* Whether the journal has a change of a tree, which so is not in the runs yet. */
-static bool has_changes(const vel_journal *j, uint32_t space) {
-    uint32_t wanted = __builtin_bswap32(space);
-    for (const journal_piece *piece = j->first; piece; piece = piece->next)
-        for (uint32_t at = 0; at < piece->used; at += 5 + load_u32(piece->bytes + at + 1))
-            if (load_u32(piece->bytes + at + 5) == wanted) return true;
-    return false;
+/* One walk over all that may leave. */
+typedef struct {
+    vel_engine *e;
+    uint64_t limit;           /* bytes */
+    uint64_t least;           /* what has so many bytes leaves, while there is an excess */
+    uint64_t largest;         /* out: of what is smaller */
+    uint64_t building;        /* out: bytes of trees that are being built; they do not count */
+} survey;
+
+static int64_t excess(const survey *s) {
+    const vel_engine *e = s->e;
+    uint64_t passing = e->limbo.bytes + spaces_sorted_memory(&e->spaces);
+    return (int64_t)(e->slab.used + e->slab.charged - passing - s->limit);
 }
 
-/* Leave a tree on disk only, if the runs have all of it. */
-static void leave_on_disk(vel_engine *e, vel_btree *t, vel_latch *latch) {
+static bool leaves(survey *s, uint64_t bytes) {
+    if (bytes < s->least && bytes > s->largest) s->largest = bytes;
+    return bytes >= s->least && excess(s) > 0;
+}
+
+/* A tree that leaves is one gap again. */
+static void survey_tree(survey *s, vel_btree *t, vel_latch *latch, bool built) {
     vel_btree gap, old;
-    if (!t->journal || t->height == 1 || has_changes(t->journal, t->space)) return;
-    if (btree_open(&gap, &e->slab)) return;
-    btree_begin_gap(&gap, t->count);
-    gap.space = t->space;
-    gap.journal = t->journal;
-    gap.shape = t->shape + 1;  /* ways in the old one are wrong */
+    if (!built) s->building += t->memory;
+    if (!built || t->height == 1 || !leaves(s, t->memory)) return;
+    if (btree_open_gap(&gap, t->slab, t, t->count)) return;
     if (latch) latch_close(latch);
     old = *t;
     *t = gap;
@@ -32,83 +45,46 @@ static void leave_on_disk(vel_engine *e, vel_btree *t, vel_latch *latch) {
     btree_close(&old);
 }
 
-static bool are_large(vel_engine *e) {
-    uint64_t trees = 0, most = e->cache.budget / GIVEN_SHARE;
-    pthread_mutex_lock(&e->commit_lock);
-    for (uint32_t i = 0; i < e->alive_count; i++)
-        trees += e->alive[i]->ids.memory + index_memory(e->alive[i]);
-    bool large = trees > most || parts_memory(e) > most;
-    pthread_mutex_unlock(&e->commit_lock);
-    return large;
-}
-
-bool keep_gives_back(vel_engine *e) {
-    return e->options.bounded && e->directory && !e->options.read_only && are_large(e);
-}
-
-bool keep_has_pause(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
-    bool young = clock_monotonic_ns() - e->spaces.journal_begun < 1000000000;
-    bool pause = atomic_get_relaxed(&e->spaces.rests) || (!young && keep_is_slow(e));
-    pthread_mutex_unlock(&e->commit_lock);
-    return pause;
-}
-
-void keep_rest(vel_engine *e) {
-    if (!keep_gives_back(e)) return;
-    pthread_mutex_lock(&e->commit_lock);
-    e->spaces.journal_begun = 0;  /* so it fills slowly, whatever it has */
-    pthread_mutex_unlock(&e->commit_lock);
-    background_wake_keeper(e);
-}
-
-/* The collection with a number among those alive; NULL: there is none. */
-static vel_collection *collection_at(vel_engine *e, uint32_t i) {
-    pthread_mutex_lock(&e->commit_lock);
-    vel_collection *c = i < e->alive_count ? e->alive[i] : NULL;
-    pthread_mutex_unlock(&e->commit_lock);
-    return c;
-}
-
-void keep_fit_parts(vel_engine *e) {
-    vel_collection *c;
-    for (uint32_t i = 0; (c = collection_at(e, i)); i++) parts_fit(e, c);
-}
-
-static bool may_leave(const vel_engine *e, const vel_collection *c) {
-    return !c->dropped && !e->spaces.lost && !e->spaces.waiting &&
-           !atomic_get_relaxed(&e->closing);
-}
-
-static void give_trees_back(vel_engine *e, vel_collection *c) {
-    pthread_mutex_lock(&e->commit_lock);
-    bool may = may_leave(e, c);
-    if (may && c->ids_complete) leave_on_disk(e, &c->ids, NULL);
-    for (uint32_t n = 0; may && c->indexes && n < c->indexes->count; n++) {
+static void survey_collection(survey *s, vel_collection *c) {
+    survey_tree(s, &c->ids, NULL, c->ids_complete);
+    for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++) {
         vel_index *ix = c->indexes->at[n];
-        if (index_state_of(ix) == INDEX_READY) leave_on_disk(e, &ix->tree, &ix->latch);
+        survey_tree(s, &ix->tree, &ix->latch, index_state_of(ix) == INDEX_READY);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    if (!atomic_get_acquire(&c->whole) && leaves(s, (c->table.used - c->cached) * PLACE_BYTES))
+        parts_leave(s->e, c, (uint64_t)excess(s));
 }
 
-static void give_table_back(vel_engine *e, vel_collection *c, uint64_t *slots) {
-    unsigned tries = 0;
-    for (uint32_t part = 0, next; part != UINT32_MAX && tries < HELD_MAX; part = next) {
-        pthread_mutex_lock(&e->commit_lock);
-        next = may_leave(e, c) ? parts_leave(e, c, part, slots) : UINT32_MAX;
-        pthread_mutex_unlock(&e->commit_lock);
-        tries = next == part ? tries + 1 : 0;
-        if (tries) epoch_wait();
-    }
+static void survey_all(survey *s) {
+    vel_engine *e = s->e;
+    s->largest = 0;
+    for (uint32_t i = 0; i < e->alive_count; i++)
+        if (!e->alive[i]->dropped) survey_collection(s, e->alive[i]);
+    if (e->expiry.capacity <= 2 * EXPIRIES_SLICE || !leaves(s, e->expiry_charged)) return;
+    expiry_forget(&e->expiry);
+    slab_uncharge(&e->slab, e->expiry_charged);
+    e->expiry_charged = 0;
 }
 
-void keep_give_back(vel_engine *e, bool tables) {
-    uint64_t *slots = tables ? malloc(TABLE_WALK_MIN * sizeof *slots) : NULL;
-    vel_collection *c;
-    for (uint32_t i = 0; (c = collection_at(e, i)); i++) {
-        give_trees_back(e, c);
-        if (slots) give_table_back(e, c, slots);
+static bool may_leave(const vel_engine *e) {
+    const vel_spaces *s = &e->spaces;
+    return !s->lost && !s->journal.lost && !s->waiting && !atomic_get_relaxed(&e->closing);
+}
+
+void keep_give_back(vel_engine *e) {
+    engine_requires_lock(e);
+    const vel_cache *cache = &e->cache;
+    uint64_t step = cache->budget / STEP_SHARE;
+    step = step < STEP_MIN ? STEP_MIN : step > STEP_MAX ? STEP_MAX : step;
+    survey s = {.e = e, .least = UINT64_MAX};
+    s.limit = cache->budget + cache->budget / SHED_SHARE;
+    if (excess(&s) > 0 && may_leave(e)) survey_all(&s);
+    s.limit += s.building;
+    /* Half a step is left for the next time: tables give back their slots late. */
+    while (excess(&s) > (int64_t)step / 2 && s.largest >= LEAVING_MIN) {
+        s.least = s.largest - s.largest / 4;
+        survey_all(&s);
     }
-    free(slots);
-    engine_collect(e);
+    if (e->slab.memory > s.limit && may_leave(e)) repack(e, step);
+    e->spaces.shed_at = e->slab.used + e->slab.charged + step;
 }

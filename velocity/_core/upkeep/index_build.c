@@ -4,7 +4,9 @@
 
 #include "db/block.h"
 #include "db/read.h"
+#include "db/shed.h"
 #include "db/sweep.h"
+#include "db/wake.h"
 #include "index/index_list.h"
 #include "upkeep/keep.h"
 #include "upkeep/tail.h"
@@ -64,6 +66,7 @@ static vel_status insert_keys(vel_index *ix, const index_keys *keys, uint64_t ha
 
 /* All documents of a hash as they are now. Requires: commit_lock. */
 static vel_status insert_hash(builder *w, uint64_t hash, index_keys *keys) {
+    engine_requires_lock(w->e);
     vel_engine *e = w->e;
     table_probe probe;
     uint32_t position;
@@ -100,6 +103,7 @@ static vel_status insert_hashes(builder *w, const vel_buffer *hashes) {
         for (size_t n = 0; n < BUILD_SLICE && i < count && !status; n++, i++)
             status = insert_hash(w, load_u64(hashes->data + i * sizeof(uint64_t)), &keys);
         pthread_mutex_unlock(&w->e->commit_lock);
+        if (keep_is_full(w->e)) background_wake_keeper(w->e);
     }
     index_keys_free(&keys);
     return status;
@@ -111,10 +115,7 @@ static vel_status build_beside_writers(builder *w) {
     vel_status status = sweep_open(&sweep, w->e, w->ix->collection, false, w->error);
     while (!status && !sweep.done) {
         x.hashes.size = 0;
-        epoch_slot *slot = epoch_pin_take();
-        status = engine_readable(w->e, w->ix->collection);
-        if (!status) status = sweep_next(&sweep, BUILD_PINNED, collect_hash, &x);
-        epoch_pin_give(slot);
+        status = sweep_next(&sweep, BUILD_PINNED, collect_hash, &x);
         if (!status) status = insert_hashes(w, &x.hashes);
     }
     sweep_close(&sweep);
@@ -133,6 +134,8 @@ static vel_status finish(builder *w, vel_status status) {
     if (!status) status = index_wanted(w->e, w->ix);
     if (status) index_remove(e, w->ix);
     else atomic_set_release(&w->ix->state, INDEX_READY);
+    shed_soon(e);
+    shed(e);
     pthread_mutex_unlock(&e->commit_lock);
     return status;
 }

@@ -76,7 +76,7 @@ static vel_status insert_gathered(filler *f) {
         g->strings.size = g->items.size = 0;
     }
     f->size = 0;
-    if (keep_is_full(f->e)) keep_flush(f->e, true);
+    if (keep_is_full(f->e)) keep_flush(f->e);
     return status;
 }
 

@@ -23,12 +23,13 @@ typedef struct {
 /* A document of a hash that counts: its id is appended to *ids. VEL_END: none. Requires:
  * commit_lock. */
 static vel_status live_id(search *w, uint64_t hash, int64_t now, vel_buffer *ids) {
+    engine_requires_lock(w->e);
     vel_engine *e = w->e;
     table_probe probe;
     uint32_t position;
     vel_ref ref;
     vel_status brought;
-    while ((brought = parts_bring(e, w->ix->collection, hash, w->error)))
+    while ((brought = parts_bring(e, w->ix->collection, hash, false, w->error)))
         if (brought != VEL_BUSY) return brought;
     table_probe_begin(&w->ix->collection->table, hash, &probe);
     while ((ref = table_probe_next(&probe, &position))) {

@@ -1,17 +1,15 @@
 /* keep.c: see keep.h. The keeper's work; keep_list.c opens and closes. */
 #include "upkeep/keep.h"
 
-#include <unistd.h>
-
 #include "base/radix.h"
 #include "db/parts.h"
+#include "db/shed.h"
 #include "db/wake.h"
 #include "index/index.h"
 #include "upkeep/heat.h"
 
-#define SLOW_BYTES 64u  /* of a journal, a ms */
-#define LIST_US 500     /* between two looks for the list, */
-#define LIST_LOOKS 2000 /* which are so many at most */
+#define LIST_WAIT ((int64_t)1000000000)  /* ns */
+#define STRINGS_AHEAD 8u                 /* are being fetched while one is written */
 
 static uint64_t journal_full = JOURNAL_FULL;
 
@@ -32,32 +30,32 @@ bool keep_is_due(const vel_engine *e) {
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-/* The entries of a journal one behind the other, and an item for each. */
-static vel_status gather(const vel_journal *j, vel_buffer *strings, vel_buffer *items) {
-    vel_status status = buffer_reserve(strings, j->bytes + STRING_SLACK);
-    if (!status) status = buffer_reserve(items, 2 * j->count * sizeof(radix_item));
+/* An item for each entry of a journal, with the address of its string. */
+static vel_status gather(const vel_journal *j, vel_buffer *items) {
+    _Static_assert(JOURNAL_SLACK >= RUN_SLACK && JOURNAL_SLACK >= STRING_SLACK, "read in place");
+    vel_status status = buffer_reserve(items, 2 * j->count * sizeof(radix_item));
     if (status) return status;
     radix_item *item = (radix_item *)(void *)items->data;
-    for (const journal_piece *piece = j->first; piece; piece = piece->next) {
-        memcpy(strings->data + strings->size, piece->bytes, piece->used);
-        strings->size += piece->used;
-    }
-    for (size_t at = 0; at < strings->size; at += 5 + load_u32(strings->data + at + 1))
-        *item++ = (radix_item){0, at + 1};
+    for (const journal_piece *piece = j->first; piece; piece = piece->next)
+        for (uint32_t at = 0; at < piece->used; at += 5 + load_u32(piece->bytes + at + 1))
+            *item++ = (radix_item){0, (uintptr_t)(piece->bytes + at + 1)};
     return VEL_OK;
 }
 
 /* Write the keys that came or went in the end. */
-static vel_status write_sums(run_writer *w, const uint8_t *strings, const radix_item *items,
-                             size_t count, vel_error *error) {
+static vel_status write_sums(run_writer *w, const radix_item *items, size_t count,
+                             vel_error *error) {
     vel_status status = VEL_OK;
     for (size_t i = 0, next; i < count && !status; i = next) {
-        const uint8_t *string = strings + items[i].value;
+        const uint8_t *string = radix_string(NULL, items[i].value);
         uint32_t size = load_u32(string);
         int sum = string[-1] ? 1 : -1;
         for (next = i + 1; next < count; next++) {
-            const uint8_t *other = strings + items[next].value;
-            if (load_u32(other) != size || memcmp(other + 4, string + 4, size)) break;
+            if (next + STRINGS_AHEAD < count)
+                __builtin_prefetch(radix_string(NULL, items[next + STRINGS_AHEAD].value));
+            const uint8_t *other = radix_string(NULL, items[next].value);
+            if (load_u32(other) != size || run_keys_share(other + 4, size, string + 4, size) < size)
+                break;
             sum += other[-1] ? 1 : -1;
         }
         vel_assert(sum >= -1 && sum <= 1);
@@ -71,19 +69,18 @@ static uint64_t run_salt(const vel_engine *e, uint64_t id) {
 }
 
 static vel_status write_run(vel_engine *e, const vel_journal *j, vel_run **out, vel_error *error) {
-    vel_buffer strings = {0}, items = {0};
+    vel_buffer items = {0};
     run_writer *w = calloc(1, sizeof *w);
     uint64_t id = atomic_add_relaxed(&e->spaces.next_run, 1);
-    vel_status status = w ? gather(j, &strings, &items) : VEL_E_NOMEM;
+    vel_status status = w ? gather(j, &items) : VEL_E_NOMEM;
     if (!status) {
         radix_item *all = (radix_item *)(void *)items.data;
-        radix_sort_strings(strings.data, all, all + j->count, j->count);
+        radix_sort_strings(NULL, all, all + j->count, j->count);
         status = run_write_begin(w, e->directory, id, run_salt(e, id), error);
-        if (!status) status = write_sums(w, strings.data, all, j->count, error);
+        if (!status) status = write_sums(w, all, j->count, error);
         if (!status) status = run_write_end(w, out, error);
         if (status) run_write_drop(w);
     }
-    buffer_free(&strings);
     buffer_free(&items);
     free(w);
     return status;
@@ -91,64 +88,78 @@ static vel_status write_run(vel_engine *e, const vel_journal *j, vel_run **out, 
 
 /* The next opening has to build the trees from the documents. */
 static void note_lost(vel_engine *e, const vel_error *error) {
-    pthread_mutex_lock(&e->spaces.runs.lock);
-    e->spaces.lost = true;
-    snprintf(e->spaces.text, sizeof e->spaces.text, "%.300s", error->what);
-    pthread_mutex_unlock(&e->spaces.runs.lock);
-}
-
-bool keep_is_slow(const vel_engine *e) {
     engine_requires_lock(e);
-    int64_t ms = (clock_monotonic_ns() - e->spaces.journal_begun) / 1000000;
-    return e->spaces.journal.bytes / SLOW_BYTES <= (uint64_t)ms;
+    atomic_set_relaxed(&e->spaces.lost, true);
+    snprintf(e->spaces.text, sizeof e->spaces.text, "%.300s", error->what);
 }
 
-/* Requires: commit_lock. */
-static vel_journal take_journal(vel_engine *e) {
-    vel_journal *j = &e->spaces.journal, taken = *j;
+/* A journal on its way to the list of runs. */
+typedef struct {
+    vel_journal journal;
+    taken_journal *read;      /* where the reader finds it meanwhile; NULL: it needs none */
+    uint32_t older;           /* runs: a writer may add the next one first */
+    vel_run *run;
+    vel_status status;
+    vel_error error;
+} flush;
+
+static void flush_begin(vel_engine *e, flush *f) {
+    engine_requires_lock(e);
+    vel_spaces *s = &e->spaces;
+    vel_journal *j = &s->journal;
+    *f = (flush){.journal = *j, .older = atomic_get_relaxed(&s->runs.count)};
+    if (s->read && (j->first || j->lost)) {
+        for (f->read = s->taken; f->read->journal.first || f->read->journal.lost;) f->read++;
+        vel_assert(f->read < s->taken + TAKEN_MAX);
+        *f->read = (taken_journal){*j, s->sorted};
+        s->sorted = NULL;
+    }
+    if (s->lost) s->read = false;
     j->first = j->last = NULL;
     j->lost = false;
-    atomic_set_relaxed(&e->spaces.rests, keep_is_slow(e));
-    e->spaces.journals++;
-    e->spaces.journal_begun = clock_monotonic_ns();
     atomic_set_relaxed(&j->count, 0);
     atomic_set_relaxed(&j->bytes, 0);
-    return taken;
 }
 
-/* Put a journal that was taken on the list of runs. *out, unless NULL: the run, held. */
-static vel_status write_journal(vel_engine *e, vel_journal *taken, vel_run **out) {
-    vel_error error;
-    vel_run *run = NULL;
-    error_begin(&error);
-    vel_status status = taken->lost ? VEL_E_NOMEM : VEL_OK;
-    if (!status && taken->count && !e->spaces.lost) status = write_run(e, taken, &run, &error);
-    if (status) note_lost(e, &error);
-    if (run && out) run_hold(run);
-    if (run) runs_add(&e->spaces.runs, run);
-    if (out) *out = run;
-    journal_free(taken);
-    return status;
+/* Needs no lock. VEL_BUSY: runs are no longer written. */
+static void flush_write(vel_engine *e, flush *f) {
+    error_begin(&f->error);
+    if (f->journal.lost) f->status = VEL_E_NOMEM;
+    else if (atomic_get_relaxed(&e->spaces.lost)) f->status = VEL_BUSY;
+    else if (f->journal.count) f->status = write_run(e, &f->journal, &f->run, &f->error);
+    if (!f->read) journal_free(&f->journal);
 }
 
-void keep_flush(vel_engine *e, bool locked) {
-    if (!locked) pthread_mutex_lock(&e->commit_lock);
-    vel_journal taken = take_journal(e);
-    if (!locked) pthread_mutex_unlock(&e->commit_lock);
-    (void)write_journal(e, &taken, NULL);  /* a failure is noted */
+/* The reader exchanges the journal for the run in one step. */
+static void flush_end(vel_engine *e, flush *f) {
+    engine_requires_lock(e);
+    if (f->status < 0) note_lost(e, &f->error);
+    if (f->run) runs_add(&e->spaces.runs, f->run, f->older);
+    if (f->read && !f->status) taken_journal_free(f->read);
+    sum_close(&e->spaces.reader);  /* it would keep the files of runs that were joined */
+    shed_soon(e);
+}
+
+void keep_flush(vel_engine *e) {
+    engine_requires_lock(e);
+    flush f;
+    flush_begin(e, &f);
+    flush_write(e, &f);
+    flush_end(e, &f);
 }
 
 void keep_flush_full(vel_engine *e) {
     engine_requires_lock(e);
     uint32_t runs = atomic_get_relaxed(&e->spaces.runs.count);
-    if (e->spaces.journal.bytes >= journal_full << runs / 8) keep_flush(e, true);
+    if (e->spaces.journal.bytes >= journal_full << runs / 8) keep_flush(e);
 }
 
 void keep_make_room(vel_engine *e) {
     engine_requires_lock(e);
+    if (e->spaces.journal.bytes <= e->spaces.room) return;  /* another one has made room */
     atomic_set_relaxed(&e->spaces.stale, true);
     /* Where joining is far behind, too, the journal takes more. */
-    if (atomic_get_relaxed(&e->spaces.runs.count) < RUNS_MAX / 2) keep_flush(e, true);
+    if (atomic_get_relaxed(&e->spaces.runs.count) < RUNS_MAX / 2) keep_flush(e);
     background_wake_keeper(e);
 }
 
@@ -156,36 +167,59 @@ void keep_make_room(vel_engine *e) {
 static void write_and_list(vel_engine *e) {
     keep_moment m;
     vel_error error;
-    vel_run *run = NULL;
+    flush f;
     if (atomic_get_relaxed(&e->spaces.runs.count) >= RUNS_MAX - 1) return;
     pthread_mutex_lock(&e->commit_lock);
-    vel_journal taken = take_journal(e);
+    flush_begin(e, &f);
     atomic_set_release(&e->spaces.listing, true);
     atomic_set_release(&e->spaces.stale, false);
     vel_status status = keep_describe(e, &m);
     if (status == VEL_BUSY) atomic_set_relaxed(&e->spaces.stale, true);
     pthread_mutex_unlock(&e->commit_lock);
-    vel_status written = write_journal(e, &taken, &run);
-    if (!status) status = written;
+    flush_write(e, &f);
+    if (f.run) run_hold(f.run);
+    pthread_mutex_lock(&e->commit_lock);
+    flush_end(e, &f);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status) status = f.status;
     if (!status) status = log_sync(&e->log, &e->commit_lock, m.seq, &error);
     /* Else the old list holds on, and more lies behind it. */
-    (void)keep_list(e, &m, run, status, &error);
-    run_release(run);
+    (void)keep_list(e, &m, f.run, status, &error);
+    run_release(f.run);
+    pthread_mutex_lock(&e->wake_lock);
     atomic_set_release(&e->spaces.listing, false);
+    pthread_cond_broadcast(&e->room_wake);
+    pthread_mutex_unlock(&e->wake_lock);
+}
+
+static bool list_is_behind(const vel_engine *e) {
+    return (atomic_get_acquire(&e->spaces.stale) && keep_is_due(e)) ||
+           atomic_get_acquire(&e->spaces.listing);
 }
 
 void keep_await_list(vel_engine *e) {
+    int64_t left, end = clock_monotonic_ns() + LIST_WAIT;
     background_wake_keeper(e);
-    for (int i = 0; i < LIST_LOOKS && !atomic_get_relaxed(&e->closing); i++) {
-        bool stale = atomic_get_acquire(&e->spaces.stale) && keep_is_due(e);
-        if (!stale && !atomic_get_acquire(&e->spaces.listing)) return;
-        usleep(LIST_US);
-    }
+    pthread_mutex_lock(&e->wake_lock);
+    while (!atomic_get_relaxed(&e->closing) && list_is_behind(e) &&
+           (left = end - clock_monotonic_ns()) > 0)
+        cond_wait_ns(&e->room_wake, &e->wake_lock, left);
+    pthread_mutex_unlock(&e->wake_lock);
+}
+
+static void keep_meanwhile(vel_engine *e) {
+    if (keep_is_due(e)) write_and_list(e);
 }
 
 /* --- joining --------------------------------------------------------------------------------- */
 
-typedef struct { vel_engine *e; uint32_t *spaces; size_t count; bool closing; } joining;
+typedef struct {
+    vel_engine *e;
+    runs_choice choice;
+    uint32_t *spaces;
+    size_t count;
+    bool closing;
+} joining;
 
 static int compare_numbers(const void *a, const void *b) {
     const uint32_t *x = a, *y = b;
@@ -198,13 +232,14 @@ static vel_status list_spaces(joining *j) {
     vel_buffer found = {0};
     vel_status status = VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
-    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
-        const vel_collection *c = e->alive[i];
+    for (uint32_t i = 0; i < e->collection_count && !status; i++) {
+        const vel_collection *c = e->collections[i];
+        if (!c->table.directory) continue;  /* a dropped one needs its map until it is cleared */
         uint32_t count = c->indexes ? c->indexes->count : 0;
         if ((status = buffer_reserve(&found, (count + 2) * sizeof(uint32_t)))) break;
         uint32_t *to = (uint32_t *)(void *)(found.data + found.size);
         if (c->map) *to++ = c->map;
-        if (c->ids.root) *to++ = c->ids.space;
+        if (c->ids.journal) *to++ = c->ids.space;
         for (uint32_t n = 0; n < count; n++) *to++ = c->indexes->at[n]->tree.space;
         found.size = (size_t)((uint8_t *)to - found.data);
     }
@@ -245,31 +280,36 @@ static uint64_t count_living(vel_engine *e) {
     return living;
 }
 
-/* A long join does not hold up the journal. */
+/* A long join does not hold up the journal, nor the joins of the runs that come meanwhile. */
 static bool goes_on(void *context) {
     joining *j = context;
     if (j->closing) return true;
-    if (keep_is_due(j->e)) write_and_list(j->e);
+    if (keep_is_due(j->e)) {
+        write_and_list(j->e);
+        keep_join(j->e, j->choice.to, UINT64_MAX);
+    }
     return !atomic_get_relaxed(&j->e->closing);
 }
 
-bool keep_join(vel_engine *e, uint64_t pages_max) {
+bool keep_join(vel_engine *e, uint32_t busy, uint64_t pages_max) {
     vel_spaces *s = &e->spaces;
     joining j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
-    runs_choice choice;
     vel_error error;
-    if (s->lost || e->options.read_only ||
-        !runs_choose(&s->runs, count_living(e), pages_max, &choice))
+    if (atomic_get_relaxed(&s->lost) || e->options.read_only ||
+        !runs_choose(&s->runs, busy, count_living(e), pages_max, &j.choice))
         return false;
     error_begin(&error);
     uint64_t id = atomic_add_relaxed(&s->next_run, 1);
     const runs_asks asks = {is_there, goes_on, &j};
     vel_status status = list_spaces(&j);
     if (!status)
-        status = runs_join(&s->runs, e->directory, &choice, id, run_salt(e, id), &asks, &error);
+        status = runs_join(&s->runs, e->directory, &j.choice, id, run_salt(e, id), &asks, &error);
     free(j.spaces);
-    if (status && status != VEL_E_CLOSED) note_lost(e, &error);
-    return !status;
+    if (!status || status == VEL_E_CLOSED) return !status;
+    pthread_mutex_lock(&e->commit_lock);
+    note_lost(e, &error);
+    pthread_mutex_unlock(&e->commit_lock);
+    return false;
 }
 
 /* --- bringing in ----------------------------------------------------------------------------- */
@@ -304,14 +344,9 @@ static void bring_all(vel_engine *e) {
     for (uint32_t i = 0, count; (count = tree_count(e, i)); i++) {
         for (uint32_t n = 0; n < count; n++) {
             at.low_size = 0;
-            while (bring_some(e, i, n, &at))
-                if (keep_is_due(e)) write_and_list(e);
+            while (bring_some(e, i, n, &at)) keep_meanwhile(e);
         }
     }
-}
-
-static void keep_meanwhile(vel_engine *e) {
-    if (keep_is_due(e)) write_and_list(e);
 }
 
 void keep_all(vel_engine *e) {
@@ -324,11 +359,6 @@ void keep_all(vel_engine *e) {
         if (joined || keep_is_due(e)) write_and_list(e);
         if (behind) bring_all(e);
         behind = false;
-        joined = !atomic_get_relaxed(&e->closing) && keep_join(e, UINT64_MAX);
+        joined = !atomic_get_relaxed(&e->closing) && keep_join(e, 0, UINT64_MAX);
     } while (joined || (!atomic_get_relaxed(&e->closing) && keep_is_full(e)));
-    if (!keep_gives_back(e) || atomic_get_relaxed(&e->closing)) return;
-    bool pause = keep_has_pause(e);
-    if (pause) keep_fit_parts(e);
-    if (pause && atomic_get_relaxed(&e->spaces.journal.count)) write_and_list(e);
-    keep_give_back(e, pause);
 }

@@ -16,7 +16,8 @@
 #include "upkeep/tail.h"
 
 #define JOURNAL_FULL ((uint64_t)4 << 20)  /* bytes that are worth a run */
-#define KEEP_MEMORY (4 * JOURNAL_FULL)    /* for one that fills and one that is being sorted */
+#define JOURNAL_ROOM (2 * JOURNAL_FULL)   /* in the bounded modes a writer makes the run then */
+#define KEEP_MEMORY (4 * JOURNAL_ROOM)    /* for one that fills, one that is written, and sorting */
 
 /* Whether the journal is worth a run, and whether the keeper has something to do. Take no lock. */
 bool keep_is_full(const vel_engine *e);
@@ -31,33 +32,20 @@ void keep_flush_full(vel_engine *e);
  * the manifest says so: a process that is killed between the two leaves runs that the next opening
  * cannot use. Requires: not commit_lock. */
 void keep_await_list(vel_engine *e);
-/* Called by a writer when the journal has taken its part of max_memory. Requires: commit_lock. */
+/* Called by a writer when the journal has used up its room. Requires: commit_lock. */
 void keep_make_room(vel_engine *e);
-/* Write the journal to a run. locked: the caller holds commit_lock. After a failure, which is
- * noted, there are no runs when the database is next opened. */
-void keep_flush(vel_engine *e, bool locked);
-/* Join some of the runs, if that pays and they have at most `pages_max` pages. Returns whether it
- * did. */
-bool keep_join(vel_engine *e, uint64_t pages_max);
+/* Write the journal to a run. After a failure, which is noted, there are no runs when the database
+ * is next opened. Requires: commit_lock. */
+void keep_flush(vel_engine *e);
+/* Join some of the runs behind the first `busy`, if that pays and they have at most `pages_max`
+ * pages. Returns whether it did. */
+bool keep_join(vel_engine *e, uint32_t busy, uint64_t pages_max);
 /* Do the keeper's work until there is none left: write, join and list runs. In the modes that hold
  * everything in memory also bring in the parts of trees that are only on disk. */
 void keep_all(vel_engine *e);
 
-/* --- give_back.c: in bounded modes trees and tables that have outgrown a part of the cache leave
- * memory, as far as they have not changed since the last run. Require: no lock. --- */
-
-#define GIVEN_SHARE 4u  /* trees may take this part of the cache's budget, and tables, too */
-
-bool keep_gives_back(vel_engine *e);
-/* Whether so little is written that tables may leave, too: each write brings in its part again. */
-bool keep_has_pause(vel_engine *e);
-/* Whether the journal fills by fewer than some thousand documents a second. With commit_lock. */
-bool keep_is_slow(const vel_engine *e);
-/* Call it before the last run is written. */
-void keep_fit_parts(vel_engine *e);
-void keep_give_back(vel_engine *e, bool tables);
-/* Nobody has written for a moment. */
-void keep_rest(vel_engine *e);
+/* The work of shed (db/shed.h); give_back.c has it. */
+void keep_give_back(vel_engine *e);
 
 /* --- keep_list.c ----------------------------------------------------------------------------- */
 

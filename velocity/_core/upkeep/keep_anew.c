@@ -96,7 +96,7 @@ static vel_status write_map(vel_engine *e, vel_collection *c, vel_error *error) 
     vel_buffer cold = {0};
     vel_status status = slots ? VEL_OK : VEL_E_NOMEM;
     bool done = false;
-    parts_begin_map(e, c);
+    map_begin(e, c);
     while (!status && !done) {
         size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < count && !status; i++)
@@ -115,7 +115,7 @@ static vel_status write_maps(vel_engine *e, vel_error *error) {
     for (uint32_t i = 0; i < e->alive_count && !status; i++)
         if (!e->alive[i]->dropped) status = write_map(e, e->alive[i], error);
     if (!status) expiry_set_horizon(&e->expiry, INT64_MAX);
-    else e->spaces.lost = true;
+    else atomic_set_relaxed(&e->spaces.lost, true);
     return status;
 }
 
@@ -132,7 +132,7 @@ vel_status keep_anew(vel_engine *e, vel_error *error) {
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         vel_collection *c = e->alive[i];
         if (c->dropped) continue;
-        if (c->ids.gaps) ids_close(c);
+        if (c->ids.gaps || ids_noted(c)) ids_close(c);
         status = fill(e, c, error);
     }
     if (status) return status;

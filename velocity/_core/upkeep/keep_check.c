@@ -8,9 +8,8 @@ static vel_status check_tree(sum_cursor *c, const vel_btree *t, const char **why
     uint8_t key[JOURNAL_SPACE_SIZE];
     btree_cursor at;
     vel_error error;
-    int64_t before;
     store_u32(key, __builtin_bswap32(t->space));
-    if (t->gaps || sum_seek(c, key, sizeof key, &before, &error)) return VEL_OK;
+    if (t->gaps || sum_seek(c, key, sizeof key, NULL, &error)) return VEL_OK;
     btree_seek(t, &at, NULL, 0, false);
     while (btree_next(&at)) {
         vel_status status = sum_next(c, &error);

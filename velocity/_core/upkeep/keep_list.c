@@ -7,6 +7,7 @@
 #include "log/segment.h"
 #include "upkeep/keep.h"
 #include "upkeep/restore.h"
+#include "write/ids.h"
 
 #define JOINED_AT_CLOSE 1024u  /* pages: more are left to the next time */
 
@@ -84,10 +85,10 @@ static vel_status verify_run(const vel_directory *in, const run_info *info, vel_
     vel_status status = run_open_listed(in, info, &run, error);
     if (status) return status;
     status = run_cursor_new(run, &c);
-    if (!status) status = run_seek(c, NULL, 0, false, error);
+    if (!status) status = run_seek(c, (uint8_t[RUN_SLACK]){0}, 0, false, error);
     while (!status) status = run_next(c, error);
     free(c);
-    runs_add(all, run);
+    runs_add(all, run, RUNS_MAX);
     return status == VEL_END ? VEL_OK : status;
 }
 
@@ -123,7 +124,7 @@ static vel_status open_runs(vel_engine *e, const runs_listing *l, vel_error *err
     for (uint32_t i = 0; i < l->run_count && !status; i++) {
         vel_run *run;
         status = run_open_listed(e->directory, &l->runs[i], &run, error);
-        if (!status) runs_add(&e->spaces.runs, run);
+        if (!status) runs_add(&e->spaces.runs, run, RUNS_MAX);
     }
     return status;
 }
@@ -137,16 +138,12 @@ static vel_status take_ids(vel_engine *e) {
         vel_collection *c =
             x->definition == LISTED_IDS ? catalog_by_id(e, x->collection) : NULL;
         uint64_t count = x->count;
-        if (!c || (status = btree_open(&c->ids, &e->slab))) continue;
+        if (!c || e->slab.budget) continue;  /* max_memory is spent on them only by a scan */
         spaces_add(e, &c->ids);
-        c->ids_complete = spaces_take(e, &c->ids, c->id, LISTED_IDS) != NULL;
+        c->ids.space = x->space;
         if (e->spaces.tail) tail_ids(e, c, &count);
-        if (count == collection_count(c)) {
-            btree_begin_gap(&c->ids, count);
-        } else {
-            btree_close(&c->ids);
-            c->ids_complete = false;
-        }
+        if (count != collection_count(c)) ids_close(c);
+        else if (e->options.read_only) status = ids_open(e, c);
     }
     return status;
 }
@@ -181,7 +178,7 @@ static vel_status take_maps(vel_engine *e) {
     vel_status status = VEL_OK;
     s->next = l->next_space;
     s->next_run = l->next_run;
-    for (uint32_t i = 0; i < e->collection_count; i++) parts_begin_map(e, e->collections[i]);
+    for (uint32_t i = 0; i < e->collection_count; i++) map_begin(e, e->collections[i]);
     for (uint32_t i = 0; i < l->tree_count && !status; i++) {
         const listed_tree *x = &l->trees[i];
         if (x->definition == LISTED_EXPIRIES) {
@@ -218,7 +215,7 @@ vel_status keep_open(vel_engine *e) {
         return VEL_NOT_FOUND;
     }
     vel_status status = listing_load(e->directory, &s->listed, &error);
-    if (!status && (!find_place(e, l, &position) || l->run_count > RUNS_MAX / 2 ||
+    if (!status && (!find_place(e, l, &position) || l->run_count > RUNS_MAX * 3 / 4 ||
                     l->segment_count != (l->segment ? position + 1 : 0) || !has_collections(e, l)))
         status = VEL_NOT_FOUND;
     bool behind = log->count && (position + 1 < log->count ||
@@ -246,7 +243,7 @@ vel_status keep_take(vel_engine *e, vel_error *error) {
                       catalog_by_id(e, s->listed.trees[i].collection) != NULL;
     vel_status status = take_ids(e);
     if (!status) status = expiries_bring(e, INT64_MIN, error);
-    if (s->journal.count) keep_flush(e, true);
+    if (s->journal.count) keep_flush(e);
     /* Else the runs would bring documents in as they were. */
     if (!status && s->tail && s->lost) status = restore_away(e, error);
     return status || s->waiting ? status : keep_end_tail(e, error);
@@ -268,7 +265,7 @@ vel_status keep_end_tail(vel_engine *e, vel_error *error) {
     if (!s->tail) return VEL_OK;
     tail_free(s->tail);
     s->tail = NULL;
-    if (s->journal.count) keep_flush(e, true);
+    if (s->journal.count) keep_flush(e);
     if (!spaces_note(e)) end_notes(e);
     if (!s->lost) return VEL_OK;
     snprintf(error->what, sizeof error->what, "%s", s->text);
@@ -307,8 +304,8 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
         if (status) return status;
         listed_tree *to = (listed_tree *)(void *)(trees->data + trees->size);
         *to++ = (listed_tree){LISTED_MAP, c->documents, 0, c->map, c->id, 0, 0};
-        if (c->ids_complete)
-            *to++ = (listed_tree){LISTED_IDS, c->ids.count, 0, c->ids.space, c->id, 0, 0};
+        if (c->ids_complete || ids_noted(c))
+            *to++ = (listed_tree){LISTED_IDS, c->documents, 0, c->ids.space, c->id, 0, 0};
         for (uint32_t n = 0; n < count; n++)
             if (is_whole(c->indexes->at[n])) describe_index(c->indexes->at[n], to++);
         trees->size = (size_t)((uint8_t *)to - trees->data);
@@ -351,7 +348,7 @@ vel_status keep_list(vel_engine *e, keep_moment *m, vel_run *newest, vel_status 
     run_info infos[RUNS_MAX];
     bool named = true;
     if (newest) run_hold(m->runs[m->count++] = newest);
-    if (!status && e->spaces.lost) status = VEL_E_CORRUPT;
+    if (!status && atomic_get_relaxed(&e->spaces.lost)) status = VEL_E_CORRUPT;
     for (uint32_t i = 0; i < m->count && !status; i++) {
         infos[i] = m->runs[i]->info;
         named &= m->runs[i]->synced;
@@ -377,8 +374,10 @@ void keep_close(vel_engine *e) {
     vel_spaces *s = &e->spaces;
     keep_moment m;
     vel_error error;
-    keep_flush(e, false);
-    while (keep_join(e, JOINED_AT_CLOSE)) {}
+    pthread_mutex_lock(&e->commit_lock);
+    keep_flush(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    while (keep_join(e, 0, JOINED_AT_CLOSE)) {}
     pthread_mutex_lock(&e->commit_lock);
     vel_status status = s->waiting ? VEL_BUSY : keep_describe(e, &m);
     pthread_mutex_unlock(&e->commit_lock);

@@ -5,6 +5,7 @@
 #include "base/report.h"
 #include "db/catalog.h"
 #include "db/engine.h"
+#include "db/shed.h"
 #include "db/wake.h"
 #include "index/index.h"
 #include "log/lock.h"
@@ -63,6 +64,15 @@ static void leave_room_for_journal(vel_engine *e) {
     uint64_t part = e->options.max_memory / 16;
     e->spaces.room = part < JOURNAL_FULL ? part : JOURNAL_FULL;
     e->slab.budget -= e->spaces.room;
+}
+
+static void read_journals(vel_engine *e) {
+    if (!engine_reads_journals(e)) return;
+    pthread_mutex_lock(&e->commit_lock);
+    if (engine_sheds(e)) e->spaces.room = JOURNAL_ROOM;
+    e->spaces.read = !e->spaces.lost;
+    shed_soon(e);
+    pthread_mutex_unlock(&e->commit_lock);
 }
 
 /* What every debug build looks at before it closes. */
@@ -135,6 +145,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     spaces_begin(&e->spaces);
     e->spaces.build_anew = keep_anew;
     e->spaces.make_room = keep_make_room;
+    e->spaces.give_back = keep_give_back;
     e->spaces.refused = *refused;
     memcpy(e->spaces.text, refused, sizeof e->spaces.text);
     e->index_batch = calloc(1, sizeof *e->index_batch);
@@ -158,9 +169,11 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
         return status;
     }
     leave_room_for_journal(e);
+    read_journals(e);
     catalog_let_stamps_back(e);
     compaction_begin(e);
     e->opened = true;
+    e->log.guard = &e->commit_lock;
     if (heat_is_due(e)) background_wake_keeper(e);
     *out = e;
     return VEL_OK;

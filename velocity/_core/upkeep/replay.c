@@ -58,16 +58,17 @@ static vel_status reserve(replayed *x) {
     vel_engine *e = x->e;
     vel_collection *c = x->write.collection;
     vel_status status = c->indexes ? plan_indexes(x) : VEL_OK;
-    if (!status) status = ids_bring(e, &x->write, false, x->error);
-    if (!status) status = ids_reserve(e, &x->write, &x->plan, 1);
+    if (!status) status = ids_bring(e, &x->write, &x->plan, false, x->error);
     if (status || x->plan.deletes) return status;
     if (x->plan.record.expiry) {
         reap_prune(e);
         status = expiry_reserve(&e->expiry, 1);
     }
     if (!status) status = slab_alloc(&e->slab, sizeof(uint64_t), &x->plan.ref);
-    if (!status && !x->before && (status = table_reserve(&c->table, &x->write.hash, 1)))
-        slab_free(&e->slab, x->plan.ref);
+    if (status || x->before) return status;
+    status = table_reserve(&c->table, &x->write.hash, 1);
+    if (!status) status = ids_reserve(e, &x->write, &x->plan, 1);
+    if (status) slab_free(&e->slab, x->plan.ref);
     return status;
 }
 
@@ -79,7 +80,7 @@ static void publish(replayed *x) {
     if (e->index_batch->count) (void)index_publish(e, 0);  /* nothing is undone */
     if (p->deletes) publish_delete(e, c, x->write.hash, &p->old);
     else publish_put(e, c, x->write.hash, &p->old, &with);
-    ids_publish(c, &x->write, x->before != NULL, p->deletes);
+    ids_publish(&x->write, p, x->before != NULL);
     if (p->old.ref) epoch_retire(&e->limbo, &e->slab, p->old.ref);
 }
 
@@ -140,6 +141,7 @@ static void view_operation(const uint8_t *frame, uint32_t place, segment_op *op)
 
 /* Ids below the next one are decided: of collections that are here, or were dropped. */
 void replay_pass_over(vel_engine *e, const uint8_t *frame, uint32_t done) {
+    engine_requires_lock(e);
     segment_op op;
     view_operation(frame, done, &op);
     if (op.collection >= e->next_collection_id) e->next_collection_id = op.collection + 1;
@@ -147,6 +149,7 @@ void replay_pass_over(vel_engine *e, const uint8_t *frame, uint32_t done) {
 
 vel_status replay_frame(vel_engine *e, vel_segment *s, uint64_t frame_at, const uint8_t *frame,
                         uint32_t *done, vel_error *error) {
+    engine_requires_lock(e);
     uint32_t count = load_u32(frame + 16);
     uint64_t at = FRAME_HEADER_SIZE;
     for (uint32_t i = 0; i < count; i++) {
@@ -191,6 +194,7 @@ static vel_status replay_loaded(vel_engine *e, vel_segment *s, const uint8_t *da
 }
 
 vel_status replay_from(vel_engine *e, uint32_t position, uint64_t offset, vel_error *error) {
+    engine_requires_lock(e);
     vel_buffer data = {0};
     vel_status status = VEL_OK;
     int64_t newest = e->stamps.last;

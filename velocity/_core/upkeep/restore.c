@@ -269,6 +269,8 @@ vel_status restore_away(vel_engine *e, vel_error *error) {
     engine_requires_lock(e);
     recovery r = {.e = e, .error = error, .away = true};
     vel_status status = seen_open(&r.seen, 0);
+    for (uint32_t i = 0; i < e->collection_count; i++)
+        parts_move_begin(e->collections[i], TURN_RESTORING);
     for (uint32_t i = e->log.count; i-- > 0 && !status;) status = restore_segment(&r, i);
     for (uint32_t i = 0; i < e->collection_count && !status; i++)
         parts_forget(e->collections[i]);

@@ -1,7 +1,7 @@
 /* stats.c: see stats.h. */
 #include "upkeep/stats.h"
 
-#include "db/engine.h"
+#include "db/shed.h"
 #include "index/index.h"
 #include "log/manifest.h"
 #include "upkeep/keep.h"
@@ -32,12 +32,12 @@ void engine_stats(vel_engine *e, vel_stats *out) {
                         (e->collection_count - e->alive_count) * sizeof(vel_collection) +
                         e->limbo.capacity * sizeof *e->limbo.items + e->spaces.journal.bytes;
     /* Tables and trees live in the slab, too. */
-    out->record_memory = e->slab.used - out->table_memory - out->index_memory;
+    out->record_memory = e->slab.used - out->table_memory - out->index_memory -
+                         spaces_sorted_memory(&e->spaces);
     out->index_memory += e->expiry.capacity * sizeof *e->expiry.entries;
     out->cache_memory = cache_memory(&e->cache);
     out->column_memory = e->column_memory;
-    if (e->options.bounded && e->directory && !e->options.read_only)
-        out->memory_beside_cache = 2 * e->cache.budget / GIVEN_SHARE + KEEP_MEMORY;
+    if (engine_sheds(e)) out->memory_beside_cache = e->cache.budget / SHED_SHARE + KEEP_MEMORY;
     out->cache_hits = tally_sum(&e->cache_hits);
     out->cache_misses = tally_sum(&e->cache_misses);
     out->sequence = e->log.seq;

@@ -7,6 +7,7 @@
 #include "db/column_memory.h"
 #include "db/prune.h"
 #include "db/read.h"
+#include "db/shed.h"
 #include "db/wake.h"
 #include "index/index.h"
 #include "write/dictated.h"
@@ -271,7 +272,7 @@ VEL_INLINE void publish(batch *b, size_t count) {
         if (p->deletes) p->ref = 0;
         if (!p->deletes) publish_put(e, c, hash, &old, &with);
         else if (old.ref) publish_delete(e, c, hash, &old);
-        ids_publish(c, &b->writes[i], old.ref != 0, p->deletes);
+        ids_publish(&b->writes[i], p, old.ref != 0);
         if (p->record.modified > e->stamps.last) e->stamps.last = p->record.modified;
         if (e->options.sync_writes)
             e->undo[e->undo_count++] =
@@ -352,7 +353,7 @@ static vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, i
                                vel_error *error) {
     vel_status status = engine_usable(e);
     if (status) return status;
-    /* The keeper has not kept pace with the writers, and the journal is part of max_memory. */
+    /* The keeper has not kept pace with the writers, and memory is bounded. */
     bool full = atomic_get_relaxed(&e->spaces.journal.bytes) > e->spaces.room;
     if (!(flags & APPLY_NONBLOCK)) {
         bool warms = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
@@ -377,6 +378,7 @@ static void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_e
     if (vel_unlikely(e->scratch.capacity > SCRATCH_KEPT)) buffer_free(&e->scratch);
     if (vel_unlikely(e->index_batch->count)) index_batch_clear(e->index_batch);
     if (vel_unlikely(e->index_turn % 2)) engine_turn_indexes(e);
+    shed(e);
     /* Without a log the flusher has only memory to give back. */
     bool first = e->flusher_idle && (outcome->seq || e->slab.trims);
     bool wake = first || engine_next_expiry(e) < next_expiry;

@@ -6,6 +6,7 @@
 #include "db/parts.h"
 #include "db/read.h"
 #include "db/rules.h"
+#include "db/tag_filter.h"
 #include "index/index.h"
 #include "write/ids.h"
 
@@ -20,9 +21,8 @@ VEL_INLINE vel_status find(vel_engine *e, vel_collection *c, uint64_t hash, cons
     uint32_t position;
     vel_ref ref;
     *out = (vel_found){0};
-    /* Also for one that is in the cache: the runs have all of a part that is away. */
     if (vel_unlikely(parts_away(c, hash))) {
-        vel_status status = nonblock ? VEL_BUSY : parts_bring(e, c, hash, error);
+        vel_status status = parts_bring(e, c, hash, nonblock, error);
         if (status) return status;
     }
     table_probe_begin(&c->table, hash, &probe);
@@ -376,9 +376,7 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
         if (w->collection->change_count != (uint64_t)w->expected_stamp) unmet = UNMET_UNCHANGED;
     } else {
         if ((status = load_current(b, w, p))) return status;
-        if (!p->old.ref || w->kind == WRITE_DELETE)
-            status = ids_bring(b->e, w, b->nonblock, b->error);
-        if (status) return status;
+        if ((status = ids_bring(b->e, w, p, b->nonblock, b->error))) return status;
         w->existed = p->present;
         unmet = unmet_condition(b, w, p);
     }
@@ -403,7 +401,9 @@ static void prefetch_slots(const vel_engine *e, const vel_write *writes, size_t 
     for (size_t i = from; i < end; i++) {
         if (writes[i].collection->dropped) continue;
         table_prefetch(&writes[i].collection->table, writes[i].hash);
-        if (e->options.bounded) cache_prefetch(&e->cache, writes[i].hash);
+        if (!e->options.bounded) continue;
+        cache_prefetch(&e->cache, writes[i].hash);
+        tag_filter_prefetch(writes[i].collection->filter, table_tag(writes[i].hash));
     }
 }
 static void prefetch_records(const vel_engine *e, const vel_write *writes, size_t from,

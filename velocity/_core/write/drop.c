@@ -3,6 +3,7 @@
 
 #include "db/block.h"
 #include "write/dictated.h"
+#include "write/repack.h"
 
 #define TOGETHER ((uint64_t)4 << 10)  /* bytes: small documents go by the group */
 
@@ -18,6 +19,7 @@ static vel_status choose_leavers(void *context, vel_write *writes, vel_error *er
     dropper *d = context;
     vel_engine *e = d->e;
     cache_leaver leavers[CACHE_TURNS];
+    if (!d->bytes) repack(e, d->wanted);
     uint32_t count = cache_leavers(e, d->main, d->wanted - d->bytes, leavers);
     uint8_t *id = d->ids;
     if (!count) return VEL_NOT_FOUND;

@@ -3,6 +3,7 @@
 
 #include "db/block.h"
 #include "db/read.h"
+#include "db/shed.h"
 #include "db/sweep.h"
 
 #define BUILD_SLICE 64                     /* ids put in at a time: some tens of microseconds */
@@ -16,7 +17,18 @@ static void note_brought(vel_collection *c) {
 void ids_close(vel_collection *c) {
     note_brought(c);
     btree_close(&c->ids);
+    c->ids.journal = NULL;
     c->ids_complete = false;
+}
+
+vel_status ids_open(vel_engine *e, vel_collection *c) {
+    engine_requires_lock(e);
+    vel_btree gap;
+    vel_status status = btree_open_gap(&gap, &e->slab, &c->ids, c->documents);
+    if (status) return status;
+    c->ids = gap;
+    c->ids_complete = true;
+    return VEL_OK;
 }
 
 /* --- writers -------------------------------------------------------------------------------- */
@@ -52,8 +64,6 @@ static vel_status put_in(vel_engine *e, const vel_write *writes, const write_pla
 
 vel_status ids_reserve_all(vel_engine *e, const vel_write *writes, const write_plan *plans,
                            size_t count) {
-    if (count == 1)
-        return brings_id(writes, plans) ? tree_reserve(e, writes->collection, 1) : VEL_OK;
     vel_status status = put_in(e, writes, plans, count);
     /* An id that a batch deletes and brings again is taken out and put in when it is published. */
     size_t again = 0;
@@ -109,6 +119,7 @@ static vel_status note_id(void *context, const uint8_t *record, uint64_t header)
  * changed and went there meanwhile. Requires commit_lock. */
 static vel_status still_there(const builder *b, const uint8_t *string, bool *there,
                               vel_error *error) {
+    engine_requires_lock(b->e);
     vel_engine *e = b->e;
     const uint8_t *id = string + 4;
     uint32_t size = load_u32(string);
@@ -137,6 +148,7 @@ static vel_status still_there(const builder *b, const uint8_t *string, bool *the
 /* Requires commit_lock. VEL_END: the tree was forgotten meanwhile. */
 static vel_status put_slice(const builder *b, const radix_item *items, size_t count,
                             vel_error *error) {
+    engine_requires_lock(b->e);
     vel_status status = engine_readable(b->e, b->c);
     if (!status && !ids_kept(b->c)) status = VEL_END;
     for (size_t i = 0; i < count && !status; i++) {
@@ -172,10 +184,7 @@ static vel_status fill(builder *b, vel_error *error) {
     vel_status status = sweep_open(&sweep, b->e, b->c, false, error);
     while (!status && !sweep.done) {
         b->strings.size = b->items.size = 0;
-        epoch_slot *slot = epoch_pin_take();
-        status = engine_readable(b->e, b->c);
-        if (!status) status = sweep_next(&sweep, BUILD_PINNED, note_id, b);
-        epoch_pin_give(slot);
+        status = sweep_next(&sweep, BUILD_PINNED, note_id, b);
         if (!status) status = put_sorted(b, error);
     }
     sweep_close(&sweep);
@@ -195,6 +204,7 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_error *error) {
     if (!status && !ids_kept(c)) status = VEL_END;
     if (!status) c->ids_complete = true;
     else if (ids_kept(c)) ids_close(c);
+    shed_soon(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffer_free(&b.strings);
     buffer_free(&b.items);
@@ -251,7 +261,9 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
         if (!attached) pthread_mutex_lock(&e->commit_lock);
         else if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
         status = engine_readable(e, c);
+        if (!status && ids_noted(c) && e->spaces.read && !e->spaces.lost) status = ids_open(e, c);
         if (!status && !c->ids_complete) status = VEL_BUSY;
+        if (!status && !attached) shed(e);
         btree_cursor at;
         /* VEL_BUSY also where the tree has been forgotten, since its run is damaged. */
         while (!status &&

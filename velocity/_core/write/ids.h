@@ -1,8 +1,11 @@
 /* ids.h: keeps the ids of a collection in the order of their bytes.
  *
- * The first ordered scan of a collection builds a tree of its ids, while writes go on. From then on
- * writers add and remove ids, and the builder adds those of the table. The tree is not on disk. If
- * a failed sync undoes writes the tree is dropped, and the next scan builds it again.
+ * Until the first scan the ids that come and go are only *noted* in the journal. So the runs have
+ * them in order, and the scan makes a tree of one gap. From then on writers keep the tree.
+ *
+ * Where the runs lack the ids, the first scan builds the tree from the documents, while writes go
+ * on. That is so without a directory, with max_memory, in an older database, and after a failed
+ * sync has undone writes.
  *
  * Threads: commit_lock guards the tree, also for readers, who hold it for a slice of ids. A builder
  * holds the collection's ids_lock, which comes before commit_lock, and takes commit_lock for a few
@@ -25,10 +28,9 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
 
 /* The hooks of writers. Require commit_lock. */
 
-/* Make sure that ids_publish cannot fail for these operations. Requires: ids_bring for those that
- * bring an id or delete one. New ids of a batch are inserted at
- * once, which takes less memory than reserving room for the worst case. After a failure the trees
- * are as before. */
+/* Make sure that ids_publish cannot fail for these operations. Requires: ids_bring for each. New
+ * ids are inserted at once, which takes less memory than reserving room for the worst case. After a
+ * failure the trees are as before. */
 vel_status ids_reserve_all(vel_engine *e, const vel_write *writes, const write_plan *plans,
                            size_t count);
 /* Take back what ids_reserve_all did for the first `count` operations. */
@@ -38,12 +40,19 @@ void ids_change(vel_collection *c, const vel_write *w, bool deletes);
 void ids_close(vel_collection *c);
 
 VEL_INLINE bool ids_kept(const vel_collection *c) { return c->ids.root != 0; }
+/* Whether there is no tree yet, but the runs and the journal get all ids. */
+VEL_INLINE bool ids_noted(const vel_collection *c) { return c->ids.journal && !c->ids.root; }
+/* Make the tree of noted ids: one gap. VEL_OK, VEL_E_NOMEM, VEL_E_MEMORY_LIMIT. */
+vel_status ids_open(vel_engine *e, vel_collection *c);
 
-/* Bring the part of the tree that an id belongs to into memory, as spaces_bring does. */
-VEL_INLINE vel_status ids_bring(vel_engine *e, const vel_write *w, bool nonblock,
-                                vel_error *error) {
+/* Bring in the part of the tree that an operation may change, as spaces_bring does. A change can be
+ * blind, unless a batch has the id twice. */
+VEL_INLINE vel_status ids_bring(vel_engine *e, const vel_write *w, const write_plan *p,
+                                bool nonblock, vel_error *error) {
     vel_btree *t = &w->collection->ids;
-    if (vel_likely(!t->gaps)) return VEL_OK;
+    if (vel_likely(!t->gaps) || (p->old.ref && w->kind != WRITE_DELETE) ||
+        (e->spaces.read && !p->previous))
+        return VEL_OK;
     return spaces_bring(e, t, NULL, w->id, w->id_size, nonblock, error);
 }
 
@@ -62,8 +71,11 @@ VEL_INLINE void ids_release(const vel_write *writes, const write_plan *plans, si
         }
 }
 /* Call it when an operation is published. `existed`: there was a document with that id before. */
-VEL_INLINE void ids_publish(vel_collection *c, const vel_write *w, bool existed, bool deletes) {
-    if (vel_unlikely(ids_kept(c)) && existed == deletes) ids_change(c, w, deletes);
+VEL_INLINE void ids_publish(const vel_write *w, const write_plan *p, bool existed) {
+    vel_collection *c = w->collection;
+    if (existed != p->deletes) return;
+    if (ids_noted(c)) journal_add(c->ids.journal, c->ids.space, w->id, w->id_size, !existed);
+    else if (vel_unlikely(ids_kept(c)) && (existed || p->previous)) ids_change(c, w, p->deletes);
 }
 
 #endif

@@ -38,7 +38,7 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
     vel_status status = VEL_NOT_FOUND;
     pthread_mutex_lock(&e->commit_lock);
     vel_collection *c = catalog_by_id(e, entry->collection);
-    vel_status brought = c ? parts_bring(e, c, entry->hash, error) : VEL_OK;
+    vel_status brought = c ? parts_bring(e, c, entry->hash, false, error) : VEL_OK;
     if (brought) {
         status = brought;
     } else if (c) {

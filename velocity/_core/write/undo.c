@@ -9,7 +9,7 @@
 static void undo_one(vel_engine *e, const vel_undo *u) {
     vel_collection *c = u->collection;
     if (c->dropped) return;
-    if (ids_kept(c)) ids_close(c);
+    ids_close(c);
     index_lists_restore(c);
     vel_published old = {u->old_ref, u->old_size, u->old_expiry};
     vel_published with = {0, u->new_size, u->new_expiry};
@@ -36,6 +36,7 @@ void engine_undo(vel_engine *e) {
     engine_requires_lock(e);
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
     engine_undo_trim(e);
+    if (e->undo_count && engine_reads_journals(e)) e->spaces.read = true;  /* it may change gaps */
     engine_turn_indexes(e);
     while (e->undo_count && e->undo[e->undo_count - 1].seq > durable) {
         vel_undo *u = &e->undo[--e->undo_count];

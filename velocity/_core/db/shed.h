@@ -1,0 +1,27 @@
+/* shed.h: bounds the memory of tables, trees and expiries in the bounded modes.
+ *
+ * They may take what the cache leaves free of its budget, and a share more. Beyond that the largest
+ * leave memory; the runs and the journals have all of them (spaces.h). Whoever makes them grow
+ * calls shed, so no thread can fall behind.
+ *
+ * Threads: commit_lock.
+ */
+#ifndef VEL_SHED_H
+#define VEL_SHED_H
+
+#include "db/engine.h"
+
+#define SHED_SHARE 4u  /* of the cache's budget */
+
+/* Requires: the caller needs nothing that it has brought in, and no batch is being applied. */
+VEL_INLINE void shed(vel_engine *e) {
+    engine_requires_lock(e);
+    if (vel_unlikely(e->slab.used + e->slab.charged > e->spaces.shed_at)) e->spaces.give_back(e);
+}
+/* Let the next call of shed look, whether memory has grown or not. */
+VEL_INLINE void shed_soon(vel_engine *e) {
+    engine_requires_lock(e);
+    if (e->spaces.read && engine_sheds(e)) e->spaces.shed_at = 0;
+}
+
+#endif

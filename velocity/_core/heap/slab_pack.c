@@ -1,0 +1,88 @@
+/* slab_pack.c: moves the free blocks of each class to its end. See slab.h.
+ *
+ * The blocks of a class are in the order of their references, but its fresh region comes last. */
+#include "heap/slab_region.h"
+
+#include <sys/mman.h>
+#include <unistd.h>
+
+#define BLOCKS_MAX (SLAB_REGION_SIZE >> SLAB_GRANULE_BITS)
+
+static uint64_t position_of(const slab_class *c, vel_ref ref) {
+    return ref | (uint64_t)(ref >> SLAB_REF_REGION_SHIFT == c->fresh) << SLAB_REF_BITS;
+}
+
+static bool has_bit(const uint64_t *bits, uint32_t at) { return bits[at / 64] >> at % 64 & 1; }
+
+/* Let a region end behind its last block in use. It is the fresh one of its class then. */
+static void region_cut(vel_slab *s, uint32_t number, const uint64_t *unused) {
+    region *r = &s->p->regions[number];
+    slab_class *c = &s->p->classes[r->class];
+    while (has_bit(unused, r->opened - 1)) r->opened--;
+    if (r->opened == c->capacity) return;
+    c->fresh = number;
+    uint64_t page = (uint64_t)getpagesize();
+    uint64_t kept = ((uint64_t)r->opened * c->size + page - 1) & ~(page - 1);
+    if (kept >= r->touched) return;
+    if (r->huge) slab_advise(s->bases[number], SLAB_REGION_SIZE, false);
+    (void)madvise(s->bases[number] + kept, r->touched - kept, MADV_DONTNEED);
+    slab_memory_add(s, -(int64_t)(r->touched - kept));
+    r->touched = kept;
+    r->huge = 0;
+}
+
+/* Link the free blocks of a region in order, and put it in front of its class's list. `left`: the
+ * class's free blocks that no region behind this one stands for. */
+static void region_sort(vel_slab *s, uint32_t number, uint64_t *unused, uint64_t *left) {
+    region *r = &s->p->regions[number];
+    slab_class *c = &s->p->classes[r->class];
+    uint32_t granules = c->size >> SLAB_GRANULE_BITS;
+    vel_ref first = (vel_ref)number << SLAB_REF_REGION_SHIFT;
+    bool last = !c->end;
+    uint64_t here = *left < r->opened ? *left : r->opened, staying = r->opened - here;
+    *left -= here;
+    memset(unused, 0, (r->opened + 63) / 64 * sizeof *unused);
+    for (; r->free != NO_BLOCK; r->free = slab_link_read(slab_at(s, first | r->free)))
+        unused[r->free / granules / 64] |= (uint64_t)1 << r->free / granules % 64;
+    if (last) region_cut(s, number, unused);
+    if (last || here) c->end = position_of(c, first) + staying * granules;
+    if (r->used == r->opened) return;
+    for (uint32_t block = r->opened; block-- > 0;) {
+        if (!has_bit(unused, block)) continue;
+        slab_link_write(slab_at(s, first | block * granules), r->free);
+        r->free = block * granules;
+    }
+    slab_partial_push(s, c, number);
+}
+
+bool slab_sort(vel_slab *s) {
+    struct slab_private *p = s->p;
+    uint64_t left[CLASS_COUNT] = {0}, *unused = malloc(BLOCKS_MAX / 8);
+    if (!unused) return false;
+    for (uint64_t number = 1; number <= p->numbers_high; number++) {
+        const region *r = &p->regions[number];
+        if (s->bases[number] && r->class < CLASS_COUNT) left[r->class] += r->opened - r->used;
+    }
+    for (unsigned class = 0; class < CLASS_COUNT; class++) {
+        slab_class *c = &p->classes[class];
+        c->end = c->partial = 0;
+        if (c->fresh) region_sort(s, c->fresh, unused, &left[class]);
+    }
+    for (uint32_t number = (uint32_t)p->numbers_high; number; number--) {
+        const region *r = &p->regions[number];
+        if (s->bases[number] && r->class < CLASS_COUNT && p->classes[r->class].fresh != number)
+            region_sort(s, number, unused, &left[r->class]);
+    }
+    free(unused);
+    return true;
+}
+
+vel_ref slab_better_place(vel_slab *s, vel_ref ref) {
+    const region *r = &s->p->regions[ref >> SLAB_REF_REGION_SHIFT];
+    if (r->class >= CLASS_COUNT) return 0;
+    const slab_class *c = &s->p->classes[r->class];
+    vel_ref better = 0;
+    if (position_of(c, ref) < c->end || slab_alloc(s, c->size, &better)) return 0;
+    vel_assert(position_of(c, better) < c->end);
+    return better;
+}

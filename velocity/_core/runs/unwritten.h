@@ -1,0 +1,36 @@
+/* unwritten.h: reads a journal as if it were a run, until it is one.
+ *
+ * A journal has its entries in the order of time. A reader of a key space first puts the new
+ * entries of that space into two trees, one for each sign. So writers pay nothing, and spaces that
+ * nobody reads are not sorted twice.
+ *
+ * Threads: the commit lock of the slab.
+ */
+#ifndef VEL_UNWRITTEN_H
+#define VEL_UNWRITTEN_H
+
+#include "runs/sum.h"
+
+#define UNWRITTEN_SPACES 15u  /* are sorted in one by one; all further ones together */
+
+/* A place in a journal. Zeroed: its beginning. */
+typedef struct { const journal_piece *piece; uint32_t at; } journal_place;
+
+typedef struct {
+    vel_btree keys[2];        /* that went; that came */
+    btree_cursor at[2];
+    uint32_t count, spaces[UNWRITTEN_SPACES];
+    journal_place next[UNWRITTEN_SPACES + 1];  /* of each space: the first entry not looked at */
+} vel_unwritten;
+
+/* Let a cursor count what a journal has of a key space. *u is NULL at first. The cursor must seek
+ * before it reads, and again after each such call. VEL_OK, VEL_E_NOMEM. Owns: unwritten_free. */
+vel_status unwritten_add(vel_unwritten **u, const vel_journal *j, uint32_t space, vel_slab *slab,
+                         sum_cursor *to);
+void unwritten_free(vel_unwritten *u);
+/* Bytes in the slab. */
+VEL_INLINE uint64_t unwritten_memory(const vel_unwritten *u) {
+    return u ? u->keys[0].memory + u->keys[1].memory : 0;
+}
+
+#endif

@@ -1,0 +1,75 @@
+/* repack.c: see repack.h. */
+#include "write/repack.h"
+
+#include "db/block.h"
+#include "index/index.h"
+
+#define IDLE_SHARE 32u  /* of the budget */
+
+typedef struct {
+    vel_engine *e;
+    vel_ref *left;            /* blocks that were moved; none is freed before all are */
+    size_t count, capacity;
+} packer;
+
+/* block_mover. Readers may set a bit in the first word of a record's block meanwhile. */
+static vel_ref move(void *context, vel_ref ref) {
+    packer *p = context;
+    vel_slab *s = &p->e->slab;
+    vel_ref to = array_reserve(p->left, p->count, p->capacity, 1, 256) ? 0
+                                                                       : slab_better_place(s, ref);
+    if (!to) return ref;
+    store_u64(slab_at(s, to), block_header(slab_at(s, ref)));
+    memcpy(slab_at(s, to) + 8, slab_at(s, ref) + 8, slab_block_size(s, ref) - 8);
+    p->left[p->count++] = ref;
+    return to;
+}
+
+static void move_collection(packer *p, vel_collection *c, uint64_t *slots) {
+    uint64_t cursor = 0;
+    for (bool done = false; !done;) {
+        size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
+        for (size_t i = 0; i < count; i++) {
+            vel_ref from = table_slot_ref(slots[i]), to = move(p, from);
+            if (to != from) table_replace(&c->table, slots[i], from, to);
+        }
+    }
+    table_move(&c->table, move, p);
+    if (c->ids.root) btree_move(&c->ids, move, p);
+    for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++) {
+        vel_index *ix = c->indexes->at[n];
+        latch_close(&ix->latch);
+        btree_move(&ix->tree, move, p);
+        latch_open(&ix->latch);
+    }
+}
+
+static void move_all(vel_engine *e) {
+    packer p = {.e = e};
+    uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
+    epoch_group left;
+    left.count = 0;
+    for (uint32_t i = 0; slots && i < e->alive_count; i++)
+        if (!e->alive[i]->dropped) move_collection(&p, e->alive[i], slots);
+    cache_move(e, move, &p);
+    for (size_t i = 0; i < p.count; i++) epoch_group_add(&left, &e->limbo, &e->slab, p.left[i]);
+    epoch_retire_group(&e->limbo, &e->slab, &left);
+    free(p.left);
+    free(slots);
+}
+
+static bool sort_free_blocks(vel_engine *e) {
+    epoch_collect(&e->limbo, &e->slab);
+    return slab_sort(&e->slab);
+}
+
+void repack(vel_engine *e, uint64_t turnover) {
+    engine_requires_lock(e);
+    uint64_t idle = e->slab.memory - e->slab.used, *least = &e->idle_memory;
+    *least -= turnover / IDLE_SHARE < *least ? turnover / IDLE_SHARE : *least;
+    if (idle < *least) *least = idle;
+    if (idle - *least < e->cache.budget / IDLE_SHARE || !sort_free_blocks(e)) return;
+    move_all(e);
+    sort_free_blocks(e);
+    *least = e->slab.memory - e->slab.used;
+}
