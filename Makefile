@@ -99,7 +99,7 @@ replacing: build $(VENV)/.test build/porcupine
 
 # Schedules of a cluster in the simulation, shared among the processors: docs/testing.md.
 SCHEDULES ?= 100000
-simulate: build $(VENV)/.cluster
+simulate: build $(VENV)/.test
 	seq 1 500 $(SCHEDULES) | xargs -P $(JOBS) -I SEED \
 		$(PY) -m velocity simulate --seed SEED --schedules 500 $(ARGS)
 

@@ -129,6 +129,9 @@ def pytest_runtest_call(item):
         raise
 
 
+pytest_runtest_setup = pytest_runtest_call  # fixtures may ask for what a level refuses, too
+
+
 def pytest_configure(config):
     import_numpy_unwatched()
     root = os.environ.get("VELOCITY_TEST_ROOT")

@@ -15,11 +15,13 @@ ROOT = Path(__file__).parents[2]
 
 
 def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
+    """A connection has just ended on each. For a minute the system gives them only to who names them, not to other tests."""
+    ports = []
+    for _ in range(count):
+        with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()):
+            listener.accept()[0].close()
+            ports.append(listener.getsockname()[1])
+    return ports
 
 
 def until(what, seconds=30):

@@ -76,6 +76,7 @@ LOGGED = "the log does it in one step, which nothing comes between"
 PAGE = "a scan reads documents ahead, and those that expire meanwhile are given"
 RECENT = "a node has the newest entries of the log in memory"
 SEQUENCE = "stats().sequence is of the local collections"
+SOONER = "a node notes each entry, so that compaction comes sooner"
 NEVER = {
     "test_addresses.py": DIRECTORY,
     "test_backup_over_files.py": DIRECTORY,
@@ -118,7 +119,9 @@ NEVER = {
     "test_an_event_that_the_log_has_not_reached": SEQUENCE,
     "test_compacted_away": SEQUENCE,
     "test_history_is_lost_when_all_was_dead": SEQUENCE,
-    "test_over_many_segments_and_collections": "a node notes each entry, so that compaction comes sooner",
+    "test_over_many_segments_and_collections": SOONER,
+    "test_a_batch_larger_than_a_window_goes_on_in_its_middle": SOONER,
+    "test_a_second_interrupt_changes_nothing": "the first interrupt ends the wait, and the log goes on",
 }
 LOG = {
     "test_writers_who_never_stop_win_over_a_write_of_all": LOGGED,
@@ -126,9 +129,14 @@ LOG = {
 }
 NOTES = "of what was deleted a note stays until all nodes have said that they have it"
 UNSENT = "what other nodes have not got yet stays in the log, and a part of it is in memory"
+SENT = "counts on which documents are in memory, and a node reads those that it sends to the others"
 NOTED = {
     "test_what_was_deleted_takes_no_room": NOTES,
     "test_space_comes_back_by_itself": NOTES,
+    "test_building_leaves_the_cache_as_it_is": SENT,
+    "test_what_is_written_again_stays": SENT,
+    "test_index_building.py": SENT,
+    "test_queries_beside_writes.py": SENT,
     "test_compact_gives_space_back": UNSENT,
     "test_documents_are_no_python_objects": UNSENT,
     "test_memory_is_counted_and_given_back": "the log keeps an empty collection with the same indexes",
