@@ -46,6 +46,8 @@ def call_of(db: Any, act: str) -> Callable[[int], object]:
     collection = db.create_collection(level, consistency=level, if_not_exists=True)
     if verb == "get":
         return lambda n: collection[IDS[n % COUNT]]["age"]
+    if verb == "insert":
+        return lambda n: collection.insert(f"new{n}", DOCUMENTS[n % COUNT])
     return lambda n: collection.put(IDS[n % COUNT], DOCUMENTS[n % COUNT])
 
 

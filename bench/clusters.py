@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 import velocity
+from bench.cluster_load import IDS
 from bench.command import data_folder, parser_for, say
 from bench.data import document, document_id
 from bench.tables import table
@@ -146,20 +147,48 @@ def beside_etcd(etcd: Process, node: Process, client: Process, rounds: int, seco
         yield cells
 
 
-def beside_local(node: Process, alone: Process, rounds: int, seconds: float) -> Iterator[tuple[str, str]]:
-    """Of one thread."""
-    def compare(process: Process, act: str, other: Process, than: str, length: float) -> str:
-        pairs = [
-            (process.figure(RATE, act, 1, length), other.figure(RATE, than, 1, length)) for _ in range(rounds)
-        ]
-        rate, share = (statistics.median(each) for each in zip(*((a, a / b) for a, b in pairs)))
+def until_sent(nodes: Nodes, writer: str) -> float:
+    """Seconds until all nodes have what one has written to the eventual collection."""
+    def state(db: Any) -> tuple[int, list[Any]]:
+        return len(db["eventual"]), [each and each.version for each in db["eventual"].get_many(IDS)]
+
+    begun = time.monotonic()
+    with nodes.connect(writer) as db:
+        wanted = state(db)
+    for name in nodes.processes:
+        with nodes.connect(name) as db:
+            while state(db) != wanted:
+                time.sleep(0.2)
+    return time.monotonic() - begun
+
+
+def beside_local(nodes: Nodes, alone: Process, rounds: int, seconds: float) -> Iterator[tuple[str, str]]:
+    """Of one thread. Nothing is still being sent when a measurement begins."""
+    name = nodes.leader()
+    node = nodes.processes[name]
+
+    def compare(act: str, other: Process, than: str, length: float) -> str:
+        pairs = []
+        for _ in range(rounds):
+            pairs.append((other.figure(RATE, than, 1, length), node.figure(RATE, act, 1, length)))
+            if act == "eventual.put":
+                until_sent(nodes, name)
+        rate, share = (statistics.median(each) for each in zip(*((b, b / a) for a, b in pairs)))
         return f"{rate:,.0f}/s, {share:.2f} times as many as there"
 
-    say("eventual and local collections")
-    yield "eventual writes in a burst, beside local ones", compare(node, "eventual.put", node, "local.put", 0.2)
-    yield "the same, sustained", compare(node, "eventual.put", node, "local.put", 10 * seconds)
-    yield "local writes, beside a process without a cluster", compare(node, "local.put", alone, "local.put", seconds)
-    yield "local reads, likewise", compare(node, "local.get", alone, "local.get", seconds)
+    say("local and eventual collections")
+    yield "local writes, beside a process without a cluster", compare("local.put", alone, "local.put", seconds)
+    yield "local reads, likewise", compare("local.get", alone, "local.get", seconds)
+    yield "eventual writes in a burst, beside local ones", compare("eventual.put", node, "local.put", 0.2)
+    for act, length, what in (("put", 10 * seconds, f"the same {len(IDS):,}"), ("insert", seconds / 2, "new")):
+        count = length * node.figure(RATE, f"eventual.{act}", 1, length)
+        late = until_sent(nodes, name)
+        yield (
+            f"eventual writes of {what} documents for {length:g} s, until all nodes have them",
+            f"{count / (length + late):,.0f}/s, with {late:.1f} s after the last write",
+        )
+    with nodes.connect() as db:
+        db.drop_collection("eventual")
 
 
 def with_a_busy_leader(nodes: Nodes, seconds: float) -> tuple[str, str]:
@@ -250,7 +279,7 @@ def measure(options: Any) -> Iterator[str]:
             rows = list(beside_etcd(etcd, node, client, options.rounds, options.seconds))
         yield table(["", "etcd", "ours, embedded", "ours, a client"], rows)
         more = [
-            *beside_local(node, alone, options.rounds, options.seconds),
+            *beside_local(nodes, alone, options.rounds, options.seconds),
             with_a_busy_leader(nodes, options.seconds),
             joining(nodes, options.documents),
             *killing(nodes, options.kills),

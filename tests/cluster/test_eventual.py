@@ -80,6 +80,24 @@ def test_a_node_that_is_cut_off_goes_on(cluster):
     converged(cluster, {"a": {"n": 1}, "b": {"n": 2}})
 
 
+def test_a_node_that_writes_more_than_the_feed_keeps_sends_on(tmp_path):
+    with Cluster(tmp_path, 2, timeout=60) as cluster:
+        one = cluster.nodes["n1"]
+        logs = one.create_collection("logs", consistency="eventual")
+        logs.put("a", {})
+        converged(cluster, {"a": {}})
+        cluster.stop("n2")
+        logs.put("b", {})
+        until(lambda: one._node.writes.calls() or not one.cluster.leader())  # its sender waits
+        for _ in range(40):
+            logs.put("c", {"data": bytes(8 << 20)})
+        logs.put("c", {"n": 1})
+        logs.delete("a")
+        one.compact()
+        cluster.start("n2")
+        converged(cluster, {"b": {}, "c": {"n": 1}})
+
+
 def test_a_node_that_was_away_long(tmp_path, monkeypatch):
     monkeypatch.setattr(node, "KEPT", 5)
     with Cluster(tmp_path) as cluster:

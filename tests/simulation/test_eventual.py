@@ -7,6 +7,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 from velocity._core.engine import hold_clock  # noqa: E402
+from velocity.py.cluster import outbox  # noqa: E402
 from velocity.py.cluster.journal import Members  # noqa: E402
 from velocity.py.cluster.merging import Merger  # noqa: E402
 from velocity.py.simulation.disks import BrokenPromise  # noqa: E402
@@ -17,6 +18,13 @@ from velocity.py.simulation.eventual import NAME, Documents, EventualWorld, Merg
 def test_random_schedules(nodes):
     for seed in range(4):
         EventualWorld(nodes, seed).run(800)
+
+
+def test_random_schedules_with_little_room(monkeypatch):
+    monkeypatch.setattr(outbox, "COUNT", 1)
+    monkeypatch.setattr(outbox, "AHEAD", 2)
+    for seed in range(3):
+        EventualWorld(3, seed).run(800)
 
 
 def notes_dropped_early(monkeypatch):
@@ -63,7 +71,11 @@ class Pair:
 
 @pytest.fixture
 def pair():
-    yield Pair()
+    """Both follow their feeds, so that their next writes go with a promise."""
+    made = Pair()
+    for node in made.nodes:
+        made.send(node, made.nodes)
+    yield made
     hold_clock(0)
 
 
@@ -78,6 +90,17 @@ def test_a_promise_outlasts_a_power_cut_and_a_clock_that_goes_back(pair):
     assert one.made[-1][1] > promised
     pair.send(one, [one, two])
     assert two.values() == {"x": (2, 2)}
+
+
+def test_what_was_written_over_is_not_sent(pair, monkeypatch):
+    monkeypatch.setattr(outbox, "COUNT", 2)
+    one, two = pair.nodes
+    for n in range(2000):
+        one.write("wxyz"[n % 4], n)
+    pair.send(one, [one, two])
+    assert two.merger.sent["a"] < one.made[0][1], "nothing is promised while older writes are left"
+    pair.send(one, [one, two])
+    assert two.values() == one.values()
 
 
 def test_a_snapshot_takes_what_was_deleted_and_leaves_what_was_not_sent(pair):

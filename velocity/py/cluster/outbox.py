@@ -21,16 +21,19 @@ from velocity.py.cluster.merging import Merger, Write, made
 MARK = "mark"  # the document whose stamp is what a node promises; it says what of the feed was sent
 BYTES = 1 << 20  # of documents that are sent together, unless one is larger
 COUNT = 2000
+AHEAD = 10  # times as many documents are read of the feed at once: later writes replace earlier
 QUIET = 1.0  # seconds after which a node without writes says that it has none
 
 Parcel = tuple[int, list[Any]]  # as Merger.merge takes it
+Sized = tuple[Write, int]  # with its bytes
 
 
 class _Room:
-    """For what is sent together."""
+    """For what is sent or read together."""
 
-    def __init__(self) -> None:
-        self.bytes, self.count = BYTES, COUNT
+    def __init__(self, times: int = 1) -> None:
+        self.bytes, self.count = times * BYTES, times * COUNT
+        self.whole = True  # it has all that was written before the promise
 
     @property
     def left(self) -> bool:
@@ -41,6 +44,27 @@ class _Room:
         self.count -= 1
 
 
+def _read(
+    reader: ChangeReader, promise: int, room: _Room, counts: Callable[[Document], bool]
+) -> dict[str, Document]:
+    """The last of each id that counts, up to the promise or until there is no room. One that has
+    expired since is sent with its expiry."""
+    found: dict[str, Document] = {}
+    later = False
+    while not later and room.left and reader.read():
+        for _, id, document, _, _, _ in reader:
+            if document is None:
+                continue
+            later = later or document._stamp > promise
+            if counts(document):
+                if id in found:
+                    room.bytes -= document.__sizeof__() - found[id].__sizeof__()
+                else:
+                    room.take(document.__sizeof__())
+                found[id] = document
+    return found
+
+
 class Outbox:
     """One thread uses it."""
 
@@ -49,7 +73,7 @@ class Outbox:
         mark = self._db.own.get(MARK)
         self._places: dict[str, int] = dict(mark["places"]) if mark else {}
         self._readers: dict[int, list[ChangeReader]] = {}  # by the collections' numbers
-        self._unread: dict[int, list[Write]] = {}  # found by a look at all documents
+        self._unsent: dict[int, list[Sized]] = {}  # found, and still to be sent; the next is last
         self._quiet = clock()
 
     def pack(self) -> Parcel | None:
@@ -61,7 +85,7 @@ class Outbox:
             if number not in self._readers:
                 self._open(name, number)
         readers = [reader for both in self._readers.values() for reader in both]
-        news = any(self._unread.values()) or any(reader.read() for reader in readers)
+        news = self.has_more() or any(reader.read() for reader in readers)
         asked = self._merger.asked and self._clock() > self._quiet + QUIET
         if not news and not asked:
             return None
@@ -80,15 +104,21 @@ class Outbox:
             return None
         self._quiet = self._clock()
         self._db.flush()  # what a node has promised must outlast a power cut
-        return promise if room.left else 0, groups
+        return promise if room.whole else 0, groups
+
+    def has_more(self) -> bool:
+        """Whether writes were found that had no room yet."""
+        return any(self._unsent.get(number) for number in self._readers)
 
     def sent(self) -> None:
         """The log has what `pack` gave last."""
-        self._places = {
-            str(number): min(reader.sequence for reader in readers)
-            for number, readers in self._readers.items()
-            if not self._unread.get(number)
-        }
+        before, self._places = self._places, {}
+        for number, readers in self._readers.items():
+            key = str(number)
+            if not self._unsent.get(number):
+                self._places[key] = min(reader.sequence for reader in readers)
+            elif key in before:
+                self._places[key] = before[key]
 
     def _open(self, name: str, number: int) -> None:
         place = self._places.get(str(number))
@@ -101,8 +131,8 @@ class Outbox:
                 pass
         self._readers[number] = [ChangeReader(each) for each in followed]
         sent = self._merger.sent.get(self._merger.name, 0)
-        self._unread[number] = [
-            write
+        self._unsent[number] = [
+            (write, sys.getsizeof(write.fields))
             for write in self._merger.writes(name)
             if write.node == self._merger.name and write.clock > sent
         ]
@@ -110,33 +140,29 @@ class Outbox:
     def _next(self, name: str, number: int, promise: int, room: _Room) -> list[Write]:
         """The next writes of a collection, until nothing is left from before the promise, or there
         is no room."""
-        missed = self._unread.get(number, [])
-        newest: dict[str, Write] = {}
-        while missed and room.left:
-            write = missed.pop()
-            room.take(sys.getsizeof(write.fields))
-            newest[write.id] = write
-        documents, notes = self._readers[number]
-        written: dict[str, Document] = {}
-        for id, document in self._read(documents, promise, room):
-            if document is not None:  # one that has expired since is sent with its expiry
-                written[id] = document
-        deleted = {
-            id: Write(id, note._stamp, note["node"])
-            for id, note in self._read(notes, promise, room)
-            if note is not None and "clock" not in note
-        }
-        for write in (*self._own(name, written), *deleted.values()):
-            newest[write.id] = max(write, newest.get(write.id, write), key=lambda each: each.clock)
-        return list(newest.values())
+        if room.left and not self._unsent.get(number):
+            ahead = _Room(AHEAD)
+            self._unsent[number] = self._newest(name, number, promise, ahead)[::-1]
+            room.whole &= ahead.left
+        else:
+            room.whole = False
+        found, taken = self._unsent.get(number, []), []
+        while found and room.left:
+            write, size = found.pop()
+            room.take(size)
+            taken.append(write)
+        room.whole &= not found
+        return taken
 
-    def _read(self, reader: ChangeReader, promise: int, room: _Room) -> Iterator[Any]:
-        later = False
-        while not later and room.left and reader.read():
-            for _, id, document, *_ in reader:
-                yield id, document
-                room.take(0 if document is None else sys.getsizeof(document))
-                later = later or (document is not None and document._stamp > promise)
+    def _newest(self, name: str, number: int, promise: int, room: _Room) -> list[Sized]:
+        """Of each document that the feed has next, the last write that was made here."""
+        documents, notes = self._readers[number]
+        written = _read(documents, promise, room, lambda document: True)
+        newest = {w.id: (w, sys.getsizeof(written[w.id])) for w in self._own(name, written)}
+        for id, note in _read(notes, promise, room, lambda note: "clock" not in note).items():
+            if id not in newest or newest[id][0].clock <= note._stamp:
+                newest[id] = Write(id, note._stamp, note["node"]), sys.getsizeof(note)
+        return list(newest.values())
 
     def _own(self, name: str, found: dict[str, Document]) -> Iterator[Write]:
         """Those of the documents that were written here, and not replaced since."""

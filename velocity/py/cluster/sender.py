@@ -6,7 +6,12 @@ import logging
 import threading
 import time
 
-from velocity._core.errors import DatabaseClosedError, NotFoundError, UnavailableError
+from velocity._core.errors import (
+    DatabaseClosedError,
+    HistoryLostError,
+    NotFoundError,
+    UnavailableError,
+)
 from velocity.py.cluster.node import Node
 from velocity.py.cluster.outbox import Outbox
 from velocity.py.cluster.pieces import cut
@@ -40,7 +45,7 @@ class Sender:
             while not self._stopping.wait(PERIOD):
                 try:
                     self._look()
-                except NotFoundError:  # a collection was dropped meanwhile
+                except (NotFoundError, HistoryLostError):  # dropped or compacted away meanwhile
                     self._outbox = Outbox(self._node.state.merger)
         except DatabaseClosedError:
             pass  # the node has stopped, and says why
@@ -50,6 +55,8 @@ class Sender:
     def _look(self) -> None:
         if self._node.leader is not None:
             self._send()
+            while self._outbox.has_more() and not self._stopping.is_set():
+                self._send()
         if time.monotonic() > self._tidied + TIDY:
             self._node.state.merger.forget(self._node.state.members.all)
             self._tidied = time.monotonic()
