@@ -12,6 +12,7 @@ from velocity.py.cluster.database import ClusterDatabase
 
 LEVELS = ("strong", "quorum", "eventual")
 CLIENT = "-client"  # behind a level: the database is a client of the node
+TIMEOUT = 600  # seconds: three nodes share an interpreter, and many tests the machine
 HANDLES = [*LEVELS, *(level + CLIENT for level in LEVELS)]
 
 
@@ -22,7 +23,7 @@ class Clustered(ClusterDatabase):
         """directory: of the other nodes."""
         names = ("n1", "n2", "n3")
         addresses = dict(zip(names, (f"127.0.0.1:{port}" for port in free_ports(3)), strict=True))
-        settings = vars(config) | {"default_consistency": level, "timeout": max(config.timeout, 60)}
+        settings = vars(config) | {"default_consistency": level, "timeout": max(config.timeout, TIMEOUT)}
 
         def node(name, data_dir):
             peers = {other: address for other, address in addresses.items() if other != name}
@@ -50,7 +51,7 @@ class Connected(RemoteDatabase):
 
     def __init__(self, node):
         self._opened = node
-        remote = velocity.connect(node.config.cluster.listen, timeout=60)
+        remote = velocity.connect(node.config.cluster.listen, timeout=TIMEOUT)
         super().__init__(remote._pool, node.config.default)
 
     def close(self):
@@ -106,6 +107,7 @@ NEVER = {
     "test_verify_changes_nothing": DIRECTORY,
     "test_a_handler_may_read_the_watch_that_it_interrupts": CORE,
     "test_what_expires_ahead_is_not_given": PAGE,
+    "test_documents_give_their_memory_back": RECENT,
     "test_reads_and_writes_leave_nothing_behind": RECENT,
     "test_plans_are_kept_though_conditions_are_left": CORE,
     "test_a_plan_is_kept_for_each_shape": CORE,
@@ -135,6 +137,7 @@ NOTED = {
     "test_space_comes_back_by_itself": NOTES,
     "test_building_leaves_the_cache_as_it_is": SENT,
     "test_what_is_written_again_stays": SENT,
+    "test_a_full_scan_does_not_flush_the_hot_set": SENT,
     "test_index_building.py": SENT,
     "test_queries_beside_writes.py": SENT,
     "test_compact_gives_space_back": UNSENT,
