@@ -27,9 +27,15 @@ static void suffix_write(const btree_node *n, uint32_t i, uint32_t skip, uint8_t
 }
 
 uint32_t node_key(const btree_node *n, uint32_t i, uint8_t *out) {
-    memcpy(out, node_prefix(n), n->prefix_size);
-    suffix_write(n, i, 0, out + n->prefix_size);
-    return node_key_size(n, i);
+    uint32_t size = node_suffix_size(n, i), prefix_size = n->prefix_size;
+    bytes_copy(out, node_prefix(n), prefix_size);
+    if (vel_likely(size > NODE_HEAD_SIZE)) {
+        store_u32(out + prefix_size, __builtin_bswap32(n->slots[i].head));
+        bytes_copy(out + prefix_size + NODE_HEAD_SIZE, node_rest(n, i), size - NODE_HEAD_SIZE);
+    } else {
+        suffix_write(n, i, 0, out + prefix_size);
+    }
+    return prefix_size + size;
 }
 
 /* --- laying out ----------------------------------------------------------------------------- */

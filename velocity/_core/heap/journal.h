@@ -12,6 +12,7 @@
 
 #define JOURNAL_HEAD 9u  /* bytes of an entry in front of the key */
 #define JOURNAL_SPACE_SIZE 4u
+#define JOURNAL_AHEAD 256u  /* bytes that are fetched ahead of the entries */
 #define JOURNAL_SLACK 16u  /* bytes that may be read behind an entry */
 
 typedef struct journal_piece {
@@ -39,13 +40,15 @@ VEL_INLINE void journal_add(vel_journal *j, uint32_t space, const uint8_t *key, 
     if (vel_unlikely(!j->last || j->last->room - j->last->used < all) && !journal_grow(j, all))
         return;
     uint8_t *to = j->last->bytes + j->last->used;
-    to[0] = comes;
-    store_u32(to + 1, JOURNAL_SPACE_SIZE + size);
-    store_u32(to + 5, __builtin_bswap32(space));
-    memcpy(to + JOURNAL_HEAD, key, size);
     j->last->used += all;
     atomic_set_relaxed(&j->count, j->count + 1);
     atomic_set_relaxed(&j->bytes, j->bytes + all);
+    /* Giving up the commit lock waits for these stores, and the keeper has had their lines last. */
+    __builtin_prefetch(to + JOURNAL_AHEAD, 1);
+    to[0] = comes;
+    store_u32(to + 1, JOURNAL_SPACE_SIZE + size);
+    store_u32(to + 5, __builtin_bswap32(space));
+    bytes_copy(to + JOURNAL_HEAD, key, size);
 }
 
 #endif

@@ -103,6 +103,18 @@ VEL_INLINE uint64_t find_values(const index_fields *f, index_body b, index_value
     return changed;
 }
 
+bool index_fields_spared(const index_fields *f, index_body changes) {
+    vel_fields it;
+    const uint8_t *value;
+    if (!changes.body || fields_begin(&it, changes.body, changes.size) != VEL_OK) return false;
+    for (const uint8_t *p = it.at; it.left; it.left--) {
+        uint32_t number;
+        p = field_skim(p, it.end, &number, &value);
+        if (!p || !number || find_name(f, number, NULL, 0)) return false;
+    }
+    return true;
+}
+
 uint64_t index_fields_find(index_fields *f, index_body before, index_body after,
                            index_body changes) {
     uint64_t changed = 0;

@@ -46,5 +46,7 @@ vel_status index_fields_make(index_list *list, const vel_names *names);
  * i; all bits when one body is missing. */
 uint64_t index_fields_find(index_fields *f, index_body before, index_body after,
                            index_body changes);
+/* Whether a merge surely names none of the fields. Then its document need not be looked at. */
+bool index_fields_spared(const index_fields *f, index_body changes);
 
 #endif

@@ -129,30 +129,32 @@ static vel_status keep_if_live(compaction *k, const segment_op *op, uint64_t add
     return live ? keep(k, op, address) : VEL_OK;
 }
 
-/* Go through the operations of a segment that is loaded. */
-static vel_status walk_input(compaction *k, const vel_segment *s,
-                             vel_status (*visit)(compaction *, const segment_op *, uint64_t)) {
-    uint64_t at = SEGMENT_HEADER_SIZE, next = s->first;
-    vel_status status = VEL_OK;
-    while (!status && at < s->tail) {
-        segment_frame frame;
+static vel_status check_input(compaction *k, const vel_segment *s) {
+    segment_frame frame;
+    for (uint64_t at = SEGMENT_HEADER_SIZE; at < s->tail; at += frame.length) {
         const char *why = "a frame is missing";
         if (frame_read(k->input.data, s->tail, at, s->salt, &frame, &why))
             return vel_fail(k->error, VEL_E_CORRUPT, 0, s->path, at, "damage in synced data: %s",
                             why);
-        uint64_t op_at = at + FRAME_HEADER_SIZE;
-        for (uint32_t i = 0; i < frame.count && !status; i++) {
+        k->out->last_seq = frame.seq;
+    }
+    return VEL_OK;
+}
+
+/* Go through the operations of a segment that is loaded and checked. */
+static vel_status walk_input(compaction *k, const vel_segment *s,
+                             vel_status (*visit)(compaction *, const segment_op *, uint64_t)) {
+    vel_status status = VEL_OK;
+    uint64_t next = s->first;
+    for (uint64_t at = SEGMENT_HEADER_SIZE; !status && at < s->tail;) {
+        uint32_t count = load_u32(k->input.data + at + 16);
+        for (at += FRAME_HEADER_SIZE; !status && count; count--) {
             segment_op op;
-            const uint8_t *frame_end_at = k->input.data + at + frame.length;
-            if (op_read(k->input.data + op_at, frame_end_at, s->salt, &op, &why))
-                return vel_fail(k->error, VEL_E_CORRUPT, 0, s->path, op_at,
-                                "damage in synced data: %s", why);
-            op.at = op_at;
+            op_view(k->input.data + at, &op);
+            op.at = at;
+            at += op.size;
             status = visit(k, &op, op_address(s->kind, s->first, &op, &next));
-            op_at += op.size;
         }
-        if (!status) k->out->last_seq = frame.seq;
-        at += frame.length;
         if (atomic_get_relaxed(&k->e->closing)) return VEL_E_CLOSED;
     }
     return status;
@@ -162,6 +164,7 @@ static vel_status copy_segment(compaction *k, vel_segment *s) {
     k->puts = (living){.e = k->e};
     k->next_put = 0;
     vel_status status = segment_load(s, &k->input, k->error);
+    if (!status) status = check_input(k, s);
     if (!status) status = walk_input(k, s, ask_if_live);
     if (!status) status = living_settle(&k->puts, k->error);
     if (!status) status = walk_input(k, s, keep_if_live);

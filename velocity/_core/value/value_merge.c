@@ -13,7 +13,8 @@ typedef struct {
     vel_buffer *out;                  /* has room for everything: sizes only add up */
 } merge;
 
-static void emit(merge *m, const uint8_t *from, const uint8_t *to) {
+VEL_INLINE void emit(merge *m, const uint8_t *from, const uint8_t *to) {
+    if (from == to) return;
     bytes_copy(m->out->data + m->out->size, from, (size_t)(to - from));
     m->out->size += (size_t)(to - from);
 }
