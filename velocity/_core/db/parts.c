@@ -1,6 +1,7 @@
 /* parts.c: see parts.h. */
 #include "db/parts.h"
 
+#include "db/shed.h"
 #include "db/tag_filter.h"
 #include "db/wake.h"
 
@@ -24,7 +25,7 @@ vel_status parts_open(const vel_engine *e, vel_collection *c, uint64_t count) {
     vel_parts *p = parts_new(count);
     if (!p) return VEL_E_NOMEM;
     p->left = p->count;
-    p->sparse = engine_sheds(e) && count * PLACE_BYTES > e->cache.budget / 2;
+    p->sparse = engine_sheds(e) && count * PLACE_BYTES > e->cache.budget / SHED_SHARE;
     memset(p->away, 0xff, ((size_t)p->count + 63) / 64 * sizeof *p->away);
     c->parts = p;
     return VEL_OK;

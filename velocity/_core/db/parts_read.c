@@ -3,6 +3,7 @@
 
 #include "db/read.h"
 #include "db/shed.h"
+#include "db/wake.h"
 
 /* The blocks that the table has under a tag, as vel_ref. Requires: pinned. */
 static vel_status list_blocks(const vel_collection *c, uint64_t hash, vel_buffer *refs) {
@@ -64,6 +65,7 @@ vel_status parts_hold(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_
     if (sheds) pthread_mutex_unlock(&e->commit_lock);
     *end = atomic_get_acquire(&c->parts) ? from : TABLE_TAGS;
     while (!status && *end <= wanted && *end < TABLE_TAGS) {
+        if (*end > from) background_give_way();
         pthread_mutex_lock(&e->commit_lock);
         status = engine_usable(e);
         if (c->dropped) *end = TABLE_TAGS;

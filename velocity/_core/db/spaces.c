@@ -93,6 +93,7 @@ void spaces_taken(vel_engine *e, uint32_t collection) {
     if (waiting) return;
     buffer_free(&s->listed.data);
     background_wake_flusher(e);  /* documents may have expired */
+    if (!e->options.bounded) background_wake_keeper(e);  /* it reads them into memory */
 }
 
 static vel_status open_runs(vel_spaces *s) {
@@ -116,6 +117,8 @@ static vel_status open_reader(vel_engine *e, uint32_t space, vel_error *error) {
     vel_spaces *s = &e->spaces;
     bool same = s->reader.count && s->reader.changes == atomic_get_relaxed(&s->runs.changes);
     vel_status status = same ? VEL_OK : open_runs(s);
+    if ((atomic_add_relaxed(&s->runs.seeks, 1) + 1) % RUNS_SEEKS == 0 && e->opened && s->read)
+        background_wake_keeper(e);
     s->reader.trees = 0;
     for (uint32_t i = 0; i < TAKEN_MAX && !status; i++)
         status = add_journal(e, &s->taken[i].sorted, &s->taken[i].journal, space, error);

@@ -3,6 +3,12 @@
 
 #include "db/engine.h"
 
+#include <unistd.h>
+
+#define WAY_US 20
+
+void background_give_way(void) { usleep(WAY_US); }
+
 /* runs: a thread that was never wanted before is started by the flusher. Requires wake_lock. */
 static void wake_locked(vel_engine *e, bool *wanted, pthread_cond_t *cond, bool runs) {
     *wanted = true;

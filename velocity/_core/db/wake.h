@@ -26,4 +26,8 @@ void background_tell_pass(vel_engine *e, pass_event event);
 /* Wake who waits for changes. Requires not commit_lock. */
 void changes_wake(vel_engine *e);
 
+/* Long work calls this between two holds of commit_lock. A mutex is not fair: who takes it again at
+ * once gets it before those who wait have woken up. */
+void background_give_way(void);
+
 #endif

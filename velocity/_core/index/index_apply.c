@@ -257,17 +257,17 @@ static vel_status note_difference(vel_engine *e, vel_index *ix, const index_writ
         bool comes = order > 0 || (order == 0 && checks && w->expired);
         if (checks && comes)
             status = check_unique(e, ix, w, key, spot->size, now, nonblock, error);
-        /* A change may be blind if it is sure to change something. */
-        if (vel_unlikely(ix->tree.gaps) && !status &&
-            (order ? !(e->spaces.read && w->alone) : comes))
-            status = index_bring(e, ix, key, spot->size, w->hash, nonblock, error);
         index_twin other = {0};
-        if (!status && order < 0 && vel_unlikely(!w->alone)) {
+        if (!status && (order < 0 || (order && ix->tree.gaps)) && vel_unlikely(!w->alone)) {
             status = index_find_twin(e, ix, w, key, spot->size, INT64_MIN, nonblock, &other, error);
             buffer_free(&other.cold);
         }
+        /* A change may be blind if it is sure to change something. */
+        if (vel_unlikely(ix->tree.gaps) && !status &&
+            (order ? !e->spaces.read || w->twin || other.id : comes))
+            status = index_bring(e, ix, key, spot->size, w->hash, nonblock, error);
         if (!status && (order || comes))
-            status = add_change(e->index_batch, ix, w, key, spot->size, comes, other.id != NULL);
+            status = add_change(e->index_batch, ix, w, key, spot->size, comes, !comes && other.id);
         i += order <= 0;
         j += order >= 0;
     }

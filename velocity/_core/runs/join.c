@@ -4,6 +4,7 @@
 
 #define JOINED_MIN 4u        /* fewer are left for later */
 #define KEYS_WENT_MIN 4096u  /* fewer keys are left for later, too, whatever they are */
+#define PAGE_READS 8u        /* take as long as joining one page */
 #define KEYS_BETWEEN 4096u   /* keys written between two questions whether to go on */
 
 void runs_add(vel_runs *r, vel_run *run, uint32_t older) {
@@ -12,6 +13,7 @@ void runs_add(vel_runs *r, vel_run *run, uint32_t older) {
     if (older > r->count) older = r->count;
     memmove(r->at + older + 1, r->at + older, (r->count - older) * sizeof *r->at);
     r->at[older] = run;
+    atomic_set_relaxed(&r->seeks, 0);
     atomic_set_relaxed(&r->count, r->count + 1);
     atomic_add_relaxed(&r->changes, 1);
     pthread_mutex_unlock(&r->lock);
@@ -62,6 +64,18 @@ static bool replace(vel_runs *r, const vel_directory *in, const runs_choice *x, 
     return there;
 }
 
+/* A seek reads a page of each run. Returns the first of the newest runs whose join costs less than
+ * the seeks since the last new run would have saved; r->count: there are none. */
+static uint32_t first_sought(const vel_runs *r, uint32_t busy, uint64_t pages_max) {
+    uint64_t seeks = atomic_get_relaxed(&r->seeks), pages = 0;
+    uint32_t first = r->count;
+    for (uint32_t i = r->count; seeks >= RUNS_SEEKS && i-- > busy;) {
+        pages += r->at[i]->info.pages;
+        if (pages <= pages_max && pages * PAGE_READS <= seeks * (r->count - 1 - i)) first = i;
+    }
+    return first;
+}
+
 bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max,
                  runs_choice *out) {
     pthread_mutex_lock(&r->lock);
@@ -71,11 +85,17 @@ bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max
     bool most_went = !busy && r->count > 1 && keys / 2 > living && keys > KEYS_WENT_MIN;
     /* Up to the first that is much larger than all behind it. */
     while (first > busy && (first == r->count || r->at[first - 1]->info.pages <= 2 * pages ||
-                            most_went || r->count > RUNS_MAX / 2))
+                            most_went || r->count > RUNS_MAX / 2) &&
+           pages + r->at[first - 1]->info.pages <= pages_max)
         pages += r->at[--first]->info.pages;
+    bool pays = r->count - first >= JOINED_MIN || (most_went && !first);
+    if (!pays) {
+        first = first_sought(r, busy, pages_max);
+        pays = first < r->count;
+    }
     *out = (runs_choice){first, r->count, first < r->count ? r->at[first]->info.id : 0};
     pthread_mutex_unlock(&r->lock);
-    return (out->to - first >= JOINED_MIN || most_went) && pages <= pages_max;
+    return pays;
 }
 
 static vel_status join(sum_cursor *c, bool oldest, const runs_asks *asks, run_writer *w,

@@ -12,12 +12,14 @@
 #include "runs/run.h"
 
 #define RUNS_MAX 64u  /* merging keeps them far fewer */
+#define RUNS_SEEKS 8192u  /* after so many a join may pay */
 
 /* The runs of a database, the oldest first. */
 typedef struct {
     pthread_mutex_t lock;
     uint32_t count;
     uint64_t changes;     /* of the list */
+    uint64_t seeks;       /* atomic: of readers, since a run was added */
     vel_run *at[RUNS_MAX];
     uint32_t gone_count;  /* off the list, but the file RUNS may name them */
     vel_run *gone[RUNS_MAX];

@@ -10,6 +10,7 @@
 #define STEP_SHARE 64u
 #define STEP_MIN ((uint64_t)64 << 10)
 #define STEP_MAX ((uint64_t)1 << 20)
+#define IDLE_SHARE 16u     /* of the budget may lie between blocks: journals come and go there */
 #define LEAVING_MIN 4096u  /* bytes: what is smaller stays */
 
 /* One walk over all that may leave. */
@@ -85,6 +86,6 @@ void keep_give_back(vel_engine *e) {
         s.least = s.largest - s.largest / 4;
         survey_all(&s);
     }
-    if (e->slab.memory > s.limit && may_leave(e)) repack(e, step);
+    if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_leave(e)) repack(e, step);
     e->spaces.shed_at = e->slab.used + e->slab.charged + step;
 }

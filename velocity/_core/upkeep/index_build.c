@@ -14,6 +14,7 @@
 #include "write/drop.h"
 
 #define BUILD_SLICE 64u                  /* documents indexed under commit_lock at a time */
+#define WAY_SLICES 2u                    /* of documents on disk, until writers have a turn */
 #define BUILD_PINNED ((size_t)64 << 10)  /* documents read while pinned */
 
 typedef struct {
@@ -94,6 +95,7 @@ static vel_status insert_hash(builder *w, uint64_t hash, index_keys *keys) {
 
 static vel_status insert_hashes(builder *w, const vel_buffer *hashes) {
     size_t count = hashes->size / sizeof(uint64_t);
+    bool reads_disk = atomic_get_relaxed(&w->e->has_cold);
     vel_status status = VEL_OK;
     index_keys keys;
     index_keys_open(&keys);
@@ -104,6 +106,7 @@ static vel_status insert_hashes(builder *w, const vel_buffer *hashes) {
             status = insert_hash(w, load_u64(hashes->data + i * sizeof(uint64_t)), &keys);
         pthread_mutex_unlock(&w->e->commit_lock);
         if (keep_is_full(w->e)) background_wake_keeper(w->e);
+        if (reads_disk && i % (WAY_SLICES * BUILD_SLICE) == 0) background_give_way();
     }
     index_keys_free(&keys);
     return status;

@@ -351,10 +351,10 @@ static void bring_all(vel_engine *e) {
 
 void keep_all(vel_engine *e) {
     vel_error error;
+    if (atomic_get_acquire(&e->spaces.waiting)) return;  /* opening is not done */
     if (heat_is_due(e)) e->stays_cold = heat_all(e, keep_meanwhile, &error) != VEL_OK;
     parts_end(e);
     bool behind = atomic_get_relaxed(&e->spaces.wants_all), joined = false;
-    if (atomic_get_acquire(&e->spaces.waiting)) return;
     do {
         if (joined || keep_is_due(e)) write_and_list(e);
         if (behind) bring_all(e);

@@ -9,7 +9,7 @@
 #include "upkeep/restore.h"
 #include "write/ids.h"
 
-#define JOINED_AT_CLOSE 1024u  /* pages: more are left to the next time */
+#define JOINED_AT_CLOSE 4096u  /* pages: more are left to the next time */
 
 /* --- opening --------------------------------------------------------------------------------- */
 

@@ -3,6 +3,7 @@
 
 #include "db/catalog.h"
 #include "db/parts.h"
+#include "db/wake.h"
 
 #define TOGETHER 256u  /* puts that are looked up under one hold of commit_lock */
 
@@ -70,7 +71,10 @@ vel_status living_settle(living *l, vel_error *error) {
     vel_status status = buffer_reserve(&l->open, l->open.size);
     radix_item *items = (radix_item *)(void *)l->open.data;
     if (!status && count) radix_sort(items, items + count, count);
-    for (size_t at = 0; !status && at < count;) status = settle_some(l, items, count, &at, error);
+    for (size_t at = 0; !status && at < count;) {
+        if (at) background_give_way();
+        status = settle_some(l, items, count, &at, error);
+    }
     return status;
 }
 
