@@ -157,8 +157,8 @@ def until_sent(nodes: Nodes, writer: str) -> float:
         wanted = state(db)
     for name in nodes.processes:
         with nodes.connect(name) as db:
-            while state(db) != wanted:
-                time.sleep(0.2)
+            while len(db["eventual"]) != wanted[0] or state(db) != wanted:  # the first is cheap
+                time.sleep(0.1)
     return time.monotonic() - begun
 
 

@@ -174,6 +174,11 @@ cdef class Document:
         return time_ns_of(self, 1)  # also of a copy
 
     @property
+    def _times(self):
+        """When it was created and changed, and when it expires; ns since 1970."""
+        return [time_ns_of(self, which) for which in range(3)]
+
+    @property
     def fields(self):
         """The fields as a dict of this document's own, made once. Changing it changes nothing else,
         but a write that is given the document stores it."""
@@ -244,9 +249,8 @@ cdef class Document:
         return type(self).__basicsize__ + self._body_size
 
     def __reduce__(self):
-        times = [time_ns_of(self, which) for which in range(3)]
         read, own = self.to_dict(), document_fields(self)
-        return _copied, (self.id, own, self.version, times, None if read == own else read)
+        return _copied, (self.id, own, self.version, self._times, None if read == own else read)
 
     def __repr__(self):
         return f"Document({self.id!r}, {self.to_dict()!r}, version={self.version})"

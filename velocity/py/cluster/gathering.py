@@ -13,8 +13,7 @@ from velocity.py.clocks import steady_clock
 from velocity.py.cluster.calls import Call, answer_of
 from velocity.py.cluster.node import CALL_MAX, Node
 from velocity.py.cluster.readers import ServedRead
-from velocity.py.cluster.replica import Failure, Reply
-from velocity.py.cluster.state import is_merge
+from velocity.py.cluster.replica import Failure, Reply, is_merge
 from velocity.py.collection import Collection
 from velocity.py.server.extra import handle_of
 from velocity.py.server.served import Served

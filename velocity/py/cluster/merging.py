@@ -38,6 +38,9 @@ class Write(NamedTuple):
     fields: dict[str, Any] | None = None
 
 
+Row = Sequence[Any]  # a Write, or its values as they come in a call
+
+
 class Merger:
     """Merges what the log brings into the eventual collections."""
 
@@ -61,9 +64,8 @@ class Merger:
         numbers = self.db.numbers
         for name, number, rows in groups:
             if numbers.get(name) == number:  # else it was dropped
-                writes = [Write(*row) for row in rows]
-                for start in range(0, len(writes), TOGETHER):
-                    self.take(name, writes[start : start + TOGETHER])
+                for start in range(0, len(rows), TOGETHER):
+                    self.take(name, rows[start : start + TOGETHER])
         self.sent[node] = max(upto, self.sent.get(node, 0))
         self.asked = self.asked or bool(groups)
 
@@ -85,13 +87,13 @@ class Merger:
         finally:
             hold_clock(0)
 
-    def take(self, name: str, writes: Sequence[Write]) -> None:
+    def take(self, name: str, writes: Sequence[Row]) -> None:
         """Store those that are newer than what is here."""
         collection, notes = self.db.collection(name), self.db.notes(name)
         while True:
             ops = list(self._ops(collection, notes, writes))
             try:
-                with self.above(max(write.clock for write in writes)):
+                with self.above(max(write[1] for write in writes)):
                     Engine.apply(collection._engine, ops)
                 return
             except ConflictError:  # somebody here has written one of them meanwhile
@@ -107,21 +109,20 @@ class Merger:
                 return
 
     def _ops(
-        self, collection: Collection, notes: Collection, writes: Sequence[Write]
+        self, collection: Collection, notes: Collection, writes: Sequence[Row]
     ) -> Iterator[tuple[Any, ...]]:
-        ids = [write.id for write in writes]
+        ids = [write[0] for write in writes]
         for write, document, note in zip(writes, collection.get_many(ids), notes.get_many(ids)):
-            if (write.clock, write.node) <= clock_of(document, note, self.name):
+            id, clock, node, version, created, expiry, fields = write
+            if (clock, node) <= clock_of(document, note, self.name):
                 continue
             stamp = 0 if document is None else document._stamp
-            if write.fields is None:
-                yield "delete", collection, write.id, None, None, stamp
+            if fields is None:
+                yield "delete", collection, id, None, None, stamp
             else:
-                about = write.version, write.created, write.expiry
-                yield "merge", collection, write.id, write.fields, about, stamp
+                yield "merge", collection, id, fields, (version, created, expiry), stamp
             stamp = 0 if note is None else note._stamp
-            fields = {"clock": write.clock, "node": write.node}
-            yield "put", notes, write.id, fields, None, stamp
+            yield "put", notes, id, {"clock": clock, "node": node}, None, stamp
 
     def forget(self, members: Sequence[str]) -> None:
         """Remove the notes that nothing to come can ask for."""
@@ -187,6 +188,5 @@ class Merger:
 
 def made(document: Document, clock: Clock) -> Write:
     """The write that has made a document."""
-    copied: tuple[Any, ...] = document.__reduce__()[1]  # type: ignore[assignment]
-    id, fields, version, times = copied[:4]
-    return Write(id, clock[0], clock[1], version, times[0], times[2], fields)
+    created, _, expiry = document._times
+    return Write(document.id, *clock, document.version, created, expiry, document.to_dict())

@@ -158,7 +158,7 @@ class Outbox:
         """Of each document that the feed has next, the last write that was made here."""
         documents, notes = self._readers[number]
         written = _read(documents, promise, room, lambda document: True)
-        newest = {w.id: (w, sys.getsizeof(written[w.id])) for w in self._own(name, written)}
+        newest = {w.id: (w, written[w.id].__sizeof__()) for w in self._own(name, written)}
         for id, note in _read(notes, promise, room, lambda note: "clock" not in note).items():
             if id not in newest or newest[id][0].clock <= note._stamp:
                 newest[id] = Write(id, note._stamp, note["node"]), sys.getsizeof(note)

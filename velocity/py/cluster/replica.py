@@ -78,6 +78,15 @@ class ReplicaConfig(Config):
         return {**super().engine_settings(), "dictated": True}
 
 
+def is_merge(call: bytes) -> bool:
+    return call.find(MERGE.encode(), 0, 16) >= 0  # where each call has its method
+
+
+def _read(call: bytes) -> Any:
+    """A call, but without the thousands of writes that a merge has."""
+    return {"method": MERGE} if is_merge(call) else decoded(call)
+
+
 class Replica:
     """A part of the machine of a node's consensus (state.py)."""
 
@@ -107,7 +116,7 @@ class Replica:
             self._own = self.db.create_collection(OWN, if_not_exists=True)
         self._marker = Marker(self._own, AT)
         methods = {name: COLLECTION_CALLS[name] for name in BY_ID}
-        self._quick = QuickApply(self._marker, methods, self.db._handles, decoded, _failed)
+        self._quick = QuickApply(self._marker, methods, self.db._handles, _read, _failed)
 
     def close(self) -> None:
         self._session.close()
@@ -187,7 +196,7 @@ class Replica:
             self._clock = state["clock"]
             if len(replies) == len(entry.calls):
                 return replies
-            call = decoded(entry.calls[len(replies)])
+            call = _read(entry.calls[len(replies)])
             self._clock += 1
             self._marker.set(self._state(len(replies) + 1))
             try:

@@ -21,7 +21,7 @@ from velocity.py.cluster.eventual import EventualConfig, EventualDatabase, Layou
 from velocity.py.cluster.journal import Row
 from velocity.py.cluster.members import NODE, OWN, Members
 from velocity.py.cluster.merging import TOGETHER, Merger, made
-from velocity.py.cluster.replica import AT, MERGE, Replica, Reply
+from velocity.py.cluster.replica import AT, MERGE, Replica, Reply, is_merge
 from velocity.py.cluster.snapshots import Inbox, Snapshot
 from velocity.py.levels import Consistency
 from velocity.py.restore import restore
@@ -34,10 +34,6 @@ NOTED = 1000  # entries after which it is stored that they held no eventual writ
 def merge_call(node: str, promise: int, groups: list[Any]) -> bytes:
     """What a node sends of its own writes, as a call of an entry."""
     return encoded({"method": MERGE, "args": [node, promise, groups]})
-
-
-def is_merge(call: bytes) -> bool:
-    return call.find(_MERGE, 0, 16) >= 0  # where each call has its method
 
 
 class State:
