@@ -28,7 +28,7 @@ from velocity.py.verify import verify
 
 WORK = "restore.tmp"  # in the new directory: where the database is made
 STATE = "restore.state"  # beside it, until all is done: which backup, which files move up
-CACHE = 64 << 20  # bytes
+CACHE = 128 << 20  # bytes
 
 Path = str | os.PathLike[str]
 Chain = list[tuple[str, BackupReader]]  # with their paths, for errors

@@ -119,6 +119,7 @@ struct vel_engine {
     pthread_cond_t flusher_wake, compactor_wake, preparer_wake, keeper_wake, room_wake;
     bool stop, flush_wanted, compaction_wanted, preparing_wanted, keeping_wanted;
     uint64_t passes_begun, passes_ended, rooms_made;  /* of compaction; wake_lock */
+    uint32_t room_wanted;               /* writers that wait for it; wake_lock */
     bool flusher_idle;                  /* it waits for a wake-up; commit_lock */
     bool spare_asked;                   /* the preparer is to make a slab region; commit_lock */
 

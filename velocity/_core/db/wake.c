@@ -39,8 +39,10 @@ bool background_wait_room(vel_engine *e, uint64_t *seen) {
     pthread_mutex_lock(&e->wake_lock);
     uint64_t pass = e->passes_begun + 1;  /* the first that knows of what is garbage by now */
     wake_locked(e, &e->compaction_wanted, &e->compactor_wake, e->compactor_runs);
+    e->room_wanted++;
     while (!e->stop && e->rooms_made == *seen && e->passes_ended < pass)
         pthread_cond_wait(&e->room_wake, &e->wake_lock);
+    e->room_wanted--;
     bool made = e->rooms_made != *seen;
     *seen = e->rooms_made;
     pthread_mutex_unlock(&e->wake_lock);

@@ -119,6 +119,8 @@ vel_status run_write_begin(run_writer *w, const vel_directory *in, uint64_t id, 
 /* Add a key. It must be greater than the key before, and have RUN_SLACK. */
 vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool comes,
                      vel_error *error);
+/* Add what has come or gone in the end, of a journal that is not empty; run_journal.c has it. */
+vel_status run_write_journal(run_writer *w, const vel_journal *j, vel_error *error);
 /* End the run, without syncing it. The caller gets one hold on *out. If no key was added, *out is
  * NULL and there is no file. */
 vel_status run_write_end(run_writer *w, vel_run **out, vel_error *error);

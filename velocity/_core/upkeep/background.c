@@ -13,6 +13,8 @@
 /* ns: the wall clock may be set; look again after this. */
 #define REAP_CHECK_MAX ((int64_t)1000000000)
 #define TRIM_AFTER ((int64_t)1000000000)  /* ns without a write */
+#define REST_MAX ((int64_t)250000000)     /* ns */
+#define REST_TIMES 8
 
 /* ns until the flusher has work: 0 now, -1 nothing to wait for. Says so in flusher_idle, under the
  * lock that writers hold. */
@@ -83,6 +85,19 @@ static void trim_columns(vel_engine *e, int64_t *looked) {
     *looked = now;
 }
 
+/* A small database that is written fast would be rewritten all the time. So the compactor rests
+ * after a pass that took so many ns, unless a whole segment is written meanwhile. */
+static void compactor_rest(vel_engine *e, int64_t took) {
+    uint64_t sealed = atomic_get_relaxed(&e->log.seal_count);
+    int64_t left = took < REST_MAX / REST_TIMES ? REST_TIMES * took : REST_MAX;
+    int64_t end = clock_monotonic_ns() + left;
+    pthread_mutex_lock(&e->wake_lock);
+    while (!e->stop && !e->room_wanted && atomic_get_relaxed(&e->log.seal_count) == sealed &&
+           (left = end - clock_monotonic_ns()) > 0)
+        cond_wait_ns(&e->compactor_wake, &e->wake_lock, left);
+    pthread_mutex_unlock(&e->wake_lock);
+}
+
 static void *compactor_main(void *argument) {
     vel_engine *e = argument;
     vel_error error;
@@ -97,8 +112,10 @@ static void *compactor_main(void *argument) {
         uint64_t given_back;
         bool again;
         do {
+            int64_t begun = clock_monotonic_ns();
             /* A failure's text is kept for health. */
             vel_status status = engine_compact(e, COMPACT_PAYING, &given_back, &error);
+            compactor_rest(e, clock_monotonic_ns() - begun);
             pthread_mutex_lock(&e->commit_lock);
             again = !status && given_back && compaction_pays(e) && !atomic_get_relaxed(&e->closing);
             pthread_mutex_unlock(&e->commit_lock);

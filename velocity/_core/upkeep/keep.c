@@ -1,7 +1,6 @@
 /* keep.c: see keep.h. The keeper's work; keep_list.c opens and closes. */
 #include "upkeep/keep.h"
 
-#include "base/radix.h"
 #include "db/parts.h"
 #include "db/shed.h"
 #include "db/wake.h"
@@ -9,7 +8,6 @@
 #include "upkeep/heat.h"
 
 #define LIST_WAIT ((int64_t)1000000000)  /* ns */
-#define STRINGS_AHEAD 8u                 /* are being fetched while one is written */
 
 static uint64_t journal_full = JOURNAL_FULL;
 
@@ -30,58 +28,18 @@ bool keep_is_due(const vel_engine *e) {
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-/* An item for each entry of a journal, with the address of its string. */
-static vel_status gather(const vel_journal *j, vel_buffer *items) {
-    _Static_assert(JOURNAL_SLACK >= RUN_SLACK && JOURNAL_SLACK >= STRING_SLACK, "read in place");
-    vel_status status = buffer_reserve(items, 2 * j->count * sizeof(radix_item));
-    if (status) return status;
-    radix_item *item = (radix_item *)(void *)items->data;
-    for (const journal_piece *piece = j->first; piece; piece = piece->next)
-        for (uint32_t at = 0; at < piece->used; at += 5 + load_u32(piece->bytes + at + 1))
-            *item++ = (radix_item){0, (uintptr_t)(piece->bytes + at + 1)};
-    return VEL_OK;
-}
-
-/* Write the keys that came or went in the end. */
-static vel_status write_sums(run_writer *w, const radix_item *items, size_t count,
-                             vel_error *error) {
-    vel_status status = VEL_OK;
-    for (size_t i = 0, next; i < count && !status; i = next) {
-        const uint8_t *string = radix_string(NULL, items[i].value);
-        uint32_t size = load_u32(string);
-        int sum = string[-1] ? 1 : -1;
-        for (next = i + 1; next < count; next++) {
-            if (next + STRINGS_AHEAD < count)
-                __builtin_prefetch(radix_string(NULL, items[next + STRINGS_AHEAD].value));
-            const uint8_t *other = radix_string(NULL, items[next].value);
-            if (load_u32(other) != size || run_keys_share(other + 4, size, string + 4, size) < size)
-                break;
-            sum += other[-1] ? 1 : -1;
-        }
-        vel_assert(sum >= -1 && sum <= 1);
-        if (sum) status = run_write(w, string + 4, size, sum > 0, error);
-    }
-    return status;
-}
-
 static uint64_t run_salt(const vel_engine *e, uint64_t id) {
     return xxh3_64(e->uuid, sizeof e->uuid, id ^ (uint64_t)clock_wall_ns());
 }
 
 static vel_status write_run(vel_engine *e, const vel_journal *j, vel_run **out, vel_error *error) {
-    vel_buffer items = {0};
     run_writer *w = calloc(1, sizeof *w);
+    if (!w) return VEL_E_NOMEM;
     uint64_t id = atomic_add_relaxed(&e->spaces.next_run, 1);
-    vel_status status = w ? gather(j, &items) : VEL_E_NOMEM;
-    if (!status) {
-        radix_item *all = (radix_item *)(void *)items.data;
-        radix_sort_strings(NULL, all, all + j->count, j->count);
-        status = run_write_begin(w, e->directory, id, run_salt(e, id), error);
-        if (!status) status = write_sums(w, all, j->count, error);
-        if (!status) status = run_write_end(w, out, error);
-        if (status) run_write_drop(w);
-    }
-    buffer_free(&items);
+    vel_status status = run_write_begin(w, e->directory, id, run_salt(e, id), error);
+    if (!status) status = run_write_journal(w, j, error);
+    if (!status) status = run_write_end(w, out, error);
+    if (status) run_write_drop(w);
     free(w);
     return status;
 }
