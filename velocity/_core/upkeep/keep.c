@@ -230,7 +230,7 @@ static uint64_t count_living(vel_engine *e) {
     uint64_t living = e->spaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
-        living += c->documents + c->ids.count;
+        living += c->ids.journal ? 2 * c->documents : c->documents;
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
             living += c->indexes->at[n]->tree.count;
     }
