@@ -59,8 +59,8 @@ demo: build
 cluster-demo: build $(VENV)/.cluster
 	$(PY) -m examples.cluster $(ARGS)
 
-# Each test in half of the storage modes that it is for; `make debug` takes all. Some tests wait for
-# processes most of the time: there is one worker more than processors.
+# Each test in half of the storage modes that it is for, and not the longest; `make debug` takes all.
+# Some tests wait for processes most of the time: there is one worker more than processors.
 test: build $(VENV)/.test
 	$(PYTEST) -n $(shell expr $(JOBS) + 1) --modes=some $(ARGS)
 

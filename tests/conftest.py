@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import gc
 import os
 import re
 import shutil
@@ -60,7 +61,7 @@ def pytest_addoption(parser):
                               *(level + how for how in ("", "-client") for level in ("strong", "quorum", "eventual"))],
                      help="what databases the tests of tests/api are given")
     parser.addoption("--modes", choices=["some", "all"], default="all",
-                     help="half of the storage modes that a test is for, others for each test; or all")
+                     help="half of the storage modes that a test is for, without the longest tests; or all")
     group.addoption("--damage", choices=["some", "all"], default="some", help="in test_every_bit.py")
 
 
@@ -81,6 +82,22 @@ def import_numpy_unwatched():
 MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
 
 
+# Parts of the names of the longest tests: they run with --modes=all alone.
+LONG = (
+    "test_every_bit[closed",
+    "test_every_length[closed",
+    "test_btree_model.py::TestSharedPrefixes",
+    "test_life_cycle_model.py",
+    "test_long_queue.py",
+    "test_beside_writes_and_claims",
+    "test_clients_count_while_nodes_fail",
+    "test_a_cluster_is_upgraded_node_by_node",
+    "test_typed_handles[pyright]",
+    "test_streams_that_are_full_or_closed_or_ascii",
+    "test_kills_at_any_time",
+)
+
+
 def mode_of(item):
     """The storage mode that its parameters name; None: it has none, or one for good."""
     parameters = item.callspec.id if hasattr(item, "callspec") else ""
@@ -97,6 +114,7 @@ def leave_out_modes(config, items):
         own = sorted(modes[item.function] - {None})
         first = crc32(item.originalname.encode()) % 2 if len(own) > 1 else 0
         stays = mode_of(item) is None or mode_of(item) in own[first::2]
+        stays = stays and not any(part in item.nodeid for part in LONG)
         (kept if stays else left_out).append(item)
     config.hook.pytest_deselected(items=left_out)
     items[:] = kept
@@ -115,6 +133,10 @@ def pytest_collection_modifyitems(config, items):
             levels.mark_what_cannot_be(items, handles)
         if handles not in levels.LEVELS:
             served.mark_what_cannot_be(items)
+
+
+def pytest_collection_finish():
+    gc.freeze()  # else each full collection goes through the objects of all tests
 
 
 @pytest.hookimpl(wrapper=True)
