@@ -204,10 +204,10 @@ def test_at_the_memory_limit_scans_go_on(tmp_path):
     store.finish()
 
 
-def without_runs(store):
-    """The database opened from its log alone, so that a scan has to build the tree."""
+def without_ids(store):
+    """The database once its runs have lost the ids, so that a scan has to build the tree."""
     store.close()
-    (store.path / "RUNS").unlink()
+    Store("memory-first", store.path).open(max_memory=2**30).close()
     return store.open(cache_size=1)
 
 
@@ -215,12 +215,12 @@ def test_what_is_deleted_while_the_builder_reads_the_disk_stays_deleted(bounded)
     db = bounded.open(cache_size=1)
     users = db.create_collection("users")
     users.put_many((f"u{n:04}", {"data": bytes(2000)}) for n in range(1500))
-    users = without_runs(bounded)["users"]
+    users = without_ids(bounded)["users"]
     ids, reads = [f"u{n:04}" for n in range(1500)], 0
 
     def watch(point, path, to, done, sys_errno):
         nonlocal reads
-        reads += point == "read" and not done
+        reads += point == "read" and not done and path.endswith(".seg")
         if reads == 2:  # one piece of the log was read, with documents that are deleted now
             reads += 1
             thread = threading.Thread(target=users.delete_many, args=[ids])
@@ -240,7 +240,7 @@ def test_building_leaves_the_cache_as_it_is(bounded):
     db = bounded.open(cache_size=1)
     users = db.create_collection("users")
     users.put_many((f"u{n:05}", {"n": n, "data": bytes(500)}) for n in range(10_000))
-    db = without_runs(bounded)
+    db = without_ids(bounded)
     users = db["users"]
     hot = [f"u{n:05}" for n in range(0, 10_000, 50)]
     for _ in range(3):

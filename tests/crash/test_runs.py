@@ -330,9 +330,14 @@ def test_a_kill_just_after_segments_were_replaced(durable):
         check(db["jobs"], expected)
 
 
-def test_the_very_first_scan_builds_nothing(durable):
+@pytest.mark.parametrize("listed", [True, False])
+def test_the_very_first_scan_builds_nothing(durable, listed):
     with durable.open() as db:
-        db.create_collection("jobs").put_many((f"job{n:05}", {}) for n in range(20_000))
+        db.create_collection("jobs")
+    with durable.open() as db:
+        db["jobs"].put_many((f"job{n:05}", {}) for n in range(20_000))
+    if not listed:
+        (durable.path / "RUNS").unlink()
     with durable.open() as db:
         db["jobs"].delete("job00001")
         db["jobs"].put("job", {})

@@ -97,6 +97,7 @@ NEVER = {
     "test_the_ids_are_built_again_after_a_failed_sync": DISK,
     "test_a_write_that_is_taken_back_brings_its_list_back": DISK,
     "test_what_is_deleted_while_the_builder_reads_the_disk_stays_deleted": CORE,
+    "test_building_leaves_the_cache_as_it_is": DIRECTORY,
     "test_a_search_that_finds_no_room_for_its_index": DISK,
     "test_a_slow_open": "each part of a node says how long it took",
     "test_a_fork_is_refused": "a fork of a node is told that by its calls",
@@ -135,7 +136,6 @@ SENT = "counts on which documents are in memory, and a node reads those that it 
 NOTED = {
     "test_what_was_deleted_takes_no_room": NOTES,
     "test_space_comes_back_by_itself": NOTES,
-    "test_building_leaves_the_cache_as_it_is": SENT,
     "test_what_is_written_again_stays": SENT,
     "test_a_full_scan_does_not_flush_the_hot_set": SENT,
     "test_index_building.py": SENT,

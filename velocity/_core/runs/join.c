@@ -89,13 +89,10 @@ bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max
            pages + r->at[first - 1]->info.pages <= pages_max)
         pages += r->at[--first]->info.pages;
     bool pays = r->count - first >= JOINED_MIN || (most_went && !first);
-    if (!pays) {
-        first = first_sought(r, busy, pages_max);
-        pays = first < r->count;
-    }
-    *out = (runs_choice){first, r->count, first < r->count ? r->at[first]->info.id : 0};
+    if (!pays) first = first_sought(r, busy, pages_max);
+    *out = (runs_choice){first, r->count, first < r->count ? r->at[first]->info.id : 0, !pays};
     pthread_mutex_unlock(&r->lock);
-    return pays;
+    return out->from < out->to;
 }
 
 static vel_status join(sum_cursor *c, bool oldest, const runs_asks *asks, run_writer *w,

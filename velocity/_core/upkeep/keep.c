@@ -264,6 +264,8 @@ bool keep_join(vel_engine *e, uint32_t busy, uint64_t pages_max) {
         status = runs_join(&s->runs, e->directory, &j.choice, id, run_salt(e, id), &asks, &error);
     free(j.spaces);
     if (!status || status == VEL_E_CLOSED) return !status;
+    atomic_set_relaxed(&s->runs.seeks, 0);
+    if (j.choice.sought && file_met_full_disk(&error)) return false;  /* the runs do as they are */
     pthread_mutex_lock(&e->commit_lock);
     note_lost(e, &error);
     pthread_mutex_unlock(&e->commit_lock);

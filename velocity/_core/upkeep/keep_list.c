@@ -178,7 +178,10 @@ static vel_status take_maps(vel_engine *e) {
     vel_status status = VEL_OK;
     s->next = l->next_space;
     s->next_run = l->next_run;
-    for (uint32_t i = 0; i < e->collection_count; i++) map_begin(e, e->collections[i]);
+    for (uint32_t i = 0; i < e->collection_count; i++) {  /* some may be newer than the list */
+        map_begin(e, e->collections[i]);
+        if (ids_noted(e->collections[i])) spaces_add(e, &e->collections[i]->ids);
+    }
     for (uint32_t i = 0; i < l->tree_count && !status; i++) {
         const listed_tree *x = &l->trees[i];
         if (x->definition == LISTED_EXPIRIES) {
@@ -188,6 +191,7 @@ static vel_status take_maps(vel_engine *e) {
         } else if (x->definition == LISTED_MAP) {
             vel_collection *c = catalog_by_id(e, x->collection);
             c->map = x->space;
+            ids_close(c);  /* until take_ids */
             c->documents = x->count;
             status = parts_open(e, c, x->count);
         }

@@ -7,6 +7,7 @@
 #include "db/parts.h"
 #include "upkeep/keep.h"
 #include "upkeep/tail.h"
+#include "write/ids.h"
 
 #define PREFETCH_DISTANCE 12
 
@@ -44,6 +45,8 @@ static vel_status restore_document(recovery *r, vel_segment *s, vel_collection *
     s->live_bytes += block_bytes(header);
     s->live_count++;
     map_note(e, c, x->hash, header, true);
+    if (ids_noted(c))
+        journal_add(c->ids.journal, c->ids.space, record_id(record), record_id_size(record), true);
     if (x->expiry) {
         e->expiry.live++;
         expiry_push(&e->expiry, x->expiry, c->id, x->hash);

@@ -4,8 +4,8 @@
  * them in order, and the scan makes a tree of one gap. From then on writers keep the tree.
  *
  * Where the runs lack the ids, the first scan builds the tree from the documents, while writes go
- * on. That is so without a directory, with max_memory, in an older database, and after a failed
- * sync has undone writes.
+ * on. That is so without a directory, with max_memory, after damage to the runs, and after a
+ * failed sync has undone writes.
  *
  * Threads: commit_lock guards the tree, also for readers, who hold it for a slice of ids. A builder
  * holds the collection's ids_lock, which comes before commit_lock, and takes commit_lock for a few
