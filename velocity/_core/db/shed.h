@@ -13,10 +13,14 @@
 
 #define SHED_SHARE 4u  /* of the cache's budget */
 
+/* Bytes in use. Retired blocks go by themselves. */
+VEL_INLINE uint64_t shed_used(const vel_engine *e) {
+    return e->slab.used + e->slab.charged - e->limbo.bytes;
+}
 /* Requires: the caller needs nothing that it has brought in, and no batch is being applied. */
 VEL_INLINE void shed(vel_engine *e) {
     engine_requires_lock(e);
-    if (vel_unlikely(e->slab.used + e->slab.charged > e->spaces.shed_at)) e->spaces.give_back(e);
+    if (vel_unlikely(shed_used(e) > e->spaces.shed_at)) e->spaces.give_back(e);
 }
 /* Let the next call of shed look, whether memory has grown or not. */
 VEL_INLINE void shed_soon(vel_engine *e) {

@@ -23,9 +23,7 @@ typedef struct {
 } survey;
 
 static int64_t excess(const survey *s) {
-    const vel_engine *e = s->e;
-    uint64_t passing = e->limbo.bytes + spaces_sorted_memory(&e->spaces);
-    return (int64_t)(e->slab.used + e->slab.charged - passing - s->limit);
+    return (int64_t)(shed_used(s->e) - spaces_sorted_memory(&s->e->spaces) - s->limit);
 }
 
 static bool leaves(survey *s, uint64_t bytes) {
@@ -87,5 +85,5 @@ void keep_give_back(vel_engine *e) {
         survey_all(&s);
     }
     if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_leave(e)) repack(e, step);
-    e->spaces.shed_at = e->slab.used + e->slab.charged + step;
+    e->spaces.shed_at = shed_used(e) + step;
 }
