@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+from velocity import connect
+
 START = """
 import asyncio, os, shutil, sys, tempfile, threading
 import velocity
@@ -136,6 +138,56 @@ def test_the_process_ends_when_the_main_thread_fails_while_another_watches(name,
     assert done.returncode == 1
     assert "ZeroDivisionError" in done.stderr
     assert done.stderr.count("Traceback") == 1, done.stderr
+
+
+def test_a_client_in_the_same_process_ends_quietly_too(tmp_path):
+    program = """
+users = velocity.connect(*velocity.serve(db, "127.0.0.1:0").addresses)["users"]
+work(False, watches)
+1 / 0
+"""
+    done = run(program, tmp_path / "d")
+    assert done.returncode == 1
+    assert done.stderr.count("Traceback") == 1, done.stderr
+
+
+def test_others_go_on_watching_while_a_process_whose_main_thread_has_failed_serves_them(tmp_path):
+    program = """
+def goes_on(begun):
+    begun.set()
+    threading.main_thread().join()
+    print(*server.addresses, flush=True)
+    sys.stdin.read()
+
+server = velocity.serve(db, "127.0.0.1:0")
+work(False, goes_on)
+1 / 0
+"""
+    command = [sys.executable, "-c", START + program, str(tmp_path / "d")]
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen(command, text=True, **pipes) as owner:
+        with connect(owner.stdout.readline().strip()) as db, db["users"].watch() as changes:
+            assert changes.next(timeout=0) is None
+            db["users"].put("late", {})
+            assert changes.next().id == "late"
+        owner.communicate()
+    assert owner.returncode == 1
+
+
+def test_after_sys_exit_a_watch_goes_on_as_all_threads_do(tmp_path):
+    program = """
+def goes_on(begun):
+    with users.watch() as changes:
+        begun.set()
+        threading.main_thread().join()
+        assert changes.next(timeout=0) is None
+        users.put("late", {})
+        print(next(changes).id)
+work(False, goes_on)
+sys.exit(3)
+"""
+    done = run(program, tmp_path / "d")
+    assert (done.returncode, done.stdout, done.stderr) == (3, "late\n", "")
 
 
 def test_a_failure_at_exit_that_loses_something_is_told(tmp_path):

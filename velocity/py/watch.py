@@ -1,8 +1,8 @@
 """Watching a collection: its changes one by one, in the order in which they were made.
 
 A watch holds a place in the log, not what is still to come. Any number of threads may use it: one
-at a time reads, and each event is given to the first that takes it. Who waits says after which
-sequence it found nothing, so it cannot miss what another thread reads meanwhile.
+at a time reads, and each event is given to the first that takes it. A thread that waits names the
+sequence up to which it found nothing, so it cannot miss what another thread reads meanwhile.
 
 An interrupt (an exception from a signal handler) loses no event. It can come after any call, so an
 event is taken by the step of a `for` loop, and returned without a call in between.
@@ -51,6 +51,8 @@ class Watch(Iterator[ChangeEvent]):
 
     Close it, or use it in a `with` block.
     """
+
+    _ends_with_main_thread = True  # when that fails; else the process would wait for ever
 
     def __init__(
         self,
@@ -110,7 +112,8 @@ class Watch(Iterator[ChangeEvent]):
         """
         sequence = self._read_on()
         if sequence is not None:
-            check_main_thread()
+            if self._ends_with_main_thread:
+                check_main_thread()
             left = SLICE if deadline is None else deadline - time.monotonic()
             if left <= 0:
                 return False
@@ -127,7 +130,7 @@ class Watch(Iterator[ChangeEvent]):
             return sequence
 
     def close(self) -> None:
-        """End it, also a wait in another thread. Idempotent."""
+        """End the watch, also while another thread waits in it. Idempotent."""
         self._closed = True
         self._reader.stop()
 

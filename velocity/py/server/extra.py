@@ -26,6 +26,12 @@ WAIT_MOST = 1.0  # seconds that a client may have a thread wait for changes
 Place = tuple[int, int | None]  # a sequence, and a position in its batch or None for all of it
 
 
+class ServedWatch(Watch):
+    """A client's watch. It keeps no process from ending, so it goes on as long as this one does."""
+
+    _ends_with_main_thread = False
+
+
 class Session:
     """What one connection has open."""
 
@@ -161,7 +167,7 @@ def _changes(
         if type(since) is tuple:
             sequence, position = since
             since = sequence if position is None else ChangeEvent("update", "", None, 0, *since)
-        session.watch, session.watched = Watch(collection, filter, since), collection
+        session.watch, session.watched = ServedWatch(collection, filter, since), collection
     watch = session.watch
     first = watch.next(min(float(seconds), WAIT_MOST))
     events = [] if first is None else [first, *watch._events]
