@@ -55,7 +55,8 @@ class HistoryLostError(VelocityError):
 
 
 class UnavailableError(VelocityError):
-    """No quorum or no leader within the timeout. `outcome`: "not-applied" or "unknown"."""
+    """No server, quorum or leader answered within the timeout. `outcome`: "not-applied" or
+    "unknown"."""
 
     def __init__(self, message: str, outcome: str = "unknown") -> None:
         super().__init__(message)

@@ -20,7 +20,7 @@ TEXT_MAX = 500  # characters of a filter
 
 
 def calls_of(engines: Iterable[Engine]) -> dict[str, dict[str, Any]]:
-    """The calls to these engines, which are counted from the first time on that this is asked."""
+    """The calls to these engines. Counting begins with the first call of this function."""
     found: dict[str, dict[str, Any]] = {}
     for engine in engines:
         watch_calls(engine)

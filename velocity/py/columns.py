@@ -31,7 +31,7 @@ class Columns(ColumnsBase):
 
         int64, float64 (also of ints and floats mixed), bool, datetime64[us] (UTC), fixed-width
         strings, else Python objects; a masked array where the path leads to nothing or None. The
-        path `_id` stands for the ids. Needs numpy. Raises QueryError for what is no path.
+        path `_id` stands for the ids. Needs numpy. Raises QueryError for an invalid path.
         """
         numpy = needed("numpy", "numpy")
         paths = checked_paths("path", [path])
@@ -88,10 +88,10 @@ class Columns(ColumnsBase):
         """Insert or replace a document for each row of a table; returns how many.
 
         data: anything that gives an Arrow stream: a pyarrow, polars or pandas table, the result of
-        a DuckDB query. id_field: the column with the ids, texts or whole numbers; it is a field as
-        well, but for `_id`. timezone: of times whose column names none, "UTC" or an offset such as
-        "+02:00". Rows are stored some thousand at a time. Raises SchemaError for what cannot be
-        stored, with the row; those before it may be stored.
+        a DuckDB query. id_field: the column with the ids, texts or whole numbers; it is stored as a
+        field, too, unless it is `_id`. timezone: of times whose column names none, "UTC" or an
+        offset such as "+02:00". Rows are stored some thousand at a time. Raises SchemaError for
+        what cannot be stored, with the row; those before it may be stored.
         """
         if not isinstance(id_field, str):
             raise SchemaError(f"id_field: a str is wanted, not {type(id_field).__name__}")
@@ -109,7 +109,7 @@ class Columns(ColumnsBase):
         return put_rows(self, stream(), id_field, id_field != ID, _east_us(timezone))
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
-        """All documents as an Arrow stream, for what reads the Arrow PyCapsule interface."""
+        """All documents as an Arrow stream, for readers of the Arrow PyCapsule interface."""
         return self.to_arrow().__arrow_c_stream__(requested_schema)
 
 

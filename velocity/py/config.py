@@ -174,7 +174,8 @@ class Config:
     timeout: seconds that a call waits for another process when share is on.
     default: takes a value that no document can hold, and returns one that can, as in json.dumps.
     tracing: calls make spans of OpenTelemetry.
-    slow_query: seconds; queries that take as long are logged and kept for slow_queries().
+    slow_query: seconds; queries that take at least this long are logged and kept for
+        slow_queries().
     """
 
     # New ones come last: programs match a Config by position.

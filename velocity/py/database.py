@@ -150,8 +150,8 @@ class VelocityDB(Watched):
         return self._engine.closed
 
     def close(self) -> None:
-        """Close this handle. With the last one of a directory, what is outstanding is written to
-        disk and the directory let go. Idempotent."""
+        """Close this handle. Closing the last handle of a directory syncs all writes and releases
+        the directory. Idempotent."""
         for server in list(self._servers):
             server.close()
         end_daemons_quietly()
@@ -176,8 +176,8 @@ class VelocityDB(Watched):
     ) -> Collection:
         """Make a collection. Raises DuplicateKeyError when it exists, unless if_not_exists.
 
-        schema: what its documents must be like, a Schema or its dict; one that exists must have
-        the same (SchemaError).
+        schema: what its documents must be like, a Schema or its dict. An existing collection must
+        have the same schema (SchemaError).
         """
         wanted = None if schema is None else schema_of(schema)
         level = self.config.default_consistency
@@ -248,7 +248,8 @@ class VelocityDB(Watched):
     _ipython_key_completions_ = list_collections
 
     def batch(self, operations: Iterable[BatchOperation]) -> list[int]:
-        """Apply all operations or none; each one's version (a delete: 1 if it was there)."""
+        """Apply all operations or none. Returns the new version of each; for a delete, 1 if the
+        document was there."""
         return apply_batch(self, operations)
 
     def transaction(self) -> Transaction:
@@ -295,7 +296,7 @@ class VelocityDB(Watched):
 
     @property
     def cluster(self) -> Cluster:
-        """The nodes that are one database. Raises ConfigError where there is one process only."""
+        """The cluster that this node belongs to. Raises ConfigError if there is none."""
         raise ConfigError("this database is no node of a cluster: cluster=ClusterConfig(...)")
 
     def flush(self) -> None:
@@ -303,8 +304,9 @@ class VelocityDB(Watched):
         self._engine.flush()
 
     def refresh(self, timeout: float = 5.0) -> None:
-        """With read_only: return when all that any process had written before is seen here. Raises
-        UnavailableError when that takes longer than timeout seconds. Elsewhere it does nothing."""
+        """With read_only: wait until this handle sees everything that any process has written so
+        far. Raises UnavailableError when that takes longer than timeout seconds. Elsewhere it does
+        nothing."""
         follow_now(self._engine, seconds_setting("timeout", timeout))
 
     @property
@@ -314,7 +316,8 @@ class VelocityDB(Watched):
         return directory_owner(self._engine)[0]
 
     def compact(self) -> int:
-        """Rewrite all that holds garbage now; bytes given back. It happens by itself, too."""
+        """Rewrite all files that hold garbage now. Returns the bytes given back. Compaction also
+        runs by itself."""
         return self._engine.compact()
 
     def backup(

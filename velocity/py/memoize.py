@@ -1,8 +1,8 @@
 """db.memoize: keeps the results of a function in a collection, under its arguments.
 
 An id is the arguments' text when all are plain values, else a digest of them pickled: only written,
-never read. So 1, 1.0 and True differ, as do a list and a tuple. Who finds no result takes the
-turn for its id, and others that want the same wait for the end of it.
+never read. So 1, 1.0 and True differ, as do a list and a tuple. A caller that finds no result takes
+the turn for its id. Others that want the same result wait until that turn ends.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ Chain = list[tuple[str, BackupReader]]  # with their paths, for errors
 def restore(
     backups: Path | Iterable[Path], data_dir: Path, *, progress: Progress | None = None
 ) -> int:
-    """Make a database of a backup, or of one and those that go on from it, in their order.
+    """Make a database from a backup, or from a chain of backups in their order.
 
     data_dir: must be empty or absent. A restore that was killed can be run again. Everything is
     checked before it returns the count of documents. Raises BackupError when the backups do not

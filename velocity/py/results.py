@@ -50,7 +50,7 @@ class TransactResult:
 
 
 class Level(Enum):
-    """How bad it is what a check has found, as logging has it."""
+    """How serious the finding of a check is, as a level of logging."""
 
     OK = logging.INFO
     WARNING = logging.WARNING
@@ -64,8 +64,8 @@ def level_of(text: str) -> Level:
 
 @dataclass(frozen=True)
 class Health:
-    """ok: nothing is wrong. checks: each check's name and "ok", perhaps with a remark, "warning: "
-    and what will go wrong unless somebody acts, or what is wrong."""
+    """ok: nothing is wrong. checks: a text for each check's name. It is "ok", perhaps with a
+    remark; or "warning: " and what will go wrong unless somebody acts; or what is wrong."""
 
     ok: bool
     checks: dict[str, str]
@@ -87,8 +87,8 @@ class VerifyReport:
 
 @dataclass(frozen=True)
 class RepairReport:
-    """ok: nothing is lost. documents: how many the new database has. lost: the id of a document, or
-    a file and a range of its bytes, each."""
+    """ok: nothing is lost. documents: how many the new database has. lost: one text for each loss,
+    which names a document or a range of a file's bytes."""
 
     ok: bool
     documents: int

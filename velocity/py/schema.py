@@ -1,7 +1,7 @@
 """Schema, Field and FieldType: what the documents of a collection must be like.
 
 A schema is made by add_field, from_dataclass or from_dict. create_collection and evolve store a
-copy of it. The check itself is in the core (_core/schema.c).
+copy of it. The check itself is in the core (value/schema.h).
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ class Schema:
         """Add a field; returns the schema, so that calls can follow one another.
 
         required: a document must have it, and not None. default: what a document that is inserted
-        without it gets. Raises SchemaError for what cannot be.
+        without it gets. Raises SchemaError for a wrong definition.
         """
         kind = _field_type(name, type)
         field = Field(name, kind, required, default, indexed, unique, fulltext)

@@ -20,11 +20,11 @@ def serve(
 ) -> Server:
     """Let other processes use an open database: they call `velocity.connect` with an address.
 
-    addresses: HOST:PORT (port 0: any that is free) or unix:PATH. The result has them, and `close`;
-    closing the database ends it, too. Who reaches an address may read and write everything. A unix
-    socket has the owner and the mode of its directory. tls: for HOST:PORT, both sides show
-    certificates; beyond this machine it is needed, unless insecure=True is said. Raises
-    ConfigError, and StorageError when an address is taken.
+    addresses: HOST:PORT (port 0: any that is free) or unix:PATH. The server that is returned has
+    `addresses` and `close`. Closing the database ends it, too. Whoever reaches an address may read
+    and write everything. A unix socket has the owner and the mode of its directory. tls: for
+    HOST:PORT, both sides show certificates; beyond this machine it is needed, unless insecure=True
+    is said. Raises ConfigError, and StorageError when an address is taken.
     """
     from velocity.py.server.serving import Server  # it needs much that others do without
 

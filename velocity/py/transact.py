@@ -27,7 +27,7 @@ def transact(
     then: Iterable[BatchOperation],
     otherwise: Iterable[BatchOperation],
 ) -> TransactResult:
-    """Run `then` when every comparison holds, else `otherwise`; again when another interferes."""
+    """Run `then` when every comparison holds, else `otherwise`. Retries after a conflict."""
     if not isinstance(compare, Iterable):
         raise QueryError(f"compare: an iterable is wanted, not {type(compare).__name__}")
     conditions = [_condition(item, position) for position, item in enumerate(compare)]

@@ -79,14 +79,14 @@ class Watched:
     def calls(self) -> dict[str, dict[str, Any]]:
         """How often the database was called, by kind of call, and how long that took.
 
-        They are counted from the first time on that this or metrics() is asked. "count" has all of
-        them. "seconds" together and "times" are of those that were timed: how many took at most
-        256 ns, 512 ns and so on, each twice the one before. "sync" has the syncs of the log.
+        Counting begins with the first call of this method or of metrics(). "count" has all calls.
+        "seconds" and "times" cover those that were timed: their sum, and how many took at most 256
+        ns, 512 ns and so on, doubling. "sync" has the syncs of the log.
         """
         return calls_of(self._all_engines())
 
     def slow_queries(self) -> list[dict[str, Any]]:
-        """The last queries that took as long as the setting slow_query, the newest first."""
+        """The last queries that took at least `slow_query` seconds, the newest first."""
         found = [each for engine in self._all_engines() for each in engine.root.slow]
         return sorted(found, key=operator.itemgetter("time"), reverse=True)[:SLOW_KEPT]
 

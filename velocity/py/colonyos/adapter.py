@@ -71,6 +71,7 @@ class ColonyOSAdapter(
     """ColonyOS's database interface on VelocityDB.
 
     Takes a Config, or an open VelocityDB, which close() leaves open; a context manager. Any thread
-    may call any method; each is one atomic step. What it raises is a VelocityError: SchemaError for
-    an argument of the wrong type, DatabaseClosedError after close(), and what its text names.
+    may call any method; each is one atomic step. A method raises only VelocityErrors: SchemaError
+    for an argument of the wrong type, DatabaseClosedError after close(), and those that its
+    docstring names.
     """

@@ -1,7 +1,8 @@
 """Attributes: values under a key that belong to a process.
 
 Their state follows their process's without being written: the process notes when (in the sequence
-of the database) its state was last set. What was set later counts, that or the attribute's own.
+of the database) its state was last set. Of the process's state and the attribute's own, the one
+that was set later counts.
 """
 
 from __future__ import annotations

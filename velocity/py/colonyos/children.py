@@ -24,7 +24,7 @@ class Children(Store):
         self, process_graph_id: str, parent_process_id: str, child_process_id: str,
         process: Process, executor_id: str, insert: bool = False,
     ) -> Process:  # fmt: skip
-        """Add a process to a graph, to wait for one that this executor runs; as it is stored.
+        """Add a process to a graph, to wait for one that this executor runs. Returns it as stored.
 
         child_process_id: a process that waits and shall wait for the new one, too; "" for none.
         insert: the new process comes between the parent and all of its children, which wait for it

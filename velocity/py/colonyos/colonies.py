@@ -1,6 +1,6 @@
 """Colonies, unique by name, and the removal of one with all that belongs to it.
 
-Their ids are not unique: what is read by an id is the oldest.
+Their ids are not unique: a read by id returns the oldest.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Cron expressions: when a moment comes next that six fields describe, as robfig/cron has it.
+"""Cron expressions: finds the next moment that six fields describe, as robfig/cron does.
 
 Fields tell of the clock on the wall in the expression's zone, and a moment matches if that clock
 shows what they allow. So what the clock skips in spring does not happen, and what it shows twice
@@ -56,8 +56,8 @@ def next_match(expression: str, now: datetime) -> datetime:
     """The first moment after now, on a whole second, that matches; in UTC.
 
     now's time zone is the expression's unless that begins with TZ=Zone or CRON_TZ=Zone. ZERO_TIME
-    if there is none to the end of the fifth year from now's. Raises QueryError for an expression
-    that is none, SchemaError for a naive time.
+    if there is none to the end of the fifth year from now's. Raises QueryError for an invalid
+    expression, SchemaError for a naive time.
     """
     if not isinstance(expression, str):
         raise QueryError(f"cron expression: wants text, not {type(expression).__name__}")

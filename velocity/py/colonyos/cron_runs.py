@@ -29,12 +29,12 @@ class CronRuns(Store):
     """The server's steps with crons."""
 
     def run_crons(self, now: datetime | None = None) -> list[ProcessGraph]:
-        """Start the crons whose time has come, to be called about once a second; what was started.
+        """Start the crons whose time has come, and return what was started. Call it once a second.
 
         The first look at a cron only sets its nextrun. now: an aware time, None: the clock's; its
         zone is that of expressions that name none. Any number may call it at once. A cron that
-        fails, such as by a bad expression or workflowspec, stays as it is and is no hindrance to
-        the others; the first such error is raised after all had their turn.
+        fails, such as by a bad expression or workflowspec, stays as it is and does not stop the
+        others. The first such error is raised after all had their turn.
         """
         data = self._data
         moment = clock() if now is None else now

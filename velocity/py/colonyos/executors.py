@@ -1,7 +1,7 @@
 """Executors: who runs processes, unique by name in their colony.
 
 One that was removed keeps its record as UNREGISTERED, until one of its name comes back. Their ids
-are not unique: what is read by an id is the oldest, what is changed by one is all that have it.
+are not unique: a read by id returns the oldest, and a change by id changes all that have it.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ class Executors(Store):
     """Executors of colonies, which need not exist."""
 
     def add_executor(self, executor: Executor) -> None:
-        """Add an executor, or register one again whose name's holder is UNREGISTERED.
+        """Add an executor, or register it again if the one of its name is UNREGISTERED.
 
-        It is stored as PENDING, commissioned now, whatever the object says, which gets a new
-        executorid if its own is empty. Registered again it takes the place of the old one and keeps
-        that one's requirefuncreg. Of many at once one succeeds.
-        Raises SchemaError, and DuplicateKeyError when the colony has an executor of that name.
+        It is stored as PENDING, commissioned now, whatever the object says. An empty executorid
+        gets a new one, on the object, too. Registered again it takes the place of the old one and
+        keeps that one's requirefuncreg. Of many callers at once, one succeeds. Raises SchemaError,
+        and DuplicateKeyError when the colony has an executor of that name.
         """
         data = self._data
         checked(executor, Executor, "executor")

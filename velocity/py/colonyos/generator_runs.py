@@ -47,11 +47,11 @@ class GeneratorRuns(Store):
         self._atomically(pack)
 
     def run_generators(self, now: datetime | None = None) -> list[ProcessGraph]:
-        """Submit the workflows that are due, to be called about once a second; those submitted.
+        """Submit the workflows that are due, and return them. Call it about once a second.
 
         now: an aware time, None: the clock's. Any number may call it at once. A generator that
-        fails, such as by a bad workflowspec, keeps its arguments and is no hindrance to the others;
-        the first such error is raised after all had their turn.
+        fails, such as by a bad workflowspec, keeps its arguments and does not stop the others. The
+        first such error is raised after all had their turn.
         """
         data = self._data
         moment = clock() if now is None else utc(now, "now")

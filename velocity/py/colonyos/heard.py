@@ -37,7 +37,7 @@ class Heard:
     def hear(self, data: Data, process: Document | None) -> None:
         """Note that the executor asked: it got this process, or none.
 
-        What cannot be written is no reason to keep the process from it: the next write says why.
+        The executor gets the process even if this cannot be written. The next write says why.
         """
         self.process = process
         self.moment = moment = time_ns()

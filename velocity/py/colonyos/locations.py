@@ -1,7 +1,7 @@
 """Locations: where executors run, unique by name in their colony.
 
-Their ids are not unique: what is read by an id is the oldest, what is removed by one is all that
-have it.
+Their ids are not unique: a read by id returns the oldest, and a removal by id removes all that have
+it.
 """
 
 from __future__ import annotations

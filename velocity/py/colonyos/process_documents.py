@@ -2,9 +2,9 @@
 
 What is free-form (input, output) or only read as a whole (gpu, fs) is JSON text in a field of the
 document, "" where it is empty; so are arguments that a document could not hold as they are. Amounts
-of resources are numbers. Of the specification what is asked for by a field stands beside the
-process's own fields, the rest in the objects `spec` and `conditions`. `env` is not stored with it:
-it is what the process's ENV attributes say.
+of resources are numbers. The fields of the specification that queries use stand beside the
+process's own. The rest is in the objects `spec` and `conditions`. `env` is not stored with it: it
+is what the process's ENV attributes say.
 """
 
 from __future__ import annotations

@@ -70,7 +70,7 @@ class ProcessFinders(Store):
     ) -> list[Process]:
         """A colony's WAITING processes in queue order, those that wait for parents included.
 
-        Of the filters one applies: executor_type if it is not "", else initiator (the
+        Only one filter applies: executor_type if it is not "", else initiator (the
         initiatorname), else label (spec.label). Raises QueryError for a count below 0.
         """
         return _listed(self._data, WAITING, colony_name, executor_type, label, initiator, count)

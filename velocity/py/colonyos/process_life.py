@@ -84,7 +84,7 @@ class ProcessLife(Store):
         return durations(present(found, process_id)[0], moment)
 
     def mark_failed(self, process_id: str, errs: list[str]) -> None:
-        """The process has come to nothing, for these reasons: FAILED, ended now.
+        """The process has failed, for these reasons: FAILED, ended now.
 
         It may have been WAITING. Raises NotFoundError, and ProcessStateError when it is SUCCESS,
         FAILED or CANCELLED.

@@ -1,4 +1,4 @@
-"""Retention: what has done its work and is old goes."""
+"""Retention: removes what has finished its work and is old."""
 
 from __future__ import annotations
 

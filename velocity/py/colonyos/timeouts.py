@@ -1,9 +1,9 @@
 """Processes that ran or waited for too long: the server looks for them once a second.
 
-What is due comes from indexes, so that a look costs next to nothing while nothing is. The deadline
-of what an executor has claimed is its start and its longest time together, which no index has: of
-each such time in use the index `exectime` shows the process that has run the longest. Where very
-many times are in use, one query groups the processes by them.
+Indexes give the processes that are due, so a look costs next to nothing while there are none. A
+claimed process ends at its start plus its maxexectime, and no index has that sum. So for each
+maxexectime in use, the index `exectime` gives the process that has run the longest. Where very many
+times are in use, one query groups the processes by them.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class Timeouts(Workflows):
         return len(self.time_out_processes(now))
 
     def time_out_processes(self, now: datetime | None = None) -> list[Process]:
-        """Fail or requeue what is past its deadline; these processes, as they are after it.
+        """Fail or requeue the processes that are past their deadline, and return them.
 
         A RUNNING process past execdeadline is failed when it has been tried maxretries times
         (never if that is -1), else it goes back to the queue, a retry; not if its maxexectime is -1

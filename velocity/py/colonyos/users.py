@@ -1,7 +1,7 @@
 """Users: the people of a colony, unique by name in it.
 
-Their ids are not unique: what is read by an id is the oldest, what is changed or removed by one is
-all that have it.
+Their ids are not unique: a read by id returns the oldest, and a change or removal by id takes all
+that have it.
 """
 
 from __future__ import annotations

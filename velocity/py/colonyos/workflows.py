@@ -193,7 +193,7 @@ def start_each(
 ) -> list[ProcessGraph]:
     """The workflows that crons or generators start, each in its turn, in the order of adding.
 
-    One that fails is no hindrance to the others: the first error is raised after all.
+    One that fails does not stop the others. The first error is raised at the end.
     """
     graphs: list[ProcessGraph] = []
     failed: VelocityError | None = None
