@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from datetime import time, timezone
 from typing import Any, Literal, NamedTuple, Optional
 
 import pytest
@@ -156,3 +157,19 @@ def test_types_are_checked_when_the_handle_is_made(db):
     assert nodes["a"] == Node(Node())
     with pytest.raises(SchemaError, match="Lost: the types cannot be read: name 'Node' is not defined"):
         db.collection("c", type=Lost)
+
+
+@dataclass
+class Alarm:
+    at: time
+
+
+def test_a_time_of_day_is_read_with_a_fraction_of_any_length(db):
+    times = {
+        "07:30:00.5": time(7, 30, 0, 500000),
+        "07:30:00.123456789": time(7, 30, 0, 123456),
+        "07:30:00.25Z": time(7, 30, 0, 250000, timezone.utc),
+    }
+    db["c"].put_many((text, {"at": text}) for text in times)
+    alarms = db.collection("c", type=Alarm)
+    assert {text: alarms[text].at for text in times} == times

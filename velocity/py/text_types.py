@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from datetime import date, datetime, time
 from decimal import Decimal
@@ -9,10 +10,17 @@ from enum import Enum
 from typing import Any
 from uuid import UUID
 
+
+def _time_of(text: str) -> time:
+    """Python 3.10 reads a fraction only with three or six digits, and no Z."""
+    text = re.sub(r"(?<=\.)[0-9]+", lambda digits: digits[0][:6].ljust(6, "0"), text)
+    return time.fromisoformat(text[:-1] + "+00:00" if text.endswith("Z") else text)
+
+
 # Stored as texts; each with what makes a value from one.
 TEXT_TYPES: dict[Any, Callable[[str], Any]] = {
     date: date.fromisoformat,
-    time: time.fromisoformat,
+    time: _time_of,
     UUID: UUID,
     Decimal: Decimal,
 }
