@@ -147,6 +147,7 @@ class VelocityDB(Watched):
 
     @property
     def closed(self) -> bool:
+        """Whether this handle was closed."""
         return self._engine.closed
 
     def close(self) -> None:
