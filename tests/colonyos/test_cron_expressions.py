@@ -265,7 +265,7 @@ def test_without_now_it_is_now():
 
 
 def test_an_interval_goes_before_the_expression():
-    now = at("2026-01-01T00:00:00.25")
+    now = at("2026-01-01T00:00:00.250")
     cron = Cron(interval=90, cronexpression="no expression")
     assert cron.next_run(now) == now + timedelta(seconds=90)
     assert cron.next_run(now.astimezone(ZoneInfo("Asia/Tokyo"))).tzinfo is UTC
@@ -279,7 +279,7 @@ def test_an_interval_goes_before_the_expression():
 
 
 def test_a_random_moment_of_the_interval():
-    now = at("2026-01-01T00:00:00.25")
+    now = at("2026-01-01T00:00:00.250")
     waits = [Cron(interval=5, random=True).next_run(now) - now for _ in range(500)]
     assert set(waits) == {timedelta(seconds=second) for second in range(5)}
     assert Cron(interval=1, random=True).next_run(now) == now
