@@ -7,17 +7,36 @@ CORE = Path(__file__).parents[2] / "velocity" / "_core"
 # A comment and the declarations behind it, up to the next comment or empty line.
 DECLARED = re.compile(r"/\*((?:(?!\*/).)*)\*/\n((?:(?!/\*|\n\n|\n#).)*)", re.DOTALL)
 REQUIRES = re.compile(r"\bRequires?:? (?:commit_lock|the commit lock)\b(?! or| is not)")
+# The first comment of a header may say it for all of its functions.
+ALL_REQUIRE = re.compile(r"Threads: (?:requires )?commit_lock(?!, unless| guards)|All functions require commit_lock")
+# Only these types lead to the lock. Other functions are checked where they are called.
+KNOWS_THE_LOCK = r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|map_cursor|compaction_choice) \*"
+
+
+def flowing(comment):
+    return re.sub(r"\s*\n \* ?", " ", comment)
+
+
+def requiring(header):
+    """The functions of a header that require the lock and can check it."""
+    (first, _), *blocks = DECLARED.findall(header)
+    names = set()
+    if ALL_REQUIRE.search(flowing(first)):
+        names = set(re.findall(rf"\b{KNOWS_THE_LOCK}[^;{{]*;", header))
+    for comment, declarations in blocks:
+        declared = set(re.findall(KNOWS_THE_LOCK, declarations))
+        if REQUIRES.search(flowing(comment)):
+            names |= declared
+        elif "Takes commit_lock" in flowing(comment):
+            names -= declared
+    return names
 
 
 def test_functions_check_the_lock_that_they_require():
     code = "\n".join(path.read_text() for path in sorted(CORE.glob("*/*.[ch]")))
-    wanted = set()
-    for header in sorted(CORE.glob("*/*.h")):
-        for comment, declarations in DECLARED.findall(header.read_text()):
-            if REQUIRES.search(re.sub(r"\s*\n \* ?", " ", comment)):
-                wanted |= set(re.findall(r"(\w+)\((?:const )?(?:struct )?vel_engine \*", declarations))
-    assert {"publish_put", "index_plan", "engine_undo"} <= wanted
+    wanted = set().union(*(requiring(header.read_text()) for header in CORE.glob("*/*.h")))
+    assert {"publish_put", "index_plan", "engine_undo", "plan_batch", "log_roll", "compaction_choose"} <= wanted
     for name in sorted(wanted):
         body = re.search(rf"^\w[\w *]*\b{name}\([^;{{}}]*\) {{\n(.*)", code, re.MULTILINE)
         assert body, name
-        assert "engine_requires_lock(" in body[1], f"{name} does not begin with the check"
+        assert "_requires_lock(" in body[1], f"{name} does not begin with the check"

@@ -25,19 +25,10 @@ void collection_free(vel_collection *c) {
 
 /* Room for one collection more. */
 static vel_status collections_reserve(vel_engine *e) {
-    if (e->collection_count < e->collection_capacity) return VEL_OK;
-    uint32_t capacity = e->collection_capacity ? 2 * e->collection_capacity : 16;
-    vel_collection **collections = realloc(e->collections, capacity * sizeof *collections);
-    if (!collections) return VEL_E_NOMEM;
-    e->collections = collections;
-    vel_collection **alive = realloc(e->alive, capacity * sizeof *alive);
-    if (!alive) return VEL_E_NOMEM;
-    e->alive = alive;
-    uint32_t *hashes = realloc(e->alive_hashes, capacity * sizeof *hashes);
-    if (!hashes) return VEL_E_NOMEM;
-    e->alive_hashes = hashes;
-    e->collection_capacity = capacity;
-    return VEL_OK;
+    uint32_t count = e->collection_count, all = e->collection_capacity, alive = all;
+    if (array_reserve(e->collections, count, all, 1, 16)) return VEL_E_NOMEM;
+    if (array_reserve(e->alive, count, alive, 1, 16)) return VEL_E_NOMEM;
+    return array_reserve(e->alive_hashes, count, e->collection_capacity, 1, 16);
 }
 
 void catalog_remove(vel_engine *e, const vel_collection *c) {
@@ -56,6 +47,7 @@ uint64_t catalog_own_memory(uint32_t name_size) {
 
 vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t *name,
                        uint32_t name_size, vel_collection **out) {
+    engine_requires_lock(e);
     uint64_t memory = catalog_own_memory(name_size);
     vel_status status = slab_charge(&e->slab, (int64_t)memory);
     if (status) return status;

@@ -2,11 +2,13 @@
 #include "db/map.h"
 
 void map_begin(vel_engine *e, vel_collection *c) {
+    engine_requires_lock(e);
     c->notes_map = spaces_note(e);
     if (c->notes_map) c->map = e->spaces.next++;
 }
 
 vel_status map_next(map_cursor *m) {
+    engine_requires_lock(m->e);
     const sum_cursor *in = &m->e->spaces.reader;
     vel_status status = spaces_next(m->e, m->c->map, m->error);
     m->tag = TABLE_TAGS;
@@ -32,6 +34,7 @@ vel_status map_skip(map_cursor *m, uint64_t tag) {
 }
 
 vel_status map_check(const map_cursor *m) {
+    engine_requires_lock(m->e);
     const vel_log *log = &m->e->log;
     uint64_t address = m->place & BLOCK_LOCATION;
     if (m->e->spaces.reader.sum == 1 && !(m->place & ~BLOCK_PLACE) && log->count &&
@@ -62,6 +65,7 @@ static void store_time(uint8_t *to, int64_t time) {
 
 void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
                    int64_t expiry, bool comes) {
+    engine_requires_lock(e);
     uint8_t key[EXPIRIES_KEY_SIZE];
     if (!c->notes_map) return;
     store_time(key, expiry);
@@ -99,6 +103,7 @@ static vel_status bring_expiries(vel_engine *e, vel_error *error) {
 }
 
 vel_status expiries_bring(vel_engine *e, int64_t now, vel_error *error) {
+    engine_requires_lock(e);
     vel_error own;
     vel_status status = VEL_OK;
     if (!error) error = &own;

@@ -200,6 +200,7 @@ vel_status parts_bring_next(vel_engine *e, vel_collection *c, uint64_t *tag, vel
 }
 
 vel_status parts_bring_all(vel_engine *e, vel_collection *c, vel_error *error) {
+    engine_requires_lock(e);
     vel_status status = VEL_OK;
     for (uint64_t tag = 0; !status && tag < TABLE_TAGS;)
         status = parts_bring_next(e, c, &tag, error);

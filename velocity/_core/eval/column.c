@@ -78,15 +78,9 @@ static vel_status column_begin_late(const vel_columns *x, vel_column *c) {
 }
 
 static vel_status columns_grow(vel_columns *x) {
-    if (x->count < x->capacity) return VEL_OK;
-    uint32_t capacity = x->capacity ? 2 * x->capacity : 16;
-    vel_column *columns = realloc(x->columns, capacity * sizeof *columns);
-    if (columns) x->columns = columns;
-    uint32_t *others = realloc(x->others, capacity * sizeof *others);
-    if (others) x->others = others;
-    if (!columns || !others) return VEL_E_NOMEM;
-    x->capacity = capacity;
-    return VEL_OK;
+    uint32_t capacity = x->capacity;
+    if (array_reserve(x->columns, x->count, capacity, 1, 16)) return VEL_E_NOMEM;
+    return array_reserve(x->others, x->count, x->capacity, 1, 16);
 }
 
 vel_status columns_open(vel_columns *x, const uint8_t *dotted, size_t size) {

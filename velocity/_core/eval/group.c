@@ -164,10 +164,9 @@ static vel_status make_key(vel_group *g, group_value *key, group_value *id) {
 
 static vel_status grow(vel_group *g) {
     if (g->group_capacity > UINT32_MAX / 4) return VEL_E_TOO_LARGE;
-    uint32_t capacity = g->group_capacity ? 2 * g->group_capacity : GROUP_CAPACITY_MIN;
-    group_entry *groups = realloc(g->groups, capacity * sizeof *groups);
-    if (!groups) return VEL_E_NOMEM;
-    g->groups = groups;
+    uint32_t capacity = g->group_capacity;
+    if (array_reserve(g->groups, g->group_count, capacity, 1, GROUP_CAPACITY_MIN))
+        return VEL_E_NOMEM;
     size_t fields = g->field_count ? g->field_count : 1;
     group_state *states = realloc(g->states, capacity * fields * sizeof *states);
     if (!states) return VEL_E_NOMEM;

@@ -238,7 +238,10 @@ vel_status log_store_again(vel_log *log, vel_error *error) {
     return VEL_BUSY;
 }
 
-void log_roll(vel_log *log) { log->active = NULL; }
+void log_roll(vel_log *log) {
+    log_requires_lock(log);
+    log->active = NULL;
+}
 
 /* --- ahead of need -------------------------------------------------------------------------- */
 

@@ -16,6 +16,7 @@ static uint64_t garbage_of(const vel_segment *s) { return dead_puts(s) + s->tomb
 static uint64_t kept(const vel_segment *s) { return s->live_bytes + s->tombstone_bytes; }
 
 uint32_t compaction_joins(const vel_log *log) {
+    log_requires_lock(log);
     uint64_t most = log_merged_size(log);
     uint32_t joins = 0;
     for (uint32_t i = 1; i < log->count; i++) {
@@ -39,6 +40,7 @@ bool compaction_pays(vel_engine *e) {
 }
 
 bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stamp) {
+    engine_requires_lock(e);
     for (uint32_t i = 0; i < position; i++) {
         const vel_segment *s = e->log.list[i];
         if (dead_puts(s) && s->cleaned_stamp < stamp) return false;
@@ -47,6 +49,7 @@ bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stam
 }
 
 bool compaction_ends_active(const compaction_choice *c) {
+    engine_requires_lock(c->e);
     const vel_log *log = &c->e->log;
     if (!log->active || log->seq > c->held) return false;
     if (c->extent == COMPACT_ALL) return garbage_of(log->active) > 0;
@@ -56,6 +59,7 @@ bool compaction_ends_active(const compaction_choice *c) {
 }
 
 void compaction_choose(compaction_choice *c) {
+    engine_requires_lock(c->e);
     const vel_log *log = &c->e->log;
     uint64_t tombstones = 0, used = 0;
     for (uint32_t i = 0; i < log->count; i++) {
@@ -73,6 +77,7 @@ static bool can_go(const compaction_choice *c, const vel_segment *s) {
 }
 
 bool compaction_is_dead(const compaction_choice *c, uint32_t position) {
+    engine_requires_lock(c->e);
     const vel_segment *s = c->e->log.list[position];
     if (!can_go(c, s) || s->live_bytes) return false;
     return !s->tombstone_bytes || compaction_older_clean(c->e, position, s->max_stamp);
@@ -89,6 +94,7 @@ static bool pays(const compaction_choice *c, uint32_t position) {
 }
 
 uint32_t compaction_run_end(const compaction_choice *c, uint32_t position) {
+    engine_requires_lock(c->e);
     const vel_log *log = &c->e->log;
     uint64_t size = log_segment_size(log), merged = log_merged_size(log), bytes = 0;
     uint32_t end = position;

@@ -18,10 +18,10 @@ typedef struct {
     vel_manifest m;
     bool listed;                 /* the manifest can be read */
     salvage_file *files;         /* from the oldest to the newest */
-    size_t file_count;
+    size_t file_count, file_capacity;
     uint64_t durable_seq, seq;   /* known to be synced; of the last frame that was read */
     salvage_collection *collections;
-    size_t collection_count;
+    size_t collection_count, collection_capacity;
     backup_out *out;
     salvage_lost lost;
     void *context;
@@ -123,10 +123,9 @@ static vel_status find_files(salvager *s) {
             continue;
         }
         if (status || !belongs(s, &f)) continue;
-        salvage_file *files = realloc(s->files, (s->file_count + 1) * sizeof *files);
-        if (!files) { status = VEL_E_NOMEM; break; }
-        s->files = files;
-        files[s->file_count++] = f;
+        status = array_reserve(s->files, s->file_count, s->file_capacity, 1, 16);
+        if (status) break;
+        s->files[s->file_count++] = f;
     }
     closedir(d);
     if (s->file_count) qsort(s->files, s->file_count, sizeof *s->files, compare_files);
@@ -191,12 +190,10 @@ static const char *name_of(const salvager *s, uint32_t id, char *room, size_t si
 static salvage_collection *note_collection(salvager *s, uint32_t id) {
     for (size_t i = 0; i < s->collection_count; i++)
         if (s->collections[i].id == id) return &s->collections[i];
-    size_t size = (s->collection_count + 1) * sizeof *s->collections;
-    salvage_collection *collections = realloc(s->collections, size);
-    if (!collections) return NULL;
-    s->collections = collections;
-    collections[s->collection_count] = (salvage_collection){.id = id};
-    return &collections[s->collection_count++];
+    if (array_reserve(s->collections, s->collection_count, s->collection_capacity, 1, 16))
+        return NULL;
+    s->collections[s->collection_count] = (salvage_collection){.id = id};
+    return &s->collections[s->collection_count++];
 }
 
 /* Take a define in. Those of names that stand for lost ones come too late. */

@@ -40,18 +40,16 @@ static uint32_t *place_of(const runs_tail *t, uint32_t collection, uint64_t hash
 }
 
 static vel_status grow(runs_tail *t) {
-    size_t capacity = t->capacity ? 2 * t->capacity : PLACES_MIN / 2;
-    tail_document *documents = realloc(t->documents, capacity * sizeof *documents);
-    if (!documents) return VEL_E_NOMEM;
-    t->documents = documents;
-    t->capacity = capacity;
+    size_t capacity = t->capacity;
+    if (array_reserve(t->documents, t->count, capacity, 1, PLACES_MIN / 2)) return VEL_E_NOMEM;
     uint32_t *places = calloc(2 * capacity, sizeof *places);
     if (!places) return VEL_E_NOMEM;
     free(t->places);
     t->places = places;
+    t->capacity = capacity;
     t->mask = 2 * capacity - 1;
     for (size_t i = 0; i < t->count; i++) {
-        const tail_document *d = &documents[i];
+        const tail_document *d = &t->documents[i];
         *place_of(t, d->collection, d->hash, d->check) = (uint32_t)i + 1;
     }
     return VEL_OK;

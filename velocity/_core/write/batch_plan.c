@@ -451,6 +451,7 @@ VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
 
 vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_t count,
                       int64_t now, int flags, vel_outcome *outcome, vel_error *error) {
+    engine_requires_lock(e);
     /* The times of a replicated log are taken as they are, for all documents of a batch. */
     bool dictated = e->options.dictated;
     int64_t before = dictated ? now : stamp_before(e, &e->stamps, now);
@@ -462,6 +463,7 @@ vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_
 }
 
 bool plan_has_new_names(const vel_engine *e, const write_plan *p, const vel_collection *c) {
+    engine_requires_lock(e);
     size_t where;
     const char *why;
     return body_validate(plan_body(e, p), p->record.body_size, c->names_logged, &where, &why) != 0;
