@@ -9,6 +9,21 @@
 cdef extern from "base/base.h" nogil:
     void clock_hold(int64_t ns)
 
+cdef extern from "value/value_spelled.h" nogil:
+    bint body_of_spelled(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                         vel_buffer *out)
+
+cdef extern from "write/plain_call.h" nogil:
+    ctypedef struct vel_plain_call:
+        int kind, require, flags
+        const uint8_t *name
+        const uint8_t *number
+        const uint8_t *named_end
+        const uint8_t *id
+        const uint8_t *fields
+        const uint8_t *end
+    bint plain_call_read(const uint8_t *call, size_t size, vel_plain_call *out)
+
 
 def hold_clock(int64_t ns):
     """The time is this, ns since 1970, for what this thread does; 0: the time of day again."""
@@ -58,44 +73,87 @@ cdef class QuickApply:
     cdef Marker marker
     cdef dict methods, handles
     cdef object read, failed
+    cdef vel_buffer body
 
     def __init__(self, Marker marker not None, dict methods not None, dict handles not None,
                  read, failed):
         self.marker, self.methods, self.handles = marker, methods, handles
         self.read, self.failed = read, failed
 
+    def __dealloc__(self):
+        buffer_free(&self.body)
+
     def run(self, list calls not None, dict state not None, list replies not None):
         """Go on behind the calls that have replies, up to one that is something else. state: what
         the marker says, with the clock's time of the last call."""
-        cdef CollectionBase collection
         cdef int64_t clock = state["clock"]
         cdef size_t at
         try:
             for at in range(<size_t>len(replies), <size_t>len(calls)):
-                call = self.read(calls[at])
-                method = self.methods.get(call["method"])
-                named = call.get("collection")
-                args, kwargs = call.get("args"), call.get("kwargs")
-                if method is None or type(named) is not list or type(args) is not list:
-                    return
-                collection = self.handles.get(named[0])
-                if (collection is None or collection.c.id != named[1]
-                        or collection_dropped(collection.c)):
-                    return
-                if call["method"] == "update" and not is_merge(<list>args, kwargs):
+                state["clock"], state["calls"] = clock + 1, at + 1
+                self.marker.set(state)
+                clock_hold(clock + 1)
+                reply = self._store(calls[at], clock + 1)
+                if reply is NotImplemented:
+                    reply = self._call(self.read(calls[at]))
+                if reply is NotImplemented:
                     return
                 clock += 1
-                state["clock"], state["calls"] = clock, at + 1
-                self.marker.set(state)
-                clock_hold(clock)
-                try:
-                    reply = method(collection, *args, **(kwargs or {}))
-                except Exception as error:
-                    reply = self.failed(error)
                 replies.append(reply)
         finally:
+            state["clock"] = clock
             self.marker.set(None)
             clock_hold(0)
+            if self.body.capacity > BODY_ROOM:
+                buffer_free(&self.body)
+
+    cdef CollectionBase _find(self, name, number):
+        """None: it is not known, or was dropped."""
+        cdef CollectionBase found = self.handles.get(name)
+        if found is None or found.c.id != number or collection_dropped(found.c):
+            return None
+        return found
+
+    cdef object _store(self, bytes call, int64_t now):
+        """The version that a plain call gives, whose fields never become Python's objects.
+        NotImplemented: it is another call, or is refused, and nothing has changed."""
+        cdef vel_plain_call plain
+        cdef vel_write w
+        cdef vel_outcome outcome
+        cdef vel_error error
+        cdef CollectionBase collection
+        cdef vel_names *any_names = self.marker.collection.c.names  # strings and ints have none
+        if not plain_call_read(call, len(call), &plain):
+            return NotImplemented
+        collection = self._find(value_decode(plain.name, plain.number, any_names),
+                                value_decode(plain.number, plain.named_end, any_names))
+        if collection is None or not body_of_spelled(plain.fields, plain.end, collection.c.names,
+                                                     &self.body):
+            return NotImplemented
+        id = value_decode(plain.id, plain.fields, any_names)
+        try:
+            collection._begin(&w, id, plain.kind, plain.require)
+        except SchemaError:
+            return NotImplemented
+        w.flags, w.body, w.body_size = plain.flags, self.body.data, <uint32_t>self.body.size
+        memset(&outcome, 0, sizeof(outcome))
+        if collection._apply_one(&w, now, 0, &outcome, &error):
+            return NotImplemented
+        return w.version
+
+    cdef object _call(self, dict call):
+        """The reply of the collection's method. NotImplemented: it is another call."""
+        method, named = self.methods.get(call["method"]), call.get("collection")
+        args, kwargs = call.get("args"), call.get("kwargs")
+        if method is None or type(named) is not list or type(args) is not list:
+            return NotImplemented
+        collection = self._find(named[0], named[1])
+        if collection is None or (call["method"] == "update" and not is_merge(<list>args, kwargs)):
+            return NotImplemented
+        try:
+            return method(collection, *args, **(kwargs or {}))
+        except Exception as error:
+            return self.failed(error)
 
 
 cdef bint is_merge(list args, kwargs) except -1:

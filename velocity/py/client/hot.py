@@ -170,7 +170,9 @@ def as_method(
     verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[tuple[Any, ...], dict[str, Any]]:
     """The arguments for Collection's method: the core's update has the time to live by place."""
-    return (args[:2], {"ttl": args[2]}) if verb == "update" else (args, kwargs)
+    if verb != "update":
+        return args, kwargs
+    return args[:2], {} if args[2] is None else {"ttl": args[2]}
 
 
 def _read_out(argument: Any) -> Any:
