@@ -169,10 +169,6 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
             self.post(str(self.leader), {"type": "propose", "data": data})
         return True
 
-    def copies(self, index: int) -> int:
-        """On the leader: how many voters have this entry on disk."""
-        return sum(name == self.name or self.match(name) >= index for name in self.voters)
-
     def compact(self, keep: int = 0) -> None:
         """Drop the entries that the state on disk holds, but for `keep` and what a node needs that
         is getting a snapshot."""

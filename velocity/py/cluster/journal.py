@@ -6,6 +6,7 @@ A step is on disk for certain once `sync` has returned. The disk is an engine of
 
 from __future__ import annotations
 
+from itertools import accumulate, takewhile
 from typing import Any, NamedTuple, Protocol
 
 from velocity._core.errors import CorruptionError
@@ -48,6 +49,10 @@ class Disk(Protocol):
     def sync(self) -> None: ...
 
 
+def _size_of(rows: list[Row]) -> int:
+    return sum(len(row.command) for row in rows)
+
+
 class Journal:
     """The log, and the term and vote that a node has promised."""
 
@@ -56,6 +61,7 @@ class Journal:
         self.clean = True  # all steps are on disk
         self.term, self.vote, self.rows, members = disk.load()
         self.commit = self.first
+        self.size = _size_of(self.rows)  # bytes
         # Lists of members by the index that brought them, the newest last.
         self.lists = [(self.first, members)]
         for row in self.rows[1:]:
@@ -92,6 +98,11 @@ class Journal:
     def since(self, index: int) -> list[Row]:
         return self.rows[index - self.first :]
 
+    def count_within(self, size: int) -> int:
+        """How many of the newest entries have so many bytes at most."""
+        sizes = accumulate(len(row.command) for row in reversed(self.rows))
+        return sum(1 for _ in takewhile(size.__ge__, sizes))
+
     def sync(self) -> None:
         self.disk.sync()
         self.clean = True
@@ -104,6 +115,7 @@ class Journal:
             self.clean = False
             self.disk.drop(row, members)
             self.rows = [row, *self.since(index + 1)]
+            self.size = _size_of(self.rows)
             self.lists = [(index, members), *(each for each in self.lists if each[0] > index)]
 
     def meet(self, index: int, term: int, members: Members) -> None:
@@ -118,7 +130,7 @@ class Journal:
             row = Row(b"", index, term)
             self.clean = False
             self.disk.reset(row, members)
-            self.rows, self.lists = [row], [(index, members)]
+            self.rows, self.lists, self.size = [row], [(index, members)], 0
         self.commit = max(self.commit, index)
 
     # What the library calls; the names are its own.
@@ -128,6 +140,7 @@ class Journal:
         self.clean = False
         self.disk.add(row)
         self.rows.append(row)
+        self.size += len(command)
         self._note(row)
 
     def deleteEntriesFrom(self, position: int) -> None:
@@ -136,6 +149,7 @@ class Journal:
             raise CorruptionError(f"entry {index} of the replicated log is committed and must stay")
         self.clean = False
         self.disk.cut(index)
+        self.size -= _size_of(self.rows[position:])
         del self.rows[position:]
         while self.lists[-1][0] >= index:
             self.lists.pop()

@@ -35,6 +35,7 @@ logger = logging.getLogger("velocity")
 BEAT = 0.01  # seconds that the driver rests at most
 LATE = 0.05  # seconds between two looks for calls that have taken too long
 KEPT = 10_000  # entries that stay for nodes that were away
+KEPT_BYTES = 64 << 20  # of these at most: they lie in memory, too
 CALL_MAX = ENTRY_MAX - (64 << 10)  # bytes
 EXPIRE = encoded({"method": "_expire", "args": []})
 
@@ -65,6 +66,7 @@ class Node:
         self.on_failure: Callable[[], object] = int  # called then
         self._listed = threading.Condition()  # the members have changed
         self._known: tuple[Members, Members] | None = None  # newest and committed
+        self._kept = KEPT, KEPT_BYTES  # what stayed when the journal was shortened last
         self.left = False  # the others have removed this node
         self._parts = [
             os.path.join(data_dir, part) for part in ("journal", "replicated", "eventual")
@@ -298,12 +300,18 @@ class Node:
                     break
             if (self.members, self.replica.members) != self._known:
                 self._meet()
-            if len(self._consensus.journal) > 2 * KEPT:
-                self._consensus.compact(KEPT)
+            self._shorten()
         except Exception as error:
             logger.exception("node %s stops", self.name)
             self.failure = f"node {self.name!r} has stopped: {error}"
             self._stop(self.failure)
+
+    def _shorten(self) -> None:
+        """Drop old entries, each time that as many have come as are kept."""
+        journal, (count, size) = self._consensus.journal, self._kept
+        if len(journal.rows) > count + KEPT or journal.size > size + KEPT_BYTES:
+            self._consensus.compact(min(KEPT, journal.count_within(KEPT_BYTES)))
+            self._kept = max(len(journal.rows), KEPT), max(journal.size, KEPT_BYTES)
 
     def _meet(self) -> None:
         """Have connections to the members."""
