@@ -43,7 +43,7 @@ class Barriers:
         self.leasable = True
 
     def end_lease(self) -> None:
-        """For the rest of this term: another node is asked to take over."""
+        """For the rest of this term: another node is asked to take over, or this one has left."""
         self.lease, self.ready, self.leasable = 0.0, 0.0, False
 
     def has_all(self) -> bool:
@@ -52,10 +52,11 @@ class Barriers:
         While it leads for certain, what it knows to be committed is all. So it looks at that after
         the clock.
         """
-        if self.c.clock() >= self.ready:
+        c = self.c
+        if c.clock() >= self.ready:
             return False
-        committed = self.c.raftCommitIndex
-        return bool(self.c.raftLastApplied >= committed)
+        has_all: bool = c._SyncObj__raftCommitIndex <= c._SyncObj__raftLastApplied  # no calls
+        return has_all
 
     def _extend(self, sent: float) -> None:
         """A majority has followed this leader at that time."""

@@ -90,6 +90,8 @@ class Node:
             seats=voters,
         )  # fmt: skip
         self._consensus.membership.reports[self.name] = self.roster.about
+        # Whether this node certainly has all that was acknowledged, so that a read need not wait.
+        self.has_all: Callable[[], bool] = self._consensus.barriers.has_all
         self.taken_in = bool(self.members.all)
         self._threads = [
             threading.Thread(target=self._run, name="velocity-node", daemon=True),
@@ -211,11 +213,6 @@ class Node:
             return DatabaseClosedError(self._stopped)
         return self.unavailable(outcome)
 
-    def has_all(self) -> bool:
-        """Whether this node certainly has all that was acknowledged before, so that a read need not
-        wait."""
-        return not self.left and self._consensus.barriers.has_all()
-
     def barrier(self, timeout: float, document: Any = None) -> None:
         """Return when this node has all that was acknowledged before, or with a document, all of
         that. Raises UnavailableError."""
@@ -325,6 +322,7 @@ class Node:
         if self.left:
             return
         logger.warning("node %s has left its cluster", self.name)
+        self._consensus.barriers.end_lease()
         self._disk.leave()
         self.left = True
         self._meet()

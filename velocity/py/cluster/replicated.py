@@ -8,6 +8,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
+from velocity._core.document import Document
 from velocity._core.errors import ConsistencyError, ReadOnlyError, UnavailableError
 from velocity._core.foreign import Default
 from velocity.py.client.collection import RemoteCollection
@@ -106,8 +107,12 @@ class ReplicatedCollection(RemoteCollection):
         self, id: str, default: Any = None, *, consistency: Consistency | str | None = None
     ) -> Any:
         if consistency is not None or not self._node.has_all():
-            return self._call("get", id, default, consistency=consistency)
+            found = self._call("get", id, consistency=consistency)
+            return default if found is None else found
         return self._find_here().get(id, default)
+
+    def __getitem__(self, id: str) -> Document:
+        return self._find_here()[id] if self._node.has_all() else super().__getitem__(id)
 
     def _find_here(self) -> Collection:
         """The same collection in this node's replica."""
