@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import contextlib
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, until  # noqa: E402
+from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
 from support.nodes import Nodes  # noqa: E402
 from velocity import BatchOperation, ConsistencyError  # noqa: E402
-from velocity.py.cluster import node  # noqa: E402
+from velocity.py.cluster import entries, node  # noqa: E402
+from velocity.py.cluster.members import Members  # noqa: E402
+from velocity.py.cluster.outbox import Outbox  # noqa: E402
 from velocity.py.cluster.sender import Sender  # noqa: E402
+from velocity.py.cluster.state import State  # noqa: E402
+from velocity.py.wire.values import encoded  # noqa: E402
 
 
 @pytest.fixture
@@ -254,3 +260,36 @@ def test_methods_of_the_database_are_those_of_the_collection(cluster):
         until(lambda level=level: all(list(db[level]) == ["b"] for db in cluster.nodes.values()), 120)
     with pytest.raises(ConsistencyError):
         one.find_one_and_update("eventual", {}, {"$set": {"n": 3}})
+
+
+def test_sync_writes_holds(tmp_path):
+    with Cluster(tmp_path, 2, sync_writes=True) as cluster, ThreadPoolExecutor() as threads:
+        logs = cluster.nodes["n1"].create_collection("logs", consistency="eventual")
+        logs.put("a", {})
+        converged(cluster, {"a": {}})
+        with disk_stands_still("n1/eventual") as waits:
+            put = threads.submit(logs.put, "b", {})
+            assert waits.wait(30) and not put.done()
+        assert put.result() == 1
+        converged(cluster, {"a": {}, "b": {}})
+
+
+def test_own_writes_come_back_when_their_collection_was_made_anew(tmp_path):
+    """A node that goes through the log again drops what came later, and makes it again."""
+    members = Members(("n1", "n2"))
+    state = State(str(tmp_path), {}, "n1", members, 1, lambda entry, replies: None)
+
+    def apply(index, call):
+        state.apply(index, 1, entries.pack(entries.Entry(1, index, index, time.time_ns(), [call])), members)
+
+    def create(name):
+        return encoded({"method": "_create_collection", "args": [name, None], "kwargs": {"consistency": "eventual"}})
+
+    apply(2, create("logs"))
+    state.eventual["logs"].put("a", {})
+    call = state.own_call(Outbox(state.merger).pack)
+    state.eventual.arrange({})
+    apply(3, create("other"))
+    apply(4, call)
+    assert "a" in state.eventual["logs"]
+    state.close()

@@ -78,6 +78,7 @@ class ClusterDatabase(VelocityDB):
             settings = {
                 "storage_mode": config.storage_mode, "cache_size": config.cache_size,
                 "max_memory": config.max_memory, "default": config.default,
+                "sync_writes": config.sync_writes, "flush_interval": config.flush_interval,
             }  # fmt: skip
             listener = Listener(address_of(cluster.listen))
             try:

@@ -11,12 +11,13 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import islice
+from operator import itemgetter
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.engine import Engine, hold_clock
 from velocity._core.errors import ConflictError, SchemaError
-from velocity.py.cluster.eventual import Clock, EventualDatabase, clock_of
+from velocity.py.cluster.eventual import EventualDatabase, clock_of
 from velocity.py.cluster.members import Members
 from velocity.py.cluster.pieces import Pieces
 from velocity.py.collection import Collection
@@ -57,6 +58,7 @@ class Merger:
         self.members = Members.of(known.fields) if known else Members()
         # Others wait for this node to say that it has sent all.
         self.asked = any(len(db.notes(name)) for name in db.numbers)
+        self._forgotten = 0  # no note is older
 
     def merge(self, node: str, upto: int, groups: Sequence[Any]) -> None:
         """Take the writes that a node has sent. groups: of each collection its name, number and
@@ -93,7 +95,7 @@ class Merger:
         while True:
             ops = list(self._ops(collection, notes, writes))
             try:
-                with self.above(max(write[1] for write in writes)):
+                with self.above(max(map(itemgetter(1), writes))):
                     Engine.apply(collection._engine, ops)
                 return
             except ConflictError:  # somebody here has written one of them meanwhile
@@ -114,7 +116,8 @@ class Merger:
         ids = [write[0] for write in writes]
         for write, document, note in zip(writes, collection.get_many(ids), notes.get_many(ids)):
             id, clock, node, version, created, expiry, fields = write
-            if (clock, node) <= clock_of(document, note, self.name):
+            known = document is not None or note is not None
+            if known and (clock, node) <= clock_of(document, note, self.name):
                 continue
             stamp = 0 if document is None else document._stamp
             if fields is None:
@@ -127,11 +130,14 @@ class Merger:
     def forget(self, members: Sequence[str]) -> None:
         """Remove the notes that nothing to come can ask for."""
         limit = min((self.sent.get(name, 0) for name in members), default=0)
+        if limit <= self._forgotten:  # notes that were made since are newer
+            return
         for name in self.db.numbers:
             notes = self.db.notes(name)
             old = (note for note in notes.scan() if note._stamp < limit)
             while chunk := list(islice(old, TOGETHER)):
                 self._drop(notes, chunk)
+        self._forgotten = limit
 
     def _drop(self, collection: Collection, documents: Sequence[Document]) -> None:
         """Remove those that are still as they were, without a note."""
@@ -164,7 +170,7 @@ class Merger:
         documents, about = collection.scan(), notes.scan()
         while chunk := list(islice(documents, TOGETHER)):
             for document, note in zip(chunk, notes.get_many(each.id for each in chunk)):
-                yield made(document, clock_of(document, note, self.name))
+                yield Write(*made(document, *clock_of(document, note, self.name)))
         while chunk := list(islice(about, TOGETHER)):
             found = collection.get_many(each.id for each in chunk)
             for gone in (each for each, document in zip(chunk, found) if document is None):
@@ -186,7 +192,7 @@ class Merger:
             self._drop(collection, old)
 
 
-def made(document: Document, clock: Clock) -> Write:
+def made(document: Document, clock: int, node: str) -> Row:
     """The write that has made a document."""
     created, _, expiry = document._times
-    return Write(document.id, *clock, document.version, created, expiry, document.to_dict())
+    return [document.id, clock, node, document.version, created, expiry, document.to_dict()]

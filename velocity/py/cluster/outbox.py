@@ -7,16 +7,18 @@ was sent last.
 
 from __future__ import annotations
 
-import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from operator import attrgetter
 from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import ChangeReader, Engine
 from velocity._core.errors import ConflictError, HistoryLostError
 from velocity.py.cluster.eventual import clock_of
-from velocity.py.cluster.merging import Merger, Write, made
+from velocity.py.cluster.merging import Merger, Row, Write, made
+from velocity.py.wire.values import encoded
 
 MARK = "mark"  # the document whose stamp is what a node promises; it says what of the feed was sent
 BYTES = 1 << 20  # of documents that are sent together, unless one is larger
@@ -25,7 +27,10 @@ AHEAD = 10  # times as many documents are read of the feed at once: later writes
 QUIET = 1.0  # seconds after which a node without writes says that it has none
 
 Parcel = tuple[int, list[Any]]  # as Merger.merge takes it
-Sized = tuple[Write, int]  # with its bytes
+Unsent = Document | Write  # a document stands for the write here that has made it
+
+_DELETED_HERE = {"clock": {"$exists": False}}  # of notes
+_stamp = attrgetter("_stamp")
 
 
 class _Room:
@@ -39,29 +44,26 @@ class _Room:
     def left(self) -> bool:
         return self.bytes > 0 and self.count > 0
 
-    def take(self, size: int) -> None:
+    def take(self, count: int, size: int) -> None:
+        self.count -= count
         self.bytes -= size
-        self.count -= 1
 
 
-def _read(
-    reader: ChangeReader, promise: int, room: _Room, counts: Callable[[Document], bool]
-) -> dict[str, Document]:
-    """The last of each id that counts, up to the promise or until there is no room. One that has
-    expired since is sent with its expiry."""
+def _size_of(documents: Iterable[Document]) -> int:
+    return sum(map(Document.__sizeof__, documents))
+
+
+def _read(reader: ChangeReader, promise: int, room: _Room) -> dict[str, Document]:
+    """The last of each id, up to the promise or until there is no room. One that has expired since
+    is sent with its expiry. Nothing stays in the reader: its sequence counts that as read."""
     found: dict[str, Document] = {}
-    later = False
-    while not later and room.left and reader.read():
-        for _, id, document, _, _, _ in reader:
-            if document is None:
-                continue
-            later = later or document._stamp > promise
-            if counts(document):
-                if id in found:
-                    room.bytes -= document.__sizeof__() - found[id].__sizeof__()
-                else:
-                    room.take(document.__sizeof__())
-                found[id] = document
+    while reader.read():
+        came = {id: document for _, id, document, _, _, _ in reader if document is not None}
+        replaced = [found[id] for id in came.keys() & found.keys()]
+        room.take(len(came) - len(replaced), _size_of(came.values()) - _size_of(replaced))
+        found |= came
+        if not room.left or max(map(_stamp, came.values()), default=0) > promise:
+            break
     return found
 
 
@@ -73,7 +75,7 @@ class Outbox:
         mark = self._db.own.get(MARK)
         self._places: dict[str, int] = dict(mark["places"]) if mark else {}
         self._readers: dict[int, list[ChangeReader]] = {}  # by the collections' numbers
-        self._unsent: dict[int, list[Sized]] = {}  # found, and still to be sent; the next is last
+        self._unsent: dict[int, list[Unsent]] = {}  # found, and still to be sent; the next is last
         self._quiet = clock()
 
     def pack(self) -> Parcel | None:
@@ -94,7 +96,7 @@ class Outbox:
         promise = self._db.own[MARK]._stamp
         room = _Room()
         groups = [
-            [name, number, list(map(list, self._next(name, number, promise, room)))]
+            [name, number, self._next(name, number, promise, room)]
             for name, number in numbers.items()
         ]
         groups = [group for group in groups if group[2]]
@@ -120,24 +122,25 @@ class Outbox:
             elif key in before:
                 self._places[key] = before[key]
 
+    def _follow(self, name: str, place: int | None) -> list[ChangeReader]:
+        notes = ChangeReader(self._db.notes(name), place, filter=_DELETED_HERE)
+        return [ChangeReader(self._db.collection(name), place), notes]
+
     def _open(self, name: str, number: int) -> None:
         place = self._places.get(str(number))
-        followed = self._db.collection(name), self._db.notes(name)
         if place is not None:
-            try:
-                self._readers[number] = [ChangeReader(each, place) for each in followed]
+            with suppress(HistoryLostError):
+                self._readers[number] = self._follow(name, place)
                 return
-            except HistoryLostError:
-                pass
-        self._readers[number] = [ChangeReader(each) for each in followed]
+        self._readers[number] = self._follow(name, None)
         sent = self._merger.sent.get(self._merger.name, 0)
         self._unsent[number] = [
-            (write, sys.getsizeof(write.fields))
+            write
             for write in self._merger.writes(name)
             if write.node == self._merger.name and write.clock > sent
         ]
 
-    def _next(self, name: str, number: int, promise: int, room: _Room) -> list[Write]:
+    def _next(self, name: str, number: int, promise: int, room: _Room) -> list[Row]:
         """The next writes of a collection, until nothing is left from before the promise, or there
         is no room."""
         if room.left and not self._unsent.get(number):
@@ -146,34 +149,45 @@ class Outbox:
             room.whole &= ahead.left
         else:
             room.whole = False
-        found, taken = self._unsent.get(number, []), []
-        while found and room.left:
-            write, size = found.pop()
-            room.take(size)
-            taken.append(write)
+        found, node = self._unsent.get(number, []), self._merger.name
+        taken: list[Row] = []
+        size = 0
+        while found and len(taken) < room.count and size < room.bytes:
+            write = found.pop()
+            if isinstance(write, Document):
+                size += write.__sizeof__()
+                taken.append(made(write, write._stamp, node))
+            else:
+                size += len(encoded(write._asdict()))
+                taken.append(list(write))
+        room.take(len(taken), size)
         room.whole &= not found
         return taken
 
-    def _newest(self, name: str, number: int, promise: int, room: _Room) -> list[Sized]:
+    def _newest(self, name: str, number: int, promise: int, room: _Room) -> list[Unsent]:
         """Of each document that the feed has next, the last write that was made here."""
         documents, notes = self._readers[number]
-        written = _read(documents, promise, room, lambda document: True)
-        newest = {w.id: (w, written[w.id].__sizeof__()) for w in self._own(name, written)}
-        for id, note in _read(notes, promise, room, lambda note: "clock" not in note).items():
-            if id not in newest or newest[id][0].clock <= note._stamp:
-                newest[id] = Write(id, note._stamp, note["node"]), sys.getsizeof(note)
-        return list(newest.values())
+        written = _read(documents, promise, room)
+        newest = self._own(name, written)
+        deleted: list[Unsent] = []
+        for id, note in _read(notes, promise, room).items():
+            if id not in newest or newest[id]._stamp <= note._stamp:
+                newest.pop(id, None)
+                deleted.append(Write(id, note._stamp, note["node"]))
+        return [*newest.values(), *deleted]
 
-    def _own(self, name: str, found: dict[str, Document]) -> Iterator[Write]:
+    def _own(self, name: str, found: dict[str, Document]) -> dict[str, Document]:
         """Those of the documents that were written here, and not replaced since."""
         collection, notes = self._db.collection(name), self._db.notes(name)
         node, sent = self._merger.name, self._merger.sent.get(self._merger.name, 0)
-        for document, note in zip(found.values(), notes.get_many(found)):
-            clock = clock_of(document, note, node)
-            if clock == (document._stamp, node) and clock[0] > sent:
+        own = {}
+        for (id, document), note in zip(found.items(), notes.get_many(found)):
+            stamp = document._stamp
+            if stamp > sent and (note is None or clock_of(document, note, node) == (stamp, node)):
                 if document.expires is not None:
                     self._note(collection, notes, document, 0 if note is None else note._stamp)
-                yield made(document, clock)
+                own[id] = document
+        return own
 
     def _note(self, collection: Any, notes: Any, document: Document, stamp: int) -> None:
         """Remember the clock of a document beyond its expiry, for older writes may still come."""

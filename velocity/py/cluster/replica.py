@@ -72,10 +72,10 @@ class _Life(NamedTuple):
 
 
 class ReplicaConfig(Config):
-    """Settings of the engine whose writes come from the log."""
+    """Settings of the engine whose writes come from the log. The journal has them on disk."""
 
     def engine_settings(self) -> dict[str, Any]:
-        return {**super().engine_settings(), "dictated": True}
+        return {**super().engine_settings(), "dictated": True, "sync_writes": False}
 
 
 def is_merge(call: bytes) -> bool:

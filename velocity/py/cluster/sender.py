@@ -15,7 +15,6 @@ from velocity._core.errors import (
 from velocity.py.cluster.node import Node
 from velocity.py.cluster.outbox import Outbox
 from velocity.py.cluster.pieces import cut
-from velocity.py.cluster.state import merge_call
 
 logger = logging.getLogger("velocity")
 
@@ -62,10 +61,8 @@ class Sender:
             self._tidied = time.monotonic()
 
     def _send(self) -> None:
-        parcel = self._outbox.pack()
-        if parcel is None:
-            return
-        if all(map(self._write, cut(merge_call(self._node.name, *parcel), self._node.name))):
+        call = self._node.state.own_call(self._outbox.pack)
+        if call is not None and all(map(self._write, cut(call, self._node.name))):
             self._outbox.sent()
 
     def _write(self, call: bytes) -> bool:

@@ -21,6 +21,7 @@ from velocity.py.cluster.eventual import EventualConfig, EventualDatabase, Layou
 from velocity.py.cluster.journal import Row
 from velocity.py.cluster.members import NODE, OWN, Members
 from velocity.py.cluster.merging import TOGETHER, Merger, made
+from velocity.py.cluster.outbox import Parcel
 from velocity.py.cluster.replica import AT, MERGE, Replica, Reply, is_merge
 from velocity.py.cluster.snapshots import Inbox, Snapshot
 from velocity.py.levels import Consistency
@@ -29,11 +30,6 @@ from velocity.py.wire.values import decoded, encoded
 
 _MERGE = MERGE.encode()
 NOTED = 1000  # entries after which it is stored that they held no eventual writes
-
-
-def merge_call(node: str, promise: int, groups: list[Any]) -> bytes:
-    """What a node sends of its own writes, as a call of an entry."""
-    return encoded({"method": MERGE, "args": [node, promise, groups]})
 
 
 class State:
@@ -50,6 +46,8 @@ class State:
         self._hears, self._settings, self.name = applied, settings, name
         self._directory = os.path.join(data_dir, "eventual")
         self._snapshot: Snapshot | None = None
+        self._changes = 0  # how often the log has changed which eventual collections there are
+        self._own: tuple[int, bytes, list[Any]] = 0, b"", []  # that count, a call, what it says
         self.release()
         self.replica = Replica(
             os.path.join(data_dir, "replicated"), settings, members, start, self._applied
@@ -78,7 +76,7 @@ class State:
             documents = there.scan()
             while chunk := list(islice(documents, TOGETHER)):
                 clock = max(clock, *(each._stamp for each in chunk))
-                self.merger.take(name, [made(each, (each._stamp, self.name)) for each in chunk])
+                self.merger.take(name, [made(each, each._stamp, self.name) for each in chunk])
         self.merger.sent[self.name] = clock
         self._reach(self.replica.applied, self.replica.members)
         self.eventual.flush()
@@ -94,6 +92,22 @@ class State:
     def engines(self) -> tuple[Engine, Engine]:
         """Of all replicated collections."""
         return self.replica.db._engine, self.eventual._engine
+
+    def own_call(self, pack: Callable[[], Parcel | None]) -> bytes | None:
+        """What this node sends of its own writes, as a call of an entry. It has them, so it need
+        not read them when the log brings the call, unless their collections were made anew."""
+        changes, parcel = self._changes, pack()
+        if parcel is None:
+            return None
+        promise, groups = parcel
+        call = encoded({"method": MERGE, "args": [self.name, promise, groups]})
+        emptied: list[Any] = [[name, number, []] for name, number, _ in groups]
+        self._own = changes, call, [self.name, promise, emptied]
+        return call
+
+    def _arguments(self, call: bytes) -> list[Any]:
+        changes, own, arguments = self._own
+        return arguments if (changes, own) == (self._changes, call) else decoded(call)["args"]
 
     # --- what the consensus asks ---
 
@@ -119,7 +133,7 @@ class State:
             self.eventual.know(alone=len(members.all) == 1)
 
     def _merge(self, index: int, term: int, calls: Sequence[bytes], members: Members) -> None:
-        merges = [decoded(call)["args"] for call in calls if is_merge(call)]
+        merges = [self._arguments(call) for call in calls if is_merge(call)]
         for node, *sent in merges:
             if node in members.all:  # what a removed node still sends could bring back the deleted
                 self._take(node, sent)
@@ -143,6 +157,7 @@ class State:
         if self.replica.rearranged:
             self.replica.rearranged = False
             self.eventual.arrange(self._layout())
+            self._changes += 1
         self._hears(entry, replies)
 
     def _layout(self) -> Layout:
@@ -200,6 +215,7 @@ class State:
         finally:
             source.close()
         shutil.rmtree(fresh)
+        self._changes += 1
         self.replica.install(ours)
         self.eventual.flush()
         self.release()

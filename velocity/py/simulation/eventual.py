@@ -82,7 +82,7 @@ class Documents:
     def image(self) -> Image:
         engine = self.db._engine
         rows = [
-            (each._stamp, name, each.id, tuple(made(each, (0, ""))[3:]))
+            (each._stamp, name, each.id, tuple(made(each, 0, "")[3:]))
             for name in engine.list_collections()
             for each in self.db.collection(name).scan()
         ]
