@@ -10,7 +10,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster  # noqa: E402
+from support.clusters import Cluster, free_ports  # noqa: E402
 from support.waiting import eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 
@@ -124,3 +124,19 @@ def test_with_asyncio(tmp_path):
 def test_a_plain_database_has_no_cluster(tmp_path):
     with VelocityDB() as db, pytest.raises(velocity.ConfigError, match="no node of a cluster"):
         _ = db.cluster
+
+
+def test_a_node_that_was_added_is_not_told_otherwise(tmp_path):
+    """The majority is lost just after it has agreed."""
+    with Cluster(tmp_path, 2) as cluster:
+        leader = eventually(cluster.nodes["n1"].cluster.leader)
+        asked = next(db for name, db in cluster.nodes.items() if name != leader)
+        agree = asked._node.agree
+
+        def agree_and_lose(*what):
+            agree(*what)
+            cluster.stop(leader)
+
+        asked._node.agree = agree_and_lose
+        asked.cluster.add_node("n3", f"127.0.0.1:{free_ports(1)[0]}")
+        assert "n3" in roles(asked)

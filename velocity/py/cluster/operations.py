@@ -40,13 +40,15 @@ class Operations:
                 self._node.roster.version_with(name, about)
             except Refusal as refusal:
                 raise ConfigError(str(refusal)) from None
-        self._check(checked_name(name), address)
+        checked_name(name)
+        self._node.barrier(self._timeout)
+        self._check(name, address)
         self._node.agree("add", name, about, self._timeout)
         self._check(name, address)  # somebody else may have been quicker
         return {member["node_id"]: member["address"] for member in self.members()}
 
     def _check(self, name: str, address: str) -> None:
-        self._node.barrier(self._timeout)
+        """It waits for nobody: a node that was added must not hear that it was not."""
         if name in self._node.replica.members.left:
             raise ConfigError(
                 f"{name!r} was a node of this cluster and has left: take another name"
