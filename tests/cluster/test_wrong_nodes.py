@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 pytest.importorskip("pysyncobj")
@@ -84,3 +86,9 @@ def test_founders_that_name_other_nodes(tmp_path):
 def test_a_majority_that_is_too_large(tmp_path):
     with pytest.raises(velocity.ConfigError, match="quorum_size: writes wait for a majority of the 1 nodes"):
         VelocityDB(Config(tmp_path / "n1", cluster=ClusterConfig("n1", "127.0.0.1:9"), quorum_size=2))
+
+
+def test_without_the_extra(monkeypatch):
+    monkeypatch.setitem(sys.modules, "pysyncobj", None)  # which Python takes for one that is not installed
+    with pytest.raises(velocity.ConfigError, match=r"pip install 'velocitydb\[cluster\]'"):
+        ClusterConfig("n1", "127.0.0.1:9")
