@@ -62,3 +62,23 @@ def test_what_a_follower_knows(tmp_path, monkeypatch):
         checks = follower.health().checks
         assert f"{name} lacks the last 0 seconds" in checks["cluster"]
         assert checks["clock"].startswith("warning: clocks differ from the one here: that of n")
+
+
+def test_a_weaker_read_says_how_old_it_may_be(tmp_path):
+    with Cluster(tmp_path, 2) as cluster:
+        leader = until(lambda: cluster.nodes["n1"].cluster.leader())
+        name, follower = next(each for each in cluster.nodes.items() if each[0] != leader)
+        follower.create_collection("jobs", consistency="strong").put_many({"a": {"n": [1]}, "b": {}}.items())
+        newest = follower["jobs"]["a"]
+        assert newest.staleness == follower["jobs"].find().staleness == 0
+        with velocity.connect(cluster.addresses[name]) as client:
+            handles = follower["jobs"], client["jobs"]
+            cluster.stop(leader)
+            lag = until(lambda: (seconds := follower.stats().lag) > 0.2 and seconds)
+            for jobs in handles:
+                one, default = jobs.get("a", consistency="local"), [newest]
+                assert (one.fields, one.version, one.modified) == (newest.fields, 1, newest.modified)
+                many, none = jobs.get_many(["a", "x"], consistency="eventual")
+                results = [jobs.find(filter, limit=1, consistency="local") for filter in ({}, {"n": 2})]
+                assert min(each.staleness for each in (one, many, *results, results[0][0])) >= lag
+                assert none is None and jobs.get("x", default, consistency="local") is default

@@ -71,7 +71,7 @@ cdef class Document:
     cdef PyObject *_fields       # likewise; or `fields`, once asked for
     cdef vel_names *_names
     cdef const uint8_t *_record  # at _said, or the owner's; NULL when made by a program
-    cdef uint32_t _body_at, _body_size
+    cdef uint32_t _body_at, _body_size  # without a record the first is its staleness, in ms
     # What is known of one made by a program: created, modified, expires (ns), version; 0: not said.
     # One with a record of its own has that here instead, and one whose owner has it, nothing.
     cdef int64_t _said[SAID]

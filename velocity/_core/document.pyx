@@ -3,7 +3,8 @@
 cimport cython
 from cpython.object cimport PyObject, PyTypeObject
 from cpython.ref cimport Py_DECREF, Py_INCREF, Py_XDECREF
-from libc.stdint cimport int64_t
+from libc.math cimport ceil
+from libc.stdint cimport UINT32_MAX, int64_t
 
 from velocity._core.core cimport *
 
@@ -165,9 +166,9 @@ cdef class Document:
 
     @property
     def staleness(self):
-        """Seconds by which the read may lag behind the newest write its level allows; 0.0 on a
-        single node."""
-        return 0.0
+        """Seconds by which the node was behind its cluster, if the read named a weaker level than
+        the collection has; else 0.0."""
+        return self._body_at / 1000.0 if self._record == NULL else 0.0
 
     @property
     def _stamp(self):
@@ -259,7 +260,7 @@ cdef class Document:
         return list(self)
 
 
-def _copied(id, fields, version, times, read=None):
+def _copied(id, fields, version, times, read=None, double staleness=0):
     """A document that was pickled or copied: as one made by a program, with its version and times.
     read: what it shows as a mapping, when its `fields` were changed."""
     cdef Document d = Document(id, fields)
@@ -267,6 +268,7 @@ def _copied(id, fields, version, times, read=None):
     for which in range(3):
         d._said[which] = times[which]
     d._said[3] = version
+    d._body_at = <uint32_t>min(ceil(1000 * max(staleness, 0.0)), <double>UINT32_MAX)
     if read is not None:
         Py_INCREF(read)
         d._owner = <PyObject *>read

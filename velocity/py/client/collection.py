@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import ItemsView, Iterable, Iterator, Mapping, MutableMapping, ValuesView
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import Engine, QueryResult
@@ -20,6 +20,7 @@ from velocity.py.client.scan import RemoteScan
 from velocity.py.client.watch import RemoteWatch
 from velocity.py.collection import _REQUIRED, Collection, _Items, _Values
 from velocity.py.signatures import method_signature
+from velocity.py.staleness import stale
 from velocity.py.watch import ChangeEvent, Watch
 from velocity.py.wire.methods import COLLECTION
 
@@ -104,7 +105,8 @@ class RemoteCollection(MutableMapping[str, Any]):
         if not found.has_more:
             return found
         filter = kwargs.get("filter", args[0] if args else None)
-        return QueryResult(found.documents, True, None, self, filter)  # which counts when asked
+        counting = QueryResult(found.documents, True, None, self, filter)  # when it is asked
+        return cast(QueryResult, stale(found.staleness, counting))
 
     def watch(
         self,

@@ -26,6 +26,7 @@ from velocity.py.projections import returned_part
 from velocity.py.server.calls import execute, refuse_unknown
 from velocity.py.server.extra import Session, handle_of
 from velocity.py.signatures import method_signature
+from velocity.py.staleness import Stale, stale
 from velocity.py.watch import ChangeEvent, Watch
 from velocity.py.wire.methods import READS
 from velocity.py.wire.values import MARKED, decoded, encoded
@@ -171,17 +172,19 @@ class ReplicatedDatabase(RemoteDatabase):
         call["kwargs"] = dict(kwargs or {})
         call["args"] = list(args)  # last, as what is nested too deep ends the message
         if method in READS or method in ("flush", "compact"):
-            local = method == "_collection" or str(call["kwargs"].get("consistency")) in WEAK
-            if not local:
+            weak = str(call["kwargs"].get("consistency")) in WEAK
+            lag = self._node.lag() if weak else 0.0
+            if not weak and method != "_collection":
                 document = self._one_document(method, collection, args)
                 self._node.barrier(self.config.timeout, document)
             session = cast(Session, line) if line else Session()
             try:
-                return execute(self._node.replica.db, call, session)
+                found = execute(self._node.replica.db, call, session)
             except ReadOnlyError:
                 raise ConsistencyError(
                     "$out and $merge write no replicated collection: store the result yourself"
                 ) from None
+            return Stale(lag, found) if lag and line else stale(lag, found)
         if method == "_apply" and any(op[0] == "unchanged" for op in args[0]):
             raise ConsistencyError(
                 "a transaction on replicated collections reads documents by id: scans, finds and "

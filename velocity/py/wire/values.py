@@ -34,6 +34,7 @@ from velocity.py.query import Query
 from velocity.py.results import CASRequest, Compare, Health, Stats, TransactResult
 from velocity.py.schema import FieldType, Schema
 from velocity.py.search import SearchHit
+from velocity.py.staleness import Stale, stale
 from velocity.py.watch import ChangeEvent
 from velocity.py.wire.frames import MESSAGE_MAX
 
@@ -135,6 +136,7 @@ _MARKS: dict[type, Callable[[Any], list[Any]]] = {
     set: lambda value: ["set", list(value)],
     Document: _mark_document,
     QueryResult: _mark_result,
+    Stale: lambda value: ["stale", *value],
     CASResult: lambda value: ["swap", value.success, value.version, value.current_value],
     Schema: lambda value: ["schema", value.to_dict()],
     re.Pattern: lambda value: ["pattern", value.pattern, value.flags],
@@ -192,6 +194,7 @@ _MADE: dict[str, Callable[..., Any]] = {
     "document": _make_document,
     "read": lambda names, records: unpack_documents(names, records)[0],
     "result": _make_result,
+    "stale": stale,
     "swap": cas_result_of,
     "schema": Schema.from_dict,
     "pattern": re.compile,

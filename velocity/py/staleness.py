@@ -1,0 +1,30 @@
+"""Results of reads that name a weaker level than their collection has say how old they may be."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from velocity._core.document import Document, _copied
+from velocity._core.engine import QueryResult
+
+
+class Stale(NamedTuple):
+    """Such a result on its way to a client, which gives it to `stale`."""
+
+    seconds: float
+    found: Any
+
+
+def stale(seconds: float, found: Any) -> Any:
+    """What was found, with that `staleness` in each document and in the result of a query."""
+    if not seconds:
+        return found
+    if type(found) is Document:
+        fields = found.to_dict
+        return _copied(found.id, fields(), found.version, found._times, fields(), seconds)
+    if type(found) is list:
+        return [stale(seconds, each) if type(each) is Document else each for each in found]
+    if type(found) is QueryResult:
+        found.documents[:] = stale(seconds, found.documents)
+        found._set_staleness(seconds)
+    return found
