@@ -302,6 +302,12 @@ def test_files_of_other_kinds_are_named(what, name, load):
     assert code == 2 and f"the file is {what}" in err
 
 
+def test_a_cell_may_hold_a_zero_character(rows, tmp_path):
+    assert rows("id,text\n1,a\0b\n2,c\n") == [{"id": 1, "text": "a\0b"}, {"id": 2, "text": "c"}]
+    assert main(["export", "c", "-o", str(tmp_path / "out.csv")]) == 0
+    assert b"a\0b" in (tmp_path / "out.csv").read_bytes()
+
+
 def test_zero_bytes_are_no_names(load):
     assert "the file is not text" in load(bytes(600), "--auto-id", name="data.csv")[2]
 

@@ -15,6 +15,7 @@ from typing import Any
 
 from velocity.py.cli.common import DamageError, InputError
 from velocity.py.cli.formats.cells import Choices, Column, Convert, decimal_mark, unguarded
+from velocity.py.cli.formats.csv_rows import reader
 from velocity.py.cli.formats.header import (
     SAMPLE_ROWS,
     Names,
@@ -131,7 +132,7 @@ class Delimited:
         lines = _lines(text)
         if self._first_line == 2:
             next(lines)
-        rows = csv.reader(
+        rows = reader(
             lines, delimiter=self._separator, skipinitialspace=self._spaced, strict=True
         )
         while True:
@@ -210,7 +211,7 @@ def _widths(sample: str, separator: str) -> tuple[int, float]:
     """The usual number of cells in a row, and the share of rows that have it."""
     lines = sample.split("\n")[: -1 if len(sample) >= _SAMPLE else None]
     try:
-        rows = csv.reader(io.StringIO("\n".join(lines)), delimiter=separator)
+        rows = reader(io.StringIO("\n".join(lines)), delimiter=separator)
         widths = Counter(len(cells) for cells in rows if filled(cells))
     except csv.Error:
         return 1, 0

@@ -6,7 +6,6 @@ lists and objects as JSON, times as ISO 8601.
 
 from __future__ import annotations
 
-import csv
 import io
 import math
 import re
@@ -22,6 +21,7 @@ from velocity._core.document import Document
 from velocity._core.errors import QueryError
 from velocity.py.cli.common import InputError, say
 from velocity.py.cli.formats.cells import guarded
+from velocity.py.cli.formats.csv_rows import writer
 from velocity.py.cli.formats.extended_json import EXTENDED
 from velocity.py.cli.formats.json_values import msgpack
 from velocity.py.cli.formats.markup import write_list
@@ -127,7 +127,7 @@ def _delimited(file: IO[bytes], collection: Collection, id_field: str, separator
     """In UTF-8 with a byte-order mark, without which Excel takes it for a code page."""
     names = _names(collection, id_field)
     text = io.TextIOWrapper(file, "utf-8-sig", newline="")
-    rows = csv.writer(text, delimiter=separator)
+    rows = writer(text, delimiter=separator)
     rows.writerow(names)
     for _, document in _documents(collection, id_field):
         rows.writerow([_cell(document.get(name)) for name in names])
