@@ -247,3 +247,15 @@ def test_nothing_is_lost_when_processes_are_killed(tmp_path):
         nodes.kill_all()
         nodes.start_all()
         check(nodes, counting)
+
+
+def test_handles_outlast_a_snapshot(tmp_path):
+    with Cluster(tmp_path, 1) as cluster:
+        one = cluster.nodes["n1"]
+        jobs = one.create_collection("jobs", consistency="strong")
+        jobs.put("a", {})
+        until(lambda: jobs["a"].version and jobs._here is not None)  # which is read under a lease
+        with one._node._driving:
+            one._node.replica.db.backup(tmp_path / "snapshot")
+            one._node.replica.install(str(tmp_path / "snapshot"))
+        assert jobs.put("a", {}) == jobs["a"].version == 2

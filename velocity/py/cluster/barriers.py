@@ -30,7 +30,7 @@ class Barriers:
     """The reads of one node, and on a leader those of others."""
 
     def __init__(self, consensus: Any) -> None:
-        self.c = consensus
+        self.c, self._clock = consensus, consensus.clock
         self.number: int = consensus.rng.getrandbits(40) << 20  # ids of a former life must not fit
         self.reads: dict[int, _Read] = {}
 
@@ -52,8 +52,8 @@ class Barriers:
         While it leads for certain, what it knows to be committed is all. So it looks at that after
         the clock.
         """
-        c = self.c
-        if c.clock() >= self.ready:
+        c, clock = self.c, self._clock
+        if clock() >= self.ready:
             return False
         has_all: bool = c._SyncObj__raftCommitIndex <= c._SyncObj__raftLastApplied  # no calls
         return has_all

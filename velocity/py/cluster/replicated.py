@@ -9,7 +9,12 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
-from velocity._core.errors import ConsistencyError, ReadOnlyError, UnavailableError
+from velocity._core.errors import (
+    ConsistencyError,
+    DatabaseClosedError,
+    ReadOnlyError,
+    UnavailableError,
+)
 from velocity._core.foreign import Default
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.database import RemoteDatabase
@@ -101,19 +106,25 @@ class ReplicatedCollection(RemoteCollection):
         super().__init__(db, name, number)
         self._replicated = db
         self._documents = cast(Documents, _Documents(self))
-        self._node = db._node
+        self._node, self._has_all = db._node, db._node.has_all
         self._here: Collection | None = None
 
     def get(
         self, id: str, default: Any = None, *, consistency: Consistency | str | None = None
     ) -> Any:
-        if consistency is not None or not self._node.has_all():
+        if consistency is not None or not self._has_all():
             found = self._call("get", id, consistency=consistency)
             return default if found is None else found
         return self._find_here().get(id, default)
 
     def __getitem__(self, id: str) -> Document:
-        return self._find_here()[id] if self._node.has_all() else super().__getitem__(id)
+        here, has_all = self._here, self._has_all
+        if here is not None and has_all():
+            try:
+                return here[id]
+            except DatabaseClosedError:  # a snapshot has taken the place of that replica
+                self._here = None
+        return super().__getitem__(id)
 
     def _find_here(self) -> Collection:
         """The same collection in this node's replica."""
