@@ -2,10 +2,10 @@
 
     python -m bench.caches [--memory 1MB] [--documents 30000] [--accesses 150000]
 
-VelocityDB gets `max_memory`. The others hold as many entries as it then does. diskcache, which has a
-limit for its file only, takes no part in the traces. A miss puts the document. Times are CPU time of
-the calling thread, in turns of 20 ms; each put is of a new key into a full cache. Only diskcache and
-VelocityDB copy what they are given.
+VelocityDB gets `max_memory`. The others hold as many entries as it does on average once it is full.
+diskcache, which has a limit for its file only, takes no part in the traces. A miss puts the document.
+Times are CPU time of the calling thread, in turns of 20 ms; each put is of a new key into a full cache.
+Only diskcache and VelocityDB copy what they are given.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from functools import partial
 from itertools import count, islice
-from statistics import median
+from statistics import fmean, median
 from typing import Any, NamedTuple
 
 import velocity
@@ -75,6 +75,20 @@ def hit_ratio(cache: Cache, trace: Iterable[int]) -> float:
     return 100 * hits / total
 
 
+def entries_held(memory: str, trace: Iterable[int]) -> int:
+    """How many documents VelocityDB holds during a trace: the mean, from the first that had to go."""
+    held: list[int] = []
+    with ExitStack() as stack:
+        cache = ours(memory, stack)
+        for number in trace:
+            before = len(cache)
+            if cache.get(document_id(number)) is None:
+                cache.put(document_id(number), document(number))
+                if held or len(cache) <= before:
+                    held.append(len(cache))
+        return round(fmean(held)) if held else len(cache)
+
+
 def timed(call: Callable[[int], Any], numbers: Iterator[int]) -> float:
     """Microseconds of one call, over a turn."""
     spent = calls = 0.0
@@ -125,16 +139,12 @@ def main() -> None:
     parser.add_argument("--documents", type=int, default=30_000)
     parser.add_argument("--accesses", type=int, default=150_000)
     options = parser.parse_args()
-    with ExitStack() as stack:
-        cache = ours(options.memory, stack)
-        for number in range(options.documents):
-            cache.put(document_id(number), document(number))
-        entries = len(cache)
     zipf: Access = Zipf(options.documents)
     traces = {
         "Zipf 0.99": zipf.take(options.accesses),
         "Zipf and scans": mixed(options.documents, options.accesses),
     }
+    entries = max(entries_held(options.memory, trace) for trace in traces.values())
     rows: dict[str, list[str]] = {}
     for trace in traces.values():
         with ExitStack() as stack:

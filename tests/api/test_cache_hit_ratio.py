@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bench.cache import engine_ratio, mixed, moving
+from bench.cache import engine_ratio, loop, mixed, moving
 from bench.data import Zipf
 from bench.policies import Lru, S3Fifo, hit_ratio
 
@@ -23,3 +23,7 @@ def test_beside_simulated_policies(trace):
 def test_new_documents_find_room_beside_those_that_were_read_much():
     keys = moving(COUNT, 40_000)
     assert engine_ratio(keys, COUNT, SIZE, SHARE) > hit_ratio(S3Fifo(int(COUNT * SHARE)), keys) + 0.05
+
+
+def test_a_part_of_a_loop_that_is_longer_than_the_cache_stays():
+    assert engine_ratio(loop(COUNT, 40_000, SHARE), COUNT, SIZE, SHARE) > 0.5

@@ -11,7 +11,10 @@
 #define CREDIT_MAX (7 * CREDIT)
 #define ROOM_MAX ((uint64_t)4 << 10)  /* bytes that may be made free beyond what is needed */
 #define SLOT_BYTES 16u      /* of a table that is half full, for each record */
-#define GHOST_SET 16u       /* of each queue; both take a cache line */
+#define GHOST_SET 32u       /* ghosts: a cache line */
+#define GHOST_MAIN 31u      /* the place of the main queue's one ghost in a set */
+#define GHOST_SET_FOR 6144u /* bytes of the budget */
+#define GHOST_SETS_MAX (1u << 23)
 /* Records of the main queue that are passed over, at most, until one must go: where all were read
  * since their last turn, the first would otherwise go after a walk through all. */
 #define CHANCES 64u
@@ -29,16 +32,15 @@ static cache_queue *queue_of(vel_cache *c, const cached *block) {
 
 vel_status cache_open(vel_cache *c, uint64_t budget) {
     memset(c, 0, sizeof *c);
-    /* Each queue has a ghost for 256 to 512 bytes of the budget. */
-    uint64_t sets = 4;
-    while (sets * GHOST_SET * 512 <= budget && sets < (1u << 23)) sets *= 2;
-    uint64_t bytes = sets * 2 * GHOST_SET * sizeof *c->ghosts;
+    uint64_t sets = budget / GHOST_SET_FOR;
+    sets = sets < 4 ? 4 : sets > GHOST_SETS_MAX ? GHOST_SETS_MAX : sets;
+    uint64_t bytes = sets * GHOST_SET * sizeof *c->ghosts;
     c->ghosts = aligned_alloc(64, bytes);
     if (!c->ghosts) return VEL_E_NOMEM;
     memset(c->ghosts, 0, bytes);
     c->ghost_sets = (uint32_t)sets;
     c->budget = budget > 2 * bytes ? budget - bytes : budget / 2;
-    c->small_aim = c->budget / 16;
+    c->small_aim = c->budget / 64;
     return VEL_OK;
 }
 
@@ -53,13 +55,13 @@ uint64_t cache_memory(const vel_cache *c) {
 
 /* --- ghosts --------------------------------------------------------------------------------- */
 
-/* A ghost keeps the bits of a hash that its set does not tell. In very large caches ghosts share
- * some of them. */
+/* A ghost keeps the first bits of a tag. Its set depends on all of them. */
 static uint16_t ghost_name(uint64_t hash) { return (uint16_t)(hash >> 48 | 1); }
 
-/* A set has the ghosts of the small queue, the newest first, and then those of the main one. */
+/* A set has the ghosts of the small queue, the newest first, and then one of the main queue. */
 static uint16_t *ghost_set(const vel_cache *c, uint64_t hash) {
-    return c->ghosts + (table_tag(hash) & (c->ghost_sets - 1)) * 2 * GHOST_SET;
+    uint32_t mixed = (uint32_t)table_tag(hash) * 0x9E3779B1u;
+    return c->ghosts + ((uint64_t)mixed * c->ghost_sets >> 32) * GHOST_SET;
 }
 
 void cache_prefetch(const vel_cache *c, uint64_t hash) {
@@ -67,9 +69,10 @@ void cache_prefetch(const vel_cache *c, uint64_t hash) {
 }
 
 static void ghost_add(vel_cache *c, const cache_queue *q, uint64_t hash) {
-    uint16_t *set = ghost_set(c, hash) + (q == &c->main ? GHOST_SET : 0);
-    memmove(set + 1, set, (GHOST_SET - 1) * sizeof *set);
-    set[0] = ghost_name(hash);
+    uint16_t *set = ghost_set(c, hash);
+    bool main = q == &c->main;
+    if (!main) memmove(set + 1, set, (GHOST_MAIN - 1) * sizeof *set);
+    set[main ? GHOST_MAIN : 0] = ghost_name(hash);
 }
 
 /* A record of `size` bytes would still be here if its queue were a little longer. What the main
@@ -81,19 +84,20 @@ static void aim_move(vel_cache *c, bool main, uint64_t size) {
     else c->small_aim = aim + 4 * size < most ? aim + 4 * size : most;
 }
 
-/* Forget the ghost of a record that comes back; true when it had not left long ago: an older one
- * comes back too seldom, as in a scan that is longer than the cache. A set tells ages well enough:
- * one that is n-th in its set left about n times as many records ago as there are sets. */
+/* Forget the ghost of a record that comes back; true when it had left the small queue not long ago.
+ * An older one comes back too seldom, as in a scan that is longer than the cache, and one of the
+ * main queue has had its chance there. A set tells ages well enough: one that is n-th in its set
+ * left about n times as many records ago as there are sets. */
 static bool ghost_take(vel_cache *c, uint64_t hash, uint64_t size) {
     uint16_t *set = ghost_set(c, hash), name = ghost_name(hash), any = 0;
-    for (uint32_t at = 0; at < 2 * GHOST_SET; at++) any |= set[at] == name;
+    for (uint32_t at = 0; at < GHOST_SET; at++) any |= set[at] == name;
     if (!any) return false;  /* mostly, and known without a branch for each */
     uint32_t at = 0;
     while (set[at] != name) at++;
     set[at] = 0;
-    if (at % GHOST_SET == 0) aim_move(c, at != 0, size);
+    if (at == 0 || at == GHOST_MAIN) aim_move(c, at != 0, size);
     uint64_t count = c->small.count + c->main.count;
-    return (uint64_t)(at % GHOST_SET) * c->ghost_sets < count - count / 4;
+    return at != GHOST_MAIN && (uint64_t)at * c->ghost_sets < count - count / 4;
 }
 
 /* --- queues --------------------------------------------------------------------------------- */
@@ -275,8 +279,8 @@ static bool cache_leave(vel_engine *e, cache_queue *q, const turn *t, epoch_grou
 }
 
 /* Keep a record if it was read: it leaves the small queue, or has another round in the main one. A
- * round in which it is read earns it one in which it need not be. *chances: how many may yet stay
- * in the main queue. */
+ * read earns it rounds in which it need not be read: one in the small queue, two in the main one.
+ * *chances: how many may yet stay in the main queue. */
 static bool turn_stays(vel_engine *e, cache_queue *q, const turn *t, cached *block,
                        unsigned *chances) {
     bool main = q == &e->cache.main;
@@ -288,11 +292,11 @@ static bool turn_stays(vel_engine *e, cache_queue *q, const turn *t, cached *blo
     }
     *chances -= main;
     if (visited) __atomic_fetch_and(&block->header, ~BLOCK_VISITED, __ATOMIC_RELAXED);
-    if (!visited) credit -= CREDIT;
-    else if (main && credit < CREDIT_MAX) credit += CREDIT;
+    if (visited) credit += main ? 2 * CREDIT : CREDIT;
+    else credit -= CREDIT;
     queue_remove(e, q, t->ref);
     queue_push(e, &e->cache.main, t->ref, t->name);
-    block->home |= credit;
+    block->home |= credit < CREDIT_MAX ? credit : CREDIT_MAX;
     return true;
 }
 

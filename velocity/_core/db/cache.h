@@ -2,11 +2,12 @@
  * SOSP 2023), with a small queue that adapts.
  *
  * New records enter the small queue. A record that is read again before it reaches the end moves
- * to the main queue. There a record that was read has another round, and earns one more for when it
- * is not, up to seven. The others leave memory, and their hashes are remembered as ghosts. A record
- * that comes back before three quarters as many others left goes straight to the main queue. A hit
- * only sets the visited bit of the block. A scan passes through the small queue and leaves the main
- * one alone.
+ * to the main queue, where it may pass one round unread. There a record that was read has another
+ * round, and earns two more for when it is not, up to seven. The others leave memory, and their
+ * hashes are remembered as ghosts. A record that left the small queue, and comes back before three
+ * quarters as many others left, goes straight to the main queue, with no round to spare. A hit only
+ * sets the visited bit of the block. A scan passes through the small queue and leaves the main one
+ * alone, and of a loop that is longer than the cache a part stays.
  *
  * The small queue may have a sixty-fourth to a half of what is there. It may grow when a record
  * comes back that has just left it, and less when one comes back that has just left the main queue.
@@ -43,7 +44,7 @@ typedef struct {
     cache_queue small, main;
     uint64_t small_aim;       /* bytes that the small queue may have */
     uint16_t *ghosts;         /* sets of a few hashes each; 0: none */
-    uint32_t ghost_sets;      /* a power of two */
+    uint32_t ghost_sets;
 } vel_cache;
 
 /* VEL_OK or VEL_E_NOMEM. Owns: cache_close frees the ghosts; the blocks are the slab's. */
