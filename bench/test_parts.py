@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench import backups, commits, embedded, followers, footprint, space, threads
+from bench import backups, commits, embedded, followers, footprint, frames, space, threads
 
 ALONE = {
     backups: ["--count", "1000", "--rounds", "1"],
@@ -10,6 +10,7 @@ ALONE = {
     embedded: ["--count", "1000", "--rounds", "1"],
     followers: ["--count", "1000", "--rounds", "1"],
     footprint: ["--rounds", "1"],
+    frames: ["--count", "1000", "--rounds", "1"],
     threads: ["--count", "1000", "--rounds", "1"],
 }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 from decimal import Decimal
+from uuid import UUID
 
 import pytest
 from hypothesis import given, settings
@@ -76,6 +77,30 @@ def test_codes_and_ids_that_are_numbers(c):
     assert c["a"].fields == {"h": 1.5}
 
 
+@pytest.mark.parametrize("kind", [pa.date32(), pa.date64()], ids=str)
+def test_dates_are_texts(c, kind):
+    dates = [dt.date.min, dt.date(1969, 12, 31), dt.date(2024, 2, 29), dt.date.max]
+    c.put_arrow(pa.table({"day": pa.array(dates, kind)}), "day")
+    assert [(d.id, d["day"]) for d in c.scan()] == [(str(day), str(day)) for day in dates]
+
+
+def test_uuids_are_texts(c):
+    one = UUID("123e4567-e89b-12d3-a456-426614174000")
+    c.put_arrow(pa.table({"id": pa.array([one.bytes], pa.uuid()), "raw": pa.array([one.bytes], pa.binary(16))}), "id")
+    assert c[str(one)].fields == {"id": str(one), "raw": one.bytes}
+
+
+def test_what_pandas_has_beside_values(c):
+    pandas = pytest.importorskip("pandas")
+    frame = pandas.DataFrame({"name": list("abcd"), "n": [4, 1, 3, 2]}).sort_values("n")
+    c.put_arrow(frame, "name")
+    assert c["a"].fields == {"name": "a", "n": 4}
+    c.put_arrow(frame.set_index("n"), "n")
+    assert c["4"].fields == {"name": "a", "n": 4}
+    with pytest.raises(velocity.SchemaError, match="column 'month' .*: its numbers stand for other values"):
+        c.put_arrow(frame.assign(month=pandas.Period("2024-01")), "name")
+
+
 def test_what_to_arrow_gives_comes_back(db, c):
     c.put_many((f"d{n}", {"n": n, "deep": {"list": [n]}}) for n in range(10_000))
     copy = db.create_collection("copy")
@@ -84,7 +109,8 @@ def test_what_to_arrow_gives_comes_back(db, c):
 
 
 WRONG = {
-    "a date": ({"_id": ["a"], "d": [dt.date(2024, 1, 1)]}, "column 'd' (Arrow type 'tdD'): dates and durations"),
+    "a duration": ({"_id": ["a"], "d": [dt.timedelta(1)]}, "column 'd' .*: times of day and durations"),
+    "a far date": ({"_id": ["a"], "d": pa.array([2_932_897], pa.date32())}, "row 1, column 'd': a date beyond the years"),
     "no zone": ({"_id": ["a"], "d": [dt.datetime(2024, 1, 1)]}, "column 'd': its times do not say their time zone: say it with timezone"),
     "no ids": ({"id": ["a"]}, "no column '_id' for the ids: name one with id_field"),
     "a null id": ({"_id": ["a"] * 5000 + [None]}, "row 5001, column '_id': null is no id"),
@@ -98,7 +124,7 @@ WRONG = {
 @pytest.mark.parametrize("what", WRONG)
 def test_what_cannot_be_stored_says_where(what, c):
     columns, says = WRONG[what]
-    with pytest.raises(velocity.SchemaError, match=says.replace("(Arrow type 'tdD')", ".*")):
+    with pytest.raises(velocity.SchemaError, match=says):
         c.put_arrow(pa.table(columns))
 
 

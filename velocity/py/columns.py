@@ -95,16 +95,11 @@ class Columns(ColumnsBase):
         """
         if not isinstance(id_field, str):
             raise SchemaError(f"id_field: a str is wanted, not {type(id_field).__name__}")
-        stream = getattr(data, "__arrow_c_stream__", None)
+        stream = getattr(_with_index(data), "__arrow_c_stream__", None)
         if stream is None:
             raise SchemaError(
                 f"{type(data).__name__} gives no Arrow stream: make it a pyarrow.Table first "
                 "(pandas gives one from version 2.2 on)"
-            )
-        refused = [name for name in _names(data) if str(name).startswith("$")]
-        if refused:
-            raise SchemaError(
-                f"column {refused[0]!r}: the name of a document's field may not begin with $"
             )
         return put_rows(self, stream(), id_field, id_field != ID, _east_us(timezone))
 
@@ -139,12 +134,13 @@ def _wanted_columns(
     return None if left_out and not kept else [None, *kept], left_out
 
 
-def _names(data: Any) -> Iterable[Any]:
-    """The columns of a table of pyarrow, polars, pandas or DuckDB. Others have them only in their
-    stream, which is read once."""
-    names = getattr(getattr(data, "schema", None), "names", None)  # a method, in polars
-    columns = names if isinstance(names, list) else getattr(data, "columns", None)
-    return columns if isinstance(columns, Iterable) else ()
+def _with_index(data: Any) -> Any:
+    """A frame of pandas whose index of ints is a column just if it has a name. Its stream would
+    leave out a named range, and give the former row numbers of a frame that was sorted."""
+    index: Any = getattr(data, "index", None)
+    if len(getattr(index, "names", ())) != 1 or index.dtype.kind != "i" or data.ndim != 2:
+        return data
+    return data.reset_index(drop=index.name is None or index.name in data.columns)
 
 
 def _east_us(timezone: str | None) -> int | None:

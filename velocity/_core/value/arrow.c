@@ -1,197 +1,11 @@
 /* arrow.c: see arrow.h. */
 #include "value/arrow.h"
 
+#include <time.h>
+
+#include "value/arrow_plan.h"
 #include "value/record.h"
 #include "value/value_write.h"
-
-typedef enum {
-    COLUMN_NULL, COLUMN_BOOL, COLUMN_INT, COLUMN_HALF, COLUMN_FLOAT, COLUMN_DOUBLE,
-    COLUMN_TEXT, COLUMN_BYTES, COLUMN_VIEW, COLUMN_FIXED, COLUMN_TIME, COLUMN_LIST,
-    COLUMN_FIXED_LIST, COLUMN_OBJECT, COLUMN_CODES, COLUMN_DECIMAL
-} column_kind;
-
-typedef struct column {
-    column_kind kind;
-    uint8_t width;          /* bytes of an int, a code, or an offset */
-    bool text;              /* text, not bytes */
-    bool is_signed;         /* of ints and codes */
-    uint32_t number;        /* of the name; 0: inline */
-    const char *name;       /* of the schema */
-    int64_t size;           /* of COLUMN_FIXED in bytes, of COLUMN_FIXED_LIST in items, of
-                             * COLUMN_DECIMAL in digits behind the point */
-    int64_t per_us, us_per; /* of times: how many units a microsecond has, or the other way */
-    int64_t east_us;        /* of times that name no zone: how far theirs is before UTC */
-    bool zoneless;
-    uint32_t count;         /* of inner columns */
-    struct column *inner;   /* of lists one, of codes their values */
-} column;
-
-struct arrow_plan {
-    column row;             /* the table, as one column of objects */
-    uint32_t id_column;
-    bool keep_id;
-};
-
-static vel_status refuse(vel_error *error, const char *name, const char *format, const char *why) {
-    snprintf(error->what, sizeof(error->what), "column '%.100s' (Arrow type '%.40s'): %s", name,
-             format, why);
-    return error->status = VEL_E_INVALID;
-}
-
-static vel_status wrong(vel_error *error, const column *c, const char *why) {
-    snprintf(error->what, sizeof(error->what), "column '%.100s': %s", c->name, why);
-    return error->status = VEL_E_INVALID;
-}
-
-/* ---- planning ---- */
-
-static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names *names, int depth,
-                              vel_error *error);
-
-static vel_status plan_inner(column *c, const struct ArrowSchema *s, vel_names *names, int depth,
-                             vel_error *error) {
-    c->inner = calloc(s->n_children ? (size_t)s->n_children : 1, sizeof(column));
-    if (!c->inner) return VEL_E_NOMEM;
-    c->count = (uint32_t)s->n_children;
-    for (uint32_t i = 0; i < c->count; i++) {
-        vel_status status = plan_column(&c->inner[i], s->children[i], names, depth + 1, error);
-        if (status) return status;
-        for (uint32_t k = 0; c->kind == COLUMN_OBJECT && k < i; k++)
-            if (strcmp(c->inner[k].name, c->inner[i].name) == 0)
-                return refuse(error, c->inner[i].name, s->children[i]->format,
-                              "another column has the same name");
-    }
-    return VEL_OK;
-}
-
-/* Units of a time: "tsu:UTC" are microseconds, "tsu:" those of a column that names no zone. */
-static vel_status plan_time(column *c, const struct ArrowSchema *s, vel_error *error) {
-    const char *unit = s->format + 2;
-    if (s->format[1] != 's' || !unit[0] || unit[1] != ':')
-        return refuse(error, c->name, s->format, "dates and durations cannot be stored: make them "
-                      "texts, numbers or times with a time zone");
-    c->kind = COLUMN_TIME;
-    c->zoneless = !unit[2];
-    c->per_us = unit[0] == 'n' ? 1000 : 1;
-    c->us_per = unit[0] == 's' ? 1000000 : unit[0] == 'm' ? 1000 : 1;
-    return VEL_OK;
-}
-
-/* "d:10,2" has ten digits, two of them behind the point, in 128 bits; a third number: in others. */
-static vel_status plan_decimal(column *c, const struct ArrowSchema *s, vel_error *error) {
-    int digits, scale, bits = 128;
-    if (sscanf(s->format, "d:%d,%d,%d", &digits, &scale, &bits) < 2 || bits != 128 || scale < 0)
-        return refuse(error, c->name, s->format, "it cannot be stored: cast it first");
-    c->kind = COLUMN_DECIMAL;
-    c->size = scale;
-    return VEL_OK;
-}
-
-static vel_status plan_nested(column *c, const struct ArrowSchema *s, vel_names *names, int depth,
-                              vel_error *error) {
-    switch (s->format[1]) {
-    case 's': c->kind = COLUMN_OBJECT; break;
-    case 'l': c->kind = COLUMN_LIST; c->width = 4; break;
-    case 'L': c->kind = COLUMN_LIST; c->width = 8; break;
-    case 'w': c->kind = COLUMN_FIXED_LIST; c->size = strtoll(s->format + 3, NULL, 10); break;
-    default: return refuse(error, c->name, s->format, "it cannot be stored: cast it first");
-    }
-    if (depth == VALUE_DEPTH_MAX) return refuse(error, c->name, s->format, "nested too deeply");
-    return plan_inner(c, s, names, depth, error);
-}
-
-static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names *names, int depth,
-                              vel_error *error) {
-    c->name = s->name ? s->name : "";
-    size_t size = strlen(c->name);
-    if (!utf8_valid((const uint8_t *)c->name, size))
-        return refuse(error, c->name, s->format, "its name is not UTF-8");
-    vel_status status = names_add(names, (const uint8_t *)c->name, size, &c->number);
-    if (status) return status;
-    static const struct { char format, kind, width; } plain[] = {
-        {'n', COLUMN_NULL, 0},   {'b', COLUMN_BOOL, 0},    {'c', COLUMN_INT, 1},
-        {'C', COLUMN_INT, 1},    {'s', COLUMN_INT, 2},     {'S', COLUMN_INT, 2},
-        {'i', COLUMN_INT, 4},    {'I', COLUMN_INT, 4},     {'l', COLUMN_INT, 8},
-        {'L', COLUMN_INT, 8},    {'e', COLUMN_HALF, 2},    {'f', COLUMN_FLOAT, 4},
-        {'g', COLUMN_DOUBLE, 8}, {'u', COLUMN_TEXT, 4},    {'U', COLUMN_TEXT, 8},
-        {'z', COLUMN_BYTES, 4},  {'Z', COLUMN_BYTES, 8},
-    };
-    c->is_signed = s->format[0] >= 'a';
-    c->text = s->format[0] == 'u' || s->format[0] == 'U' || s->format[1] == 'u';
-    for (size_t i = 0; i < sizeof(plain) / sizeof(*plain); i++)
-        if (s->format[0] == plain[i].format && !s->format[1]) {
-            c->kind = (column_kind)plain[i].kind;
-            c->width = (uint8_t)plain[i].width;
-            if (!s->dictionary) return VEL_OK;
-            if (c->kind != COLUMN_INT) break;
-            c->kind = COLUMN_CODES;
-            c->inner = calloc(1, sizeof(column));
-            if (!c->inner) return VEL_E_NOMEM;
-            c->count = 1;
-            return plan_column(c->inner, s->dictionary, names, depth + 1, error);
-        }
-    if (s->format[0] == 'v') {
-        c->kind = COLUMN_VIEW;
-        return VEL_OK;
-    }
-    if (s->format[0] == 'w') {
-        c->kind = COLUMN_FIXED;
-        c->size = strtoll(s->format + 2, NULL, 10);
-        return VEL_OK;
-    }
-    if (s->format[0] == 't') return plan_time(c, s, error);
-    if (s->format[0] == 'd') return plan_decimal(c, s, error);
-    if (s->format[0] == '+') return plan_nested(c, s, names, depth, error);
-    return refuse(error, c->name, s->format, "it cannot be stored: cast it first");
-}
-
-/* Without a zone nobody knows which moment a time is. */
-static vel_status give_zone(column *c, const int64_t *east_us, vel_error *error) {
-    if (c->zoneless && !east_us)
-        return wrong(error, c, "its times do not say their time zone: say it with timezone, such "
-                     "as timezone=\"UTC\"");
-    if (c->zoneless) c->east_us = *east_us;
-    vel_status status = VEL_OK;
-    for (uint32_t i = 0; !status && i < c->count; i++)
-        status = give_zone(&c->inner[i], east_us, error);
-    return status;
-}
-
-vel_status arrow_plan_new(const struct ArrowSchema *schema, const char *id_field, bool keep_id,
-                          const int64_t *east_us, vel_names *names, arrow_plan **out,
-                          vel_error *error) {
-    arrow_plan *plan = calloc(1, sizeof(*plan));
-    if (!plan) return VEL_E_NOMEM;
-    plan->row.kind = COLUMN_OBJECT;
-    plan->row.name = "";
-    plan->keep_id = keep_id;
-    vel_status status = plan_inner(&plan->row, schema, names, 0, error);
-    if (!status) status = give_zone(&plan->row, east_us, error);
-    while (!status && plan->id_column < plan->row.count &&
-           strcmp(plan->row.inner[plan->id_column].name, id_field) != 0)
-        plan->id_column++;
-    if (!status && plan->id_column == plan->row.count) {
-        snprintf(error->what, sizeof(error->what), "there is no column '%.100s' for the ids: name "
-                 "one with id_field", id_field);
-        status = error->status = VEL_E_INVALID;
-    }
-    if (status) arrow_plan_free(plan);
-    else *out = plan;
-    return status;
-}
-
-static void column_free(column *c) {
-    for (uint32_t i = 0; c->inner && i < c->count; i++) column_free(&c->inner[i]);
-    free(c->inner);
-}
-
-void arrow_plan_free(arrow_plan *plan) {
-    if (!plan) return;
-    column_free(&plan->row);
-    free(plan);
-}
-
-/* ---- writing ---- */
 
 static bool is_null(const struct ArrowArray *a, int64_t at) {
     const uint8_t *valid = a->n_buffers && a->null_count ? a->buffers[0] : NULL;
@@ -217,9 +31,39 @@ static double read_half(uint16_t bits) {
     return value;
 }
 
-/* The bytes of a text or of bytes. */
+#define SPELLED_MAX 40  /* bytes of a date or a UUID as text */
+#define DAY_MS (DAY_US / 1000)
+
+/* As 2024-02-29. Returns the size; 0 for a date beyond the years 1 to 9999. */
+static size_t spell_date(const column *c, int64_t value, char *text) {
+    int64_t days = c->width == 4 ? value : value / DAY_MS - (value % DAY_MS < 0);
+    if (days < TIME_MIN_US / DAY_US || days > TIME_MAX_US / DAY_US) return 0;
+    time_t seconds = days * (DAY_MS / 1000);
+    struct tm day;
+    gmtime_r(&seconds, &day);
+    return (size_t)snprintf(text, SPELLED_MAX, "%04d-%02d-%02d", day.tm_year + 1900,
+                            day.tm_mon + 1, day.tm_mday);
+}
+
+static size_t spell_uuid(const uint8_t *bytes, char *text) {
+    size_t size = 0;
+    for (int i = 0; i < 16; i++) {
+        if (i == 4 || i == 6 || i == 8 || i == 10) text[size++] = '-';
+        text[size++] = "0123456789abcdef"[bytes[i] >> 4];
+        text[size++] = "0123456789abcdef"[bytes[i] & 15];
+    }
+    return size;
+}
+
+/* The bytes of a text or of bytes. Those of a date or a UUID are made in `spelled`. */
 static const uint8_t *read_bytes(const column *c, const struct ArrowArray *a, int64_t at,
-                                 size_t *size) {
+                                 char spelled[SPELLED_MAX], size_t *size) {
+    if (c->kind == COLUMN_DATE || c->kind == COLUMN_UUID) {
+        *size = c->kind == COLUMN_DATE
+                    ? spell_date(c, read_int(a->buffers[1], at, c->width, true), spelled)
+                    : spell_uuid((const uint8_t *)a->buffers[1] + at * 16, spelled);
+        return (const uint8_t *)spelled;
+    }
     if (c->kind == COLUMN_FIXED) {
         *size = (size_t)c->size;
         return (const uint8_t *)a->buffers[1] + at * c->size;
@@ -238,7 +82,10 @@ static const uint8_t *read_bytes(const column *c, const struct ArrowArray *a, in
 static vel_status write_bytes(const column *c, const struct ArrowArray *a, int64_t at,
                               vel_buffer *out, vel_error *error) {
     size_t size;
-    const uint8_t *data = read_bytes(c, a, at, &size);
+    char spelled[SPELLED_MAX];
+    const uint8_t *data = read_bytes(c, a, at, spelled, &size);
+    if (!size && c->kind == COLUMN_DATE)
+        return wrong(error, c, "a date beyond the years 1 to 9999");
     if (size > BODY_SIZE_MAX) return wrong(error, c, "a document takes at most 16 MiB");
     if (buffer_reserve(out, size + 8)) return VEL_E_NOMEM;
     uint8_t *p = out->data + out->size;
@@ -392,6 +239,7 @@ static vel_status write_value(const column *c, const struct ArrowArray *a, int64
         return write_value(c->inner, a->dictionary,
                            read_int(a->buffers[1], at, c->width, c->is_signed), out, error);
     case COLUMN_TEXT: case COLUMN_BYTES: case COLUMN_VIEW: case COLUMN_FIXED:
+    case COLUMN_DATE: case COLUMN_UUID:
         return write_bytes(c, a, at, out, error);
     case COLUMN_LIST: case COLUMN_FIXED_LIST: case COLUMN_OBJECT:
         return write_container(c, a, at, out, error);
@@ -427,7 +275,8 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
     }
     if (!c->text) return wrong(error, c, "an id is a text or a whole number");
     size_t size;
-    const uint8_t *data = read_bytes(c, a, at, &size);
+    char spelled[SPELLED_MAX];
+    const uint8_t *data = read_bytes(c, a, at, spelled, &size);
     if (!size || size > ID_SIZE_MAX || !utf8_valid(data, size))
         return wrong(error, c, "an id is 1 to 1024 bytes of UTF-8");
     memcpy(text, data, size);
