@@ -74,6 +74,20 @@ def test_dataclasses(db):
     assert list(users.scan(start="b", limit=1)) == [User("Bo")]
 
 
+def test_options_of_the_plain_handle(db):
+    users, plain = db.collection("c", type=User), db["c"]
+    users.insert_many([("anna", ANNA)], ttl=60)
+    users.put_many([("bo", User("Bo", 1))], ttl=60)
+    assert plain["anna"].expires and plain["bo"].expires
+    oslo = [{"home.city": "Oslo"}]
+    users.update("anna", {"$set": {"homes.$[home].lines": ["b"]}}, array_filters=oslo)
+    assert users["anna"].homes == [Address("Oslo", ["b"])]
+    users.update("bo", [{"$set": {"age": {"$add": ["$age", 1]}, "level": Level.HIGH}}])
+    assert users["bo"] == User("Bo", 2, Level.HIGH)
+    moved = users.find_one_and_update({}, {"$set": {"homes.$[home].city": "Moss"}}, [("age", -1)], ttl=600, array_filters=oslo)
+    assert moved.homes == [Address("Moss", ["b"])] and plain["anna"].expires > plain["bo"].expires
+
+
 def test_what_does_not_fit_says_where(db):
     db["c"].put_many([("a", {"age": 5}), ("b", {"name": "B", "homes": [{"city": 5}]})])
     users = db.collection("c", type=User)

@@ -141,8 +141,8 @@ class CollectionBase:
         ttl: TimeToLive | None = None, consistency: Any = None,
     ) -> int: ...
     def update(
-        self, id: str, fields: Fields | list[Mapping[str, Any]], *,
-        ttl: TimeToLive | None = None, array_filters: list[Mapping[str, Any]] | None = None,
+        self, id: str, fields: Fields | Sequence[Mapping[str, Any]], *,
+        ttl: TimeToLive | None = None, array_filters: Sequence[Mapping[str, Any]] | None = None,
         consistency: Any = None,
     ) -> int: ...
     def replace(
@@ -313,16 +313,18 @@ class QueryBase(QueryRuns):
         fields: Iterable[str] | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def find_one_and_update(
-        self, filter: Mapping[str, Any] | None, update: Mapping[str, Any] | list[Mapping[str, Any]],
+        self, filter: Mapping[str, Any] | None,
+        update: Mapping[str, Any] | Sequence[Mapping[str, Any]],
         sort: Any = None, upsert: bool = False, return_new: bool = True, *,
         fields: Iterable[str] | None = None, ttl: TimeToLive | None = None,
-        array_filters: list[Mapping[str, Any]] | None = None, consistency: Any = None,
+        array_filters: Sequence[Mapping[str, Any]] | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def _claim_soon(
-        self, filter: Mapping[str, Any] | None, update: Mapping[str, Any] | list[Mapping[str, Any]],
+        self, filter: Mapping[str, Any] | None,
+        update: Mapping[str, Any] | Sequence[Mapping[str, Any]],
         sort: Any = None, upsert: bool = False, return_new: bool = True, *,
         fields: Iterable[str] | None = None, ttl: TimeToLive | None = None,
-        array_filters: list[Mapping[str, Any]] | None = None, consistency: Any = None,
+        array_filters: Sequence[Mapping[str, Any]] | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def _shape(self, filter: Any, sort: Any, all: bool = False) -> Any:
         """What a filter and a sort look like without the filter's values, for _keep_plan; None: too

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from typing import TYPE_CHECKING, Any
@@ -15,7 +15,7 @@ from velocity._core.errors import (
     SchemaError,
     VelocityError,
 )
-from velocity._core.foreign import Fields, TimeToLive, plain
+from velocity._core.foreign import TimeToLive, plain
 from velocity.py.by_id import ID
 from velocity.py.equality import is_object
 from velocity.py.ids import new_id
@@ -45,12 +45,12 @@ class BatchOperation:
     kind: str
     collection: str
     id: str | None = None
-    fields: Fields | None = None
+    fields: Any = None  # a document, or for an update also operators or a pipeline
     ttl: TimeToLive | None = None
     filter: Mapping[str, Any] | None = None
     limit: int | None = None
     upsert: bool = False
-    array_filters: list[Mapping[str, Any]] | None = None
+    array_filters: Sequence[Mapping[str, Any]] | None = None
 
     @property
     def reads(self) -> bool:

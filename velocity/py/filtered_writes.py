@@ -3,7 +3,7 @@ core leaves to Python, find_one_and_update."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from velocity._core.document import Document
@@ -23,7 +23,7 @@ STRICT_MAX = 10  # attempts at an upsert that wants no other write between searc
 _upserting = one_at_a_time()
 
 Filter = Mapping[str, Any]
-ArrayFilters = list[Mapping[str, Any]] | None
+ArrayFilters = Sequence[Mapping[str, Any]] | None
 
 
 class Rewriting:
@@ -70,7 +70,7 @@ class FilteredWrites(Queries):
     def update_where(
         self,
         filter: Filters,
-        fields: Mapping[str, Any] | list[Mapping[str, Any]],
+        fields: Mapping[str, Any] | Sequence[Mapping[str, Any]],
         *,
         limit: int | None = None,
         upsert: bool = False,

@@ -14,6 +14,8 @@ from velocity.py.models import reader_of
 from velocity.py.text_types import written
 
 T = TypeVar("T")
+Sort = str | Sequence[str | tuple[str, int]] | None
+Update = Mapping[str, Any] | Sequence[Mapping[str, Any]]  # fields, operators or a pipeline
 
 
 @dataclass(frozen=True)
@@ -73,6 +75,9 @@ class TypedCollection(MutableMapping[str, T]):
             self._instance(fields, "what was given" if id is None else f"document {id!r}")
         return fields
 
+    def _pairs(self, pairs: Iterable[tuple[str, T]]) -> Iterator[tuple[str, Any]]:
+        return ((id, self._fields(value, id)) for id, value in pairs)
+
     def _made_or_none(self, document: Document | None) -> T | None:
         return None if document is None else self._made(document)
 
@@ -112,16 +117,23 @@ class TypedCollection(MutableMapping[str, T]):
     def replace(self, id: str, value: T, *, ttl: TimeToLive | None = None) -> int:
         return int(self._all.replace(id, self._fields(value, id), ttl=ttl))
 
-    def insert_many(self, pairs: Iterable[tuple[str, T]]) -> int:
-        return int(self._all.insert_many((id, self._fields(value, id)) for id, value in pairs))
+    def insert_many(self, pairs: Iterable[tuple[str, T]], *, ttl: TimeToLive | None = None) -> int:
+        return int(self._all.insert_many(self._pairs(pairs), ttl=ttl))
 
-    def put_many(self, pairs: Iterable[tuple[str, T]]) -> int:
-        return int(self._all.put_many((id, self._fields(value, id)) for id, value in pairs))
+    def put_many(self, pairs: Iterable[tuple[str, T]], *, ttl: TimeToLive | None = None) -> int:
+        return int(self._all.put_many(self._pairs(pairs), ttl=ttl))
 
     def update(  # type: ignore[override]
-        self, id: str, fields: Mapping[str, Any], *, ttl: TimeToLive | None = None
+        self,
+        id: str,
+        fields: Update,
+        *,
+        ttl: TimeToLive | None = None,
+        array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> int:
-        return self.untyped.update(id, self._plain(fields), ttl=ttl)
+        return self.untyped.update(
+            id, self._plain(fields), ttl=ttl, array_filters=self._plain(array_filters)
+        )
 
     def delete(self, id: str) -> bool:
         return self.untyped.delete(id)
@@ -139,7 +151,7 @@ class TypedCollection(MutableMapping[str, T]):
     def find(
         self,
         filter: Mapping[str, Any] | None = None,
-        sort: str | Sequence[str] | None = None,
+        sort: Sort = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
@@ -152,7 +164,7 @@ class TypedCollection(MutableMapping[str, T]):
     def find_one(
         self,
         filter: Mapping[str, Any] | None = None,
-        sort: str | Sequence[str] | None = None,
+        sort: Sort = None,
         *,
         fields: Iterable[str] | None = None,
     ) -> T | None:
@@ -161,7 +173,7 @@ class TypedCollection(MutableMapping[str, T]):
     def find_one_and_delete(
         self,
         filter: Mapping[str, Any] | None,
-        sort: str | Sequence[str] | None = None,
+        sort: Sort = None,
         *,
         fields: Iterable[str] | None = None,
     ) -> T | None:
@@ -171,17 +183,19 @@ class TypedCollection(MutableMapping[str, T]):
     def find_one_and_update(
         self,
         filter: Mapping[str, Any] | None,
-        update: Mapping[str, Any],
-        sort: str | Sequence[str] | None = None,
+        update: Update,
+        sort: Sort = None,
         upsert: bool = False,
         return_new: bool = True,
         *,
         fields: Iterable[str] | None = None,
+        ttl: TimeToLive | None = None,
+        array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> T | None:
-        filter, update = self._plain(filter), self._plain(update)
         found = self.untyped.find_one_and_update(
-            filter, update, sort, upsert, return_new, fields=fields
-        )
+            self._plain(filter), self._plain(update), sort, upsert, return_new,
+            fields=fields, ttl=ttl, array_filters=self._plain(array_filters),
+        )  # fmt: skip
         return self._made_or_none(found)
 
     def count(self, filter: Mapping[str, Any] | None = None) -> int:

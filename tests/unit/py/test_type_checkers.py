@@ -44,6 +44,14 @@ assert_type(list(users.values()), list[User])
 assert_type(jobs.get("x"), Optional[Job])
 assert_type(db.collection("users")["a"], Document)
 
+stages = [{"$set": {"age": 4}}]
+low = [{"mark": {"$lt": 3}}]
+users.update("a", stages, array_filters=low)
+db["users"].update("a", stages, array_filters=low)
+db["users"].update_where({}, stages, array_filters=low)
+db.batch([velocity.BatchOperation("update", "users", "a", stages, array_filters=low)])
+assert_type(users.find_one_and_update({}, stages, [("age", -1)], ttl=60), Optional[User])
+
 
 @db.memoize(ttl=60)
 def double(x: int) -> int:
