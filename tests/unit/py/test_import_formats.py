@@ -11,6 +11,7 @@ import lzma
 import re
 import sqlite3
 from decimal import Decimal
+from uuid import UUID
 
 import pytest
 
@@ -225,6 +226,70 @@ def test_columnar_files(format, rows):
     assert rows(gzip.compress(data) if "gzipped" in format else data) == PLAIN
 
 
+def parquet_of(**columns):
+    file = io.BytesIO()
+    parquet.write_table(pa.table(columns), file)
+    return file.getvalue()
+
+
+def test_maps_are_objects(rows):
+    maps = pa.array([[("a", [(1, 2)])]], pa.map_(pa.string(), pa.map_(pa.int8(), pa.int8())))
+    assert rows(parquet_of(id=[1], v=maps)) == [{"id": 1, "v": {"a": {"1": 2}}}]
+
+
+def test_nanoseconds_are_named_where_there_are_some(rows):
+    kind, second = pa.timestamp("ns", "UTC"), dt.datetime(1970, 1, 1, 0, 0, 1, tzinfo=UTC)
+    data = parquet_of(id=[1], fine=pa.array([10**9 + 1], kind), whole=pa.array([10**9], kind))
+    says = "column 'fine' has nanoseconds, of which the microseconds are kept"
+    assert rows(data, says=says) == [{"id": 1, "fine": second, "whole": second}]
+
+
+def test_periods_of_pandas_are_named(rows):
+    pandas = pytest.importorskip("pandas")
+    data = pandas.DataFrame({"id": [1], "month": [pandas.Period("1970-03")]}).to_parquet()
+    says = "column 'month' has numbers that stand for other values, such as periods"
+    assert rows(data, says=says) == [{"id": 1, "month": 2}]
+
+
+def test_a_row_that_cannot_be_read_is_left_out_alone(load, tmp_path):
+    with sqlite3.connect(tmp_path / "base") as base:
+        base.executescript("CREATE TABLE t(id, v); INSERT INTO t VALUES (1, ''), (2, CAST(x'e5' AS TEXT)), (3, '')")
+    base.close()
+    far = parquet_of(id=[1, 2, 3], v=pa.array([0, 2**31 - 1, 0], pa.date32()))
+    for data, says in (far, "a value cannot be read"), ((tmp_path / "base").read_bytes(), "column 'v' is not UTF-8"):
+        code, out, err = load(data, "--id-field", "id", "--on-error", "skip")
+        assert (code, out) == (1, "2 documents imported\n") and f"row 2: {says}" in err
+
+
+@pytest.mark.parametrize(
+    "data, name", [('{"n": 2, "jobs": [{"id": 1},\n{"id": 2}]}', "a.json"), ("n: 2\njobs:\n- id: 1\n- id: 2\n", "a.yaml")]
+)
+def test_a_list_inside_an_object(data, name, load, rows):
+    code, _, err = load(data, "--id-field", "id", name=name)
+    assert code == 2 and "there is no field 'id', but 'n', 'jobs'; --table jobs reads that list" in err
+    code, _, err = load(data, "--id-field", "id", "--table", "n", name=name)
+    assert code == 2 and "there is no list 'n', but 'jobs'" in err
+    assert rows(data, "--table", "jobs", name=name) == [{"id": 1}, {"id": 2}]
+
+
+@pytest.mark.parametrize("data, name", [("- {id: 1, n: 1.5e-999}\n", "a.yaml"), ('{"id": 1, "n": 1.5e-999}', "a.json")])
+def test_numbers_too_small_for_a_float_are_no_zeros(data, name, load, rows):
+    code, _, err = load(data, "--id-field", "id", name=name)
+    assert code == 2 and "1.5e-999" in err.lower()
+    assert rows(data.replace("1.5", "0.0"), name=name) == [{"id": 1, "n": 0.0}]
+    assert rows("id,n\n1,1.5e-999\n") == [{"id": 1, "n": "1.5e-999"}]
+
+
+def test_a_dump_and_an_export_of_mongodb_give_the_same(rows):
+    json_util = pytest.importorskip("bson.json_util")
+    oid, uuid = bson.ObjectId(), UUID(int=7)
+    document = {"id": 1, "owner": bson.DBRef("users", oid), "raw": b"x", "key": bson.Binary.from_uuid(uuid)}
+    found = {"id": 1, "owner": {"$ref": "users", "$id": str(oid)}, "raw": b"x", "key": str(uuid)}
+    assert rows(bson.encode(document)) == rows(json_util.dumps(document)) == [found]
+    older = json_util.dumps(document, json_options=json_util.LEGACY_JSON_OPTIONS)
+    assert rows(older) == [{**found, "key": uuid.bytes}]
+
+
 def workbook(*sheets):
     book, file = openpyxl.Workbook(), io.BytesIO()
     for number, table in enumerate(sheets):
@@ -246,6 +311,11 @@ def test_workbooks(rows, load):
     assert rows(both, "--table", "More") == [*found, {"id": 7}]
 
 
+def test_formulas_without_values_are_named(rows):
+    says = "formulas that were never calculated are null, as the one in C2: open the file in a spreadsheet and save it"
+    assert rows(workbook([["id", "n", "twice"], [1, 2, "=B2*2"]]), says=says) == [{"id": 1, "n": 2, "twice": None}]
+
+
 def test_dumps_of_mongodb(rows):
     at = dt.datetime(2024, 2, 29, 12, tzinfo=UTC)
     oid = bson.ObjectId()
@@ -254,6 +324,16 @@ def test_dumps_of_mongodb(rows):
     data = b"".join(map(bson.encode, documents))
     assert rows(data) == found
     assert rows(gzip.compress(data), name="users.bson.gz")[:2] == found
+
+
+@pytest.mark.parametrize("format", ["json", "bson"])
+def test_what_is_nested_too_deeply_is_left_out_alone(format, load):
+    deep = bson.encode({})
+    for _ in range(600):
+        deep = (len(deep) + 8).to_bytes(4, "little") + b"\x03a\0" + deep + b"\0"
+    data = deep + bson.encode({"n": 1}) if format == "bson" else '{"a":' * 600 + "1" + "}" * 600 + '\n{"n": 1}'
+    code, out, err = load(data, "--auto-id", "--on-error", "skip", "--format", format)
+    assert (code, out) == (1, "1 documents imported\n") and "nested" in err
 
 
 def test_object_ids_stand_beside_numbers(load, tmp_path):

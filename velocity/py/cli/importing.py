@@ -30,6 +30,7 @@ from velocity.py.cli.common import (
 )
 from velocity.py.cli.formats import FORMATS, Source, Wanted, read
 from velocity.py.cli.formats.cells import DATE_ORDERS, Choices
+from velocity.py.cli.formats.listed import lists_in
 from velocity.py.cli.made_ids import MadeIds
 from velocity.py.cli.spelling import Spelling
 from velocity.py.cli.tally import FAULTS_SHOWN, Incoming, Place, Tally
@@ -59,7 +60,7 @@ def add_commands(commands: Any) -> None:
     load.add_argument("--dry-run", action="store_true", help="read and check, store nothing")
     load.add_argument("--clean", action="store_true", help="mend odd spaces and accents in texts")
     load.add_argument("--format", choices=FORMATS, help="default: as the file shows")
-    load.add_argument("--table", metavar="NAME", help="the sheet or table of a file with several")
+    load.add_argument("--table", metavar="NAME", help="the sheet, table or list that is meant")
     load.add_argument("--encoding", type=_encoding, help="of a text that is not UTF-8")
     tables = load.add_argument_group("tables as text (CSV)")
     tables.add_argument("--separator", type=_separator, metavar="C", help="what parts the cells")
@@ -180,10 +181,11 @@ class _Importer:
                     self._make(db, value)
                     continue
                 batch.append(self._document(place, value, source.wrappers))
-            except (InputError, VelocityError) as error:
+            except (InputError, VelocityError, RecursionError) as error:
                 self._store(db, batch)
                 batch.clear()
-                self._refuse(place, error)
+                deep = isinstance(error, RecursionError)
+                self._refuse(place, InputError("nested too deeply") if deep else error)
             if len(batch) == BATCH:
                 self._store(db, batch)
                 batch.clear()
@@ -268,7 +270,8 @@ class _Importer:
             alike = [each for each in fields if each.lower() == name.lower()]
             if len(alike) != 1:
                 there = ", ".join(map(repr, list(fields)[:10]))
-                raise InputError(f"there is no field {name!r}, but {there or 'none'}")
+                lists = "".join(f"; --table {each} reads that list" for each in lists_in(plain)[:1])
+                raise InputError(f"there is no field {name!r}, but {there or 'none'}{lists}")
             name = alike[0]
         id, kind = fields[name], type(plain[name])
         if kind is float and id.is_integer():  # as spreadsheets write whole numbers

@@ -24,6 +24,7 @@ _TIME = re.compile(
     r"(?:[Zz]|([+-])(\d\d):?(\d\d)?:?(\d\d)?(?:\.(\d+))?)",
     re.ASCII,
 )
+_NOT_ZERO = re.compile("[^eE]*[1-9]")  # a digit before the exponent
 
 
 def to_plain(value: Any, binary: bool = False, taken: Container[str] | None = None) -> Any:
@@ -71,7 +72,7 @@ def _bytes(inner: Any) -> bytes:
 
 
 def float_of(inner: Any) -> float:
-    """A float, also one that JSON does not have. Raises InputError for one that is too large."""
+    """A float, also one that JSON does not have. Raises InputError for one beyond floats."""
     has_digits = isinstance(inner, str) and any(map(str.isdigit, inner))
     return _finite(inner) if has_digits else float(inner)
 
@@ -101,9 +102,9 @@ def from_plain(value: Any, wrappers: Wrappers = WRAPPERS) -> Any:
 
 
 def _wrapper(value: Mapping[str, Any], wrappers: Container[str]) -> str | None:
-    if len(value) != 1:
+    if len(value) != 1 and value.keys() != {"$binary", "$type"}:  # as older tools of MongoDB write
         return None
-    name = next(iter(value))
+    name = min(value)
     return name if name in wrappers else None
 
 
@@ -117,10 +118,15 @@ def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return fields
 
 
+def is_beyond_floats(text: str, number: float) -> bool:
+    """Whether digits have become an infinity or a zero, as those of 1e999 and 1e-999 do."""
+    return (not number or math.isinf(number)) and _NOT_ZERO.match(text) is not None
+
+
 def _finite(text: str) -> float:
     number = float(text)
-    if math.isinf(number):
-        raise InputError(f"{text} is too large for a float")
+    if is_beyond_floats(text, number):
+        raise InputError(f"{text} is too {'large' if number else 'small'} for a float")
     return number
 
 

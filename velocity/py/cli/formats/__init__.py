@@ -14,6 +14,7 @@ from velocity.py.cli.formats.cells import Choices
 from velocity.py.cli.formats.compressions import decompressed
 from velocity.py.cli.formats.extended_json import EXTENDED
 from velocity.py.cli.formats.foreign import refuse_foreign
+from velocity.py.cli.formats.listed import listed
 from velocity.py.cli.formats.names import format_of
 from velocity.py.cli.formats.opened import Text, copied, seekable, start_of, unfenced
 from velocity.py.cli.text import Wrappers
@@ -63,15 +64,16 @@ def read(file: io.BufferedReader, path: str, wanted: Wanted, opened: ExitStack) 
         format = "csv"
     if format == "json":
         text = Text(content, start, wanted.encoding)
-        return Source(json_values.values(text))
+        return Source(listed(json_values.values(text), wanted.table))
     if format == "msgpack":
-        return Source(json_values.packed(content))
+        return Source(listed(json_values.packed(content), wanted.table))
     if format in ("csv", "tsv"):
         if format == "tsv" and wanted.separator is None and (wanted.format or b"\t" in start):
             wanted = wanted._replace(separator="\t")
         return _delimited(seekable(content, opened), start, wanted)
     if format == "yaml":
-        return Source(markup.documents(Text(content, start, wanted.encoding)), "document", {})
+        text = Text(content, start, wanted.encoding)
+        return Source(markup.documents(text, wanted.table), "document", {})
     if format == "bson":
         return Source(dump.documents(content), "document", {})
     if format == "sqlite":
@@ -79,10 +81,10 @@ def read(file: io.BufferedReader, path: str, wanted: Wanted, opened: ExitStack) 
             path = copied(content, opened).name
         return Source(tables.rows(path, wanted.table), "row", {})
     whole = seekable(content, opened)
+    notes: list[str] = []
     if format == "xlsx":
-        notes: list[str] = []
         return Source(sheet.rows(whole, wanted.table, wanted.header, notes), "row", {}, notes)
-    return Source(columnar.rows(whole, format), "row", {})
+    return Source(columnar.rows(whole, format, notes), "row", {}, notes)
 
 
 def _delimited(whole: IO[bytes], start: bytes, wanted: Wanted) -> Source:

@@ -6,14 +6,13 @@ different countries. Where the rest of the file does not tell which, the user is
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Callable
 from datetime import date, timedelta
 from typing import Any, NamedTuple
 
 from velocity.py.cli.common import InputError
-from velocity.py.cli.text import parse_time
+from velocity.py.cli.text import is_beyond_floats, parse_time
 
 DATE_ORDERS = ("dmy", "mdy")
 
@@ -233,7 +232,8 @@ def _checked(kind: str, text: str) -> str:
     try:
         if kind == "whole" and len(text) > 18 and not -(1 << 63) <= int(text) < 1 << 63:
             return "text"
-        if kind in ("point", "comma") and math.isinf(_float(text, "," if kind == "comma" else ".")):
+        mark = {"point": ".", "comma": ","}.get(kind)
+        if mark and is_beyond_floats(text, _float(text, mark)):
             return "text"
         if kind == "time":
             parse_time(text)

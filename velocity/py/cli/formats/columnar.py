@@ -11,8 +11,10 @@ from velocity.py.cli.formats.typed import stored
 
 BATCH = 10_000  # rows that are in memory at once
 
+_EXTENSION = b"ARROW:extension:name"  # names a type that pyarrow does not know
 
-def rows(file: IO[bytes], format: str) -> Iterator[tuple[int, Any]]:
+
+def rows(file: IO[bytes], format: str, notes: list[str]) -> Iterator[tuple[int, Any]]:
     try:
         import pyarrow
     except ImportError:
@@ -20,14 +22,46 @@ def rows(file: IO[bytes], format: str) -> Iterator[tuple[int, Any]]:
     number = 0
     try:
         for batch in _batches(file, format):
-            for row in batch.to_pylist():
+            columns = [_readable(*each, notes) for each in zip(batch.schema, batch.columns)]
+            for document in _documents(pyarrow.record_batch(columns, batch.schema.names)):
                 number += 1
-                try:
-                    yield number, stored(row)
-                except InputError as error:
-                    yield number, error
+                yield number, document
     except (pyarrow.ArrowInvalid, OSError) as error:
         yield number + 1, DamageError(f"the {format} file is damaged: {error}")
+
+
+def _readable(field: Any, column: Any, notes: list[str]) -> Any:
+    """The column with times as Python has them. What does not come as it is meant is noted."""
+    import pyarrow
+
+    kind, note = field.type, None
+    extension = getattr(kind, "extension_name", None) or (field.metadata or {}).get(_EXTENSION)
+    if extension and pyarrow.types.is_integer(getattr(kind, "storage_type", kind)):
+        column = getattr(column, "storage", column)
+        note = f"column {field.name!r} has numbers that stand for other values, such as periods"
+    elif getattr(kind, "unit", None) == "ns":
+        if pyarrow.types.is_timestamp(kind):
+            coarser = pyarrow.timestamp("us", kind.tz)
+        else:
+            coarser = (pyarrow.time64 if pyarrow.types.is_time(kind) else pyarrow.duration)("us")
+        whole, column = column, column.cast(coarser, safe=False)
+        if not column.cast(kind).equals(whole):
+            note = f"column {field.name!r} has nanoseconds, of which the microseconds are kept"
+    if note and note not in notes:
+        notes.append(note)
+    return column
+
+
+def _documents(batch: Any) -> list[Any]:
+    """Each row as a document, or as the error that it is none."""
+    try:
+        return [stored(row) for row in batch.to_pylist(maps_as_pydicts="strict")]
+    except (InputError, ArithmeticError, LookupError, ValueError) as error:
+        if batch.num_rows > 1:
+            half = batch.num_rows // 2
+            return _documents(batch.slice(0, half)) + _documents(batch.slice(half))
+        known = isinstance(error, InputError)
+        return [error if known else InputError(f"a value cannot be read: {error}")]
 
 
 def _batches(file: IO[bytes], format: str) -> Iterator[Any]:

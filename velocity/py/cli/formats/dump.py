@@ -29,6 +29,8 @@ def documents(file: IO[bytes]) -> Iterator[tuple[int, Any]]:
                 yield number, stored(_plain(document))
             except InputError as error:
                 yield number, error
+            except RecursionError:
+                yield number, InputError("nested too deeply")
     except bson.errors.InvalidBSON as error:
         yield number + 1, DamageError(f"not BSON: {error}")
 
@@ -43,7 +45,9 @@ def _plain(value: Any) -> Any:
         return value.to_decimal()
     if isinstance(value, bson.Timestamp):
         return value.as_datetime()
-    if isinstance(value, Mapping) and not isinstance(value, bson.DBRef):
+    if isinstance(value, bson.DBRef):
+        return _plain(value.as_doc())
+    if isinstance(value, Mapping):
         return {name: _plain(item) for name, item in value.items()}
     if isinstance(value, list):
         return [_plain(item) for item in value]

@@ -28,8 +28,12 @@ def _long(inner: Any) -> int:
     return int(inner["$numberLong"] if isinstance(inner, dict) else inner)
 
 
-def _binary(inner: Any) -> bytes:
-    return base64.b64decode(inner["base64"], validate=True)
+def _binary(inner: Any) -> bytes | str:
+    """A UUID is a text, as in a dump."""
+    if isinstance(inner, str):
+        return base64.b64decode(inner, validate=True)
+    data = base64.b64decode(inner["base64"], validate=True)
+    return str(UUID(bytes=data)) if inner.get("subType") in ("04", "4") else data
 
 
 def _timestamp(inner: Any) -> datetime:

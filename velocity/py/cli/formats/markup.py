@@ -4,19 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from decimal import Decimal
-from math import isinf
 from typing import IO, Any
 
 from velocity.py.cli.common import DamageError, InputError
+from velocity.py.cli.formats.listed import items_of
 from velocity.py.cli.formats.opened import Text, needs
 from velocity.py.cli.formats.typed import stored
+from velocity.py.cli.text import is_beyond_floats
 
 TEXT_MAX = 1 << 26  # characters of a file: it is in memory whole
 NODES_MAX = 10_000_000  # values of a file, with each alias written out
 
 
-def documents(text: Text) -> Iterator[tuple[int, Any]]:
-    """The documents of a file, or the items where one is a list."""
+def documents(text: Text, table: str | None) -> Iterator[tuple[int, Any]]:
+    """The documents of a file, or the items where one is a list, or has one of this name."""
     try:
         from ruamel.yaml import YAML
         from ruamel.yaml.constructor import SafeConstructor
@@ -25,12 +26,12 @@ def documents(text: Text) -> Iterator[tuple[int, Any]]:
         raise needs("--format yaml", "ruamel.yaml") from None
 
     class Constructor(SafeConstructor):
-        """Keeps a number that is too large for a float, so that its item alone is refused."""
+        """Keeps a number that is beyond floats, so that its item alone is refused."""
 
         def construct_yaml_float(self, node: Any) -> Any:
             value = super().construct_yaml_float(node)
             written = self.construct_scalar(node)
-            return Decimal(written) if isinf(value) and "inf" not in written.lower() else value
+            return Decimal(written) if is_beyond_floats(written, value) else value
 
     Constructor.add_constructor("tag:yaml.org,2002:float", Constructor.construct_yaml_float)
     yaml = YAML(typ="safe")
@@ -39,10 +40,11 @@ def documents(text: Text) -> Iterator[tuple[int, Any]]:
     try:
         for document in yaml.load_all(_whole(text)):
             _count(document, {})
-            for item in document if isinstance(document, list) else [document]:
+            bare = isinstance(document, list) and table is None
+            for item in document if bare else items_of(document, table):
                 number += 1
                 try:
-                    yield number, stored(item)
+                    yield number, item if isinstance(item, InputError) else stored(item)
                 except InputError as error:
                     yield number, error
     except MarkedYAMLError as error:

@@ -44,7 +44,9 @@ def rows(
     totals = Totals(len(names))
     texts = [Column(name) for name in names]
     held: tuple[int, list[Any]] | None = None  # the last row may sum up the others
+    blank = False  # a cell is in the file without a value, as a formula may be
     for number, row in enumerate(sheet.iter_rows(min_row=last + 2), last + 2):
+        blank = blank or any(map(_is_blank, row))
         cells = [_value(cell) for cell in row]
         if not filled(cells):
             continue
@@ -60,6 +62,27 @@ def rows(
     elif held:
         yield held[0], _document(names, held[1])
     notes += filter(None, (column.looks("row") for column in texts))
+    if blank and (place := _uncalculated(sheet, openpyxl.load_workbook(file, read_only=True))):
+        notes.append(
+            f"formulas that were never calculated are null, as the one in {place}: open the file "
+            "in a spreadsheet and save it"
+        )
+
+
+def _is_blank(cell: Any) -> bool:
+    """Cells that the file does not have know no place."""
+    return cell.value is None and cell.data_type == "n" and hasattr(cell, "coordinate")
+
+
+def _uncalculated(sheet: Any, formulas: Any) -> str | None:
+    """The first cell with a formula and no value. formulas: the workbook, read for these."""
+    same = formulas[sheet.title]
+    same.reset_dimensions()
+    for row, written in zip(sheet.iter_rows(), same.iter_rows()):
+        for cell, source in zip(row, written):
+            if source.data_type == "f" and _is_blank(cell):
+                return str(cell.coordinate)
+    return None
 
 
 def _value(cell: Any) -> Any:

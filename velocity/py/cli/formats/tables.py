@@ -13,17 +13,32 @@ from velocity.py.cli.common import DamageError, InputError
 def rows(path: str, table: str | None) -> Iterator[tuple[int, Any]]:
     """The rows of a table as documents, numbered as they come."""
     base = sqlite3.connect(f"file:{quote(path)}?mode=ro", uri=True)
+    base.text_factory = _text
     number = 0
     try:
         name = quoted(_table(base, table))
         cursor = base.execute(f"SELECT * FROM {name}")
         names = [column[0] for column in cursor.description]
         for number, row in enumerate(cursor, 1):
-            yield number, dict(zip(names, row))
+            yield number, _document(names, row)
     except sqlite3.Error as error:
         yield number + 1, DamageError(f"SQLite: {error}")
     finally:
         base.close()
+
+
+def _text(data: bytes) -> str | UnicodeDecodeError:
+    try:
+        return data.decode()
+    except UnicodeDecodeError as error:  # raised, it would end the reading
+        return error
+
+
+def _document(names: list[str], row: tuple[Any, ...]) -> dict[str, Any] | InputError:
+    for name, value in zip(names, row):
+        if isinstance(value, UnicodeDecodeError):
+            return InputError(f"column {name!r} is not UTF-8: {value.object[:40]!r}")
+    return dict(zip(names, row))
 
 
 def _table(base: sqlite3.Connection, wanted: str | None) -> str:
