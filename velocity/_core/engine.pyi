@@ -9,6 +9,7 @@ from velocity._core.filter import Filter
 from velocity._core.foreign import Default, Fields, TimeToLive
 
 T = TypeVar("T")
+_Objects = Sequence[Mapping[str, Any]]
 
 AFTER: bytes
 """Behind a key in an index, it lies behind all entries that begin with the key."""
@@ -141,9 +142,8 @@ class CollectionBase:
         ttl: TimeToLive | None = None, consistency: Any = None,
     ) -> int: ...
     def update(
-        self, id: str, fields: Fields | Sequence[Mapping[str, Any]], *,
-        ttl: TimeToLive | None = None, array_filters: Sequence[Mapping[str, Any]] | None = None,
-        consistency: Any = None,
+        self, id: str, fields: Fields | _Objects, *, ttl: TimeToLive | None = None,
+        array_filters: _Objects | None = None, consistency: Any = None,
     ) -> int: ...
     def replace(
         self, id: str | Document, fields: Fields | None = None, *,
@@ -159,13 +159,8 @@ class CollectionBase:
     ) -> int: ...
     def delete_many(self, ids: Iterable[str], *, consistency: Any = None) -> int: ...
     def compare_and_swap(
-        self,
-        id: Any,
-        expected: Fields | None = None,
-        value: Fields | None = None,
-        expected_version: int | None = None,
-        replace: bool = False,
-        ttl: TimeToLive | None = None,
+        self, id: Any, expected: Fields | None = None, value: Fields | None = None,
+        expected_version: int | None = None, replace: bool = False, ttl: TimeToLive | None = None,
         consistency: Any = None,
     ) -> CASResult:
         """id: a str, or one CASRequest in place of the arguments up to ttl."""
@@ -313,18 +308,16 @@ class QueryBase(QueryRuns):
         fields: Iterable[str] | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def find_one_and_update(
-        self, filter: Mapping[str, Any] | None,
-        update: Mapping[str, Any] | Sequence[Mapping[str, Any]],
+        self, filter: Mapping[str, Any] | None, update: Mapping[str, Any] | _Objects,
         sort: Any = None, upsert: bool = False, return_new: bool = True, *,
         fields: Iterable[str] | None = None, ttl: TimeToLive | None = None,
-        array_filters: Sequence[Mapping[str, Any]] | None = None, consistency: Any = None,
+        array_filters: _Objects | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def _claim_soon(
-        self, filter: Mapping[str, Any] | None,
-        update: Mapping[str, Any] | Sequence[Mapping[str, Any]],
+        self, filter: Mapping[str, Any] | None, update: Mapping[str, Any] | _Objects,
         sort: Any = None, upsert: bool = False, return_new: bool = True, *,
         fields: Iterable[str] | None = None, ttl: TimeToLive | None = None,
-        array_filters: Sequence[Mapping[str, Any]] | None = None, consistency: Any = None,
+        array_filters: _Objects | None = None, consistency: Any = None,
     ) -> Document | None: ...
     def _shape(self, filter: Any, sort: Any, all: bool = False) -> Any:
         """What a filter and a sort look like without the filter's values, for _keep_plan; None: too
