@@ -80,6 +80,14 @@ def test_indexes_are_there_without_being_built(durable):
         check(jobs, {f"job{n}": document(n) for n in range(3000)})
 
 
+def test_an_index_that_was_built_over_lists_is_there_too(durable):
+    with durable.open() as db:
+        fill(db).create_index("tags")
+    with durable.open() as db:
+        assert memory(db["jobs"])["tags_1"] == EMPTY
+        assert db["jobs"].count({"tags": 6}) == 3000 // 7
+
+
 def test_opening_reads_one_page_of_a_run(durable):
     """However long it is."""
     with durable.open() as db:

@@ -3,6 +3,7 @@
 
 #include "db/parts.h"
 #include "db/read.h"
+#include "log/packed.h"
 
 #define PIECE_MAX ((uint64_t)1 << 20)  /* bytes read at a time */
 #define PIECE_SPARSE ((size_t)64 << 10)
@@ -22,7 +23,7 @@ static vel_status hold_next(vel_sweep *s, size_t count) {
     return parts_hold(s->e, s->c, s->cursor, count, &s->end, s->error);
 }
 
-static bool holds_more(const vel_sweep *s) { return s->cursor >> 32 < s->end; }
+static bool holds_more(const vel_sweep *s) { return sweep_reached(s) < s->end; }
 
 void sweep_close(vel_sweep *s) {
     if (s->held) parts_let(s->c);
@@ -87,16 +88,26 @@ static size_t visit_piece(vel_sweep *s, vel_segment *segment, const radix_item *
     return n;
 }
 
-/* The same in a SEGMENT_SPARSE, where operations are found by walking. */
+/* Bytes to read of a SEGMENT_SPARSE: up to the last of the places that follow closely. It goes by
+ * their addresses, which count the holes, too. */
+static size_t sparse_size(const radix_item *places, size_t count) {
+    uint64_t size = block_bytes(places[0].value);
+    for (size_t n = 1; n < count; n++) {
+        uint64_t at = (places[n].key - places[0].key) * 8, end = at + block_bytes(places[n].value);
+        if (at > size + PACKED_BLOCK || end > PIECE_SPARSE) break;
+        size = end;
+    }
+    return size;
+}
+
+/* The same as visit_piece in a SEGMENT_SPARSE, where operations are found by walking. */
 static size_t visit_sparse(vel_sweep *s, vel_segment *segment, const radix_item *places,
                            size_t count, sweep_visit visit, void *context, vel_status *status) {
-    uint8_t head[OP_HEADER_SIZE];
     uint64_t from, at = 0, address = places[0].key;
-    size_t got, n = 0, size = block_bytes(places[0].value);
-    if (size < PIECE_SPARSE) size = PIECE_SPARSE;
-    *status = segment_read_op(segment, address, head, sizeof head, &got, &from, s->error);
-    if (!*status) *status = buffer_reserve(&s->piece, size);
-    if (!*status) *status = segment_read(segment, from, s->piece.data, size, &got, s->error);
+    size_t got, n = 0, size = sparse_size(places, count);
+    *status = buffer_reserve(&s->piece, size);
+    if (!*status)
+        *status = segment_read_op(segment, address, s->piece.data, size, &got, &from, s->error);
     while (!*status && n < count && at + OP_HEADER_SIZE <= got) {
         segment_op op;
         const uint8_t *p = s->piece.data + at;
@@ -110,7 +121,7 @@ static size_t visit_sparse(vel_sweep *s, vel_segment *segment, const radix_item 
         address += op_extent(&op);
         at += op.size;
     }
-    if (!n && !*status) *status = location_check(segment, from, head, 0, false, s->error);
+    if (!n && !*status) *status = location_check(segment, from, s->piece.data, 0, false, s->error);
     return n;
 }
 

@@ -34,6 +34,8 @@ void sweep_close(vel_sweep *s);
  * pieces. Each document that stays during the whole sweep comes once. The table has those visited
  * until the next call. Returns also as engine_readable. Requires: not pinned. */
 vel_status sweep_next(vel_sweep *s, size_t count, sweep_visit visit, void *context);
+/* The documents with tags below this one were visited. */
+VEL_INLINE uint64_t sweep_reached(const vel_sweep *s) { return s->cursor >> 32; }
 
 /* Another way, for long work between the documents: note the next documents, about `count`, that
  * are on disk, and then visit these in pieces until there are no more. sweep_note requires: not

@@ -45,7 +45,7 @@ typedef struct vel_collection vel_collection;
 #define INDEX_NAME_MAX 1024u               /* bytes */
 
 typedef enum {
-    INDEX_BUILDING,   /* writers maintain it, but not all documents are in it yet */
+    INDEX_BUILDING,   /* not all documents are in it yet */
     INDEX_CHECKING,   /* all documents are in; writes must be unique, and older documents are
                        * being checked */
     INDEX_READY,
@@ -73,6 +73,7 @@ typedef struct vel_index {
     uint64_t definition;      /* hash of all that its entries depend on, and its name */
     uint32_t holds;           /* atomic: the collection's, and those of index_find */
     uint32_t state;           /* atomic: index_state; changed under commit_lock, latch closed */
+    uint64_t covered;         /* it has the documents with tags below this one; commit_lock */
     index_lists lists;
     vel_latch latch;
     vel_btree tree;           /* see Threads, above */
@@ -93,6 +94,10 @@ typedef struct index_list {
 
 VEL_INLINE index_state index_state_of(const vel_index *ix) {
     return (index_state)atomic_get_acquire(&ix->state);
+}
+/* Whether the documents of a hash belong in the index by now. Requires: commit_lock. */
+VEL_INLINE bool index_covers(const vel_index *ix, uint64_t hash) {
+    return table_tag(hash) < ix->covered;
 }
 /* The fields at which some document may have a list: bit i for field i, set before such a document
  * has entries. The upper half counts the changes of these bits, so that who finds the same number

@@ -307,12 +307,10 @@ static vel_status plan_one(vel_engine *e, vel_index *ix, const index_write *w, u
     /* Only what `where` looks at has changed, and the document stays where it was. */
     if (was_in == is_in && !(ix->looks_at & changed) && !(w->expired && ix->unique)) return VEL_OK;
     before->count = after->count = before->lists = after->lists = 0;
+    if (is_in) status = index_keys_found(ix, w->after, f->after, after, error);
+    /* An index that is being built refuses what does not fit, and takes the rest in its turn. */
+    if (vel_unlikely(status || !index_covers(ix, w->hash))) return status;
     if (was_in) status = index_keys_found(ix, w->before, f->before, before, error);
-    if (status == VEL_E_UNFIT) {  /* an index that is being built has not come to it */
-        before->count = before->lists = 0;
-        status = VEL_OK;
-    }
-    if (!status && is_in) status = index_keys_found(ix, w->after, f->after, after, error);
     size_t first = e->index_batch->count;
     if (!status) status = note_difference(e, ix, w, before, after, now, nonblock, error);
     if (vel_unlikely(before->lists | after->lists) && !status)
@@ -431,10 +429,7 @@ index_undo *index_publish(vel_engine *e, size_t write) {
         if (vel_unlikely(c->listed < 0)) index_lists_remove(c->index);
         size_t ahead = b->published + INDEX_AHEAD;
         if (ahead < b->count && is_made_late(&b->changes[ahead])) approach(b, ahead);
-        /* What was not changed is not undone. While it is being built the entry may have been
-         * missing, and may not be any more. */
-        if (u && !changed && (c->shared || index_state_of(c->index) != INDEX_BUILDING))
-            u->items[i].index = NULL;
+        if (u && !changed) u->items[i].index = NULL;  /* it is not undone either */
     }
     if (u) b->undos = u->next;
     return u;

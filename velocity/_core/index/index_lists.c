@@ -1,8 +1,7 @@
 /* index_lists.c: which fields of an index have lists. See index.h.
  *
  * Documents with lists are counted, so that plans for plain values hold again when the last of them
- * is gone. While an index is built beside writers nobody knows which documents are counted already:
- * lists that are met then count as there until the database is opened again. */
+ * is gone. */
 #include "db/engine.h"
 #include "index/index.h"
 
@@ -19,12 +18,11 @@ void index_lists_mark(vel_index *ix, uint32_t fields) {
 
 void index_lists_add(vel_index *ix, uint32_t fields) {
     ix->lists.documents++;
-    if (index_state_of(ix) == INDEX_BUILDING) ix->lists.unsure = true;
     index_lists_mark(ix, fields);
 }
 
 void index_lists_remove(vel_index *ix) {
-    if (ix->lists.unsure || index_state_of(ix) == INDEX_BUILDING) return;
+    if (ix->lists.unsure) return;
     vel_assert(ix->lists.documents);
     if (!--ix->lists.documents) set_fields(ix, 0);
 }

@@ -19,7 +19,7 @@ typedef struct {
     uint64_t limit;           /* bytes */
     uint64_t least;           /* what has so many bytes leaves, while there is an excess */
     uint64_t largest;         /* out: of what is smaller */
-    uint64_t building;        /* out: bytes of trees that are being built; they do not count */
+    uint64_t building;        /* out: bytes of ordered ids being built; they do not count */
 } survey;
 
 static int64_t excess(const survey *s) {
@@ -32,10 +32,9 @@ static bool leaves(survey *s, uint64_t bytes) {
 }
 
 /* A tree that leaves is one gap again. */
-static void survey_tree(survey *s, vel_btree *t, vel_latch *latch, bool built) {
+static void survey_tree(survey *s, vel_btree *t, vel_latch *latch) {
     vel_btree gap, old;
-    if (!built) s->building += t->memory;
-    if (!built || t->height == 1 || !leaves(s, t->memory)) return;
+    if (t->height == 1 || !leaves(s, t->memory)) return;
     if (btree_open_gap(&gap, t->slab, t, t->count)) return;
     if (latch) latch_close(latch);
     old = *t;
@@ -45,10 +44,11 @@ static void survey_tree(survey *s, vel_btree *t, vel_latch *latch, bool built) {
 }
 
 static void survey_collection(survey *s, vel_collection *c) {
-    survey_tree(s, &c->ids, NULL, c->ids_complete);
+    if (c->ids_complete) survey_tree(s, &c->ids, NULL);
+    else s->building += c->ids.memory;
     for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++) {
         vel_index *ix = c->indexes->at[n];
-        survey_tree(s, &ix->tree, &ix->latch, index_state_of(ix) == INDEX_READY);
+        survey_tree(s, &ix->tree, &ix->latch);
     }
     if (!atomic_get_acquire(&c->whole) && leaves(s, (c->table.used - c->cached) * PLACE_BYTES))
         parts_leave(s->e, c, (uint64_t)excess(s));

@@ -2,27 +2,14 @@
  */
 #include "upkeep/index_build.h"
 
-#include "db/block.h"
-#include "db/read.h"
 #include "db/shed.h"
-#include "db/sweep.h"
 #include "db/wake.h"
 #include "index/index_list.h"
 #include "upkeep/keep.h"
 #include "upkeep/tail.h"
-#include "write/apply.h"
 #include "write/drop.h"
 
-#define BUILD_SLICE 64u                  /* documents indexed under commit_lock at a time */
-#define WAY_SLICES 2u                    /* of documents on disk, until writers have a turn */
-#define BUILD_PINNED ((size_t)64 << 10)  /* documents read while pinned */
-
-typedef struct {
-    vel_engine *e;
-    vel_index *ix;
-    vel_buffer cold;          /* a record on disk */
-    vel_error *error;
-} builder;
+#define LISTED_AT_ONCE 65536u  /* entries: a smaller index is built again in a moment */
 
 vel_status index_name_document(vel_status status, const uint8_t *record, vel_error *error) {
     char why[VEL_WHAT_MAX];
@@ -33,121 +20,29 @@ vel_status index_name_document(vel_status status, const uint8_t *record, vel_err
                     (const char *)record_id(record));
 }
 
-/* --- building beside writers ----------------------------------------------------------------- */
-
-typedef struct { const vel_engine *e; vel_buffer hashes; } collector;
-
-/* sweep_visit */
-static vel_status collect_hash(void *context, const uint8_t *record, uint64_t header) {
-    (void)header;
-    collector *x = context;
-    uint64_t hash = engine_hash(x->e, record_id(record), record_id_size(record));
-    vel_status status = buffer_reserve(&x->hashes, sizeof hash);
-    if (status) return status;
-    store_u64(x->hashes.data + x->hashes.size, hash);
-    x->hashes.size += sizeof hash;
-    return VEL_OK;
-}
-
-static vel_status insert_keys(vel_index *ix, const index_keys *keys, uint64_t hash) {
-    uint8_t entry[INDEX_ENTRY_MAX];
-    vel_status status = btree_reserve(&ix->tree, keys->count);
-    if (status) return status;
-    if (keys->lists) index_lists_add(ix, keys->lists);
-    latch_close(&ix->latch);
-    for (size_t i = 0; i < keys->count; i++) {
-        const index_spot *spot = &index_keys_spots(keys)[i];
-        memcpy(entry, keys->bytes.data + spot->at, spot->size);
-        store_u64(entry + spot->size, __builtin_bswap64(hash));
-        btree_insert(&ix->tree, entry, spot->size + INDEX_HASH_SIZE);
-    }
-    latch_open(&ix->latch);
-    return VEL_OK;
-}
-
-/* All documents of a hash as they are now. Requires: commit_lock. */
-static vel_status insert_hash(builder *w, uint64_t hash, index_keys *keys) {
-    engine_requires_lock(w->e);
-    vel_engine *e = w->e;
-    table_probe probe;
-    uint32_t position;
-    vel_ref ref;
-    vel_status status = VEL_OK;
-    table_probe_begin(&w->ix->collection->table, hash, &probe);
-    while (!status && (ref = table_probe_next(&probe, &position))) {
-        const uint8_t *block = slab_at(&e->slab, ref), *record = block_record(e, block);
-        if (block_is_cold(e, block)) {  /* the page cache has it: the walk has just read it */
-            size_t at;
-            w->cold.size = 0;
-            status = engine_read_location(e, block_header(block), &w->cold, &at, w->error);
-            if (status) break;
-            record = w->cold.data + at;
-        }
-        if (engine_hash(e, record_id(record), record_id_size(record)) != hash) continue;
-        vel_record r;
-        record_read(record, &r);
-        status = index_keys_of(w->ix, r.body, r.body_size, keys, w->error);
-        if (!status) status = insert_keys(w->ix, keys, hash);
-        else status = index_name_document(status, record, w->error);
-    }
-    return status;
-}
-
-static vel_status insert_hashes(builder *w, const vel_buffer *hashes) {
-    size_t count = hashes->size / sizeof(uint64_t);
-    bool reads_disk = atomic_get_relaxed(&w->e->has_cold);
-    vel_status status = VEL_OK;
-    index_keys keys;
-    index_keys_open(&keys);
-    for (size_t i = 0; i < count && !status;) {
-        pthread_mutex_lock(&w->e->commit_lock);
-        status = index_wanted(w->e, w->ix);
-        for (size_t n = 0; n < BUILD_SLICE && i < count && !status; n++, i++)
-            status = insert_hash(w, load_u64(hashes->data + i * sizeof(uint64_t)), &keys);
-        pthread_mutex_unlock(&w->e->commit_lock);
-        if (keep_is_full(w->e)) background_wake_keeper(w->e);
-        if (reads_disk && i % (WAY_SLICES * BUILD_SLICE) == 0) background_give_way();
-    }
-    index_keys_free(&keys);
-    return status;
-}
-
-static vel_status build_beside_writers(builder *w) {
-    collector x = {.e = w->e};
-    vel_sweep sweep;
-    vel_status status = sweep_open(&sweep, w->e, w->ix->collection, false, w->error);
-    while (!status && !sweep.done) {
-        x.hashes.size = 0;
-        status = sweep_next(&sweep, BUILD_PINNED, collect_hash, &x);
-        if (!status) status = insert_hashes(w, &x.hashes);
-    }
-    sweep_close(&sweep);
-    buffer_free(&x.hashes);
-    return status;
-}
-
-/* --- creating -------------------------------------------------------------------------------- */
-
 /* Make the index ready for readers, or remove it. */
-static vel_status finish(builder *w, vel_status status) {
-    vel_engine *e = w->e;
-    buffer_free(&w->cold);
-    if (!status) status = index_check_unique(e, w->ix, w->error);
+static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_error *error) {
+    if (!status) status = index_check_unique(e, ix, error);
     pthread_mutex_lock(&e->commit_lock);
-    if (!status) status = index_wanted(w->e, w->ix);
-    if (status) index_remove(e, w->ix);
-    else atomic_set_release(&w->ix->state, INDEX_READY);
+    if (!status) status = index_wanted(e, ix);
+    if (status) index_remove(e, ix);
+    else atomic_set_release(&ix->state, INDEX_READY);
+    /* An opening after a kill would build it again, unless the list of runs has it. */
+    bool lists = !status && ix->tree.journal && ix->tree.count >= LISTED_AT_ONCE;
+    if (lists) atomic_set_relaxed(&e->spaces.stale, true);
     shed_soon(e);
     shed(e);
     pthread_mutex_unlock(&e->commit_lock);
+    if (lists) background_wake_keeper(e);
     return status;
 }
 
-/* A new index on the list: writers maintain it from now on. */
+/* Put a new index on the list. Writers maintain it from now on, for the tags below `covered`. */
 static vel_status begin(vel_engine *e, vel_collection *c, const index_definition *d,
-                        vel_index **out, vel_error *error) {
+                        uint64_t covered, vel_index **out, vel_error *error) {
     vel_status status = index_new(c, d, out, error);
     if (status) return status;
+    (*out)->covered = covered;
     pthread_mutex_lock(&e->commit_lock);
     status = index_enlist(e, c, *out);
     pthread_mutex_unlock(&e->commit_lock);
@@ -159,17 +54,12 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
                         vel_index **out, vel_error *error) {
     vel_status status = engine_enter(e);
     if (status) return status;
-    builder w = {.e = e, .error = error};
-    status = begin(e, c, d, &w.ix, error);
-    if (!status) {
-        /* What was written before the index was on the list would be undone without it. */
-        status = engine_wait_synced(e, atomic_get_acquire(&e->log.seq), error);
-        if (!status) status = build_beside_writers(&w);
-        if ((status = finish(&w, status))) index_release(w.ix);
-    }
+    vel_index *ix;
+    status = begin(e, c, d, 0, &ix, error);
+    if (!status && (status = finish(e, ix, index_grow(e, ix, error), error))) index_release(ix);
     engine_leave(e);
     if (status == VEL_E_MEMORY_LIMIT && drop_part(e)) return index_create(e, c, d, out, error);
-    if (!status) *out = w.ix;
+    if (!status) *out = ix;
     return status;
 }
 
@@ -202,7 +92,7 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
     size_t begun = 0;
     if (!made) status = VEL_E_NOMEM;
     while (!status && begun < count)
-        if (!(status = begin(e, c, &d[begun], &made[begun], error))) begun++;
+        if (!(status = begin(e, c, &d[begun], TABLE_TAGS, &made[begun], error))) begun++;
     pthread_mutex_lock(&e->commit_lock);
     size_t taken = 0;
     for (size_t i = 0; !status && i < begun; i++) taken += take(e, made[i]);
@@ -211,11 +101,8 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
     if (!status && !e->spaces.waiting) status = keep_end_tail(e, error);
     pthread_mutex_unlock(&e->commit_lock);
     for (size_t i = 0; i < begun; i++) {
-        builder w = {.e = e, .ix = made[i], .error = error};
-        if (status || index_state_of(w.ix) != INDEX_READY) {
-            vel_status finished = finish(&w, status);
-            if (!status) status = finished;
-        }
+        if (status || index_state_of(made[i]) != INDEX_READY)
+            status = finish(e, made[i], status, error);
         index_release(made[i]);
     }
     free(made);

@@ -26,8 +26,10 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
                             size_t count, vel_error *error);
 /* --- what the files that build share --- */
 
-/* Fill the indexes of a collection that are being built with all its documents. Returns as
- * index_create. Requires: commit_lock. */
+/* Let a new index cover all documents, while others write. Returns as index_create. */
+vel_status index_grow(vel_engine *e, vel_index *ix, vel_error *error);
+/* Fill the indexes of a collection that are being built with all documents that they cover. Returns
+ * as index_create. Requires: commit_lock; they are empty. */
 vel_status index_fill(vel_engine *e, vel_collection *c, vel_error *error);
 /* Whether to go on building: VEL_OK, VEL_NOT_FOUND (dropped), VEL_E_CLOSED. Requires: commit_lock.
  */

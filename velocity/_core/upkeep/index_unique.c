@@ -4,6 +4,7 @@
 #include "db/engine.h"
 #include "db/parts.h"
 #include "db/read.h"
+#include "db/wake.h"
 #include "index/index_list.h"
 #include "upkeep/index_build.h"
 #include "write/apply.h"
@@ -68,9 +69,12 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
     uint64_t hashes[2] = {a, b};
     for (int i = 0; i < 2 && !status; i++) {
         split = ids.size;
-        store_u64(entry + size, __builtin_bswap64(hashes[i]));
-        status = btree_has(&w->ix->tree, entry, size + INDEX_HASH_SIZE)
-                     ? live_id(w, hashes[i], now, &ids) : VEL_END;
+        index_store_hash(entry + size, hashes[i]);
+        do status = index_bring(w->e, w->ix, key, size, hashes[i], false, w->error);
+        while (status == VEL_BUSY);
+        if (!status)
+            status = btree_has(&w->ix->tree, entry, size + INDEX_HASH_SIZE)
+                         ? live_id(w, hashes[i], now, &ids) : VEL_END;
         if (!i) *first_counts = !status;
     }
     pthread_mutex_unlock(&w->e->commit_lock);
@@ -86,6 +90,18 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
     return status == VEL_END ? VEL_OK : status;
 }
 
+/* The next entries of a walk, from disk too. */
+static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t *count,
+                       vel_buffer *keys) {
+    vel_status status;
+    while ((status = index_scan(cursor, hashes, INDEX_SLICE, count, keys)) == VEL_BUSY) {
+        if (atomic_get_relaxed(&w->e->closing)) return VEL_E_CLOSED;
+        if ((status = index_bring_next(w->e, cursor, false, w->error)) < 0) break;
+        background_give_way();
+    }
+    return status;
+}
+
 /* Look at neighbours in the whole index: documents of one key come one behind the other, also those
  * that have expired, which do not count. */
 static vel_status find_conflicts(search *w, conflicts *found) {
@@ -98,7 +114,7 @@ static vel_status find_conflicts(search *w, conflicts *found) {
     vel_status status;
     int64_t now = clock_wall_ns();
     index_cursor_open(&cursor, w->ix, NULL, 0, NULL, 0, false);
-    while (!(status = index_scan(&cursor, hashes, INDEX_SLICE, &count, &keys)) && count) {
+    while (!(status = scan(w, &cursor, hashes, &count, &keys)) && count) {
         const uint8_t *at = keys.data;
         for (size_t i = 0; i < count && !status && found->count < INDEX_CONFLICTS_MAX; i++) {
             uint32_t size = load_u32(at);
@@ -129,7 +145,7 @@ vel_status index_check_unique(vel_engine *e, vel_index *ix, vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
     if (index_state_of(ix) != INDEX_GONE) atomic_set_release(&ix->state, INDEX_CHECKING);
     pthread_mutex_unlock(&e->commit_lock);
-    /* What was written while it was built is not undone any more. */
+    /* A write that is undone would stay in the index if that covered its document only later. */
     vel_status status = engine_wait_synced(e, atomic_get_acquire(&e->log.seq), error);
     if (status || !ix->unique) return status;
     status = find_conflicts(&w, &found);

@@ -8,7 +8,7 @@
 #include "upkeep/restore.h"
 #include "write/ids.h"
 
-typedef struct { vel_btree tree; index_lists lists; } contents;
+typedef struct { vel_btree tree; index_lists lists; index_state state; } contents;
 
 /* Exchange what an index has for nothing. Who reads it waits for commit_lock then. */
 static vel_status empty(vel_engine *e, vel_index *ix, contents *old) {
@@ -18,7 +18,7 @@ static vel_status empty(vel_engine *e, vel_index *ix, contents *old) {
     spaces_add(e, &tree);
     tree.shape = ix->tree.shape + 1;  /* ways in the old one are wrong */
     latch_close(&ix->latch);
-    *old = (contents){ix->tree, ix->lists};
+    *old = (contents){ix->tree, ix->lists, index_state_of(ix)};
     ix->tree = tree;
     ix->lists = (index_lists){.fields = ((old->lists.fields >> 32) + 1) << 32};
     atomic_set_release(&ix->state, INDEX_BUILDING);
@@ -32,8 +32,10 @@ static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
     contents *old = calloc(count + 1, sizeof *old);
     vel_status status = old ? VEL_OK : VEL_E_NOMEM;
     for (uint32_t i = 0; i < count && !status; i++) {
-        if (!c->indexes->at[i]->tree.gaps) continue;
-        status = empty(e, c->indexes->at[i], &old[i]);
+        vel_index *ix = c->indexes->at[i];
+        /* index_fill takes all that are being built. */
+        if (!ix->tree.gaps && index_state_of(ix) != INDEX_BUILDING) continue;
+        status = empty(e, ix, &old[i]);
         emptied += !status;
     }
     if (!status && emptied) status = index_fill(e, c, error);
@@ -49,7 +51,7 @@ static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
         } else {
             btree_close(&old[i].tree);
         }
-        atomic_set_release(&ix->state, INDEX_READY);
+        atomic_set_release(&ix->state, old[i].state);
         latch_open(&ix->latch);
     }
     free(old);

@@ -8,8 +8,17 @@
 
 #include <time.h>
 
+static void count_building(const vel_collection *c, vel_stats *out) {
+    for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
+        const vel_index *ix = c->indexes->at[i];
+        double share = (double)ix->covered / TABLE_TAGS;
+        out->indexes_building += index_state_of(ix) != INDEX_READY;
+        if (share < out->index_progress) out->index_progress = share;
+    }
+}
+
 void engine_stats(vel_engine *e, vel_stats *out) {
-    memset(out, 0, sizeof *out);
+    *out = (vel_stats){.index_progress = 1};
     pthread_mutex_lock(&e->commit_lock);
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
@@ -19,6 +28,7 @@ void engine_stats(vel_engine *e, vel_stats *out) {
         out->table_memory += c->table.memory;
         out->name_memory += c->names_charged;
         out->index_memory += c->ids.memory + index_memory(c);
+        count_building(c, out);
     }
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *s = e->log.list[i];

@@ -19,6 +19,8 @@ typedef struct {
     uint64_t disk_usage, live_bytes, garbage_bytes, segments;
     uint64_t cache_hits, cache_misses, sequence, durable_sequence;
     uint64_t writes, expired, compactions, compacted_bytes;
+    uint64_t indexes_building;
+    double index_progress;         /* the share of documents in the one that has least; none: 1 */
 } vel_stats;
 
 void engine_stats(struct vel_engine *e, vel_stats *out);

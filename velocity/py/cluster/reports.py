@@ -13,8 +13,8 @@ from velocity.py.results import Level, level_of
 ADDED = (
     "cache_hits", "cache_memory", "cache_misses", "column_memory", "compacted_bytes",
     "compactions", "disk_usage", "documents", "expired", "garbage_bytes", "index_memory",
-    "live_bytes", "memory_beside_cache", "memory_usage", "name_memory", "record_memory",
-    "segments", "table_memory",
+    "indexes_building", "live_bytes", "memory_beside_cache", "memory_usage", "name_memory",
+    "record_memory", "segments", "table_memory",
 )  # fmt: skip
 
 
@@ -25,6 +25,7 @@ def counters_of(local: Engine, replicated: Iterable[Engine]) -> dict[str, Any]:
         more = engine.stats()
         for name in ADDED:
             counters[name] = counters.get(name, 0) + more.get(name, 0)
+        counters["index_progress"] = min(counters["index_progress"], more["index_progress"])
         own = [name for name in engine.list_collections() if is_own(name)]
         counters["documents"] -= sum(len(Collection(engine, name)) for name in own)
         names |= {name for name in engine.list_collections() if not is_own(name)}
