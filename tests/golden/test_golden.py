@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import random
+import shutil
 import tarfile
 
 import pytest
 from golden import make_golden
 
 import velocity
+from support.disk import UNCHANGING, Disk, synced, watched, write_files
+from support.power_loss import power_loss
 from support.same import same
 from support.store import Store, contents
 from velocity import ConsistencyError, Schema, SchemaError, UniqueError
@@ -85,6 +89,26 @@ def test_it_can_be_written_to(golden):
     history.put_many(("many versions", {"n": n}) for n in range(300))
     check_contents(db)
     check_contents(golden.reopen())
+
+
+def test_the_first_opening_may_be_cut_off_anywhere(golden, tmp_path):
+    """By a kill or a power cut after each call on files, up to the end of its first compaction."""
+    disk = Disk(golden.path, synced({path.name: path.read_bytes() for path in golden.path.iterdir()}))
+    images, chance = [], random.Random(golden.mode)
+    disk.on_call = lambda point, name, done: done and point not in UNCHANGING and images.append(disk.image())
+    with watched(disk), golden.open() as db:
+        db.compact()
+    states = [files for image in images for files in (image.files(), power_loss(image, chance)[0])]
+    states = {tuple(sorted(files.items())): files for files in states}.values()
+    assert len(states) > 10
+    for files in states:
+        left = Store(golden.mode, tmp_path / "left")
+        write_files(left.path, files)
+        left.verify()
+        with left.open() as db:
+            check_contents(db)
+        left.verify()
+        shutil.rmtree(left.path)
 
 
 def test_what_is_written_today_reads_the_same(durable):
