@@ -64,9 +64,16 @@ def test_damage_is_refused_or_gives_other_values(damage):
             data[at] = byte
         damage = bytes(data)
     try:
-        copy.deepcopy(decoded(damage))
+        repr(copy.deepcopy(decoded(damage)))
     except ValueError:
         pass
+
+
+@pytest.mark.parametrize("size", [2, 63, 64, 256])
+def test_a_string_that_only_says_it_is_ascii_is_refused(size):
+    message = encoded({"value": "x" * size})
+    with pytest.raises(ValueError, match="not ASCII"):
+        decoded(message[:-1] + b"\xfc")
 
 
 @pytest.mark.parametrize("size", range(0, len(WHOLE), 3))

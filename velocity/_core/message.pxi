@@ -9,6 +9,10 @@ from libc.string cimport memcmp
 
 cdef extern from "Python.h":
     bint PyUnicode_IS_ASCII(object text)
+    const uint8_t *PyUnicode_1BYTE_DATA(object text)
+
+cdef extern from "value/value.h":
+    bint ascii_valid(const uint8_t *s, size_t size)
 
 DEF MESSAGE_DEPTH_MAX = 160  # documents have 128 levels, and something is around them
 DEF RECENT_NAMES = 1024
@@ -160,6 +164,15 @@ cdef dict get_fields(const uint8_t *p, const uint8_t *end, unmark, int depth):
     return fields
 
 
+cdef object get_scalar(const uint8_t *p, const uint8_t *next):
+    """value_decode believes a tag that says ASCII. A str marked so wrongly breaks Python."""
+    value = value_decode(p, next, no_names)
+    if (type(value) is str and PyUnicode_IS_ASCII(value)
+            and not ascii_valid(PyUnicode_1BYTE_DATA(value), len(<str>value))):
+        raise ValueError("malformed message: a string that is not ASCII")
+    return value
+
+
 cdef object get_value(const uint8_t **at, const uint8_t *end, unmark, int depth):
     cdef const uint8_t *p = at[0]
     cdef const uint8_t *next = value_skip(p, end)
@@ -168,7 +181,7 @@ cdef object get_value(const uint8_t **at, const uint8_t *end, unmark, int depth)
         raise ValueError("malformed message: an unknown tag or a value cut off")
     at[0] = next
     if not TAG_LIST8 <= p[0] <= TAG_OBJECT32:
-        return value_decode(p, next, no_names)
+        return get_scalar(p, next)
     if depth == MESSAGE_DEPTH_MAX:
         raise ValueError("malformed message: nested too deep")
     cdef bint is_list = p[0] <= TAG_LIST32
