@@ -232,7 +232,9 @@ cdef class Document:
         return iter(self.keys())
 
     def __len__(self):
-        return len(self.keys())
+        if self._record == NULL:
+            return len(document_read_fields(self))
+        return body_count_fields(self._record + self._body_at, self._body_size)
 
     def __eq__(self, other):
         if isinstance(other, Document):

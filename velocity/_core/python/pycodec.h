@@ -38,6 +38,9 @@ PyObject *body_decode_path(const uint8_t *body, size_t size, vel_names *names, P
 /* Whether the body has field `name`: 1, 0, or -1 with an exception. */
 int body_has_field(const uint8_t *body, size_t size, vel_names *names, PyObject *name);
 
+/* How many fields the body has, or -1 with an exception. */
+Py_ssize_t body_count_fields(const uint8_t *body, size_t size);
+
 /* A list of the body's field names, in order. */
 PyObject *body_decode_names(const uint8_t *body, size_t size, vel_names *names);
 

@@ -255,6 +255,13 @@ int body_has_field(const uint8_t *body, size_t size, vel_names *names, PyObject 
     return find_field(body, size, names, name, &value, &end);
 }
 
+Py_ssize_t body_count_fields(const uint8_t *body, size_t size) {
+    uint32_t count;
+    if (varint_read(body, body + size, &count) && count <= size / 2) return count;
+    malformed("a bad count of fields");
+    return -1;
+}
+
 PyObject *body_decode_names(const uint8_t *body, size_t size, vel_names *names) {
     decoder d = decoder_of(names);
     uint32_t count;
