@@ -7,6 +7,7 @@
 #include "db/parts.h"
 #include "db/shed.h"
 #include "db/tag_filter.h"
+#include "db/wake.h"
 
 #define READ_AHEAD 16  /* keys in flight in a batch read: the knee measured on this layout */
 
@@ -182,7 +183,7 @@ void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t head
     if (pthread_mutex_trylock(&e->commit_lock)) return;
     if (!engine_usable(e)) (void)engine_put_in_memory(e, c, hash, header, record);
     shed(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    background_unlock_filled(e);
 }
 
 /* A search for an id among the documents of its tag. */

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #define WAY_US 20
+#define CACHE_SMALL ((uint64_t)64 << 20)  /* bytes: huge pages would waste more than they gain */
 
 void background_give_way(void) { usleep(WAY_US); }
 
@@ -33,6 +34,16 @@ void background_wake_preparer(vel_engine *e) {
 
 void background_wake_keeper(vel_engine *e) {
     wake(e, &e->keeping_wanted, &e->keeper_wake, &e->keeper_runs);
+}
+
+void background_unlock_filled(vel_engine *e) {
+    bool asks = e->slab.spare_wanted && (!e->options.bounded || e->cache.budget > CACHE_SMALL);
+    if (asks) {
+        e->spare_asked = true;
+        e->slab.spare_wanted = false;
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    if (asks) background_wake_preparer(e);
 }
 
 bool background_wait_room(vel_engine *e, uint64_t *seen) {

@@ -15,6 +15,10 @@ void background_wake_compactor(vel_engine *e);
 void background_wake_preparer(vel_engine *e);
 void background_wake_keeper(vel_engine *e);
 
+/* Let go of commit_lock after documents have come into memory without a write. As a write does, it
+ * asks the preparer for the next region of huge pages (slab.h), unless the cache is a small one. */
+void background_unlock_filled(vel_engine *e);
+
 /* Call it when the disk is full. It waits until compaction has removed files. *seen is the value of
  * rooms_made before the write that failed, and gets the present one. Returns false if a whole pass
  * removed nothing. The caller holds no lock. */

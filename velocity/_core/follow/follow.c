@@ -89,7 +89,7 @@ static vel_status read_frames(vel_follower *f, vel_error *error) {
         pthread_mutex_lock(&e->commit_lock);
         while (!status) status = apply_frame(f, &r, error);
         epoch_collect(&e->limbo, &e->slab);
-        pthread_mutex_unlock(&e->commit_lock);
+        background_unlock_filled(e);
         if (r.used) changes_wake(e);
         if (r.wanted < WINDOW) r.wanted = WINDOW;
     }

@@ -4,6 +4,7 @@
 #include "db/parts.h"
 #include "db/read.h"
 #include "db/sweep.h"
+#include "db/wake.h"
 
 #define TOGETHER 64u                 /* documents that come under one hold of commit_lock */
 #define NOTED_MAX ((size_t)4 << 20)  /* documents that are sorted together */
@@ -29,7 +30,7 @@ static vel_status put_in(vel_engine *e, vel_collection *c, const arrivals *a) {
             uint64_t hash = engine_hash(e, record_id(record), record_id_size(record));
             status = engine_put_in_memory(e, c, hash, a->at[i].header, record);
         }
-        pthread_mutex_unlock(&e->commit_lock);
+        background_unlock_filled(e);
     }
     return status;
 }
