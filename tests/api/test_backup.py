@@ -66,6 +66,21 @@ def test_everything_comes_back(db, tmp_path):
     assert restored(tmp_path / "a.vdb", tmp_path / "new") == everything(db)
 
 
+def test_what_changes_before_the_backup_comes_to_it_is_written_once(db, tmp_path):
+    db.create_collection("first")
+    users = db.create_collection("users")
+    users.put_many((f"u{n}", {"n": 0}) for n in range(1000))
+
+    def progress(documents):
+        if not documents:  # it has only begun
+            users.put_many((f"u{n}", {"n": 1}) for n in range(1100))
+            users.delete_many(f"u{n}" for n in range(200))
+
+    report = db.backup(tmp_path / "backup", progress=progress)
+    assert (report.documents, report.changes) == (900, 900)
+    assert restored(tmp_path / "backup", tmp_path / "new") == everything(db)
+
+
 def test_a_restored_database_goes_on(db, tmp_path):
     fill(db)
     db.backup(tmp_path / "a.vdb")

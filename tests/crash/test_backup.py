@@ -19,13 +19,15 @@ from support.waiting import eventually
 from velocity import CorruptionError, StorageError
 
 DOCUMENTS = 400
+MANY = 20_000  # a backup goes through them in several slices
 
 
 def write_history(db, batches):
-    """Batches of which each moves on a document of both collections, and deletes or makes one."""
+    """Batches of which each moves on a document of each collection, and deletes or makes one."""
     for n in batches:
         id, other = f"d{n % DOCUMENTS}", f"t{n % 50}"
         operations = [velocity.BatchOperation("put", name, id=id, fields={"n": n}) for name in "ab"]
+        operations.append(velocity.BatchOperation("put", "many", id=f"m{n % MANY}", fields={"n": n}))
         if n // 50 % 2:
             operations.append(velocity.BatchOperation("delete", "a", id=other))
         else:
@@ -43,6 +45,8 @@ def check_moment(db):
     assert {d.id: d["n"] for d in a.scan(prefix="d")} == expected
     toggled = {f"t{n % 50}": n for n in range(max(1, last - 49), last + 1) if not n // 50 % 2}
     assert {d.id: d["t"] for d in a.scan(prefix="t")} == toggled
+    written = {f"m{n}": 0 for n in range(MANY)} | {f"m{n % MANY}": n for n in range(1, last + 1)}
+    assert {d.id: d["n"] for d in db["many"].scan()} == written
     return last
 
 
@@ -56,7 +60,7 @@ def test_a_backup_beside_writers_is_one_moment(mode, sync, tmp_path):
     with velocity.open(directory, storage_mode=mode, sync_writes=sync) as db:
         for name in "ab":
             db.create_collection(name)
-        db.create_collection("still").put_many((f"s{n}", {"n": n}) for n in range(20_000))
+        db.create_collection("many").put_many((f"m{n}", {"n": 0}) for n in range(MANY))
         write_history(db, itertools.islice(numbers, 2 * DOCUMENTS))
         writer = threading.Thread(target=write_history, args=(db, numbers))
         writer.start()
@@ -73,7 +77,6 @@ def test_a_backup_beside_writers_is_one_moment(mode, sync, tmp_path):
         velocity.restore(chain[:n], tmp_path / f"new{n}")
         with velocity.open(tmp_path / f"new{n}") as db:
             moment = check_moment(db)
-            assert len(db["still"]) == 20_000
         assert moment > last
         last = moment
 

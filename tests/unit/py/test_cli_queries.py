@@ -53,6 +53,11 @@ def on_terminal(*arguments, columns=80, answer=b""):
     return process.wait(), text.decode().replace("\r\n", "\n")
 
 
+def test_a_backup_shows_its_progress(data, tmp_path):
+    code, text = on_terminal("backup", str(tmp_path / "backup"))
+    assert code == 0 and "backup: 100%" in text
+
+
 def test_find(data, capsys):
     found = lines(capsys, "find", "users", '{"n": {"$gte": 2}}', "--sort", "-n", "--limit", "2")
     assert [each["id"] for each in found] == ["u5", "u4"]

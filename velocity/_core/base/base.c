@@ -63,6 +63,7 @@ int64_t clock_wall_ns(void) {
     return clock_ns(CLOCK_REALTIME) + atomic_get_relaxed(&wall_shift);
 }
 int64_t clock_monotonic_ns(void) { return clock_ns(CLOCK_MONOTONIC); }
+int64_t clock_thread_ns(void) { return clock_ns(CLOCK_THREAD_CPUTIME_ID); }
 
 void cond_init(pthread_cond_t *cond) {
 #ifdef __linux__

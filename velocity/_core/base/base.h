@@ -235,6 +235,8 @@ void clock_wall_shift(int64_t ns);
 void clock_hold(int64_t ns);
 bool clock_is_held(void);
 int64_t clock_monotonic_ns(void);
+/* Processor time of this thread. */
+int64_t clock_thread_ns(void);
 
 /* A condition whose waits are timed by the monotone clock. */
 void cond_init(pthread_cond_t *cond);

@@ -47,8 +47,12 @@ static vel_status visit_memory(vel_sweep *s, size_t *found, sweep_visit visit, v
     size_t count = parts_walk(s->c, &s->cursor, s->end, s->slots, &s->done);
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status; i++) {
-        if (i + 16 < count)
-            __builtin_prefetch(slab_at(&e->slab, table_slot_ref(s->slots[i + 16])));
+        if (i + 16 < count) {
+            const uint8_t *ahead = slab_at(&e->slab, table_slot_ref(s->slots[i + 16]));
+            __builtin_prefetch(ahead);
+            __builtin_prefetch(ahead + 64);
+            __builtin_prefetch(ahead + 128);
+        }
         const uint8_t *block = slab_at(&e->slab, table_slot_ref(s->slots[i]));
         uint64_t header = e->directory ? block_header(block) : 0;
         if (block_is_cold(e, block)) status = add_place(s, header);

@@ -6,8 +6,13 @@
 #include "db/catalog.h"
 #include "write/apply.h"
 
+#include <unistd.h>
+
 #define MEMORY_SLICE 4096u               /* documents between two looks at the feed, in memory */
 #define DISK_SLICE ((size_t)1 << 20)     /* and on disk, where more at a time are read in order */
+#define REST_FOR_CHANGE_NS 10000         /* so a few writes hardly slow a backup down */
+#define REST_TIMES_MAX 3                 /* as long as the work before it */
+#define NAP_NS 2000000                   /* between two looks at the feed in a rest */
 
 /* --- collections ---------------------------------------------------------------------------- */
 
@@ -23,13 +28,13 @@ static size_t source_place(const vel_backup *b, uint32_t id) {
 }
 
 /* Hold a collection. Requires commit_lock. */
-static vel_status source_add(vel_backup *b, vel_collection *c) {
+static vel_status source_add(vel_backup *b, vel_collection *c, uint64_t swept) {
     engine_requires_lock(b->e);
     size_t at = source_place(b, c->id);
     if (array_reserve(b->sources, b->source_count, b->source_capacity, 1, 16)) return VEL_E_NOMEM;
     memmove(b->sources + at + 1, b->sources + at, (b->source_count - at) * sizeof *b->sources);
     collection_hold(c);
-    b->sources[at] = (backup_source){c, 0};
+    b->sources[at] = (backup_source){c, 0, swept};
     b->source_count++;
     return VEL_OK;
 }
@@ -42,7 +47,7 @@ static vel_status source_find(vel_backup *b, uint32_t id, backup_source **out) {
     if (at == b->source_count || b->sources[at].c->id != id) {
         pthread_mutex_lock(&b->e->commit_lock);
         vel_collection *c = catalog_by_id(b->e, id);
-        if (c) status = source_add(b, c);
+        if (c) status = source_add(b, c, TABLE_TAGS);
         pthread_mutex_unlock(&b->e->commit_lock);
         if (!c || status) return status;
     }
@@ -66,18 +71,24 @@ static vel_status write_names(backup_out *o, uint32_t collection) {
 
 /* --- what changes meanwhile ----------------------------------------------------------------- */
 
+/* Whether the sweep is still to come to a document. It will find this change, or a later one. */
+static bool lies_ahead(const vel_backup *b, const backup_source *source, const uint8_t *record) {
+    return table_tag(engine_hash(b->e, record_id(record), record_id_size(record))) > source->swept;
+}
+
 /* Take in what has changed, at least up to this batch. */
 static vel_status follow(vel_backup *b, uint64_t seq) {
     vel_status status = VEL_OK;
     for (size_t count = 1; !status && count && atomic_get_relaxed(&b->changes.seq) < seq;) {
         status = changes_read(&b->changes, &b->items, &count, b->out.error);
+        b->followed += count;
         const uint8_t *at = b->items.data;
         for (size_t i = 0; i < count && !status; i++) {
             const change_item *item = (const void *)at;
             backup_source *source = NULL;
             if (item->seq > b->last) break;
             status = source_find(b, item->collection, &source);
-            if (source && !status)
+            if (source && !status && !lies_ahead(b, source, at + sizeof *item))
                 status = backup_out_record(&b->out, item->collection, at + sizeof *item);
             at += sizeof *item + vel_align8(item->size);
         }
@@ -96,15 +107,36 @@ static vel_status visit(void *context, const uint8_t *record, uint64_t header) {
     return backup_out_record(&s->b->out, s->collection, record);
 }
 
-static vel_status sweep(vel_backup *b, vel_collection *c) {
+/* Leave the processor to writers, the longer the more they write, and keep up with them meanwhile.
+ * begun: when a slice began, which took the processor for `worked` ns. What it has waited for the
+ * disk or a client counts as rest. */
+static vel_status rest(vel_backup *b, int64_t begun, int64_t worked) {
+    int64_t earned = (int64_t)b->followed * REST_FOR_CHANGE_NS, most = REST_TIMES_MAX * worked;
+    int64_t left, end = begun + worked + (earned < most ? earned : most);
+    vel_status status = VEL_OK;
+    b->followed = 0;
+    while (!status && (left = end - clock_monotonic_ns()) > NAP_NS / 10) {
+        usleep((useconds_t)((left < NAP_NS ? left : NAP_NS) / 1000));
+        status = follow(b, atomic_get_acquire(&b->e->log.seq));
+    }
+    return status;
+}
+
+/* Write all documents of the source at this place. */
+static vel_status sweep(vel_backup *b, size_t at) {
     vel_sweep s;
+    vel_collection *c = b->sources[at].c;
     sweeping to = {b, c->id};
     size_t slice = b->e->options.bounded ? DISK_SLICE : MEMORY_SLICE;
     vel_status status = sweep_open(&s, b->e, c, false, b->out.error);
     while (!status && !s.done && !collection_dropped(c)) {
+        int64_t begun = clock_monotonic_ns(), before = clock_thread_ns();
         status = sweep_next(&s, slice, visit, &to);
+        int64_t worked = clock_thread_ns() - before;
+        b->sources[at].swept = sweep_reached(&s);
         if (status == VEL_NOT_FOUND && collection_dropped(c)) status = VEL_OK;
         if (!status) status = follow(b, atomic_get_acquire(&b->e->log.seq));
+        if (!status && !s.done) status = rest(b, begun, worked);
         if (!status && atomic_get_relaxed(&b->e->closing)) status = VEL_E_CLOSED;
     }
     sweep_close(&s);
@@ -212,11 +244,11 @@ vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
     for (uint32_t i = 0; i < e->alive_count && o->header.extent != BACKUP_CHANGES && !status; i++)
-        if (!collection_dropped(e->alive[i])) status = source_add(b, e->alive[i]);
+        if (!collection_dropped(e->alive[i])) status = source_add(b, e->alive[i], 0);
     pthread_mutex_unlock(&e->commit_lock);
     size_t count = b->source_count;  /* those that come later are in the feed */
     if (!status) status = backup_out_begin(o);
-    for (size_t i = 0; i < count && !status; i++) status = sweep(b, b->sources[i].c);
+    for (size_t i = 0; i < count && !status; i++) status = sweep(b, i);
     if (!status) status = finish(b);
     engine_leave(e);
     return status;

@@ -7,6 +7,8 @@
  * write. Else compaction has removed some of it: then a document that was written before that
  * backup is only named, for that one has it.
  *
+ * Busy writers go first: beside them a backup rests between its slices.
+ *
  * Threads: a backup belongs to one thread, without the GIL unless it is said.
  */
 #ifndef VEL_BACKUP_H
@@ -15,8 +17,12 @@
 #include "db/sweep.h"
 #include "upkeep/backup_out.h"
 
-/* A collection that has documents in the backup, and how many of its names are written. */
-typedef struct { vel_collection *c; uint32_t names; } backup_source;
+/* A collection that has documents in the backup. */
+typedef struct {
+    vel_collection *c;
+    uint32_t names;            /* how many of them are written */
+    uint64_t swept;            /* documents with a higher tag are still to be visited */
+} backup_source;
 
 typedef struct {
     backup_out out;            /* first: backup_out.before finds the backup by it */
@@ -26,6 +32,7 @@ typedef struct {
     bool failed;               /* the disk did before, and nobody writes any more */
     uint64_t last;             /* the last batch that belongs in it */
     uint64_t before;           /* documents written before this address are kept; 0: none */
+    uint64_t followed;         /* changes since the last rest began */
     vel_buffer items;          /* read from `changes` */
     backup_source *sources;    /* held, by rising id */
     size_t source_count, source_capacity;
