@@ -574,8 +574,6 @@ class HotCall:
     """A call that a server's core answers: what to send, and what the answer means."""
     kind: int  # of the frame
     payload: bytes
-    come: bytes  # after WAITING: what came of the answer
-    def exchange(self, fd: int, request: int, silence: float) -> Any: ...
     def answer(self, payload: bytes | bytearray | memoryview) -> Any: ...
 
 class RemoteNames:

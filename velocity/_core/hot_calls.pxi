@@ -7,10 +7,6 @@
 cdef extern from "serve/frame.h" nogil:
     enum: FRAME_HEAD, FRAME_PAYLOAD_MAX, FRAME_READ, FRAME_APPLY
 
-cdef extern from "serve/exchange.h" nogil:
-    int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *payload,
-                           size_t size, int ms, uint8_t *answer, size_t capacity)
-
 cdef extern from "serve/hot.h" nogil:
     enum: HOT_WANT_CURRENT, HOT_DONE, HOT_UNMET, HOT_AGAIN
     ctypedef struct hot_answer:
@@ -35,6 +31,9 @@ cdef extern from "value/names.h" nogil:
     vel_status names_write(const vel_names *n, uint32_t first, uint32_t count, vel_buffer *out)
     vel_status names_read(vel_names *n, const uint8_t *payload, size_t size)
 
+cdef extern from "python/pydict.h":
+    void pairs_prefetch(object pairs, Py_ssize_t at)
+
 cdef extern from "Python.h":
     bytes PyBytes_FromStringAndSize(const char *bytes, Py_ssize_t size)
 
@@ -42,7 +41,6 @@ AGAIN = object()  # what HotCall.answer gives when the call has to be sent once 
 ENDED = object()  # what an exchange gives when the server has not looked at it,
 WAITING = object()  # or when the answer is still to come
 DEF ANSWER_ROOM = 32768
-DEF WAIT_MS = 1000
 
 DEF VERB_GET = 0
 DEF VERB_GET_MANY = 1
@@ -216,7 +214,6 @@ cdef class HotCall:
 
     cdef readonly int kind       # of the frame
     cdef readonly bytes payload
-    cdef readonly bytes come     # after WAITING: what came of the answer
     cdef RemoteNames _of
     cdef _SharedNames _names     # by which the payload was encoded
     cdef uint32_t _confirmed     # of them the server has these, once it answers
@@ -275,6 +272,7 @@ cdef class HotCall:
         cdef size_t at = 0
         try:
             for pair in <list>self._id:
+                pairs_prefetch(self._id, at)
                 if type(pair) is not tuple or len(<tuple>pair) != 2:
                     pair = as_pair(pair)
                 id, fields = pair
@@ -314,29 +312,6 @@ cdef class HotCall:
         finally:
             buffer_free(&body)
         return 0
-
-    def exchange(self, int fd, uint32_t request, double silence):
-        """Send the call on a connected socket, and give what `answer` gives of the answer; or ENDED
-        or WAITING, after `silence` seconds at most."""
-        cdef uint8_t room[ANSWER_ROOM]
-        cdef const uint8_t *payload = <const uint8_t *><const char *>self.payload
-        cdef size_t size = len(self.payload)
-        cdef int64_t come
-        cdef int kind = self.kind, ms = <int>min(1000 * silence, WAIT_MS)
-        if size > FRAME_PAYLOAD_MAX:
-            raise ValueError("a call that takes several frames")
-        with nogil:
-            come = frame_exchange(fd, request, kind, payload, size, ms, room, sizeof(room))
-            gil_want()
-        gil_got()
-        if come < 0:
-            return ENDED
-        # One whole frame, with the head that it must have, but for its size.
-        if (come > FRAME_HEAD and load_u32(room) == come - 4 and load_u32(room + 4) == request
-                and load_u32(room + 8) == <uint32_t>kind):
-            return self._finish(room + FRAME_HEAD, come - FRAME_HEAD)
-        self.come = PyBytes_FromStringAndSize(<const char *>room, come)
-        return WAITING
 
     def answer(self, const uint8_t[::1] payload not None):
         """The call's result, of the answer's payload. AGAIN: it had no effect, and `payload` is a

@@ -1,6 +1,8 @@
 # The client's side of a mailbox (serve/mailbox.h). Included by engine.pyx, after hot_calls.pxi.
 
 cdef extern from "serve/mailbox.h" nogil:
+    ctypedef struct vel_spin:
+        pass
     enum: MAIL_REQUEST_MAX, MAIL_ANSWER_MAX
     ctypedef struct mail_head:
         uint32_t size
@@ -14,9 +16,7 @@ cdef extern from "serve/mailbox.h" nogil:
     void mailbox_unmap(vel_mailbox *box)
     void mail_put(mail_head *m, uint8_t *room, uint32_t count, uint32_t request, uint8_t kind,
                   const void *payload, uint32_t size)
-    ctypedef struct mail_spin:
-        pass
-    mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, mail_spin *spin)
+    mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin)
 
 MAIL_MOST = MAIL_REQUEST_MAX  # bytes of a payload
 
@@ -31,7 +31,7 @@ cdef class Mailbox:
     cdef vel_mailbox *box
     cdef int fd
     cdef int64_t silence
-    cdef mail_spin spin
+    cdef vel_spin spin
     cdef readonly uint32_t count  # of the requests so far
     cdef public bint waits        # an answer is still to come
 

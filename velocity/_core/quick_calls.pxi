@@ -1,13 +1,49 @@
 # Calls of a client's collection that take little Python. Included by engine.pyx, after mailbox.pxi.
 
+cdef extern from "serve/exchange.h" nogil:
+    int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *payload,
+                           size_t size, int ms, vel_spin *spin, uint8_t *answer, size_t capacity)
+
+DEF WAIT_MS = 1000
+
+
+@cython.final
+@cython.no_gc
+cdef class _Spin:
+    """What a connection has learned of looking for answers before it sleeps (serve/spin.h)."""
+
+    cdef vel_spin state
+
+
 def exchange(connection not None, HotCall call not None):
-    """As HotCall.exchange, over a client's connection."""
+    """Send a call over a client's connection, and give what `answer` gives of the answer; or ENDED
+    or WAITING, after the connection's `silence` at most."""
+    cdef uint8_t room[ANSWER_ROOM]
+    cdef _Spin spin = connection.spin
+    cdef bytes request = call.payload
+    cdef const uint8_t *payload = <const uint8_t *><const char *>request
+    cdef size_t size = len(request)
+    cdef int64_t come
+    cdef double silence = connection.silence
+    cdef int fd = connection.socket.fileno(), ms = <int>min(1000 * silence, WAIT_MS)
+    if size > FRAME_PAYLOAD_MAX:
+        raise ValueError("a call that takes several frames")
+    if spin is None:
+        connection.spin = spin = _Spin()
     connection.asked += 1
-    result = call.exchange(connection.socket.fileno(), 1, connection.silence)
-    if result is WAITING:
-        connection.waits = True
-        connection.put_back(call.come)
-    return result
+    with nogil:
+        come = frame_exchange(fd, 1, call.kind, payload, size, ms, &spin.state, room, sizeof(room))
+        gil_want()
+    gil_got()
+    if come < 0:
+        return ENDED
+    # One whole frame, with the head that it must have, but for its size.
+    if (come > FRAME_HEAD and load_u32(room) == come - 4 and load_u32(room + 4) == 1
+            and load_u32(room + 8) == <uint32_t>call.kind):
+        return call._finish(room + FRAME_HEAD, come - FRAME_HEAD)
+    connection.waits = True
+    connection.put_back(PyBytes_FromStringAndSize(<const char *>room, come))
+    return WAITING
 
 
 cdef class QuickCalls:

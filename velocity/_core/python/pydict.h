@@ -86,4 +86,34 @@ VEL_INLINE int pydict_next(const pydict_view *view, Py_ssize_t *position, PyObje
     return more;
 }
 
+/* The fields of the pair (id, fields) at a place of a list; NULL: there is something else, or
+ * nothing. */
+VEL_INLINE PyObject *pairs_fields(PyObject *pairs, Py_ssize_t at) {
+    PyObject *pair = at < PyList_GET_SIZE(pairs) ? PyList_GET_ITEM(pairs, at) : NULL;
+    if (!pair || !PyTuple_CheckExact(pair) || PyTuple_GET_SIZE(pair) != 2) return NULL;
+    return PyTuple_GET_ITEM(pair, 1);
+}
+
+/* Fetch ahead what the pairs behind `at` consist of: of the farthest its dict, then the entries,
+ * then the values. Each is a cache miss that waits for the one before. Without a GIL it would have
+ * to lock the dicts, so it does nothing. pairs: a list that no other thread has. */
+VEL_INLINE void pairs_prefetch(PyObject *pairs, Py_ssize_t at) {
+#if defined(PYDICT_LAYOUT_KNOWN) && !defined(Py_GIL_DISABLED)
+    PyObject *fields, *key, *value;
+    if ((fields = pairs_fields(pairs, at + 6))) {
+        __builtin_prefetch(fields);
+        __builtin_prefetch(PyTuple_GET_ITEM(PyList_GET_ITEM(pairs, at + 6), 0));
+    }
+    if ((fields = pairs_fields(pairs, at + 4)) && PyDict_CheckExact(fields)) {
+        __builtin_prefetch(((PyDictObject *)fields)->ma_keys);
+        __builtin_prefetch((const char *)((PyDictObject *)fields)->ma_keys + 64);
+    }
+    if ((fields = pairs_fields(pairs, at + 2)) && PyDict_CheckExact(fields)) {
+        pydict_view view = pydict_look(fields);
+        for (Py_ssize_t position = 0; position < 8 && pydict_next(&view, &position, &key, &value);)
+            __builtin_prefetch(value);
+    }
+#endif
+}
+
 #endif

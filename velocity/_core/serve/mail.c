@@ -89,7 +89,7 @@ static void *mail_main(void *context) {
     vel_mailbox *box = m->box;
     vel_job *job = job_new(0, 0, NULL, 0);
     uint32_t seen = 0;
-    mail_spin spin = {0};
+    vel_spin spin = {0};
     while (job && !atomic_get_seq(&m->ending)) {
         if (mail_wait(&box->asked, seen, LOOK_NS, &spin) != MAIL_COME || atomic_get_seq(&m->ending))
             continue;

@@ -12,8 +12,6 @@
 #include <unistd.h>
 
 #define LOOK_NS ((int64_t)20000000)  /* until a client looks whether the server lives */
-#define SPIN_NS ((int64_t)20000)     /* about what two wake-ups take */
-#define SPIN_LEFT_OUT_MAX 1000u
 
 #ifdef __linux__
 #include <fcntl.h>
@@ -82,40 +80,21 @@ void mail_put(mail_head *m, uint8_t *room, uint32_t count, uint32_t request, uin
     if (atomic_get_seq(&m->awaited)) mail_wake(m);
 }
 
-static void relax(void) {
-#if defined(__x86_64__) || defined(__i386__)
-    __builtin_ia32_pause();
-#elif defined(__aarch64__)
-    __asm__ volatile("yield");
-#endif
+typedef struct { const mail_head *m; uint32_t seen; } awaited_mail;
+
+static bool has_mail(void *context) {
+    const awaited_mail *a = context;
+    return atomic_get_acquire(&a->m->count) != a->seen;
 }
 
-/* Look for a message without sleeping. Returns whether it has come. */
-static bool spin_for(const mail_head *m, uint32_t seen, mail_spin *spin) {
-    if (spin->to_leave_out) {
-        spin->to_leave_out--;
-        return false;
-    }
-    int64_t end = clock_monotonic_ns() + SPIN_NS;
-    do {
-        for (int i = 0; i < 16; i++, relax()) {
-            if (atomic_get_acquire(&m->count) == seen) continue;
-            spin->left_out /= 2;
-            return true;
-        }
-    } while (clock_monotonic_ns() < end);
-    if (spin->left_out < SPIN_LEFT_OUT_MAX) spin->left_out = 4 * spin->left_out + 4;
-    spin->to_leave_out = spin->left_out;
-    return false;
-}
-
-mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, mail_spin *spin) {
+mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, vel_spin *spin) {
     int failed = 0;
-    if (atomic_get_acquire(&m->count) != seen || spin_for(m, seen, spin)) return MAIL_COME;
+    awaited_mail a = {m, seen};
+    if (has_mail(&a) || spin_until(spin, SPIN_MAILBOX_NS, has_mail, &a)) return MAIL_COME;
     atomic_set_seq(&m->awaited, 1);
     if (atomic_get_seq(&m->count) == seen) failed = sleep_while(&m->count, seen, ns);
     atomic_set_relaxed(&m->awaited, 0);
-    if (atomic_get_acquire(&m->count) != seen) return MAIL_COME;
+    if (has_mail(&a)) return MAIL_COME;
     return failed == EINTR ? MAIL_SIGNAL : MAIL_NONE;
 }
 
@@ -139,7 +118,7 @@ static bool has_ended(int fd) {
     return poll(&p, 1, 0) > 0 && p.revents & (POLLHUP | POLLRDHUP | POLLERR | POLLNVAL);
 }
 
-mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, mail_spin *spin) {
+mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin) {
     int64_t end = 0;
     for (bool ended = false;;) {
         /* In this order: what the server leaves behind is answered, and after its end both stay. */

@@ -9,7 +9,7 @@
 #ifndef VEL_MAILBOX_H
 #define VEL_MAILBOX_H
 
-#include "base/base.h"
+#include "serve/spin.h"
 
 #define MAIL_REQUEST_MAX ((uint32_t)64 << 10)
 #define MAIL_ANSWER_MAX ((uint32_t)256 << 10)
@@ -43,17 +43,9 @@ void mailbox_unmap(vel_mailbox *box);
 void mail_put(mail_head *m, uint8_t *room, uint32_t count, uint32_t request, uint8_t kind,
               const void *payload, uint32_t size);
 
-/* Whether one side looks for a message for some microseconds before it sleeps. That saves both a
- * wake-up where processors are free. Each time it was in vain it is left out more often. Zeros to
- * begin with; each side has one of its own. */
-typedef struct {
-    uint32_t left_out;     /* how often after the last time in vain */
-    uint32_t to_leave_out; /* of them are to come */
-} mail_spin;
-
 typedef enum { MAIL_COME, MAIL_NONE, MAIL_SIGNAL } mail_outcome;
 /* Wait for another message than number `seen`, at most ns. */
-mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, mail_spin *spin);
+mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, vel_spin *spin);
 /* Wake who waits, without a message. */
 void mail_wake(mail_head *m);
 
@@ -72,6 +64,6 @@ typedef enum {
 } mail_answer;
 
 /* Wait for the answer to request number `count`, at most ns. fd: the connection. */
-mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, mail_spin *spin);
+mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin);
 
 #endif

@@ -4,6 +4,7 @@
 #include "base/report.h"
 #include "base/thread.h"
 #include "serve/connection.h"
+#include "serve/spin.h"
 
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -133,16 +134,40 @@ static bool end_idle(vel_server *s) {
     return !s->connection_count;
 }
 
+/* The events of one turn of the loop. */
+typedef struct {
+    vel_poller *poller;
+    poller_event events[POLLER_EVENTS];
+    int count;
+    bool alone;            /* this turn and the one before had the same connection, and no other */
+    vel_spin spin;
+} server_turn;
+
+static bool has_events(void *context) {
+    server_turn *t = context;
+    return (t->count = poller_wait(t->poller, 0, t->events)) > 0;
+}
+
+/* Stay awake for the next call of a client that asks alone. Several keep the thread awake by
+ * themselves, and may need its processor. */
+static void await_events(server_turn *t, int64_t ns) {
+    uint32_t last = t->count == 1 ? t->events[0].key : POLLER_WOKEN;
+    if (!t->alone || !spin_until(&t->spin, SPIN_SOCKET_NS, has_events, t))
+        t->count = poller_wait(t->poller, ns, t->events);
+    t->alone = last != POLLER_WOKEN && t->count == 1 && t->events[0].key == last;
+}
+
 static void *server_main(void *context) {
     vel_server *s = context;
-    poller_event events[POLLER_EVENTS];
+    server_turn turn = {.poller = s->poller};
+    const poller_event *events = turn.events;
     int64_t looked = clock_monotonic_ns();
     int64_t look_each = s->patience / 4 < SECOND ? s->patience / 4 : SECOND;
     for (;;) {
         bool looks = s->awaited_count || s->accept_again;
         int64_t wait = s->stop_by ? SECOND / 100 : looks ? look_each : -1;
-        int count = poller_wait(s->poller, wait, events);
-        for (int i = 0; i < count; i++) {
+        await_events(&turn, wait);
+        for (int i = 0; i < turn.count; i++) {
             if (events[i].key == POLLER_WOKEN) continue;
             if (events[i].key < s->socket_count) {
                 if (!s->stop_by) accept_all(s, s->sockets[events[i].key]);
