@@ -25,7 +25,7 @@ from velocity.py.server.extra import Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.frames import APPLY, CALL, HELLO, MORE, RESULT, WELCOME, Channel
+from velocity.py.wire.frames import APPLY, CALL, ERROR, HELLO, MORE, RESULT, WELCOME, Channel
 from velocity.py.wire.greeting import check_hello, hello, welcome
 from velocity.py.wire.methods import COLLECTION_CALLS
 from velocity.py.wire.values import encoded
@@ -301,11 +301,52 @@ def test_garbage_is_refused_and_serving_goes_on(what, db, tmp_path, caplog):
     server.close()
 
 
+ABOUT = encoded({"instance": bytes(16), "calls_only": False, "storage_mode": "hybrid"})
+GREETED = {
+    "another protocol": (frame(WELCOME, struct.pack("<HH", 9, 0) + ABOUT), "speaks protocol 9, this client 1"),
+    "cut off": (frame(WELCOME, struct.pack("<HH", 1, 0) + ABOUT[:-2]), "no server of VelocityDB"),
+    "nothing of itself": (frame(WELCOME, struct.pack("<HH", 1, 0) + encoded({})), "no server of VelocityDB"),
+    "an error that is none": (frame(ERROR, b"\xff"), "no server of VelocityDB"),
+    "http": (b"HTTP/1.1 400 Bad Request\r\n\r\n", "no frame of VelocityDB"),
+}
+
+
+@pytest.mark.parametrize("what", GREETED)
+def test_a_server_that_cannot_be_understood_is_named(what, tmp_path):
+    reply, said = GREETED[what]
+
+    def greet():
+        with contextlib.suppress(OSError):
+            while True:
+                with listener.accept()[0] as client, contextlib.suppress(ConnectionError):
+                    client.recv(4096)
+                    client.sendall(reply)
+
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(tmp_path / "s"))
+        listener.listen()
+        thread = threading.Thread(target=greet)
+        thread.start()
+        try:
+            eventually(lambda: said in refusal_of(f"unix:{tmp_path}/s"))
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
+            thread.join()
+
+
+def refusal_of(address):
+    """What one try says. On a busy machine that may be that the time was over."""
+    with pytest.raises(UnavailableError) as refused:
+        velocity.connect(address, timeout=0)
+    return str(refused.value)
+
+
 CALLS = {
     "nothing": b"",
     "random": RANDOM.randbytes(300),
     "deep": deep(5000),
     "cut off": encoded({"method": "stats"})[:-3],
+    "a string that is not what it says": encoded({"method": "stats"}).replace(b"stats", b"st\xfcts"),
     "a private method": encoded({"method": "_check_open"}),
     "an attribute": encoded({"method": "__class__"}),
     "no method": encoded({"args": []}),

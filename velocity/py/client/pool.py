@@ -21,10 +21,8 @@ from velocity._core.engine import Mailbox
 from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
 from velocity.py.tls import TLSConfig
 from velocity.py.wire.addresses import Address, reachable
-from velocity.py.wire.errors import error_of
-from velocity.py.wire.frames import ERROR, HELLO, MAILBOX, WELCOME, Channel, FrameError, Message
+from velocity.py.wire.frames import HELLO, MAILBOX, Channel, FrameError, Message
 from velocity.py.wire.greeting import hello, read_welcome
-from velocity.py.wire.values import decoded
 
 SILENCE, SILENCE_MOST = 1.0, 3600.0  # seconds without an answer until the server is looked for
 SILENCE_SHORT = 0.1  # the same for a timeout below SILENCE
@@ -51,6 +49,7 @@ class Connection(Channel):
         self.gathers = False  # it answers many writes over one connection as they are done
         self.asked = 0  # requests so far; those in the mailbox are added when it closes
         self.mailbox: Mailbox | None = None  # quicker than the socket
+        self.spin: object = None  # the core notes here whether staying awake for answers pays
         self.quick = False  # no TLS, and whether it has a mailbox is known
         # Whether the last request had no effect, once the server has ended. None: nobody knows.
         self.had_no_effect: Callable[[], bool] | None = None
@@ -259,11 +258,7 @@ class Pool:
         try:
             connection.send(0, HELLO, hello(self._name))
             _, kind, payload = connection.receive()
-            if kind == ERROR:
-                raise error_of(decoded(payload))
-            if kind != WELCOME:
-                raise FrameError("what answers there is no server of VelocityDB")
-            connection.about = about = read_welcome(payload)
+            connection.about = about = read_welcome(kind, payload)
             connection.instance, connection.calls_only = about["instance"], about["calls_only"]
             connection.gathers = about.get("gathers", False)
             connection.silence = _silence(self.timeout)

@@ -8,7 +8,8 @@ import weakref
 from typing import Any
 
 from velocity.py.database import VelocityDB
-from velocity.py.wire.frames import MAGIC, PROTOCOL, FrameError
+from velocity.py.wire.errors import error_of
+from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError
 from velocity.py.wire.values import decoded, encoded
 
 _HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest protocol, the client's random name
@@ -53,8 +54,24 @@ def welcome(db: VelocityDB, **more: Any) -> bytes:
     return _WELCOME.pack(PROTOCOL, 0) + encoded(about)
 
 
-def read_welcome(payload: bytes) -> dict[str, Any]:
-    """What the server says of itself."""
-    if len(payload) <= _WELCOME.size:
-        raise FrameError("what came is no WELCOME of VelocityDB")
-    return decoded(payload[_WELCOME.size :])
+def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
+    """What the server says of itself in its answer to HELLO. Raises its refusal, or FrameError for
+    one that cannot serve this client."""
+    refused = kind == ERROR
+    stranger = FrameError("what answers there is no server of VelocityDB")
+    if not refused and (kind != WELCOME or len(payload) < _WELCOME.size):
+        raise stranger
+    if not refused and (chosen := _WELCOME.unpack_from(payload)[0]) != PROTOCOL:
+        raise FrameError(
+            f"the server speaks protocol {chosen}, this client {PROTOCOL}: "
+            "use releases nearer to each other"
+        )
+    try:
+        about = decoded(payload if refused else payload[_WELCOME.size :])
+    except ValueError:
+        raise stranger from None
+    if not about.keys() >= ({"type"} if refused else {"instance", "calls_only", "storage_mode"}):
+        raise stranger
+    if refused:
+        raise error_of(about)
+    return about
