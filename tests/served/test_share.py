@@ -125,7 +125,7 @@ def test_who_does_not_share_is_refused(tmp_path):
         sharer = start(HOLD.replace("60", "0.1"), tmp_path / "data", stderr=subprocess.PIPE)
         output, errors = sharer.communicate()
         assert (output, sharer.returncode) == ("", 1)
-        assert "open it there with share=True, too" in errors
+        assert "share=True there and here" in errors and "That process does not share it" in errors
 
 
 def test_settings_that_cannot_be(tmp_path, owner):
@@ -287,6 +287,16 @@ def test_a_handle_that_is_forgotten_lets_the_directory_go(tmp_path, owner):
     gc.collect()
     with velocity.open(tmp_path / "data") as db:
         assert db.list_collections() == ["users"]
+
+
+def test_a_collection_that_is_kept_alone_goes_on_sharing(tmp_path):
+    users = velocity.open(tmp_path / "data", share=True).create_collection("users")
+    gc.collect()
+    assert start(HOLD.replace("60", "5"), tmp_path / "data").communicate()[0] == f"{os.getpid()}\n"
+    assert run_in_fork(lambda kept=users: kept.put("a", {"n": 1})) == ""
+    assert users["a"]["n"] == 1
+    del users
+    assert start(OPEN_ALONE, tmp_path / "data").communicate()[0] == ""
 
 
 def test_a_write_may_yet_happen_where_the_owner_stands_still(owner, tmp_path):

@@ -60,6 +60,12 @@ class _Place:
         self.reader: weakref.ref[OpenEngine] | None = None  # that follows another process
 
 
+class Handle(Engine):
+    """A handle of an open engine. A database and each of its collections hold it."""
+
+    __slots__ = ("__weakref__",)
+
+
 class OpenEngine(Engine):
     """An engine, with what its handles share."""
 
@@ -93,7 +99,7 @@ os.register_at_fork(after_in_child=_after_fork)
 def open_handle(config: Config) -> Engine:
     """A handle of the engine that the settings ask for, opened unless it is open."""
     if config.data_dir is None:
-        return Engine(of=_open_engine(config, _Place()))
+        return Handle(of=_open_engine(config, _Place()))
     while True:
         place = _place_of(config)
         with place.lock:
@@ -105,7 +111,7 @@ def open_handle(config: Config) -> Engine:
             if config.read_only:
                 reader = _open_engine(config, place)
                 place.reader = weakref.ref(reader)
-                return Engine(of=reader, read_only=True)
+                return Handle(of=reader, read_only=True)
             _refuse_inside(config, place)
             place.opening = True
             try:
@@ -114,7 +120,7 @@ def open_handle(config: Config) -> Engine:
                 place.opening = False
             if _place_of(config) is place:  # nobody has put another directory in its place
                 place.engine = weakref.ref(engine)
-                return Engine(of=engine)
+                return Handle(of=engine)
             engine.close()
 
 
@@ -176,7 +182,7 @@ def _another_handle(
     if not engine:
         return None
     try:
-        handle = Engine(of=engine, read_only=config.read_only)
+        handle = Handle(of=engine, read_only=config.read_only)
     except DatabaseClosedError:
         engine.close()  # its last handle was forgotten just now: wait until it is closed
         return None

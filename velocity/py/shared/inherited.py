@@ -7,6 +7,7 @@ it bound before ask the handle's `_moved`.
 from __future__ import annotations
 
 import functools
+import gc
 import os
 import weakref
 from collections.abc import Callable
@@ -15,13 +16,17 @@ from typing import Any
 
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.collection import Collection
+from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 
 _MAPPING = (
     "__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__repr__", "__setitem__",
 )  # fmt: skip
 
-_owners: weakref.WeakSet[VelocityDB] = weakref.WeakSet()
+# By the engine's handle, which lives for as long as the database or one of its collections does.
+_owners: weakref.WeakKeyDictionary[Any, tuple[weakref.ref[VelocityDB], Config]] = (
+    weakref.WeakKeyDictionary()
+)
 
 
 def become(db: VelocityDB, kind: type[VelocityDB]) -> None:
@@ -35,7 +40,7 @@ def become(db: VelocityDB, kind: type[VelocityDB]) -> None:
 
 def note_owner(db: VelocityDB) -> None:
     """Let forks of this process go on with the handle."""
-    _owners.add(db)
+    _owners[db._engine] = weakref.ref(db), db.config
 
 
 class InheritedCollection(Collection):
@@ -79,13 +84,19 @@ for _name in dir(Collection):
 def _after_fork() -> None:
     from velocity.py.shared.joining import SharedDatabase
 
-    for db in [each for each in _owners if not each.closed]:
-        handles, config = dict(db._handles), db.config
-        become(db, SharedDatabase)
-        vars(db).clear()
+    for engine, (held, config) in [each for each in _owners.items() if not each[0].closed]:
+        db = held()
+        if db is None:  # the program has kept collections alone
+            db = object.__new__(SharedDatabase)
+            handles = [each for each in gc.get_referrers(engine) if isinstance(each, Collection)]
+        else:
+            handles = list(db._handles.values())
+            become(db, SharedDatabase)
+            vars(db).clear()
         SharedDatabase.__init__(db, config)  # type: ignore[arg-type]
-        for name, handle in handles.items():
-            handle._moved = RemoteCollection(db, name, handle._number)  # type: ignore[arg-type]
+        for handle in handles:
+            name, number = handle.name, handle._number
+            handle._moved = RemoteCollection(db, name, number)  # type: ignore[arg-type]
             handle.__class__ = InheritedCollection
     _owners.clear()
 

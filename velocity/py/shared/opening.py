@@ -43,7 +43,7 @@ def begin(db: VelocityDB, config: Config) -> None:
         except BROKEN:
             if time.monotonic() >= end:
                 raise DatabaseLockedError(
-                    f"{locked}, or open it there with share=True, too", locked.pid
+                    f"{locked}. That process does not share it, or stands still", locked.pid
                 ) from None
             time.sleep(PAUSE)
         else:
@@ -60,5 +60,6 @@ def _own(db: VelocityDB, config: Config) -> None:
     except BaseException:
         service.leave()
         raise
-    db._leave = weakref.finalize(db, service.leave)  # type: ignore[attr-defined]
+    # A program may keep a collection alone. That holds the engine's handle, and so the directory.
+    db._leave = weakref.finalize(db._engine, service.leave)  # type: ignore[attr-defined]
     note_owner(db)
