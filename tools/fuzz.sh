@@ -22,10 +22,10 @@ out=build/fuzz
 flags=(-std=gnu11 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-unused-parameter
     -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -Ivelocity/_core)
 core=(base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key value_order names
-    record fileio faults mapped directory segment packed hint manifest checkpoint checkpoint_check backup_file path
+    record fileio faults mapped directory segment packed manifest listing run_read backup_file path
     filter_build filter_match index_fields index_keys column group sort rfc3339 schema frame hot
-    mailbox)
-codec=(pynames pycodec pydecode pyshape pytime)
+    mailbox spin)
+codec=(pynames pycodec pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then
     echo "fuzz: clang is needed (Debian: clang and libclang-rt-dev); CLANG names another" >&2

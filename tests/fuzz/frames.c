@@ -51,7 +51,7 @@ static void check_written(const uint8_t *data, size_t size) {
         CHECK(!frame_put(&out, m.request, m.kind, m.payload, m.size));
     frame_reader_free(&reader);
     at = out.data;
-    while (!frame_next(&reader, &at, out.data + out.size, &m, &why))
+    while (at && !frame_next(&reader, &at, out.data + out.size, &m, &why))
         CHECK(!frame_put(&again, m.request, m.kind, m.payload, m.size));
     CHECK(out.size == again.size && (!out.size || !memcmp(out.data, again.data, out.size)));
     frame_reader_free(&reader);

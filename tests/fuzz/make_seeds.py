@@ -152,6 +152,21 @@ def seed_wire():
     kept.add("mailbox", "size", struct.pack("<BI", 16, 0xFFFFFFFF) + b"abc")
 
 
+def seed_runs(directory):
+    """The list of a database, and a run of two leaves."""
+
+    def page(level, *entries):
+        body = b"".join(entries)
+        rest = struct.pack("<III", level, len(entries), 16 + len(body)) + body
+        return struct.pack("<H", len(rest)) + rest
+
+    leaves = page(0, b"\0\4ab", b"\1\3c", b"\2\2d") + page(0, b"\0\2m", b"\1\2n")
+    root = page(1, b"\0\0" + struct.pack("<Iq", 1, 1), b"\0\2m" + struct.pack("<Iq", 2, 2))
+    kept.add("run", "tree", b"\0\1a" + leaves + root)
+    kept.add("run", "no-child", b"\0\1a" + root.replace(b"m\2", b"m\7"))
+    kept.add("run", "list", b"\1" + (directory / "RUNS").read_bytes()[:-8])
+
+
 def main():
     sys.path[:0] = [str(HERE.parent.parent)]
     import velocity
@@ -169,6 +184,7 @@ def main():
             db.compact()
             seed_backup(db, "compacted", directory)
         cut_files(path, "compacted")
+        seed_runs(path)
     encode_bodies()
     seed_readers()
     seed_wire()

@@ -6,6 +6,7 @@ The targets check more (tests/fuzz/*.c, `make fuzz`); this runs wherever the tes
 
 from __future__ import annotations
 
+import re
 import struct
 import tempfile
 from contextlib import suppress
@@ -14,6 +15,7 @@ from pathlib import Path
 
 import pytest
 from fuzz import kept
+from fuzz.runs import run
 from fuzz.test_corpus_documents import TARGETS as OF_DOCUMENTS
 from fuzz.wire import TARGETS as OF_WIRE
 
@@ -181,7 +183,7 @@ def backup(data):
 
 
 TARGETS = [
-    backup, segment, packed, manifest, record, body, decode, names, id, path, order, schema, rfc3339, *OF_WIRE,
+    backup, segment, packed, manifest, run, record, body, decode, names, id, path, order, schema, rfc3339, *OF_WIRE,
 ]  # fmt: skip
 
 
@@ -207,6 +209,13 @@ def test_every_target_is_replayed():
     harnesses = {path.stem for path in Path(__file__).parent.glob("*.c")} - {"canary"}
     assert {target.__name__ for target in [*TARGETS, *OF_DOCUMENTS]} == harnesses
     assert kept.targets() == harnesses
+
+
+def test_the_sources_that_targets_are_built_of_are_there():
+    root = Path(__file__).parents[2]
+    named = re.findall(r"^(?:core|codec)=\(([^)]*)", (root / "tools" / "fuzz.sh").read_text(), re.M)
+    assert len(named) == 2
+    assert set(" ".join(named).split()) <= {path.stem for path in root.glob("velocity/_core/*/*.c")}
 
 
 def test_inputs_go_out_and_come_back(tmp_path, monkeypatch):

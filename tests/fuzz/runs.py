@@ -1,0 +1,57 @@
+"""Kept inputs of the fuzz target of runs and their list, for test_corpus.py."""
+
+from __future__ import annotations
+
+import struct
+import tempfile
+from pathlib import Path
+
+from xxhash import xxh3_64_intdigest as checksum
+
+import velocity
+
+PAGE = 4096
+PAGES_MAX = 6
+HEIGHT_MAX = 12
+ID = 1000  # of the run
+
+
+def sealed(data):
+    return data + struct.pack("<Q", checksum(data))
+
+
+def pages_of(data):
+    """As run.c makes them."""
+    pages = []
+    while len(data) >= 2 and len(pages) < PAGES_MAX:
+        size = int.from_bytes(data[:2], "little") % (PAGE - 3)
+        rest, data = data[2 : 2 + size].ljust(PAGE - 4, b"\0"), data[2 + size :]
+        pages.append(struct.pack("<I", checksum(rest, len(pages) + 1) & 0xFFFFFFFF) + rest)
+    return pages
+
+
+def write_run(directory, pages):
+    """A run of these pages, and a list that names it alone."""
+    if not pages:
+        raise ValueError("it has no page")
+    header = sealed(struct.pack("<8sIIQQ", b"VELRUN01", 1, PAGE, ID, 0)).ljust(PAGE, b"\0")
+    (directory / f"{ID:010x}.run").write_bytes(header + b"".join(pages))
+    listed = (directory / "RUNS").read_bytes()
+    space, segments = struct.unpack_from("<I8xI", listed, 48)
+    info = struct.pack("<QQQIII4x", ID, 0, 1, len(pages) + 1, len(pages), pages[-1][4] % HEIGHT_MAX + 1)
+    counts = struct.pack("<QIIII", ID + 1, space, 1, 0, segments)
+    (directory / "RUNS").write_bytes(sealed(listed[:40] + counts + info + listed[-8 - 40 * segments : -8]))
+
+
+def run(data):
+    """`verify` reads it to its end, or names the file."""
+    with tempfile.TemporaryDirectory() as name:
+        directory = Path(name)
+        with velocity.open(directory) as db:
+            db.create_collection("users").put("a", {})
+        if data[0] % 2:
+            (directory / "RUNS").write_bytes(sealed(data[1:]))
+        else:
+            write_run(directory, pages_of(data[1:][1 + sum(data[1:2]) :]))
+        if any(".run" in error or "RUNS" in error for error in velocity.verify(directory).errors):
+            raise ValueError("it is damaged")
