@@ -1,16 +1,18 @@
-"""What docs/processes.md says of web servers, reloaders, task queues and `multiprocessing`, with the real programs."""
+"""What docs/processes.md says of web servers, reloaders, task queues, notebooks and the like, with the real programs."""
 
 from __future__ import annotations
 
 import json
 import multiprocessing
 import os
+import shlex
+import shutil
 import signal
 import socket
 import subprocess
 import sys
 import urllib.request
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -194,8 +196,9 @@ def index():
         eventually(lambda: (ask() or [first])[0] != first)
 
 
-def test_celery(owner, tmp_path):
+def test_celery(tmp_path):
     pytest.importorskip("celery")
+    fill(tmp_path)
     (tmp_path / "jobs.py").write_text(f"""
 import velocity
 from celery import Celery
@@ -209,11 +212,11 @@ app.conf.broker_transport_options = {{
 @worker_process_init.connect
 def begin(**_):
     global db
-    db = velocity.open({str(tmp_path / "data")!r}, read_only=True)
+    db = velocity.open({str(tmp_path / "data")!r}, share=True)
 
 @app.task
-def look():
-    db.refresh()
+def count():
+    db["users"].update("a", {{"$inc": {{"n": 1}}}})
     return db["users"]["a"]["n"]
 """)
     (tmp_path / "queue").mkdir()
@@ -224,8 +227,7 @@ def look():
         cwd=tmp_path, env=environment, start_new_session=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
     )  # fmt: skip
     try:
-        owner.do('users.put("a", {"n": 7})')
-        program = "import jobs; assert jobs.look.delay().get(timeout=60) == 7"
+        program = "import jobs; assert {each.get(60) for each in [jobs.count.delay(), jobs.count.delay()]} >= {7}"
         subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=environment, check=True)
     finally:
         worker.terminate()  # it alone, for it ends its pool
@@ -238,10 +240,101 @@ def count_users(directory):
         return len(db["users"])
 
 
+def add_user(directory, id):
+    with velocity.open(directory, share=True) as db:
+        db["users"].insert(id, {})
+
+
 @pytest.mark.parametrize("method", multiprocessing.get_all_start_methods())
 def test_multiprocessing(method, tmp_path):
-    with velocity.open(tmp_path / "data") as db:
+    with velocity.open(tmp_path / "data", share=True) as db:
         db.create_collection("users").put_many((str(n), {}) for n in range(100))
         with multiprocessing.get_context(method).Pool(2) as pool:
             assert pool.map(count_users, [tmp_path / "data"] * 4) == [100] * 4
+            pool.starmap(add_user, [(tmp_path / "data", id) for id in "abcd"])
         db["users"].put("new", {})
+        assert len(db["users"]) == 105
+
+
+def test_a_notebook_beside_a_service(tmp_path):
+    pytest.importorskip("ipykernel")
+    from jupyter_client import KernelManager
+
+    fill(tmp_path)
+    manager = KernelManager(transport="ipc", ip=str(tmp_path / "k"), connection_file=str(tmp_path / "kernel.json"))
+    paths = {"PYTHONPATH": os.pathsep.join(sys.path), "IPYTHONDIR": str(tmp_path / "ipython")}
+    manager.start_kernel(cwd=tmp_path, env={**os.environ, **paths})
+    notebook = manager.blocking_client()
+
+    def cell(code):
+        reply = notebook.execute_interactive(code, output_hook=id)["content"]
+        assert reply["status"] == "ok", reply
+
+    try:
+        notebook.start_channels()
+        notebook.wait_for_ready()
+        with velocity.open(tmp_path / "data", share=True) as service:
+            for _ in range(2):  # people run a cell again
+                cell("import velocity; db = velocity.open('data', read_only=True); db['users'].find()")
+            service["users"].put("a", {"n": 6})
+            cell("db.refresh(); assert db['users']['a']['n'] == 6")
+            cell("db = velocity.open('data', share=True); db['users'].put('a', {'n': 7})")
+            assert service["users"]["a"]["n"] == 7
+        cell("db['users'].put('a', {'n': 8})")  # it outlives the service
+    finally:
+        notebook.stop_channels()
+        manager.shutdown_kernel(now=True)
+    with velocity.open(tmp_path / "data") as db:
+        assert db["users"]["a"]["n"] == 8
+
+
+@pytest.mark.parametrize("setting", ["share=True", "lock_timeout=600"])
+def test_cron_jobs_that_overlap(tmp_path, setting):
+    """Started as cron starts them: by a shell, without a terminal, and with next to no environment."""
+    fill(tmp_path)
+    (tmp_path / "job.py").write_text(f"""
+import velocity
+with velocity.open("data", {setting}) as db:
+    db["users"].update("a", {{"$inc": {{"n": 1}}}})
+""")
+    line = f"PYTHONPATH={shlex.quote(os.pathsep.join(sys.path))} {shlex.quote(sys.executable)} job.py"
+    environment = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)}
+    jobs = [
+        subprocess.Popen(line, shell=True, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, start_new_session=True)
+        for _ in range(3)
+    ]
+    assert [job.wait() for job in jobs] == [0, 0, 0]
+    with velocity.open(tmp_path / "data", read_only=True) as db:
+        assert db["users"]["a"]["n"] == 8
+
+
+CONTAINED = """
+import sys, velocity
+db = velocity.open("/mnt", share=True)
+db["users"].update("a", {"$inc": {"n": 1}})
+print("written", flush=True)
+sys.stdin.read()
+"""
+
+
+def test_containers_that_share_a_volume(tmp_path):
+    """Each has processes, mounts and a network of its own, and the volume at another path."""
+    fill(tmp_path)
+    inside = ["unshare", "--user", "--map-root-user", "--pid", "--mount", "--net", "--ipc", "--kill-child"]
+    inside += ["sh", "-c", 'mount --bind "$0" /mnt && exec "$@"', str(tmp_path / "data")]
+    if not shutil.which("unshare") or subprocess.run([*inside, "true"], capture_output=True).returncode:
+        pytest.skip("this machine lets nobody make a container")
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    with ExitStack() as ending:
+        containers = []
+        for _ in range(2):
+            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+            containers.append(subprocess.Popen([*inside, sys.executable, "-c", CONTAINED], env=environment, **pipes))
+            assert ending.enter_context(containers[-1]).stdout.readline() == b"written\n"
+        with velocity.open(tmp_path / "data", read_only=True) as reader:
+            assert reader["users"]["a"]["n"] == 7
+        with velocity.open(tmp_path / "data", share=True, timeout=600) as db:
+            assert db.owner == 1  # as its container counts
+            containers[0].kill()
+            eventually(lambda: db.owner == os.getpid())
+            assert db["users"]["a"]["n"] == 7
