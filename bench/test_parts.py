@@ -1,8 +1,21 @@
 """Each part of the report runs by itself, too."""
 
+import shutil
+
 import pytest
 
-from bench import backups, commits, embedded, followers, footprint, frames, space, threads
+from bench import (
+    backups,
+    commits,
+    embedded,
+    followers,
+    footprint,
+    frames,
+    space,
+    takeover,
+    threads,
+    unasked,
+)
 
 ALONE = {
     backups: ["--count", "1000", "--rounds", "1"],
@@ -11,6 +24,7 @@ ALONE = {
     followers: ["--count", "1000", "--rounds", "1"],
     footprint: ["--rounds", "1"],
     frames: ["--count", "1000", "--rounds", "1"],
+    takeover: ["--count", "1000", "--rounds", "1", "--seconds", "0.01"],
     threads: ["--count", "1000", "--rounds", "1"],
 }
 
@@ -20,6 +34,12 @@ def test_alone(module, tmp_path, capsys):
     module.main([*ALONE[module], "--dir", str(tmp_path)])
     assert capsys.readouterr().out.startswith("**")
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.skipif(not shutil.which("valgrind"), reason="it needs valgrind")
+def test_instructions_are_counted(tmp_path, capsys):
+    unasked.main(["--count", "100", "--dir", str(tmp_path)])
+    assert "| compare_and_swap |" in capsys.readouterr().out
 
 
 def test_settled_is_what_stays(tmp_path):
