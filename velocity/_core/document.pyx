@@ -23,6 +23,9 @@ cdef extern from "value/value_key.h" nogil:
         KEY_EMPTY_LIST, KEY_NULL, KEY_NUMBER_BELOW, KEY_NUMBER_ABOVE, KEY_STRING, KEY_BYTES
         KEY_FALSE, KEY_TRUE, KEY_TIME
 
+cdef extern from "python/pycodec.h":
+    Py_ssize_t body_count_fields(const uint8_t *body, size_t size) except -1
+
 cdef extern from "Python.h":
     const char *PyUnicode_AsUTF8AndSize(object text, Py_ssize_t *size) except NULL
     object PyUnicode_DecodeUTF8(const char *bytes, Py_ssize_t size, const char *errors)
