@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, until  # noqa: E402
+from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
+from velocity import BatchOperation  # noqa: E402
+from velocity.py.aio import AsyncVelocityDB  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
 from velocity.py.cluster.timing import Timing  # noqa: E402
+from velocity.py.mirror import Runner  # noqa: E402
 
 
 def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):
@@ -57,3 +64,43 @@ def test_a_read_on_a_follower_counts_once_for_the_cache(tmp_path):
             return replica.stats().cache_hits - before
 
         until(lambda: hits_of_a_read() == 1)
+
+
+def ways_to_write(db, client):
+    def in_transaction(id):
+        with db.transaction() as tx:
+            tx.put("stock", id, {})
+
+    return [
+        lambda id: db["stock"].put(id, {}),
+        lambda id: client["stock"].put(id, {}),
+        lambda id: db["stock"].update_where({"_id": id}, {"$set": {"n": 1}}, upsert=True),
+        lambda id: client.batch([BatchOperation("put", name, id=id, fields={}) for name in ("jobs", "stock")]),
+        lambda id: asyncio.run(AsyncVelocityDB(db, Runner())["stock"].put(id, {})),
+        in_transaction,
+    ]
+
+
+def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
+    with Cluster(tmp_path, quorum_size=3, timeout=60) as cluster, ThreadPoolExecutor(12) as threads:
+        leader = until(cluster.nodes["n1"].cluster.leader)
+        follower, slow = (name for name in cluster.nodes if name != leader)
+        stock = cluster.nodes[leader].create_collection("stock", consistency="quorum")
+        jobs = cluster.nodes[leader].create_collection("jobs", consistency="strong")
+        cluster.agree()
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(velocity.connect(cluster.addresses[each], timeout=60)) for each in (leader, follower)]
+            ways = [way for each in zip((leader, follower), clients) for way in ways_to_write(cluster.nodes[each[0]], each[1])]
+            with disk_stands_still(f"{slow}/journal"):
+                writes = [threads.submit(way, f"w{n}") for n, way in enumerate(ways)]
+                until(lambda: len(stock) == len(ways))
+                jobs.put("a", {})
+                assert not any(write.done() for write in writes)
+            for write in writes:
+                write.result()
+        assert stock.update("w0", {"n": 1}) == 2
+        cluster.stop(slow)
+        jobs.put("b", {})
+        with pytest.raises(velocity.UnavailableError, match="not the 3 nodes that quorum_size asks for") as error:
+            cluster.nodes[leader]._node.await_copies(3, 0.1)
+        assert error.value.outcome == "unknown"

@@ -84,7 +84,7 @@ def test_founders_that_name_other_nodes(tmp_path):
 
 
 def test_a_majority_that_is_too_large(tmp_path):
-    with pytest.raises(velocity.ConfigError, match="quorum_size: writes wait for a majority of the 1 nodes"):
+    with pytest.raises(velocity.ConfigError, match="quorum_size: writes cannot wait for 2 nodes: the cluster begins with 1"):
         VelocityDB(Config(tmp_path / "n1", cluster=ClusterConfig("n1", "127.0.0.1:9"), quorum_size=2))
 
 

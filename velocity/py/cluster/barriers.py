@@ -4,7 +4,8 @@ A barrier calls back when the state of this node holds all of it. Modes: `index`
 who makes sure by one round that it still leads. `lease` lets a leader answer by the clock for a
 while after a round. `quorum` asks a majority how far their logs go, and needs no leader. With a
 document it asks only about that: nodes that have the same state of it, and no entry about it that
-is still to be applied, answer at once.
+is still to be applied, answer at once. `copies` is for writes (copies.py): it has a number in place
+of a document, and waits until so many nodes have what is applied here.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ class _Read:
     done: Callable[[], None]
     mode: str
     document: Any
+    applied: int  # here, when it began
     need: tuple[int, int] | None = None  # (term, index) that the state must reach; term 0: any
     asked: float = -1e9
     ends: dict[str, Message] = field(default_factory=dict)  # for quorum: how far the logs go
@@ -72,7 +74,7 @@ class Barriers:
         if mode == "lease" and self.has_all():
             done()
             return self.number
-        self.reads[self.number] = _Read(done, mode, document)
+        self.reads[self.number] = _Read(done, mode, document, self.c.raftLastApplied)
         self._ask(self.number)
         return self.number
 
@@ -112,6 +114,12 @@ class Barriers:
             named = {name for end in read.ends.values() for name in end["voters"]}
             for name in sorted(named - set(read.ends)):
                 c.post(name, {"type": "end", "number": number, "document": read.document})
+        elif read.mode == "copies":
+            asked = {"number": number, "index": read.applied, "count": read.document}
+            if c.leads:
+                c.copies.on_copies(c.name, asked)
+            elif c.leader is not None:
+                c.post(c.leader, {"type": "copies", **asked})
         elif c.leads:
             self.on_read(c.name, {"number": number, "mode": read.mode})
         elif c.leader is not None:
@@ -122,7 +130,7 @@ class Barriers:
         if not c.leads or not c.settled():
             return
         if m["mode"] == "lease" and c.clock() < self.lease or len(c.voters) == 1:
-            self._grant(peer, m["number"], c.raftCommitIndex)
+            self.grant(peer, m["number"], c.raftCommitIndex)
         else:  # good when a majority has echoed something that is sent from now on
             self.rounds.append((c.sequence + 1, peer, m["number"], c.raftCommitIndex))
 
@@ -139,9 +147,9 @@ class Barriers:
                 self._extend(sent)
             for wait in [wait for wait in self.rounds if wait[0] <= sequence]:
                 self.rounds.remove(wait)
-                self._grant(*wait[1:])
+                self.grant(*wait[1:])
 
-    def _grant(self, peer: str, number: int, index: int) -> None:
+    def grant(self, peer: str, number: int, index: int) -> None:
         if peer == self.c.name:
             self.on_granted(peer, {"number": number, "index": index})
         else:

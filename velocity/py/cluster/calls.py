@@ -15,9 +15,10 @@ from velocity.py.waiting import Line, Wait, finish_futures
 
 
 class Call:
-    """what: the bytes of a write, or the document that a read is about. place: the connection or
-    the event loop that it came by, with its request's number or its future. None: a thread waits
-    on `request`, and looks at the time itself. until: by the node's clock."""
+    """what: the bytes of a write, the document that a read is about, or a count of copies.
+    place: the connection or the event loop that it came by, with its request's number or its
+    future. None: a thread waits on `request`, and looks at the time itself. until: by the node's
+    clock."""
 
     __slots__ = ("answered", "place", "reply", "request", "until", "what")
     reply: Reply

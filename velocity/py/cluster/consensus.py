@@ -17,6 +17,7 @@ from typing import Any, Protocol
 
 from velocity.py.cluster.barriers import Barriers
 from velocity.py.cluster.behind import Behind
+from velocity.py.cluster.copies import Copies
 from velocity.py.cluster.elections import Elections
 from velocity.py.cluster.journal import Journal, Row
 from velocity.py.cluster.library import Gate, NoDump, NoPoller, Peer, library, turn
@@ -102,6 +103,7 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
         self.transfers = transfers(self)
         self.membership = membership(self, seats)
         self.behind = Behind(self)
+        self.copies = Copies(self)
         self._turned(0, 0)
         index, term = machine.applied
         journal.meet(index, term, machine.members)
@@ -190,6 +192,8 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
         self._tell()
         if self.replies:
             self._write()
+        if self.copies.asked:
+            self.copies.serve()
         self.barriers.serve()
 
     def receive(self, peer: str, message: Message) -> None:
@@ -383,6 +387,7 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
         "more": lambda self, peer, m: self.transfers.on_more(peer, m),
         "read": lambda self, peer, m: self.barriers.on_read(peer, m),
         "granted": lambda self, peer, m: self.barriers.on_granted(peer, m),
+        "copies": lambda self, peer, m: self.copies.on_copies(peer, m),
         "end": lambda self, peer, m: self.barriers.on_end(peer, m),
         "wish": lambda self, peer, m: self.membership.on_wish(peer, m),
         "ends": lambda self, peer, m: self.barriers.on_ends(peer, m),

@@ -30,7 +30,7 @@ from velocity.py.cluster.links import serve_peer
 from velocity.py.cluster.members import OWN
 from velocity.py.cluster.node import Node
 from velocity.py.cluster.operations import Operations
-from velocity.py.cluster.replicated import ReplicatedDatabase
+from velocity.py.cluster.replicated import ReplicatedDatabase, collections_of
 from velocity.py.cluster.reports import checks_of, counters_of
 from velocity.py.cluster.sender import Sender
 from velocity.py.cluster.spanning import Spanning
@@ -66,10 +66,10 @@ class ClusterDatabase(VelocityDB):
             raise ConfigError("cluster: wants a ClusterConfig, and a data_dir for the log")
         founders = len(cluster.names) if cluster.join is None else config.replication_factor
         voters = min(config.replication_factor, founders)
-        if config.quorum_size is not None and config.quorum_size > voters // 2 + 1:
+        if config.quorum_size is not None and config.quorum_size > voters:
             raise ConfigError(
-                f"quorum_size: writes wait for a majority of the {voters} nodes that vote, not for "
-                f"{config.quorum_size}"
+                f"quorum_size: writes cannot wait for {config.quorum_size} nodes: the cluster "
+                f"begins with {voters}"
             )
         super().__init__(config)
         try:
@@ -94,7 +94,9 @@ class ClusterDatabase(VelocityDB):
         self._eventual.know(shadow=self._replicated._handle)
         self._sender = Sender(self._node)
         try:
-            gathering = Gathering(self._node, config.timeout, self._is_in_log)
+            gathering = Gathering(
+                self._node, config.timeout, self._is_in_log, self._replicated.wants_copies
+            )
             self._server = ThreadServer(
                 self, listener.socket, cluster.tls, peers=self._serve_peer, gathering=gathering
             )
@@ -296,7 +298,7 @@ class ClusterDatabase(VelocityDB):
 
     def batch(self, operations: Iterable[BatchOperation]) -> list[int]:
         operations = _listed(operations)
-        return self._side(_collections_of(operations)).batch(operations)
+        return self._side(collections_of(operations)).batch(operations)
 
     def transact(
         self,
@@ -305,7 +307,7 @@ class ClusterDatabase(VelocityDB):
         otherwise: Iterable[BatchOperation] = (),
     ) -> TransactResult:
         compare, then, otherwise = _listed(compare), _listed(then), _listed(otherwise)
-        return self._side(_collections_of(compare, then, otherwise)).transact(
+        return self._side(collections_of(compare, then, otherwise)).transact(
             compare, then, otherwise
         )
 
@@ -320,17 +322,6 @@ class ClusterDatabase(VelocityDB):
 def _listed(given: Iterable[Any]) -> Iterable[Any]:
     """It is gone through more than once. What is no iterable is refused by who takes it."""
     return list(given) if isinstance(given, Iterable) else given
-
-
-def _collections_of(*given: Iterable[Any]) -> list[Any]:
-    """The collections that operations and conditions name. What is neither is refused later."""
-    named = []
-    for part in (part for each in given if isinstance(each, Iterable) for part in each):
-        if isinstance(part, (Compare, BatchOperation)):
-            named.append(part.collection)
-        elif isinstance(part, Mapping) and "collection" in part:
-            named.append(part["collection"])
-    return named
 
 
 def _calls_of(name: str) -> Callable[..., Any]:

@@ -23,8 +23,16 @@ from velocity.py.wire.values import decoded
 class Gathering:
     """What the server asks (server/threads.py)."""
 
-    def __init__(self, node: Node, timeout: float, in_log: Callable[[str], bool]) -> None:
-        """in_log: whether the log has a collection's writes."""
+    def __init__(
+        self,
+        node: Node,
+        timeout: float,
+        in_log: Callable[[str], bool],
+        wants_copies: Callable[[str], bool],
+    ) -> None:
+        """in_log: whether the log has a collection's writes. wants_copies: whether they wait for
+        more than the log, which takes a thread."""
+        self._wants_copies = wants_copies
         self._node, self._timeout, self._in_log = node, timeout, in_log
         self._known: dict[str, Collection] = {}  # of the replica, whose writes the log has
 
@@ -38,7 +46,9 @@ class Gathering:
                 return False
             if method == "get" and len(args) == 1 and "kwargs" not in call:
                 return self._begin_read(name, number, args[0], place, request)
-            if method not in WRITES or self._find(name, number) is None or not place.leave():
+            if method not in WRITES or self._find(name, number) is None:
+                return False
+            if self._wants_copies(name) or not place.leave():
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
             return False  # the call raises the error that it means

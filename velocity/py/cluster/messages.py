@@ -32,6 +32,7 @@ _FORMS: dict[str, dict[str, Any]] = {
     "more": {"term": int, "number": int, "part": int},
     "read": {"number": int, "mode": str},
     "granted": {"number": int, "index": int},
+    "copies": {"number": int, "index": int, "count": int},
     "end": {"number": int},
     "wish": {"act": str, "name": str, "about": dict},
     "ends": {"number": int, "end": dict},

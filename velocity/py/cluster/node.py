@@ -146,7 +146,7 @@ class Node:
             message["type"] == "next_node_idx"
             and message["success"]
             and message["next_node_idx"] <= self._consensus.raftCommitIndex + 1
-            and not self._consensus.barriers.rounds
+            and not (self._consensus.barriers.rounds or self._consensus.copies.asked)
         )
 
     @property
@@ -217,10 +217,25 @@ class Node:
         """Return when this node has all that was acknowledged before, or with a document, all of
         that. Raises UnavailableError."""
         if not self.has_all():
-            call = Call(document, None, Wait())
-            self.submit(self.reads, call)
-            self._bell.end()
-            _wait_for(call, self.reads, timeout)
+            self._pass_barrier(document, timeout)
+
+    def await_copies(self, count: int, timeout: float) -> None:
+        """Return when so many nodes have on disk what this one has applied. Raises
+        UnavailableError."""
+        try:
+            self._pass_barrier(count, timeout)
+        except UnavailableError:
+            raise UnavailableError(
+                f"node {self.name!r}: a majority has the write, but not the {count} nodes that "
+                f"quorum_size asks for{self.links.troubles()}",
+                "unknown",
+            ) from None
+
+    def _pass_barrier(self, what: Any, timeout: float) -> None:
+        call = Call(what, None, Wait())
+        self.submit(self.reads, call)
+        self._bell.end()
+        _wait_for(call, self.reads, timeout)
 
     def _do(self, call: Callable[..., Any], *values: Any) -> None:
         self._inbox.append((call, values))

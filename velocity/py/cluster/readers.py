@@ -63,10 +63,10 @@ class Readers:
                     barriers.forget(number)
             for _ in range(len(self.waiting)):
                 call = self.waiting.popleft()
-                about[None if leads else call.what].append(call)
-            for document, calls in about.items():
-                mode = "lease" if document is None else "quorum"
-                self._asked[barriers.read(partial(self._pass, calls), mode, document)] = calls
+                about[None if leads and type(call.what) is not int else call.what].append(call)
+            for what, calls in about.items():
+                mode = "lease" if what is None else "copies" if type(what) is int else "quorum"
+                self._asked[barriers.read(partial(self._pass, calls), mode, what)] = calls
 
     def _pass(self, calls: list[Call]) -> None:
         self._replies.give([call for call in calls if type(call) is Call], repeat(None))

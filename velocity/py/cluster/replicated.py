@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
@@ -16,6 +16,7 @@ from velocity._core.errors import (
     UnavailableError,
 )
 from velocity._core.foreign import Default
+from velocity.py.batch import BatchOperation
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.database import RemoteDatabase
 from velocity.py.client.hot import WRITES, Documents, as_method
@@ -28,6 +29,7 @@ from velocity.py.collection import Collection
 from velocity.py.config import Config
 from velocity.py.levels import Consistency
 from velocity.py.projections import returned_part
+from velocity.py.results import Compare
 from velocity.py.server.calls import execute, refuse_unknown
 from velocity.py.server.extra import Session, handle_of
 from velocity.py.signatures import method_signature
@@ -73,7 +75,8 @@ class _Documents:
         self._heads_named = {verb: b"\x04" + head[1:] for verb, head in heads.items()}
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        if verb not in self._heads:
+        if verb not in self._heads or self._db.wants_copies(self._collection._name):
+            args, kwargs = as_method(verb, args, kwargs)
             return self._collection._call(verb, *args, **kwargs)
         return self._db._write_message(self._message(verb, args, kwargs))
 
@@ -82,6 +85,8 @@ class _Documents:
     ) -> Any:
         """The same of a write, for which no thread waits."""
         db, node, loop = self._db, self._db._node, runner.loop()
+        if db.wants_copies(self._collection._name):
+            return await runner.wait(self.ask, verb, args, kwargs)
         future, until = loop.create_future(), steady_clock() + db._config.timeout
         node.submit(node.writes, Call(self._message(verb, args, kwargs), loop, future, until))
         node.writes.look()
@@ -243,7 +248,19 @@ class ReplicatedDatabase(RemoteDatabase):
 
     def _write(self, call: dict[str, Any]) -> Any:
         refuse_unknown(call["method"], call.get("collection"))
-        return self._write_message(self._encoded(call))
+        end = steady_clock() + self._config.timeout
+        reply = self._write_message(self._encoded(call))
+        if self._config.quorum_size and any(map(self.wants_copies, _named_in(call))):
+            self._node.await_copies(self._config.quorum_size, max(0.0, end - steady_clock()))
+        return reply
+
+    def wants_copies(self, name: str) -> bool:
+        """Whether a collection's writes wait for more nodes than a majority."""
+        size = self._config.quorum_size
+        if size is None or size <= len(self._node.members.voters) // 2 + 1:
+            return False
+        db = self._node.replica.db
+        return name in db and db.collection(name).consistency is Consistency.QUORUM
 
     def _encoded(self, fields: dict[str, Any]) -> bytes:
         message = encoded(fields, self._engine.default, CALL_MAX)
@@ -256,6 +273,26 @@ class ReplicatedDatabase(RemoteDatabase):
             return self._node.write(message, self._config.timeout)
         finally:
             self._writes.count += 1  # scans of this thread see what it wrote
+
+
+def collections_of(*given: Iterable[Any]) -> list[Any]:
+    """The collections that operations and conditions name. What is neither is refused later."""
+    named = []
+    for part in (part for each in given if isinstance(each, Iterable) for part in each):
+        if isinstance(part, (Compare, BatchOperation)):
+            named.append(part.collection)
+        elif isinstance(part, Mapping) and "collection" in part:
+            named.append(part["collection"])
+    return named
+
+
+def _named_in(call: dict[str, Any]) -> list[Any]:
+    """The collections that a write is about."""
+    if "collection" in call:
+        return [call["collection"][0]]
+    if call["method"] == "_apply":
+        return [op[1][0] for op in call["args"][0]]
+    return collections_of(*call["args"], *call["kwargs"].values())
 
 
 @functools.cache
