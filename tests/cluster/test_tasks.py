@@ -12,6 +12,8 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
 from velocity import aio  # noqa: E402
+from velocity.py.aio import AsyncVelocityDB  # noqa: E402
+from velocity.py.mirror import Runner  # noqa: E402
 
 TASKS = 100
 
@@ -79,3 +81,23 @@ def test_without_a_majority_they_end_in_time(tmp_path):
 
     for client in (False, True):
         asyncio.run(main(client))
+
+
+def test_the_writes_of_one_turn_share_an_entry(tmp_path):
+    """Also when the node's own thread runs meanwhile."""
+
+    async def write(db):
+        jobs, node = AsyncVelocityDB(db, Runner())["jobs"], db._node
+
+        async def put(n):
+            node._drive(wait=True)
+            await jobs.put(f"j{n}", {})
+
+        await asyncio.gather(*map(put, range(20)))
+
+    with Cluster(tmp_path, 1) as cluster:
+        db = cluster.nodes["n1"]
+        jobs = db.create_collection("jobs", consistency="strong")
+        asyncio.run(write(db))
+        stamps = sorted(each._stamp for each in jobs.scan())
+        assert stamps == list(range(stamps[0], stamps[0] + 20))

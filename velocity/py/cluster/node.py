@@ -58,6 +58,7 @@ class Node:
         self.writes = Proposals(self._bell.end, self._loss)
         self.reads = Readers(self._clerk_bell.end, self._loss)
         self._inbox: deque[tuple[Callable[..., Any], tuple[Any, ...]]] = deque()
+        self._soon: dict[Any, list[Call]] = {}  # by their event loops
         self._driving = threading.RLock()  # held by the thread that drives the consensus
         self._given = False  # something, since that one began
         self._turned = 0.0  # when that was
@@ -197,11 +198,24 @@ class Node:
         self.writes.look()
         return _wait_for(call, self.writes, timeout)
 
-    def submit(self, kind: Proposals | Readers, call: Call) -> None:
-        """Begin a write or a read. `go` has the node look at it."""
-        kind.waiting.append(call)
+    def write_soon(self, call: Call) -> None:
+        """Begin a task's write when its event loop has had its turn: the writes of all tasks that
+        run in that share an entry."""
+        calls = self._soon.get(call.place)
+        if calls is None:
+            calls = self._soon[call.place] = []
+            call.place.call_soon(self._write_all, call.place)
+        calls.append(call)
+
+    def _write_all(self, loop: Any) -> None:
+        self.submit(self.writes, *self._soon.pop(loop))
+        self.writes.look()
+
+    def submit(self, kind: Proposals | Readers, *calls: Call) -> None:
+        """Begin writes or reads. `go` has the node look at them."""
+        kind.waiting.extend(calls)
         if self.left or self._stopped is not None:  # who stops it from here on ends the wait
-            kind.lose([call])
+            kind.lose(calls)
 
     def go(self) -> None:
         if self.reads.waiting or self.writes.are_due():

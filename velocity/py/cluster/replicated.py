@@ -88,8 +88,7 @@ class _Documents:
         if db.wants_copies(self._collection._name):
             return await runner.wait(self.ask, verb, args, kwargs)
         future, until = loop.create_future(), steady_clock() + db._config.timeout
-        node.submit(node.writes, Call(self._message(verb, args, kwargs), loop, future, until))
-        node.writes.look()
+        node.write_soon(Call(self._message(verb, args, kwargs), loop, future, until))
         reply = await future
         db._writes.count += 1
         if type(reply) is Failure:
