@@ -136,7 +136,8 @@ static vel_status find_conflicts(search *w, conflicts *found) {
 vel_status index_wanted(const vel_engine *e, const vel_index *ix) {
     engine_requires_lock(e);
     if (atomic_get_relaxed(&e->closing)) return VEL_E_CLOSED;
-    return index_state_of(ix) == INDEX_GONE ? VEL_NOT_FOUND : VEL_OK;
+    /* A dropped collection gives back its documents before its indexes. */
+    return index_state_of(ix) == INDEX_GONE || ix->collection->dropped ? VEL_NOT_FOUND : VEL_OK;
 }
 
 vel_status index_check_unique(vel_engine *e, vel_index *ix, vel_error *error) {
