@@ -73,7 +73,7 @@ typedef struct {
 vel_status vel_fail(vel_error *error, vel_status status, int sys_errno, const char *path,
                     uint64_t offset, const char *format, ...) __attribute__((format(printf, 6, 7)));
 
-/* Begin with the text of a failure that has no other: "no memory". */
+/* Initialise *error. Its text is "no memory" until a failure sets another. */
 void error_begin(vel_error *error);
 
 /* Checks of invariants. Only debug builds make them (VELOCITY_DEBUG). A check that fails stops the
@@ -93,8 +93,8 @@ void mutex_begin(pthread_mutex_t *m);
 #define vel_likely(x) __builtin_expect(!!(x), 1)
 #define vel_unlikely(x) __builtin_expect(!!(x), 0)
 #define VEL_INLINE static inline __attribute__((always_inline))
-/* One copy of a large function: compilers make others for some of its arguments, and then find the
- * program too large to inline what is called all the time. */
+/* Keep one copy of a large function. Compilers otherwise clone it for some of its arguments, and
+ * then find the program too large to inline the hot calls. */
 #ifdef __clang__
 #define VEL_ONE_COPY __attribute__((noinline))
 #else
@@ -202,13 +202,13 @@ VEL_INLINE void buffer_free(vel_buffer *b) {
     if (b->data != b->borrowed) buffer_free_array(b->data, b->capacity);
     *b = (vel_buffer){0};
 }
-/* From here on large arrays are kept. */
+/* Start to keep large arrays for reuse. */
 void buffers_keep(void);
 /* Free those that were kept and not used since the last call. */
 void buffers_trim(void);
 
-/* A malloc'ed array of at least `needed` items of `size` bytes: `array` grown, by doubling.
- * *capacity is the number of items it has; 0 at first, when it gets room for `least`. NULL without
+/* Grow a malloc'ed array by doubling, until it has room for `needed` items of `size` bytes.
+ * *capacity counts its room. If that is 0, it starts at `least`. Returns the array, or NULL without
  * memory. */
 void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t size)
     __attribute__((cold, noinline));
@@ -229,9 +229,9 @@ void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, siz
 
 /* Wall clock, nanoseconds since 1970, and a monotone clock for intervals. */
 int64_t clock_wall_ns(void);
-/* Tests: it is that much ahead of the system's. */
+/* For tests: put the wall clock that far ahead of the system's. */
 void clock_wall_shift(int64_t ns);
-/* For this thread it stands at that time, or goes on (0). */
+/* Stop the wall clock at that time for this thread; 0 lets it run again. */
 void clock_hold(int64_t ns);
 bool clock_is_held(void);
 int64_t clock_monotonic_ns(void);

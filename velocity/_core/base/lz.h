@@ -17,7 +17,7 @@ VEL_INLINE size_t lz_bound(size_t size) { return size + size / 255 + 16; }
  * many it wrote. */
 size_t lz_pack(const uint8_t *from, size_t size, uint8_t *to);
 
-/* Unpack a block of exactly `size` bytes. Returns false if the packed bytes are none. Reads and
+/* Unpack a block of exactly `size` bytes. Returns false if the packed bytes are invalid. Reads and
  * writes nothing else, whatever the bytes are. */
 bool lz_unpack(const uint8_t *packed, size_t packed_size, uint8_t *to, size_t size);
 

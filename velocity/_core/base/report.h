@@ -1,9 +1,8 @@
 /* report.h: brings what an operator must know to Python's `logging`.
  *
  * Any part of the core may report, from any thread and under any lock. The texts wait in a queue
- * until a thread that holds no lock of the core gives them to `logging`. What happens while a
- * database is opened or closed is given by the thread that does so. For all else a thread is
- * started.
+ * until a thread that holds no lock of the core gives them to `logging`. A thread that opens or
+ * closes a database delivers its own reports. A new thread delivers all others.
  *
  * Thread-safe. A fork begins with an empty queue.
  */

@@ -7,7 +7,7 @@
 
 #include "base/base.h"
 
-/* Signals are the interpreter's: none is delivered to this thread. Returns an errno. */
+/* Start a thread that gets no signals: they belong to the interpreter. Returns an errno. */
 int thread_start(pthread_t *thread, void *(*main)(void *), void *context);
 
 #endif

@@ -17,7 +17,7 @@ typedef struct {
     uint64_t ns;  /* together */
 } vel_times;
 
-/* Add one that stands for `weight`. Clocks may go back: less than nothing is nothing. */
+/* Add a time that counts `weight` times. A negative time counts as 0: clocks may go back. */
 VEL_INLINE void times_add(vel_times *t, int64_t ns, uint64_t weight) {
     uint32_t at = 0;
     if (ns < 0) ns = 0;

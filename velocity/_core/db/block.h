@@ -11,8 +11,8 @@
 #define BLOCK_VISITED ((uint64_t)1 << 62)
 #define BLOCK_EXPIRES ((uint64_t)1 << 61)  /* it has an expiry; known also when it is on disk */
 #define BLOCK_LOCATION (((uint64_t)1 << ADDRESS_BITS) - 1)
-/* What a header says wherever the record is: its location, then the size of the operation as
- * size_class, and whether it expires. */
+/* The bits that a header has, whether the record is in memory or on disk: its location, the size of
+ * the operation as size_class, and whether it expires. */
 #define BLOCK_PLACE (BLOCK_VISITED - 1)
 _Static_assert(ADDRESS_BITS + SIZE_CLASS_BITS == 61, "a header has 64 bits");
 

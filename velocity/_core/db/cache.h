@@ -9,9 +9,10 @@
  * sets the visited bit of the block. A scan passes through the small queue and leaves the main one
  * alone, and of a loop that is longer than the cache a part stays.
  *
- * The small queue may have a sixty-fourth to a half of what is there. It may grow when a record
- * comes back that has just left it, and less when one comes back that has just left the main queue.
- * So new documents that are read soon find room, and those that are read again and again keep it.
+ * The small queue may have a sixty-fourth to a half of what is there. Its share grows when a record
+ * comes back that has just left it. It shrinks when one comes back that has just left the main
+ * queue. So new documents that are read soon find room, and those that are read again and again
+ * keep it.
  *
  * A queue is a chain of runs of places, which are filled and emptied in order. A place stands for a
  * document, not for its block, so writing the document again does not touch the queue. The next
@@ -47,7 +48,7 @@ typedef struct {
     uint32_t ghost_sets;
 } vel_cache;
 
-/* VEL_OK or VEL_E_NOMEM. Owns: cache_close frees the ghosts; the blocks are the slab's. */
+/* VEL_OK or VEL_E_NOMEM. cache_close frees the ghosts. The blocks belong to the slab. */
 vel_status cache_open(vel_cache *c, uint64_t budget);
 void cache_close(vel_cache *c);
 /* Bytes of the queues, and of the records in them. */
@@ -66,12 +67,13 @@ void cache_remove(struct vel_engine *e, struct vel_collection *of, vel_ref ref);
 bool cache_has(const struct vel_engine *e, const struct vel_collection *c, uint64_t slot);
 /* Call `move` for each block of the queues themselves. */
 void cache_move(struct vel_engine *e, block_mover move, void *context);
-/* Remove records until the budget has room for `more` bytes. Of small records several go at once.
+/* Remove records until the budget has room for `more` bytes. Small records go several at once.
  */
 void cache_evict(struct vel_engine *e, uint64_t more);
-/* For documents that go for good (engine_drops): name those whose turn it is, at least one and at
- * most CACHE_TURNS, unless there are none. Whoever deletes a document removes it from here, too.
- * main: rather of the main queue, whatever its share. bytes: of blocks that are enough. */
+/* Name the next documents to delete, in an engine that drops them (engine_drops). It names at least
+ * one, if there are any, and at most CACHE_TURNS. Whoever deletes a document removes it from here,
+ * too. main: prefer the main queue, whatever its share. bytes: stop when their blocks have so
+ * many. */
 typedef struct { struct vel_collection *collection; vel_ref ref; } cache_leaver;
 uint32_t cache_leavers(struct vel_engine *e, bool main, uint64_t bytes, cache_leaver *leavers);
 

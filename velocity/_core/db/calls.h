@@ -1,10 +1,10 @@
 /* calls.h: counts the calls to an engine by their kind, and keeps how long they took.
  *
- * Nothing is counted until calls_begin. Then every call is. Of calls that wait neither for the disk
- * nor for a lock one in CALL_SAMPLE is timed, and stands for all of them: reading the clock takes a
- * third as long as reading a document.
+ * Nothing is counted until calls_begin. Then every call is. Quick calls wait neither for the disk
+ * nor for a lock. Only one in CALL_SAMPLE of these is timed, and stands for all, because reading
+ * the clock takes a third as long as reading a document.
  *
- * Thread-safe. With a GIL, who holds it counts without an atomic instruction.
+ * Thread-safe. The thread that holds the GIL counts without an atomic instruction.
  */
 #ifndef VEL_CALLS_H
 #define VEL_CALLS_H
@@ -22,7 +22,7 @@ typedef enum {
 #ifdef VEL_FREE_THREADED
 #define CALL_LANES THREAD_LANES
 #else
-#define CALL_LANES (THREAD_LANES + 1)  /* the last one is for who holds the GIL */
+#define CALL_LANES (THREAD_LANES + 1)  /* the last one is for the GIL's holder */
 #endif
 
 typedef struct vel_calls {
@@ -34,12 +34,14 @@ typedef struct vel_calls {
     vel_times times[CALL_KINDS];
 } vel_calls;
 
-/* Begin to count, at *at. What is there already; NULL: there is no memory. Never undone. */
+/* Begin to count, for good. Returns the counters at *at, which it makes if there are none. NULL: no
+ * memory. */
 vel_calls *calls_begin(vel_calls **at);
 uint64_t calls_count(const vel_calls *c, vel_call kind);
 VEL_INLINE vel_times *calls_times(vel_calls *c, vel_call kind) { return &c->times[kind]; }
 
-/* Count a call of a thread that holds the GIL. Whether it is to be timed, if it does not wait. */
+/* Count a call of a thread that holds the GIL. Returns whether to time it even if it does not
+ * wait. */
 VEL_INLINE bool calls_add(vel_calls *c, vel_call kind) {
 #ifdef VEL_FREE_THREADED
     return atomic_add_relaxed(&c->lanes[thread_lane()].counts[kind], 1) % CALL_SAMPLE == 0;
@@ -49,11 +51,11 @@ VEL_INLINE bool calls_add(vel_calls *c, vel_call kind) {
     return before % CALL_SAMPLE == 0;
 #endif
 }
-/* The same before the call. When it began, if it is to be timed; 0: it is not. */
+/* The same before the call. Returns the time if the call is to be timed, else 0. */
 VEL_INLINE int64_t calls_start(vel_calls *c, vel_call kind) {
     return vel_unlikely(c != NULL) && vel_unlikely(calls_add(c, kind)) ? clock_monotonic_ns() : 0;
 }
-/* It has ended, and did not wait. */
+/* Note the end of a call that did not wait. */
 VEL_INLINE void calls_end(vel_calls *c, vel_call kind, int64_t start) {
     times_add(&c->times[kind], clock_monotonic_ns() - start, CALL_SAMPLE);
 }

@@ -56,8 +56,8 @@ typedef struct {
     uint32_t deletes;             /* 1: the record is a tombstone; with an expiry: it expired */
 } change_item;
 
-/* Records of a memory-only engine, oldest first; offsets rise for ever and count modulo capacity.
- * Zeroed: not kept. */
+/* The records of a memory-only engine, oldest first. Offsets only rise, and count modulo the
+ * capacity. A zeroed ring is not kept. */
 typedef struct {
     uint8_t *data;
     uint64_t capacity, head, tail;

@@ -1,7 +1,7 @@
 /* column_memory.h: the memory of columns that are kept beside the records, and giving it
  * back. column_cache.h reads them.
  *
- * Threads: each function says what it requires; those without a word: columns_lock for writing.
+ * Threads: a function requires columns_lock for writing, unless it says otherwise.
  */
 #ifndef VEL_COLUMN_MEMORY_H
 #define VEL_COLUMN_MEMORY_H
@@ -38,7 +38,7 @@ void column_cache_close(vel_collection *c);
 /* Give a collection's columns back. Requires: commit_lock is not held. */
 void column_cache_free(vel_engine *e, vel_collection *c);
 /* Give back the columns of all collections that no read has asked for since `before`, monotonic ns.
- * Whether there were any. Likewise. */
+ * Returns whether there were any. Requires the same. */
 bool column_cache_trim(vel_engine *e, int64_t before);
 
 /* NULL: there is none. */
@@ -50,7 +50,7 @@ void cached_column_clear(cached_column *column);
 vel_status column_cache_make_room(vel_engine *e, vel_collection *c, size_t capacity);
 /* Bytes that the cache takes with room for so many rows. */
 uint64_t column_cache_memory(const vel_collection *c, size_t capacity);
-/* Count what a cache takes, before it is taken. False: that is too much. */
+/* Count a cache's memory before it is allocated. Returns false if that is too much. */
 bool column_cache_charge(vel_engine *e, column_cache *x, uint64_t memory);
 
 /* Forget the rows, but remember which fields were asked for. */

@@ -45,7 +45,7 @@
 #include "log/manifest.h"
 #include "value/record.h"
 
-/* An undone write, kept in sync_writes mode until its frame is on disk. */
+/* What is needed to undo a write. sync_writes mode keeps it until the frame is on disk. */
 typedef struct {
     vel_collection *collection;
     uint64_t hash, seq;
@@ -170,9 +170,9 @@ VEL_INLINE bool engine_reads_journals(const vel_engine *e) {
 vel_status engine_enter(vel_engine *e);
 void engine_leave(vel_engine *e);
 
-/* Mark the begin or the end of a change. An entry of an index and its document change one after the
- * other. A document agrees with the entry that led to it if the turn was even before the entry was
- * read and is the same after the document was read. Requires commit_lock. */
+/* Mark the beginning or the end of a change. An entry of an index and its document change one after
+ * the other. A document agrees with the entry that led to it if the turn was even before the entry
+ * was read and is the same after the document was read. Requires commit_lock. */
 VEL_INLINE void engine_turn_indexes(vel_engine *e) {
     engine_requires_lock(e);
     atomic_set_release(&e->index_turn, e->index_turn + 1);

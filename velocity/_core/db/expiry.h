@@ -25,7 +25,7 @@ typedef struct {
     int64_t next;         /* when to look next: the smallest expiry, or the horizon */
 } vel_expiry;
 
-/* An empty heap. Owns: expiry_close frees the entries. */
+/* Make an empty heap. expiry_close frees the entries. */
 void expiry_open(vel_expiry *x);
 void expiry_close(vel_expiry *x);
 /* Room for `count` more pushes. VEL_E_NOMEM. */

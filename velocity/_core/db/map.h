@@ -5,7 +5,7 @@
  * The expiries of all collections share one key space:
  *   time, its sign inverted (8); collection (4); hash (8); place (8); all big-endian
  *
- * Threads: commit_lock, but for map_list.
+ * Threads: commit_lock, except for map_list.
  */
 #ifndef VEL_MAP_H
 #define VEL_MAP_H

@@ -11,7 +11,7 @@
 
 #include "db/scan.h"
 
-/* Bytes in the slab for each document: with more the bitmap costs more than it saves. */
+/* Above so many bytes of slab for each document, the bitmap costs more than it saves. */
 #define MEMORY_SHARE 16384u
 
 /* Zeroed: nothing marked. */

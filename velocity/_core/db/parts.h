@@ -6,8 +6,8 @@
  *
  * The documents of one tag come and leave together. So a table that has one of them has all.
  *
- * Who asks for a tag gets its whole part, as long as the table is likely to fit in memory. A
- * *sparse* table gets that tag alone.
+ * A caller that asks for a tag gets its whole part, as long as the table is likely to fit in
+ * memory. A *sparse* table gets that tag alone.
  *
  * Threads: commit_lock, unless a function says otherwise. */
 #ifndef VEL_PARTS_H
@@ -37,8 +37,8 @@ VEL_INLINE bool parts_away(const vel_collection *c, uint64_t hash) {
     return vel_unlikely(p != NULL) && part_is_away(p, table_tag(hash) >> p->shift);
 }
 
-/* Bits of a collection's turn: the table may have only some documents of a tag, for a moment or
- * until parts_forget. */
+/* Bits of a collection's turn. While one is set, the table may have only some documents of a tag:
+ * for a moment, or until parts_forget. */
 #define TURN_MOVING 1u
 #define TURN_RESTORING 2u
 #define TURN_STEP 4u
@@ -57,7 +57,7 @@ VEL_INLINE bool parts_met_all(const vel_collection *c, uint64_t hash, uint64_t t
 
 /* Parts for a table of `count` documents, none of them away; NULL: no memory. */
 vel_parts *parts_new(uint64_t count);
-/* All of `count` documents of an empty table are away. VEL_OK or VEL_E_NOMEM. */
+/* Mark all `count` documents of an empty table as away. VEL_OK or VEL_E_NOMEM. */
 vel_status parts_open(const vel_engine *e, vel_collection *c, uint64_t count);
 void parts_close(vel_collection *c);
 /* The table has all documents. */
@@ -89,7 +89,8 @@ typedef vel_status (*block_visit)(void *context, const uint8_t *block);
 vel_status parts_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
                        block_visit visit, void *context, vel_error *error);
 /* Let the table have about `count` documents from a cursor of table_walk on, or more: all whose
- * tags are below *end. They stay until parts_let, which follows also a failure. VEL_OK, VEL_E_*. */
+ * tags are below *end. They stay until parts_let. Call that also after a failure. VEL_OK,
+ * VEL_E_*. */
 vel_status parts_hold(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
                       uint64_t *end, vel_error *error);
 VEL_INLINE void parts_let(vel_collection *c) {

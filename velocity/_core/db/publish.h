@@ -10,9 +10,9 @@
 /* Size and expiry of a record that a publish function adds or takes away. size 0: none. */
 typedef struct { vel_ref ref; uint32_t size; int64_t expiry; } vel_published;
 
-/* The functions that change what is published, for apply, undo and expiry alike: slot, counts, live
- * bytes, expiry, cache. Infallible. Require commit_lock, table_reserve for an insert,
- * expiry_reserve. The caller retires the old block. */
+/* These functions change what is published: slot, counts, live bytes, expiry and cache. Apply, undo
+ * and expiry all use them. They cannot fail. They require commit_lock and expiry_reserve, and
+ * table_reserve for an insert. The caller retires the old block. */
 void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old,
                  const vel_published *with);
 void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old);

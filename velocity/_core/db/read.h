@@ -20,7 +20,7 @@ vel_status engine_read_cold(vel_engine *e, vel_collection *c, uint64_t hash, con
 /* Whether an id is there; as engine_read. */
 vel_status engine_has(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
                       size_t id_size);
-/* Whether who reads or writes this document may have to wait for the disk. Without the GIL. */
+/* Whether a read or a write of this document may have to wait for the disk. Without the GIL. */
 bool engine_may_read_disk(const vel_engine *e, const vel_collection *c, uint64_t hash);
 /* Prefetch the slot of an id. Later, when the slot has come, prefetch its record, or what an insert
  * reads. Thread attached. */
@@ -53,9 +53,9 @@ bool engine_is_expired(int64_t expiry);  /* by now; expiry 0: never */
  * VEL_OK or VEL_E_CORRUPT. */
 vel_status location_check(const vel_segment *s, uint64_t offset, const uint8_t *p, size_t size,
                           bool whole, vel_error *error);
-/* As engine_read, but the record of a document that has a large block is not copied: it stays as it
- * is until slab_release, whatever is written and also when the engine is closed. VEL_BUSY: it has
- * none, or is on disk. */
+/* As engine_read, for a document that has a large block. The record is held instead of copied. It
+ * stays as it is until slab_release, whatever is written and also when the engine is closed.
+ * VEL_BUSY: the document has no large block, or is on disk. */
 vel_status engine_read_held(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
                             size_t id_size, const uint8_t **record, slab_mapping **held);
 /* Let the cache know that a block was read. Requires: pinned. */

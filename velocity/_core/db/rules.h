@@ -11,7 +11,7 @@
 typedef struct vel_engine vel_engine;
 typedef struct vel_collection vel_collection;
 
-/* Guarded by commit_lock; the one who evolves reads `next` without. */
+/* Guarded by commit_lock. The thread that evolves the schema reads `next` without it. */
 typedef struct vel_rules {
     vel_schema *schema;      /* NULL: none */
     vel_schema *next;        /* what it is being changed to, NULL: nothing */
@@ -29,8 +29,8 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema);
 /* Judge a body as schema_fit does, by the schema there is now. Takes commit_lock. */
 vel_status rules_judge(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size, int mode,
                        vel_buffer *out, vel_error *error);
-/* See to `next` for a whole document that is about to be written. Requires commit_lock. VEL_OK or
- * VEL_E_SCHEMA. */
+/* Check a whole document against `next` before it is written (evolve.h). Requires commit_lock.
+ * VEL_OK or VEL_E_SCHEMA. */
 vel_status rules_meet_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,
                            size_t body_size, vel_error *error);
 

@@ -13,7 +13,7 @@
 
 #define SHED_SHARE 4u  /* of the cache's budget */
 
-/* Bytes in use. Retired blocks go by themselves. */
+/* Bytes in use, without retired blocks: those go by themselves. */
 VEL_INLINE uint64_t shed_used(const vel_engine *e) {
     return e->slab.used + e->slab.charged - e->limbo.bytes;
 }

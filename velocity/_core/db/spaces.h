@@ -27,7 +27,8 @@ typedef struct {
     vel_unwritten *sorted;    /* owned */
 } taken_journal;
 void taken_journal_free(taken_journal *t);
-/* The keeper's, a writer's, the one begun when both turned out unwritable, and that of an undo. */
+/* There are four at most: the keeper's, a writer's, one that was begun when neither could be
+ * written, and that of an undo. */
 #define TAKEN_MAX 4u
 _Static_assert(2 * (TAKEN_MAX + 1) <= SUM_TREES_MAX, "the reader has two trees of each journal");
 
@@ -82,15 +83,16 @@ void spaces_taken(struct vel_engine *e, uint32_t collection);
 vel_status spaces_seek(struct vel_engine *e, uint32_t space, const uint8_t *key, uint32_t size,
                        vel_error *error);
 vel_status spaces_next(struct vel_engine *e, uint32_t space, vel_error *error);
-/* Call it with what reading the runs has returned. If that tells of damage, all is built anew and
- * VEL_BUSY comes back: the caller begins again. Requires: commit_lock. */
+/* Call it with the status of a read of the runs. After damage it builds all trees anew and returns
+ * VEL_BUSY: the caller begins again. Requires: commit_lock. */
 vel_status spaces_mend(struct vel_engine *e, vel_status status, vel_error *error);
 /* Bytes in the slab that the reader has sorted journals into. Requires: commit_lock. */
 uint64_t spaces_sorted_memory(const vel_spaces *s);
 
 void spaces_begin(vel_spaces *s);
 void spaces_close(vel_spaces *s);
-/* Whether the journal gets what changes. Who only reads needs it while opening applies the log. */
+/* Whether the journal gets what changes. A read-only engine needs it while opening applies the
+ * log. */
 bool spaces_note(const struct vel_engine *e);
 /* Give an empty tree a new key space, if the journal gets what changes. */
 void spaces_add(struct vel_engine *e, vel_btree *t);

@@ -25,7 +25,7 @@ typedef struct {
     bool unsaved;           /* the manifest on disk has segments that were cleaned in the future */
 } vel_stamps;
 
-/* The next stamp must be above this, at `now`. */
+/* Both return the time that the next stamp must be above. */
 int64_t stamp_set_back(struct vel_engine *e);
 VEL_INLINE int64_t stamp_before(struct vel_engine *e, const vel_stamps *s, int64_t now) {
     if (vel_likely(now > s->last)) return now - 1;

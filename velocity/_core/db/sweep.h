@@ -30,16 +30,17 @@ typedef vel_status (*sweep_visit)(void *context, const uint8_t *record, uint64_t
 vel_status sweep_open(vel_sweep *s, vel_engine *e, vel_collection *c, bool locked,
                       vel_error *error);
 void sweep_close(vel_sweep *s);
-/* Visit the next documents: about `count`, expired ones included. More at a time are read in larger
- * pieces. Each document that stays during the whole sweep comes once. The table has those visited
- * until the next call. Returns also as engine_readable. Requires: not pinned. */
+/* Visit the next documents: about `count`, expired ones included. A larger count reads the files in
+ * larger pieces. Each document that stays during the whole sweep comes once. The visited documents
+ * stay in the table until the next call. Returns also as engine_readable. Requires: not pinned. */
 vel_status sweep_next(vel_sweep *s, size_t count, sweep_visit visit, void *context);
 /* The documents with tags below this one were visited. */
 VEL_INLINE uint64_t sweep_reached(const vel_sweep *s) { return s->cursor >> 32; }
 
-/* Another way, for long work between the documents: note the next documents, about `count`, that
- * are on disk, and then visit these in pieces until there are no more. sweep_note requires: not
- * pinned; sweep_piece: pinned. The records stay until the next piece. */
+/* Another way, for callers with long work between the documents. sweep_note notes about `count` of
+ * the next documents that are on disk. sweep_piece then visits them, piece by piece, until none is
+ * left. sweep_note requires: not pinned; sweep_piece: pinned. The records stay until the next
+ * piece. */
 vel_status sweep_note(vel_sweep *s, size_t count);
 bool sweep_ended(const vel_sweep *s);
 vel_status sweep_piece(vel_sweep *s, sweep_visit visit, void *context);

@@ -1,9 +1,9 @@
 /* tag_filter.h: tells without reading the runs that no document has a tag. An insert asks that.
  *
  * It is a Bloom filter with all bits of a tag in one word. It is never stored. Each lookup that
- * finds nothing reads the next slice of the map into it, so only those pay who will gain. It is
- * begun anew when the collection has got as many documents again. All filters together take a part
- * of the cache's budget. With too many documents for that, more lookups read the runs.
+ * finds nothing reads the next slice of the map into it, so only the callers that will gain pay for
+ * it. It is begun anew after as many inserts as the collection had documents. All filters together
+ * take a part of the cache's budget. With too many documents for that, more lookups read the runs.
  *
  * Threads: commit_lock.
  */

@@ -1,4 +1,4 @@
-/* wake.h: wakes the threads of an engine (background.h), and who waits for changes.
+/* wake.h: wakes the threads of an engine (background.h), and those that wait for changes.
  *
  * Threads: each function says what it requires.
  */
@@ -23,15 +23,15 @@ void background_unlock_filled(vel_engine *e);
  * rooms_made before the write that failed, and gets the present one. Returns false if a whole pass
  * removed nothing. The caller holds no lock. */
 bool background_wait_room(vel_engine *e, uint64_t *seen);
-/* Compaction begins or ends a pass, or has given files back. */
+/* Compaction calls these when it begins or ends a pass, or has given files back. */
 typedef enum { PASS_BEGINS, PASS_ENDS, PASS_MADE_ROOM } pass_event;
 void background_tell_pass(vel_engine *e, pass_event event);
 
-/* Wake who waits for changes. Requires not commit_lock. */
+/* Wake the threads that wait for changes. Requires not commit_lock. */
 void changes_wake(vel_engine *e);
 
-/* Long work calls this between two holds of commit_lock. A mutex is not fair: who takes it again at
- * once gets it before those who wait have woken up. */
+/* Long work calls this between two holds of commit_lock. A mutex is not fair: a thread that takes
+ * it again at once gets it before the waiting ones have woken up. */
 void background_give_way(void);
 
 #endif

@@ -34,7 +34,8 @@ typedef struct {
     uint64_t hash_seed, hash_mask;
 } vel_sort;
 
-/* Begin. hash_seed, hash_mask: the engine's, for ids. Owns: sort_close, also after a failure. */
+/* Begin a sort. hash_seed and hash_mask are the engine's, for ids. The caller calls sort_close,
+ * also after a failure. */
 void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t hash_seed,
                uint64_t hash_mask);
 void sort_close(vel_sort *s);

@@ -42,7 +42,7 @@ vel_status follow_look(vel_follower *f, int64_t ns, vel_error *error);
 /* Look for frames again and again for `ns`. Returns VEL_OK earlier if collections were added or got
  * other metadata, VEL_BUSY when the time is over, or VEL_E_CLOSED. Without the GIL. */
 vel_status follow_on(vel_follower *f, int64_t ns);
-/* How long ago, in ns, everything was applied that there was. */
+/* How long ago, in ns, the follower was last up to date. */
 int64_t follow_lag(const vel_follower *f);
 /* Why follow_on did not apply everything when it looked last; "" if it did. */
 void follow_failure(vel_follower *f, char *out, size_t size);

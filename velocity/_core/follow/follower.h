@@ -34,8 +34,8 @@ struct vel_follower {
 };
 
 /* Open an engine that only reads. Beside an owner files come and go, and its last frame is being
- * written: what fails then is tried again, until it fails in the same way each time. Returns as
- * engine_open. */
+ * written. So it retries after a failure, until the same failure repeats. Returns as engine_open
+ * does. */
 vel_status open_beside(const vel_options *options, vel_engine **out, vel_error *error);
 /* Go on behind what the engine has. Requires: lock, or nobody else knows it. */
 void follower_begin(vel_follower *f);

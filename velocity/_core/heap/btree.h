@@ -12,10 +12,10 @@
  * three quarters. An empty node is freed at once.
  *
  * Some keys may be on disk only. A gap is a leaf that stands for all keys of its range and knows
- * how many they are (btree_gap.c). Who needs them brings a part of it into memory with btree_fill.
- * A change of a gap is *blind*: the gap counts it and the journal gets it. So the caller must know
- * that a key which comes is not there, and that one which goes is. btree_has requires that the
- * key's leaf is no gap.
+ * how many they are (btree_gap.c). A caller that needs them brings a part of the gap into memory
+ * with btree_fill. A change of a gap is *blind*: the gap counts it and the journal gets it. So the
+ * caller must know that an inserted key was absent, and that a removed key was present. btree_has
+ * requires that the key's leaf is no gap.
  *
  * Threads: the tree locks nothing. Functions that take a const tree may run beside one another. The
  * others require the slab's commit lock, and that nobody else is inside.
@@ -113,8 +113,8 @@ void btree_seek(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_
 bool btree_next(btree_cursor *c);
 
 /* How many keys are in [from, to); `to` NULL: no end. Inner nodes count the keys below them, so
- * this takes some microseconds, however many there are. Of a gap that a bound lies in, half counts,
- * rounded up: see btree_bound_in_gap. */
+ * this takes some microseconds, however many there are. If a bound lies in a gap, half of that gap
+ * counts, rounded up: see btree_bound_in_gap. */
 uint64_t btree_count_range(const vel_btree *t, const uint8_t *from, uint32_t from_size,
                            const uint8_t *to, uint32_t to_size);
 /* --- btree_gap.c ----------------------------------------------------------------------------- */
@@ -138,8 +138,8 @@ bool btree_bound_in_gap(const vel_btree *t, const uint8_t *from, uint32_t from_s
                         const uint8_t *to, uint32_t to_size);
 /* Go to the first gap from a key on; false: there is none. */
 bool btree_seek_gap(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_t size);
-/* The gap that a cursor has stopped before, and the key in it from which on the cursor needs it; in
- * reverse it needs the keys before that one, and with size 0 the last ones. */
+/* Get the gap that a cursor has stopped before, and a key in it. The cursor needs the keys from
+ * that one on. In reverse it needs those before that key, or the last ones if its size is 0. */
 void btree_cursor_gap(const btree_cursor *c, btree_gap *out, const uint8_t **key, uint32_t *size);
 
 /* All keys of a part of a gap. */
@@ -155,7 +155,7 @@ typedef struct {
  * gap. */
 vel_status btree_fill(vel_btree *t, const btree_gap *gap, const btree_part *part);
 
-/* Every invariant (tests, debug). Returns VEL_OK or VEL_E_CORRUPT with *why. */
+/* Check every invariant (tests, debug). Returns VEL_OK or VEL_E_CORRUPT with *why. */
 vel_status btree_check(const vel_btree *t, const char **why);
 
 #endif

@@ -191,8 +191,8 @@ VEL_INLINE int few_compare(const uint8_t *a, const uint8_t *b, uint32_t size) {
     return (x > y) - (x < y);
 }
 
-/* Whether a cursor in reverse was sought at the lower end of its leaf, a gap: what it gives comes
- * before. btree_gap.c has it. */
+/* Whether a reverse cursor was sought at the lower end of a gap. Then its keys come before that
+ * gap. It is defined in btree_gap.c. */
 bool cursor_is_below(const btree_cursor *c);
 
 /* --- btree.c, for btree_gap.c ---------------------------------------------------------------- */
@@ -203,7 +203,8 @@ enum { SMALL, LARGE };  /* the sizes of nodes, as spares are kept */
 uint32_t btree_take(vel_btree *t, int kind);
 /* Find the way to a key. Returns the leaf. */
 uint32_t btree_way_to(const vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size);
-/* Put the node that `right` names right beside the way's node on a level. Requires: reserved. */
+/* Link the node that `right` names as the right neighbour of the way's node on a level. Requires:
+ * reserved. */
 void btree_link(vel_btree *t, btree_way *w, uint32_t level, node_entry right);
 /* Put a large node in the place of the way's small one on a level. */
 void btree_exchange(vel_btree *t, btree_way *w, uint32_t level, uint32_t large);

@@ -43,7 +43,7 @@ VEL_INLINE void journal_add(vel_journal *j, uint32_t space, const uint8_t *key, 
     j->last->used += all;
     atomic_set_relaxed(&j->count, j->count + 1);
     atomic_set_relaxed(&j->bytes, j->bytes + all);
-    /* Giving up the commit lock waits for these stores, and the keeper has had their lines last. */
+    /* Unlocking the commit lock waits for these stores. The keeper used their cache lines last. */
     __builtin_prefetch(to + JOURNAL_AHEAD, 1);
     to[0] = comes;
     store_u32(to + 1, JOURNAL_SPACE_SIZE + size);

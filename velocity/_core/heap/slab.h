@@ -8,11 +8,12 @@
  *
  * Free blocks of a class are linked through themselves and are used first. When the last block of a
  * region is freed, the region goes back to the system. A few spare regions, with one region's bytes
- * together, are kept so that this does not happen again and again. Large blocks leave theirs to the
- * next ones, as much as one document may take, until slab_trim. Regions are anonymous mappings.
- * They are touched from the front, so memory is taken page by page. A class with SLAB_HUGE_REGIONS
- * regions or more asks for huge pages; for small databases these would only waste memory. It asks
- * when a region is opened or, if the opener would have to wait, when the region is full.
+ * together, are kept so that this does not happen again and again. The regions of freed large
+ * blocks are kept for the next ones until slab_trim, up to the size of the largest document.
+ * Regions are anonymous mappings. They are touched from the front, so memory is taken page by page.
+ * A class with SLAB_HUGE_REGIONS regions or more asks for huge pages; for small databases these
+ * would only waste memory. It asks when a region is opened or, if the opener would have to wait,
+ * when the region is full.
  *
  * Region numbers start at 1, so no block has reference 0. Only its owner moves a block. Contents
  * are raw memory. A block whose class is a power of two is aligned to its size, at most to a page.
@@ -73,7 +74,8 @@ typedef struct {
  * Requires: pinned. */
 slab_mapping *slab_hold(const vel_slab *s, vel_ref ref);
 void slab_release(slab_mapping *m);
-/* Give back what large blocks have left, unless some came or went since the last call. */
+/* Give back the regions kept for large blocks, unless such a block came or went since the last
+ * call. */
 void slab_trim(vel_slab *s);
 /* How many bytes the block really has: those of its class. */
 uint64_t slab_block_size(const vel_slab *s, vel_ref ref);
@@ -100,8 +102,9 @@ void slab_spare_add(vel_slab *s, uint8_t *base);
 /* Give back the free blocks at the end of each class, and let the first free ones be used first.
  * False: there was no memory for that. */
 bool slab_sort(vel_slab *s);
-/* If a block lies behind where its class could end, allocate one in front for its owner to move it
- * to. Else 0. Requires: slab_sort, and no other allocation or freeing since. */
+/* If a block lies behind the place where its class could end, allocate one further in front. The
+ * owner moves the contents there. Otherwise it returns 0. Requires: slab_sort, and no other
+ * allocation or freeing since. */
 vel_ref slab_better_place(vel_slab *s, vel_ref ref);
 /* Returns the block that it is given, or a copy for its owner to use instead. */
 typedef vel_ref (*block_mover)(void *context, vel_ref ref);

@@ -99,9 +99,9 @@ vel_status slab_region_open(vel_slab *s, bool huge, uint64_t *number);
 /* Take back an empty region. It becomes a spare or is unmapped. */
 void slab_region_close(vel_slab *s, uint32_t number);
 
-/* Region numbers in a row. Open: find `count` free ones, and count `bytes` and the bookkeeping;
- * unopen takes that back. Take: they are for the mapping at `base` from then on. Give: they are
- * free again. */
+/* These manage region numbers in a row. slab_numbers_open finds `count` free ones, and counts
+ * `bytes` and the bookkeeping; _unopen takes that back. _take assigns them to the mapping at
+ * `base`, and _give frees them again. */
 vel_status slab_numbers_open(vel_slab *s, uint64_t count, uint64_t bytes, uint64_t *number);
 void slab_numbers_unopen(vel_slab *s, uint64_t count, uint64_t bytes, uint64_t number);
 void slab_numbers_take(vel_slab *s, uint64_t first, uint64_t count, uint8_t *base);

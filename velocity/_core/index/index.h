@@ -99,9 +99,9 @@ VEL_INLINE index_state index_state_of(const vel_index *ix) {
 VEL_INLINE bool index_covers(const vel_index *ix, uint64_t hash) {
     return table_tag(hash) < ix->covered;
 }
-/* The fields at which some document may have a list: bit i for field i, set before such a document
- * has entries. The upper half counts the changes of these bits, so that who finds the same number
- * again knows that there was no list in between. Any thread. */
+/* The fields at which some document may have a list. Bit i stands for field i, and is set before
+ * such a document has entries. The upper half counts the changes of these bits. So a caller that
+ * finds the same number again knows that there was no list in between. Any thread. */
 #define INDEX_LISTS 0xFFFFFFFFu
 VEL_INLINE uint64_t index_multikey(const vel_index *ix) {
     return atomic_get_acquire(&ix->lists.fields);
@@ -139,14 +139,15 @@ vel_status index_conflict_make(const uint8_t *key, size_t key_size, const uint8_
 /* Fill *error (not NULL): fields, collection and index, and the conflicts. VEL_E_UNIQUE. */
 vel_status index_refuse(const vel_index *ix, index_conflict *first, vel_error *error);
 
-/* Returns VEL_OK with *where the filter that is no longer used, VEL_NOT_FOUND, VEL_E_CLOSED. Takes
- * commit_lock: without the GIL. */
+/* Drop an index. *where gets its filter, which is no longer used. Returns VEL_OK, VEL_NOT_FOUND or
+ * VEL_E_CLOSED. Takes commit_lock: without the GIL. */
 vel_status index_drop(vel_engine *e, vel_collection *c, const char *name, vel_filter **where);
-/* VEL_OK with *out, held for the caller (index_release), or VEL_NOT_FOUND; those being built are
- * not found. Takes commit_lock: without the GIL. */
+/* Find an index that is ready. Returns VEL_OK with *out, held for the caller (index_release), or
+ * VEL_NOT_FOUND. Takes commit_lock: without the GIL. */
 vel_status index_find(vel_engine *e, vel_collection *c, const char *name, vel_index **out);
 void index_release(vel_index *ix);
-/* Drop all of a collection's, when it is dropped or the engine closes. Requires commit_lock. */
+/* Drop all indexes of a collection, when it is dropped or the engine closes. Requires
+ * commit_lock. */
 void index_drop_all(vel_engine *e, vel_collection *c);
 /* Bytes of trees. Requires commit_lock. */
 uint64_t index_memory(const vel_collection *c);
@@ -182,13 +183,13 @@ vel_status index_keys_found(vel_index *ix, index_body b, const index_value *valu
 
 /* --- index_lists.c: which fields have lists. All require commit_lock ------------------------- */
 
-/* A document that has lists at these fields comes into the index, before its entries; or goes,
- * after them. */
+/* Count a document that has lists at these fields, before its entries come. Stop counting it after
+ * they have gone. */
 void index_lists_add(vel_index *ix, uint32_t fields);
 void index_lists_remove(vel_index *ix);
-/* One that is counted has them at these fields, too. */
+/* Note that a counted document has lists at these fields, too. */
 void index_lists_mark(vel_index *ix, uint32_t fields);
-/* Writes are taken back: documents may have lists again wherever there were any. */
+/* Call it when writes are undone. Documents may have lists again wherever there were any. */
 void index_lists_restore(vel_collection *c);
 
 /* --- index_apply.c: changes indexes together with the writes of a batch ---------------------- */
@@ -254,7 +255,7 @@ typedef struct {
  * read, and nonblock); VEL_E_NOMEM, _IO, _CORRUPT. Requires commit_lock. */
 vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
                       vel_error *error);
-/* Do everything that can fail of the noted changes. Most insertions are made at once, because
+/* Do every part of the noted changes that can fail. Most insertions are made at once, because
  * reserving room for the worst case would take more memory. So a reader may see an entry just
  * before its document. Insertions that must wait for their turn get room reserved. In sync_writes
  * mode there is also room to undo them. If the batch is not published, index_batch_clear takes
@@ -268,7 +269,7 @@ index_undo *index_publish(vel_engine *e, size_t write);
 void index_batch_clear(index_batch *b);
 void index_batch_free(index_batch *b);
 
-/* Room to take changes back; index_undo_apply takes them back. Require commit_lock. */
+/* Make room to take changes back. index_undo_apply takes them back. Require commit_lock. */
 vel_status index_undo_reserve(vel_engine *e, const index_undo *u);
 void index_undo_apply(const index_undo *u);
 /* An index goes: forget it. */
@@ -287,10 +288,11 @@ typedef struct {
     uint32_t id_size;
     vel_buffer cold;
 } index_twin;
-/* Whether there surely is none. Requires commit_lock, and parts_bring for the hash. */
+/* Whether there is surely no twin. Requires commit_lock, and parts_bring for the hash. */
 bool index_has_no_twin(const index_write *w);
-/* One that has a key, after the operations before in the batch; not one that has expired by `now`.
- * The caller frees out->cold. VEL_OK, VEL_BUSY, VEL_E_*. Requires the same. */
+/* Find a twin that has a key, as the earlier operations of the batch have left it. A twin that has
+ * expired by `now` does not count. The caller frees out->cold. VEL_OK, VEL_BUSY, VEL_E_*. Requires
+ * the same. */
 vel_status index_find_twin(vel_engine *e, vel_index *ix, const index_write *w, const uint8_t *key,
                            uint32_t size, int64_t now, bool nonblock, index_twin *out,
                            vel_error *error);
@@ -329,8 +331,8 @@ void index_cursor_seek(const index_cursor *c, btree_cursor *at);
  * Returns VEL_OK with *count, 0 at the end; VEL_BUSY: those that come next are on disk, and
  * index_bring_next gets them; VEL_NOT_FOUND: the index was dropped, or its database closed;
  * VEL_E_NOMEM (only with keys). In a multikey index a document comes once for each of its
- * keys in the range. What others insert or remove meanwhile may or may not be seen; all else is,
- * once. With or without the GIL: one slice takes microseconds. */
+ * keys in the range. The walk may miss entries that others insert or remove meanwhile. It meets all
+ * others once. With or without the GIL: one slice takes microseconds. */
 vel_status index_scan(index_cursor *c, uint64_t *hashes, size_t capacity, size_t *count,
                       vel_buffer *keys);
 /* How many entries are in [from, to), in the time of a lookup or two. They are as many documents
@@ -341,8 +343,9 @@ vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_s
 
 /* --- index_bring.c: what is on disk only (db/spaces.h) ---------------------------------------- */
 
-/* Get what a walk needs next, or a count at its bounds. Without the GIL. locked: the caller holds
- * commit_lock. Call again what returned VEL_BUSY. VEL_OK or VEL_BUSY; VEL_E_*. */
+/* Bring in what a walk needs next, or what a count needs at its bounds. Without the GIL. locked:
+ * the caller holds commit_lock. Then repeat the call that returned VEL_BUSY. VEL_OK or VEL_BUSY;
+ * VEL_E_*. */
 vel_status index_bring_next(vel_engine *e, const index_cursor *c, bool locked, vel_error *error);
 vel_status index_bring_bounds(vel_engine *e, vel_index *ix, const uint8_t *from, uint32_t from_size,
                               const uint8_t *to, uint32_t to_size, vel_error *error);
@@ -369,8 +372,8 @@ typedef struct {
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,
                               bool attached, bool locked, vel_buffer *arena, vel_error *error);
 
-/* Start fetching documents that will be read soon, in this order: the first one, whose slot was
- * fetched by a call before, and the slots of the others. Requires commit_lock. */
+/* Prefetch for documents that will be read soon, in this order. It fetches the first document,
+ * whose slot an earlier call has fetched, and the slots of the others. Requires commit_lock. */
 void engine_fetch_hashes(const vel_engine *e, const vel_collection *c, const uint64_t *hashes,
                          size_t count);
 

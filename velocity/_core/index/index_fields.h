@@ -41,9 +41,9 @@ typedef struct index_fields {
  * VEL_E_NOMEM. */
 vel_status index_fields_make(index_list *list, const vel_names *names);
 
-/* Fill before and after from a document's bodies. changes: the fields that were set to make one of
- * the other, if it was made so. Returns which fields are not the same bytes: bit i % 64 for field
- * i; all bits when one body is missing. */
+/* Fill before and after from a document's bodies. changes: if the new body came from a merge, the
+ * fields that the merge set. Returns which fields are not the same bytes: bit i % 64 for field i;
+ * all bits when one body is missing. */
 uint64_t index_fields_find(index_fields *f, index_body before, index_body after,
                            index_body changes);
 /* Whether a merge surely names none of the fields. Then its document need not be looked at. */

@@ -8,7 +8,8 @@
 #include "db/collection.h"
 #include "index/index.h"
 
-/* A new index without a tree, on no list. Owns: index_release. VEL_E_UNFIT, VEL_E_NOMEM. */
+/* Make an index without a tree, on no list. The caller calls index_release. VEL_E_UNFIT,
+ * VEL_E_NOMEM. */
 vel_status index_new(vel_collection *c, const index_definition *d, vel_index **out,
                      vel_error *error);
 /* Give it an empty tree and put it on the list, which holds it then; writers maintain it from now

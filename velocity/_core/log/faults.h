@@ -33,7 +33,7 @@ typedef struct {
 } file_event;
 /* Called on the calling thread, which may hold locks of the engine. */
 typedef void (*file_watcher)(const file_event *event);
-/* NULL: no more; calls under way may still be shown. */
+/* Set the watcher, or remove it with NULL. It may still see calls that are under way. */
 void file_watch(file_watcher watcher);
 
 /* A call on files under way. */
@@ -57,7 +57,7 @@ VEL_INLINE int call_begin(file_call *c, fault_point point, const char *path, con
     return vel_likely(!how) ? 0 : call_begin_armed(c, how, point, path, to);
 }
 
-/* Every call that began ends; e: its errno or 0, handed back. */
+/* End a call that call_begin has begun. e is its errno or 0, and is returned. */
 VEL_INLINE int call_end(file_call *c, int e) {
     if (vel_likely(!c->watcher)) return e;
     c->event.done = true;

@@ -56,7 +56,7 @@ vel_status file_rename(const vel_directory *in, const char *from, const char *to
                        vel_error *error);
 /* VEL_OK also if there is no such file. */
 vel_status file_remove(const vel_directory *in, const char *path, vel_error *error);
-/* Remove a file that does no harm where it stays. */
+/* Remove a file and ignore a failure: it does no harm if it stays. */
 void file_discard(const vel_directory *in, const char *path);
 /* Open a new file that has no name, and goes when it is closed. `path` is for messages. */
 vel_status file_open_nameless(const char *path, int *fd, vel_error *error);

@@ -14,10 +14,10 @@
 #include "base/base.h"
 #include "log/directory.h"
 
-/* Take the locks. With `synced` LOCK says that this owner's writes count once they are on disk, and
- * may be undone before. Returns VEL_OK with LOCK's descriptor in *fd, for lock_release;
- * VEL_E_LOCKED with *holder_pid (0: unknown); VEL_E_IO; VEL_E_NOMEM; or VEL_E_INVALID: the path is
- * too long. *fd is -1 after a failure. */
+/* Take the locks. With `synced`, LOCK tells readers that this owner may undo a write until it is on
+ * disk. Returns VEL_OK with LOCK's descriptor in *fd, for lock_release; VEL_E_LOCKED with
+ * *holder_pid (0: unknown); VEL_E_IO; VEL_E_NOMEM; or VEL_E_INVALID: the path is too long. *fd is
+ * -1 after a failure. */
 vel_status lock_take(const vel_directory *in, bool synced, int *fd, int64_t *holder_pid,
                      vel_error *error);
 /* VEL_OK if nobody owns the directory, else as lock_take. Writes nothing. */

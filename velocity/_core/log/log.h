@@ -5,14 +5,14 @@
  * and unmapped. The list is in the order of sequences. A compacted segment takes the place of those
  * that it replaces.
  *
- * An address is a place in the endless log that all segments ever written are parts of, in units of
+ * All segments ever written are parts of one endless log. An address is a place in it, in units of
  * 8 bytes. It is never given out twice, also not after a torn tail was cut off. A location is the
  * address of an operation. It stays the same when compaction rewrites the segment.
  *
  * Threads: the list, the active segment and its tail are guarded by the engine's commit_lock.
  * `map` is read by pinned readers; a segment leaves it, and is closed, only after epoch_wait.
- * Syncing has `syncing` and works on sealed segments and the active file without commit_lock. A
- * file's content below a committed tail never changes, but for its watermark slots.
+ * The thread that syncs holds `syncing`, and works on sealed segments and the active file without
+ * commit_lock. A file's content below a committed tail never changes, but for its watermark slots.
  */
 #ifndef VEL_LOG_H
 #define VEL_LOG_H
@@ -32,8 +32,8 @@
 
 /* Addresses from `first` on are in this segment, up to the next item. */
 typedef struct { uint64_t first; vel_segment *segment; } log_item;
-/* The segments by their addresses, in the order of the list. New ones are added in place, for any
- * other change there is a new map. */
+/* The segments by their addresses, in the order of the list. New segments are added in place. Any
+ * other change makes a new map. */
 typedef struct vel_log_map {
     struct vel_log_map *older;    /* that a pinned reader may still use */
     uint32_t count, capacity;     /* count: atomic */
@@ -102,7 +102,8 @@ VEL_INLINE vel_segment *log_segment(const vel_log *log, uint64_t location) {
     return map->items[log_position(map, location)].segment;
 }
 
-/* All that is in the log has a lower address, and what comes has none. Requires commit_lock. */
+/* The end of the log: all operations so far lie below it, and no later one does. Requires
+ * commit_lock. */
 VEL_INLINE uint64_t log_end_address(const vel_log *log) {
     log_requires_lock(log);
     return log->active ? log_location(log->active, log->active->tail) : log->next_address;
@@ -115,7 +116,7 @@ void log_close(vel_log *log);
 
 /* Give an address to a segment that was found behind the others, if it has none that fits. */
 void log_place_segment(vel_log *log, vel_segment *s);
-/* Add a segment at the end of the list. Owns: the log. VEL_OK or VEL_E_NOMEM. */
+/* Add a segment at the end of the list. The log then owns it. VEL_OK or VEL_E_NOMEM. */
 vel_status log_add_segment(vel_log *log, vel_segment *s);
 /* Take list[from, to) out and put `with` (may be NULL) there. The removed ones are the caller's,
  * and stay open. Requires: no pinned reader has a location that goes. VEL_OK or VEL_E_NOMEM. */
@@ -127,11 +128,11 @@ vel_status log_set_segments(vel_log *log, vel_segment *const *list, uint32_t cou
 /* Take the maps that were replaced. Free them by log_maps_free after epoch_wait. */
 vel_log_map *log_take_old_maps(vel_log *log);
 void log_maps_free(vel_log_map *map);
-/* Free one that is in no list, and remove its file. Under commit_lock writers
- * would wait for it: closing a removed file gives its blocks back, which may take long. */
+/* Free a segment that is in no list, and remove its file. Avoid calling it under commit_lock:
+ * closing a removed file gives its blocks back, which may take long. */
 void log_segment_drop(const vel_log *log, vel_segment *s);
 
-/* log_begin when what is ready does not suffice. */
+/* The slow part of log_begin, for when too little room is ready. */
 vel_status log_make_room(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                          vel_error *error);
 /* Bytes that should be ready beyond the tail: nothing while there is little in the log, then an
@@ -142,10 +143,10 @@ VEL_INLINE uint64_t log_ahead_size(const vel_log *log) {
     if (size < LOG_AHEAD_MIN) return size < LOG_AHEAD_MIN / 4 ? 0 : LOG_AHEAD_MIN;
     return size < LOG_AHEAD_MAX ? size : LOG_AHEAD_MAX;
 }
-/* Room for a frame of `size` bytes at *to, in preallocated mapped memory; rolls to a new segment
- * when the active one is full. nonblock: VEL_BUSY instead of system calls that can wait; also
- * without it while log_ahead is at work, or where too many files wait to be sealed: then
- * log_wait_room. Errors leave everything as it was.
+/* Make room for a frame of `size` bytes at *to, in preallocated mapped memory. It begins a new
+ * segment when the active one is full. With `nonblock` it returns VEL_BUSY instead of making a
+ * system call that can wait. It returns VEL_BUSY in any case while log_ahead is at work, or while
+ * too many files wait to be sealed: then call log_wait_room. Errors leave everything as it was.
  * Requires commit_lock. */
 VEL_INLINE vel_status log_begin(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                                 vel_error *error) {
@@ -193,14 +194,14 @@ void log_trim(vel_log *log, pthread_mutex_t *commit_lock);
 void log_ahead_wait(vel_log *log);
 /* After VEL_BUSY: wait until log_begin may be tried again. Requires not commit_lock. */
 vel_status log_wait_room(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error);
-/* An id for a file that is no log segment. A prepared segment goes: those of the log must be
- * higher. */
+/* Take an id for a file that is no log segment. This drops a prepared segment, because later
+ * segments must have higher ids. */
 uint64_t log_take_id(vel_log *log, pthread_mutex_t *commit_lock);
 /* Remove the prepared segment. Requires not commit_lock. */
 void log_drop_next(vel_log *log, pthread_mutex_t *commit_lock);
 
-/* Make everything up to `seq` durable. One caller syncs, the others ride along. On failure latches
- * `failed`. Takes `syncing`, and `commit_lock` shortly. Without the GIL. */
+/* Make everything up to `seq` durable. One caller syncs, and the others wait for it. A failure
+ * latches `failed`. Takes `syncing`, and `commit_lock` briefly. Without the GIL. */
 vel_status log_sync(vel_log *log, pthread_mutex_t *commit_lock, uint64_t seq, vel_error *error);
 /* The same for everything appended so far. */
 vel_status log_sync_all(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error);
@@ -208,8 +209,8 @@ vel_status log_sync_all(vel_log *log, pthread_mutex_t *commit_lock, vel_error *e
  * open: VEL_OK, or VEL_E_IO with ENOENT. */
 vel_status log_check_there(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
                            vel_error *error);
-/* Sync, cut and unmap segments that are full; those that can be sealed but the active one
- * unless `all`. Requires not commit_lock. */
+/* Sync, cut and unmap the segments that are full. With `all` seal the active one, too. Requires not
+ * commit_lock. */
 vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_error *error);
 /* End the active segment: the next frame begins a new one. Requires commit_lock. */
 void log_roll(vel_log *log);
@@ -222,15 +223,15 @@ void log_discard(vel_log *log);
 void log_fail(vel_log *log, const vel_error *error);
 /* Latch that nothing is to be written. */
 void log_only_read(vel_log *log);
-/* Refuse what would write after that: VEL_E_FAILED with the reason, or VEL_E_READ_ONLY. Requires:
- * it is latched. */
+/* The error for a write to a latched log: VEL_E_FAILED with the reason, or VEL_E_READ_ONLY.
+ * Requires: it is latched. */
 vel_status log_refuse(const vel_log *log, vel_error *error);
 /* Bytes of all files of the list. Requires commit_lock. */
 uint64_t log_disk_usage(const vel_log *log);
 /* Bytes a segment may have before the next is begun. Requires commit_lock. */
 uint64_t log_segment_size(const vel_log *log);
-/* Bytes that neighbours may have together to be merged: little, so that what is rewritten is, too,
- * until there are many files. Requires commit_lock. */
+/* Neighbours are merged if they have at most this many bytes together. The limit is low until there
+ * are many files, so that little is rewritten. Requires commit_lock. */
 uint64_t log_merged_size(const vel_log *log);
 /* Tests: segments may be this small, so that few writes fill some; 0: as usual (16 MiB). Holds for
  * every log of the process. VEL_E_INVALID below what a segment takes at once (16 KiB). */

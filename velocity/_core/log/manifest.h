@@ -74,13 +74,13 @@ typedef struct { uint64_t checksum, begin, end; uint32_t slot; } manifest_tail;
 
 /* The manifest's path, into `out` (VEL_PATH_MAX bytes). VEL_E_INVALID: it is too long. */
 vel_status manifest_path(char *out, const vel_directory *in, vel_error *error);
-/* Also when it cannot be known: reading it will say why. */
+/* Also true if this cannot be found out: reading the file will say why. */
 bool manifest_exists(const vel_directory *in);
 /* Whether the database is still in the directory in which it is open: VEL_OK, or VEL_E_IO with
  * ENOENT. Requires: its manifest was stored. */
 vel_status manifest_check_there(const vel_directory *in, vel_error *error);
-/* VEL_NOT_FOUND when there is none; VEL_E_CORRUPT with offset; a newer format version:
- * VEL_E_CORRUPT that says so. Owns: manifest_free. */
+/* Read the manifest. Returns VEL_NOT_FOUND when there is none, or VEL_E_CORRUPT with an offset. For
+ * a newer format it returns VEL_E_CORRUPT, too, and says so. The caller calls manifest_free. */
 vel_status manifest_load(const vel_directory *in, vel_manifest *out, vel_error *error);
 /* in_place: as file_replace. *tail: for manifest_append; nothing after a failure. */
 vel_status manifest_store(const vel_directory *in, const vel_manifest *m, manifest_tail *tail,

@@ -19,7 +19,7 @@
  * In a file of kind SEGMENT_PACKED an item of the table has only the offset and the checksum: there
  * an operation's offset follows from its address.
  *
- * Thread-safe: an open one does not change.
+ * Thread-safe: an open file does not change.
  */
 #ifndef VEL_PACKED_H
 #define VEL_PACKED_H
@@ -56,7 +56,7 @@ vel_status packed_open(int fd, const char *path, uint64_t file_size, uint32_t ki
  * VEL_E_IO, VEL_E_NOMEM. */
 vel_status packed_read(const vel_packed *x, int fd, const char *path, uint64_t offset, uint8_t *to,
                        size_t size, size_t *got, vel_error *error);
-/* The same for the operation at an address of a SEGMENT_SPARSE. *offset: where it is in that. */
+/* The same for the operation at an address of a SEGMENT_SPARSE. *offset gets its offset there. */
 vel_status packed_read_op(const vel_packed *x, int fd, const char *path, uint64_t address,
                           uint8_t *to, size_t size, size_t *got, uint64_t *offset,
                           vel_error *error);

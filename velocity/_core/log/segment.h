@@ -134,7 +134,8 @@ void op_seal_apart(uint8_t *to, uint8_t kind, uint32_t collection, uint32_t payl
 VEL_INLINE uint64_t op_extent(const segment_op *op) {
     return op->kind == OP_SKIP ? load_u64(op->payload) : op->size / 8;
 }
-/* The address of an operation of a segment. *next: the segment's before the first one. */
+/* The address of an operation of a segment. Before the first operation, set *next to the segment's
+ * address. */
 VEL_INLINE uint64_t op_address(uint32_t segment_kind, uint64_t first, const segment_op *op,
                                uint64_t *next) {
     uint64_t address = segment_kind == SEGMENT_SPARSE ? *next + op->gap : first + op->at / 8;

@@ -1,8 +1,8 @@
 /* segment_file.h: a segment of the log in an open database, and reading from its file.
  *
- * The file of a sealed segment is opened when it is read. Then it stays open until others are read
- * more: a process may have few files open, and a log has hundreds. The file of a segment that is
- * written stays open.
+ * The file of a sealed segment is opened when it is read. It stays open until other files are read
+ * more often, because a process may open only few files, and a log has hundreds. The file of a
+ * segment that is written stays open.
  *
  * Threads: segment_hold and segment_let take no lock while the file is open. The lock of
  * vel_open_files is the innermost one.
@@ -59,18 +59,19 @@ struct vel_segment {
 /* Requires: no segment is in use before or after. */
 void open_files_begin(vel_open_files *f, const vel_directory *directory);
 void open_files_end(vel_open_files *f);
-/* Keep as many open as the process may have: their names may go while they are read. */
+/* Keep as many files open as the process may, because they may be removed while in use. */
 void open_files_keep(vel_open_files *f);
 
 /* The segment was just given an open file, which only this thread knows. */
 VEL_INLINE void segment_opened(vel_segment *s) { s->holds = SEGMENT_OPEN | 1; }
-/* It is sealed: end that hold, and let the file be closed when others are needed. */
+/* Call it when the segment is sealed. It ends that hold, so the file may be closed when others are
+ * needed. */
 void segment_share(vel_segment *s, vel_open_files *f);
-/* Close the file and free the segment. Requires: nobody holds it but who made it. */
+/* Close the file and free the segment. Requires: only its maker holds it. */
 void segment_free(vel_segment *s);
 
-/* Have its file open, until segment_let: then `fd` and `packed` hold. VEL_E_IO or VEL_E_CORRUPT:
- * the file is gone, or another. */
+/* Keep its file open until segment_let. Meanwhile `fd` and `packed` are valid. VEL_E_IO or
+ * VEL_E_CORRUPT: the file is gone, or it is another one. */
 vel_status segment_hold(vel_segment *s, vel_error *error);
 void segment_let(vel_segment *s);
 /* Read bytes of a segment, packed or not. As file_read; damage is VEL_E_CORRUPT. */

@@ -1,7 +1,7 @@
 /* gil.h: lets a thread that comes back from a wait have the GIL at once.
  *
  * Python hands the GIL over to such a thread only after 5 ms, unless its holder lets go of it. So
- * the thread says that it wants it, and calls that keep the GIL look whether somebody does.
+ * the thread announces that it wants the GIL, and calls that keep the GIL check for such threads.
  *
  * Threads: any.
  */

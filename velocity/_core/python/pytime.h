@@ -29,7 +29,7 @@ int pytime_read(PyObject *value, int64_t *utc_us, int64_t *east_us, bool *ran_py
 PyObject *pytime_make(int64_t utc_us, int64_t east_us);
 
 /* Whether a value that was refused stands for no time, or for nothing at all: NaT and NA of pandas,
- * and numpy's NaT and masked. Other times of numpy are made into ours before. */
+ * and numpy's NaT and masked. Other times of numpy were converted before. */
 bool pytime_is_missing(PyObject *value);
 
 #endif

@@ -10,11 +10,11 @@
  * documents and reads them again. If there were more changes than the notes can hold, the columns
  * are forgotten, and this read counts as the first one.
  *
- * Memory: 9 bytes per document and column, 4 and a half beside them, and the distinct values; at
- * most as much as the slab has handed out, and of max_memory an eighth is left free. It is given
- * back when a write finds no room, when no column was asked for in a while, and with the
- * collection. In the bounded modes columns may take half of the cache's budget instead, and
- * records make way for them.
+ * Memory: the cache takes 9 bytes per document and column, 4 and a half more per document, and the
+ * distinct values. It takes at most as much as the slab has handed out, and leaves an eighth of
+ * max_memory free. It is given back when a write finds no room, when no column was asked for in a
+ * while, and with the collection. In the bounded modes columns may take half of the cache's budget
+ * instead, and records make way for them.
  *
  * Threads: vel_collection.columns_lock guards a cache. It is held for reading from
  * column_cache_enter to column_cache_leave, for writing while rows are read from the documents; a

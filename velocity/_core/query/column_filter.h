@@ -20,9 +20,10 @@ typedef struct {
     int64_t only[FILTER_FUSED_MAX];        /* the one code that matches; -1: none or several */
 } column_filter;
 
-/* Ask for the columns of a filter, NULL: none. False: only the documents can answer. */
+/* Ask for the columns of a filter, which may be NULL. False: only the documents can answer. */
 bool column_filter_ask(column_filter *x, vel_filter *f, column_request *r);
-/* After column_cache_enter. VEL_OK or VEL_E_NOMEM; column_filter_close it either way. */
+/* Call it after column_cache_enter. VEL_OK or VEL_E_NOMEM. Call column_filter_close in both
+ * cases. */
 vel_status column_filter_open(column_filter *x, const column_request *r);
 void column_filter_close(column_filter *x);
 

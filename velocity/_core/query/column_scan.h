@@ -4,8 +4,8 @@
  * The values come from cached columns (column_cache.h) if these are there, otherwise from the
  * documents in the order of their addresses. The order of the rows has no meaning.
  *
- * Threads: a scan belongs to one; it runs without the GIL, pinned for a slice at a time, beside any
- * writers. A document that is there from the begin to the end has one row.
+ * Threads: a scan belongs to one thread. It runs without the GIL, pinned for a slice at a time,
+ * beside any writers. A document that is there from the beginning to the end has one row.
  */
 #ifndef VEL_COLUMN_SCAN_H
 #define VEL_COLUMN_SCAN_H

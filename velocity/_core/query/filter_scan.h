@@ -1,7 +1,8 @@
 /* filter_scan.h: finds the documents of a collection that match a filter by testing all of them.
  *
- * Threads: a scan belongs to one; it runs without the GIL, pinned for a chunk of the table at a
- * time, beside any writers. A document that is there from the begin to the end is looked at once.
+ * Threads: a scan belongs to one thread. It runs without the GIL, pinned for a chunk of the table
+ * at a time, beside any writers. A document that is there from the beginning to the end is looked
+ * at once.
  */
 #ifndef VEL_FILTER_SCAN_H
 #define VEL_FILTER_SCAN_H

@@ -1,7 +1,8 @@
 /* group_scan.h: groups the documents of a collection.
  *
- * Threads: a grouping belongs to one; it runs without the GIL, pinned for a chunk of the table at a
- * time, beside any writers. A document that is there from the begin to the end is taken in once.
+ * Threads: a grouping belongs to one thread. It runs without the GIL, pinned for a chunk of the
+ * table at a time, beside any writers. A document that is there from the beginning to the end is
+ * taken in once.
  */
 #ifndef VEL_GROUP_SCAN_H
 #define VEL_GROUP_SCAN_H
@@ -11,8 +12,9 @@
 #include "eval/filter.h"
 #include "eval/group.h"
 
-/* Go on for some hundred thousand documents, from a zeroed walk until it is done. filter: of those
- * wanted, NULL: all; it must not need Python. Returns as group_add, or as reads do. */
+/* Group the next few hundred thousand documents. Start with a zeroed walk, and call until it is
+ * done. The filter must not need Python; NULL takes all documents. Returns as group_add, or as
+ * reads do. */
 vel_status engine_group_next(vel_engine *e, vel_collection *c, vel_walk *walk, vel_filter *filter,
                              vel_group *group, vel_error *error);
 

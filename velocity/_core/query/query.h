@@ -85,17 +85,18 @@ typedef struct {
     uint8_t slice_few[QUERY_FEW], records_few[QUERY_FEW];
 } vel_query;
 
-/* Nothing is asked yet. Leaves the rooms as they are, some kilobytes. Owns: query_close. */
+/* Make an empty query. Its inline arrays, some kilobytes, are not cleared. The caller calls
+ * query_close. */
 VEL_INLINE void query_clear(vel_query *q) {
     memset(q, 0, offsetof(vel_query, keys));
     index_keys_open(&q->keys);
     buffer_borrow(&q->slice, q->slice_few, QUERY_FEW);
     buffer_borrow(&q->records, q->records_few, QUERY_FEW);
 }
-/* Begin; what is asked has been filled in. VEL_OK or VEL_E_NOMEM. */
+/* Begin a query whose question is filled in. VEL_OK or VEL_E_NOMEM. */
 vel_status query_open(vel_query *q);
 void query_close(vel_query *q);
-/* Find: all that is asked for, or at least one more slice. attached: the thread is attached;
+/* Find all that is asked for, or at least one more slice. attached: the thread is attached;
  * VEL_BUSY comes back, with nothing lost, when a record is on disk: call again without the GIL.
  * Sets q->done at the end. Requires: the filter needs no Python, or attached.
  * Returns VEL_OK, VEL_BUSY; VEL_MISMATCH: its patience is at an end, an index was dropped, or lists
@@ -111,9 +112,10 @@ vel_status query_choose(void *context, vel_write *write, vel_error *error);
 
 /* --- query_merge.c --------------------------------------------------------------------------- */
 
-/* Room for a merge of a source's ranges, which stay the caller's; free it. NULL: no memory. */
+/* Allocate a merge of a source's ranges. The caller keeps the ranges, and frees the merge. NULL: no
+ * memory. */
 query_merge *query_merge_new(const query_source *s);
-/* index_scan of all the ranges together. *c: opened, its bounds are not looked at. */
+/* index_scan of all the ranges together. *c must be open; its bounds are ignored. */
 vel_status query_merge_scan(query_merge *m, index_cursor *c, uint64_t *hashes, size_t capacity,
                             size_t *count);
 /* Get what it needs next, as index_bring_next does. */

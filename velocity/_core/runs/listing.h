@@ -1,5 +1,5 @@
-/* listing.h: the file RUNS, which says what runs there are, which trees they hold, and up to where
- * in the log; and what the segments up to there have.
+/* listing.h: the file RUNS. It lists the runs, the trees that they hold, and the place in the log
+ * that they reach. It also describes the segments up to that place.
  *
  * The log may go on behind that place. The next opening adds what is there. The list fits the log
  * as long as the segments up to that place are the same ones. Nobody needs the runs or their list
@@ -68,7 +68,7 @@ typedef struct {
 } runs_listing;
 
 /* VEL_OK; VEL_NOT_FOUND, also for one of an older version; VEL_E_CORRUPT: it is damaged; VEL_E_IO,
- * VEL_E_NOMEM. Owns: buffer_free of out->data, also after failure. */
+ * VEL_E_NOMEM. The caller frees out->data by buffer_free, also after a failure. */
 vel_status listing_load(const vel_directory *in, runs_listing *out, vel_error *error);
 /* Replace the file, unless it has the same contents already. The runs must be synced before. */
 vel_status listing_store(const vel_directory *in, const runs_listing *l, vel_error *error);

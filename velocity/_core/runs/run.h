@@ -44,7 +44,7 @@
 #define RUN_SLACK 16u  /* bytes behind a key that may be read and written: keys go by words */
 #define RUN_KEY_ROOM (RUN_KEY_MAX + RUN_SLACK)
 
-/* How many bytes two keys begin with alike. Both have RUN_SLACK. */
+/* The size of the common beginning of two keys. Both have RUN_SLACK. */
 VEL_INLINE uint32_t run_keys_share(const uint8_t *a, uint32_t a_size, const uint8_t *b,
                                    uint32_t b_size) {
     uint32_t size = a_size < b_size ? a_size : b_size;
@@ -119,7 +119,7 @@ vel_status run_write_begin(run_writer *w, const vel_directory *in, uint64_t id, 
 /* Add a key. It must be greater than the key before, and have RUN_SLACK. */
 vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool comes,
                      vel_error *error);
-/* Add what has come or gone in the end, of a journal that is not empty; run_journal.c has it. */
+/* Add the net changes of a journal that is not empty. It is defined in run_journal.c. */
 vel_status run_write_journal(run_writer *w, const vel_journal *j, vel_error *error);
 /* End the run, without syncing it. The caller gets one hold on *out. If no key was added, *out is
  * NULL and there is no file. */

@@ -24,7 +24,8 @@ typedef struct {
 } vel_unwritten;
 
 /* Let a cursor count what a journal has of a key space. *u is NULL at first. The cursor must seek
- * before it reads, and again after each such call. VEL_OK, VEL_E_NOMEM. Owns: unwritten_free. */
+ * before it reads, and again after each such call. VEL_OK, VEL_E_NOMEM. The caller calls
+ * unwritten_free. */
 vel_status unwritten_add(vel_unwritten **u, const vel_journal *j, uint32_t space, vel_slab *slab,
                          sum_cursor *to);
 void unwritten_free(vel_unwritten *u);

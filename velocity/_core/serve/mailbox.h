@@ -31,8 +31,8 @@ typedef struct {
     uint8_t request[MAIL_REQUEST_MAX], answer[MAIL_ANSWER_MAX];
 } vel_mailbox;
 
-/* Make one. Returns a descriptor for the client, which the caller closes, or -1: this system has
- * none. */
+/* Make a mailbox. Returns a descriptor for the client, which the caller closes, or -1 if this
+ * system has no mailboxes. */
 int mailbox_make(vel_mailbox **out);
 /* The client's view of it. NULL with errno. */
 vel_mailbox *mailbox_map(int fd);
@@ -49,8 +49,8 @@ mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, vel_spin *spin);
 /* Wake who waits, without a message. */
 void mail_wake(mail_head *m);
 
-/* Take the request, whatever its sender writes there meanwhile: a copy into *payload (replaced).
- * VEL_OK; VEL_E_NOMEM; VEL_E_CORRUPT: it cannot be one. */
+/* Copy the request into *payload (replaced). This is safe whatever its sender writes meanwhile.
+ * VEL_OK; VEL_E_NOMEM; VEL_E_CORRUPT: it is no request. */
 vel_status mailbox_take(const vel_mailbox *box, uint32_t *request, uint8_t *kind,
                         vel_buffer *payload);
 

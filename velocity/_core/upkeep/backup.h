@@ -3,13 +3,13 @@
  *
  * It goes through the documents as they are at that moment, and keeps reading the change feed
  * (changes.h) meanwhile. Whoever applies both in the order in which they were written has the state
- * after the last change. Where the feed reaches back to an earlier backup, that is all there is to
- * write. Else compaction has removed some of it: then a document that was written before that
- * backup is only named, for that one has it.
+ * after the last change. If the feed reaches back to an earlier backup, only the changes are
+ * written. Otherwise compaction has removed some of them. Then a document that is older than that
+ * backup is only named, because that backup has it.
  *
  * Busy writers go first: beside them a backup rests between its slices.
  *
- * Threads: a backup belongs to one thread, without the GIL unless it is said.
+ * Threads: a backup belongs to one thread, without the GIL unless a function says otherwise.
  */
 #ifndef VEL_BACKUP_H
 #define VEL_BACKUP_H
@@ -38,8 +38,8 @@ typedef struct {
     size_t source_count, source_capacity;
 } vel_backup;
 
-/* Begin one. before, end: of the backup to go on from, or NULL. VEL_OK, VEL_E_*. Call backup_close
- * in any case. */
+/* Begin a backup. before, end: of the backup to go on from, or NULL. VEL_OK, VEL_E_*. Call
+ * backup_close in any case. */
 vel_status backup_open(vel_backup *b, vel_engine *e, const backup_header *before,
                        const backup_end *end, vel_error *error);
 /* Write it all to a file, pipe or socket. path: for errors. VEL_NOT_FOUND: writers were so much

@@ -72,7 +72,7 @@ typedef struct {
                                * there is none (log.h) */
 } backup_end;
 
-/* Told while a backup is written or read; another status than VEL_OK ends that. */
+/* Called while a backup is written or read. Any status but VEL_OK ends the work. */
 typedef vel_status (*backup_progress)(void *context, uint64_t records);
 
 void backup_header_write(const backup_header *h, uint8_t *to);
@@ -82,8 +82,8 @@ vel_status backup_header_read(const uint8_t *from, size_t size, backup_header *o
 /* What the checksum of block `number` is seeded with. Blocks are numbered from 0. */
 uint64_t backup_seed(const backup_header *h, uint64_t number);
 
-/* Stands for a document. Of a million that were deleted beside a billion others, one would be taken
- * for another in 20,000 backups. */
+/* A hash that stands for a document. With a million deleted documents beside a billion others, one
+ * backup in 20,000 would mistake one for another. */
 uint64_t backup_hash(uint32_t collection, const uint8_t *id, size_t id_size);
 
 /* Bytes of a block with a payload of so many. */
@@ -94,7 +94,7 @@ VEL_INLINE size_t backup_block_size(uint32_t payload) {
 void backup_block_seal(const backup_block *b, uint64_t seed, uint8_t *block);
 /* Bytes of the whole block that begins with these; VEL_E_CORRUPT: impossible. */
 vel_status backup_block_measure(const uint8_t *header, size_t *size, const char **why);
-/* Check a whole block, and what is in it, but for records. */
+/* Check a whole block and its contents, except records. */
 vel_status backup_block_read(const uint8_t *from, size_t size, uint64_t seed, backup_block *out,
                              const char **why);
 /* Check the records of a block. names: fields have no higher number. */

@@ -1,6 +1,6 @@
 /* backup_out.h: writes the blocks of a backup to a file, pipe or socket.
  *
- * Threads: belongs to one, without the GIL.
+ * Threads: a backup_out belongs to one thread, without the GIL.
  */
 #ifndef VEL_BACKUP_OUT_H
 #define VEL_BACKUP_OUT_H
@@ -34,7 +34,7 @@ vel_status backup_out_records(backup_out *o);
 /* Write a block of another kind. Records that wait stay, and come after it. */
 vel_status backup_out_block(backup_out *o, backup_kind kind, uint32_t collection,
                             const uint8_t *payload, size_t size);
-/* Write a collection, once all records are. */
+/* Write a collection, after all records. */
 vel_status backup_out_collection(backup_out *o, uint32_t id, const uint8_t *payload, size_t size);
 /* End the backup. */
 vel_status backup_out_end(backup_out *o);

@@ -17,15 +17,15 @@ typedef struct {
 bool compaction_ends_active(const compaction_choice *c);
 /* Whether nothing of list[position] is kept. */
 bool compaction_is_dead(const compaction_choice *c, uint32_t position);
-/* Whether a tombstone of that time in list[position] may be dropped, were all before it left as
- * they are. */
+/* Whether a tombstone of that time in list[position] may be dropped while all earlier segments stay
+ * as they are. */
 bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stamp);
 /* How many segments could be merged into the one before. */
 uint32_t compaction_joins(const vel_log *log);
 /* Set `merge`, and `extent` to all where tombstones can go in no other way. */
 void compaction_choose(compaction_choice *c);
-/* The end of the run that begins at position: neighbours of which one output has room for what may
- * be kept, with the headers of its frames. position: there is none. */
+/* The end of the run of neighbours that begins at `position`. One output has room for all that may
+ * be kept of them, with the headers of its frames. Returns `position` if there is no run. */
 uint32_t compaction_run_end(const compaction_choice *c, uint32_t position);
 
 #endif

@@ -16,8 +16,8 @@
 #include "index/index.h"
 #include "value/schema.h"
 
-/* next: NULL for none; taken over, also on failure. VEL_OK; VEL_BUSY: another thread evolves it;
- * VEL_E_NOMEM. Without the GIL, as all that follow. */
+/* Begin a change to `next`, which may be NULL. The function takes it over, also on failure. VEL_OK;
+ * VEL_BUSY: another thread evolves it; VEL_E_NOMEM. Without the GIL, as all that follow. */
 vel_status evolve_begin(vel_engine *e, vel_collection *c, vel_schema *next);
 /* indexes: held by the caller; they must take the documents as `next` stores them. VEL_OK;
  * VEL_MISMATCH: documents break `next`, and *report has the first few: each id and what is wrong

@@ -1,7 +1,7 @@
 /* heat.h: brings the documents into memory that opening has left on disk, in the modes that keep
- * all of them there. Until that is done they are read like those that a cache has not.
+ * all of them there. Until that is done they are read like documents that a cache lacks.
  *
- * Threads: one at a time: the keeper, or who opens the engine.
+ * Threads: one at a time: the keeper, or the thread that opens the engine.
  */
 #ifndef VEL_HEAT_H
 #define VEL_HEAT_H

@@ -58,7 +58,7 @@ typedef struct {
     vel_buffer trees, totals;
 } keep_moment;
 /* Describe the present. VEL_OK, VEL_E_NOMEM; VEL_BUSY: not now. Requires: commit_lock, and the
- * journal was taken under it. Owns: keep_list, also after failure. */
+ * journal was taken under it. The caller calls keep_list, also after a failure. */
 vel_status keep_describe(vel_engine *e, keep_moment *m);
 /* Store the list, with one more run (NULL: none). `status` is the result of the steps before: if it
  * is a failure, nothing is stored. */
@@ -75,8 +75,8 @@ void keep_clear(vel_engine *e);
 /* Take up the ordered ids. VEL_OK, VEL_E_NOMEM, VEL_E_MEMORY_LIMIT. Requires: keep_open returned
  * VEL_OK, and the tail was applied. */
 vel_status keep_take(vel_engine *e, vel_error *error);
-/* All indexes are made. If the runs did not get what the log had behind them, it calls keep_anew.
- * VEL_OK, VEL_E_*. Requires: commit_lock. */
+/* Call it when all indexes are made. If the runs did not get what the log had behind them, it calls
+ * keep_anew. VEL_OK, VEL_E_*. Requires: commit_lock. */
 vel_status keep_end_tail(vel_engine *e, vel_error *error);
 /* Write what the journal still has, and list the runs. */
 void keep_close(vel_engine *e);

@@ -7,9 +7,9 @@
 
 #include "db/engine.h"
 
-/* Open. Owns: *out is freed by engine_free. Errors: VEL_E_LOCKED (error->offset is the holder's
- * pid), VEL_E_CORRUPT, VEL_E_IO, VEL_E_NOMEM, VEL_E_MEMORY_LIMIT, VEL_E_INVALID (a directory that
- * is not ours). Takes as long as recovery. Without the GIL. */
+/* Open an engine. The caller frees *out by engine_free. Errors: VEL_E_LOCKED (error->offset is the
+ * holder's pid), VEL_E_CORRUPT, VEL_E_IO, VEL_E_NOMEM, VEL_E_MEMORY_LIMIT, VEL_E_INVALID (a
+ * directory that is not ours). Takes as long as recovery. Without the GIL. */
 vel_status engine_open(const vel_options *options, vel_engine **out, vel_error *error);
 /* Sync, seal, write the manifest, stop threads, give memory back. Idempotent: VEL_E_CLOSED the
  * second time, once the first is done. Everything is released also when it returns an I/O error. In

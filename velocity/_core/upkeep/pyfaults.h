@@ -1,7 +1,7 @@
 /* pyfaults.h: what tests use of the engine's files from Python: faults, watching, small
  * segments, few hashes.
  *
- * Here and not in engine.pyx because no program calls it. The watcher is one Python callable for
+ * It is not in engine.pyx, because no program calls it. The watcher is one Python callable for
  * the whole process; it is called with the thread attached, whichever thread makes the call on
  * files.
  *

@@ -7,8 +7,8 @@
 
 #include "db/engine.h"
 
-/* Refuse a directory that may not become a database, leaving nothing in it. Before the lock: what
- * it allows, engine_recover looks at again. */
+/* Refuse a directory that may not become a database, leaving nothing in it. It runs before the lock
+ * is taken, so engine_recover checks again. */
 vel_status engine_refuse_foreign(vel_engine *e, vel_error *error);
 vel_status engine_recover(vel_engine *e, vel_error *error);
 

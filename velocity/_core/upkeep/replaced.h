@@ -8,8 +8,8 @@
 #include "upkeep/compaction_choice.h"
 
 /* Take list[from, to) out and put `with` there, which has all of their documents; NULL: there are
- * none. Their files go with the next replaced_remove. Requires commit_lock, and epoch_wait since
- * documents that `with` has not were replaced. Returns VEL_OK or VEL_E_NOMEM. */
+ * none. Their files go with the next replaced_remove. Requires commit_lock, and an epoch_wait after
+ * the documents that `with` lacks were replaced. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status replaced_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *with);
 /* Store a manifest without the segments that were taken out, and remove their files. *given_back
  * grows by their bytes. Without the GIL. */

@@ -35,10 +35,10 @@ uint64_t restore_room(recovery *r);
 /* Meet the operations of list[position], newest first. Requires: those of newer segments were met,
  * and seen_open. Frees its entries in r->scanned. */
 vel_status restore_segment(recovery *r, uint32_t position);
-/* Note the names that are defined in segments that were walked in step 2, and the newest stamp:
- * what restore_segment does where the runs have all else. */
+/* Note the newest stamp, and the names defined in the segments that step 2 has walked. It replaces
+ * restore_segment where the runs have everything else. */
 vel_status restore_defines(recovery *r);
-/* Put the documents in the tables that the log changes behind the runs. */
+/* Put into the tables those documents that the log changes behind the runs. */
 vel_status restore_changed(recovery *r);
 /* Add the names that were defined since the manifest was written. Requires: all segments met. */
 vel_status restore_names(recovery *r);

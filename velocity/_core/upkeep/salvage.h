@@ -11,8 +11,8 @@
 
 #include "upkeep/backup_out.h"
 
-/* Told of what is lost: bytes from..to of a file; to 0: all from there on. collection and id: of a
- * document that they held, or NULL. The texts last for the call. */
+/* Called for each loss: the bytes from..to of a file, or with `to` 0 all from there on. collection
+ * and id: of a document that they held, or NULL. The texts last for the call. */
 typedef void (*salvage_lost)(void *context, const char *path, uint64_t from, uint64_t to,
                              const char *collection, const uint8_t *id, size_t id_size);
 

@@ -12,7 +12,7 @@
 
 #include "base/base.h"
 
-/* Empty: all zero. No id is: a collection's number is above 0. */
+/* An empty item is all zeros. No used one is, because a collection's number is above 0. */
 typedef struct { uint64_t hash; uint32_t check, collection; } seen_place;
 
 typedef struct {

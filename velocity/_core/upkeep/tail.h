@@ -1,8 +1,8 @@
 /* tail.h: finds the documents that were changed after the runs were listed (runs/listing.h).
  *
- * Opening applies the operations behind the place up to where the runs go. Of each document that
- * one of them changes, the record as it was at that place is noted, and the record as it is. The
- * difference of their keys is what the runs lack.
+ * Opening applies the operations behind the place that the runs reach. For each document that they
+ * change, it notes the record as it was at that place, and as it is now. The difference of their
+ * keys is what the runs lack.
  *
  * Threads: only the thread that opens the engine uses it.
  */

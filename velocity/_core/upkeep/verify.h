@@ -7,11 +7,11 @@
 
 #include "base/base.h"
 
-/* Told of one problem: `offset` bytes into the file; the texts last for the call. */
+/* Called for each problem, `offset` bytes into the file. The texts last for the call. */
 typedef void (*verify_report)(void *context, const char *path, uint64_t offset, const char *what);
-/* Read and check a directory; each problem is told to `report`. It takes no lock: where somebody
- * owns the directory, or comes to, files change and go while they are read, and a problem may be
- * none. VEL_E_INVALID when it is not a database. *records: puts and deletes read. */
+/* Read and check a directory; each problem is told to `report`. It takes no lock. If the directory
+ * has an owner, or gets one, files change and go while they are read. A reported problem may then
+ * be false. VEL_E_INVALID when it is not a database. *records: puts and deletes read. */
 vel_status verify_directory(const char *path, uint64_t *records, verify_report report,
                             void *context, vel_error *error);
 

@@ -38,7 +38,7 @@ struct ArrowArrayStream {
 typedef struct arrow_plan arrow_plan;
 
 /* Plan for a table's schema, whose column `id_field` gives the ids; keep_id: it is a field as well.
- * east_us: how far before UTC the times are whose column names no zone; NULL: there may be none.
+ * east_us: the offset from UTC of times whose column names no zone; NULL: such columns are refused.
  * The caller frees the plan with arrow_plan_free. Returns VEL_OK, VEL_E_NOMEM, or VEL_E_INVALID
  * with what does not fit in *error. */
 vel_status arrow_plan_new(const struct ArrowSchema *schema, const char *id_field, bool keep_id,

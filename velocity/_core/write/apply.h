@@ -8,7 +8,7 @@
 #include "db/engine.h"
 #include "db/write.h"
 
-/* APPLY_NO_WAIT: a full disk is an error at once, not worth a wait for compaction. */
+/* APPLY_NO_WAIT: a full disk is an error at once; the write does not wait for compaction. */
 enum { APPLY_NONBLOCK = 1, APPLY_WANT_CURRENT = 2, APPLY_NO_WAIT = 4 };
 
 /* Which condition of an operation does not hold. The numbers go between processes. */

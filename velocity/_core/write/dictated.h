@@ -13,7 +13,7 @@
 vel_status apply_dictated(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                           void *context, int64_t now, int flags, vel_outcome *outcome,
                           vel_error *error);
-/* Both for any engine. choose: for the first operation, or NULL. */
+/* Apply a batch to any engine. choose names the first operation's document, or is NULL. */
 vel_status apply_batch(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                        void *context, int64_t now, int flags, vel_outcome *outcome,
                        vel_error *error) VEL_ONE_COPY;

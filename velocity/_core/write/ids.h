@@ -17,11 +17,11 @@
 #include "db/scan.h"
 #include "write/batch_plan.h"
 
-/* The first ids of a range, in reverse the last, at most `limit`, into ids and the arena (emptied
- * first). Ids of expired documents are among them. attached: the thread is attached, and
- * VEL_BUSY comes back when it would have to wait or to build: call again without the GIL. Returns
- * VEL_OK; VEL_NOT_FOUND (dropped); VEL_E_MEMORY_LIMIT when there is no room for the tree; other
- * errors of reading. */
+/* Copy at most `limit` ids of a range into ids and the arena, which is emptied first. They are the
+ * first ones, or in reverse the last. Ids of expired documents are among them. attached: the thread
+ * is attached, and VEL_BUSY comes back when it would have to wait or to build: call again without
+ * the GIL. Returns VEL_OK; VEL_NOT_FOUND (dropped); VEL_E_MEMORY_LIMIT when there is no room for
+ * the tree; other errors of reading. */
 vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, bool reverse,
                      size_t limit, bool attached, vel_id *ids, size_t *count, vel_buffer *arena,
                      vel_error *error);

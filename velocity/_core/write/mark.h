@@ -26,7 +26,7 @@ VEL_INLINE void mark_begin(vel_mark *m) {
     atomic_set_release(&m->seq, 0);
     atomic_set_release(&m->taken, m->taken + 1);
 }
-/* Its first write is about to be made. */
+/* Call it before the request's first write. */
 VEL_INLINE void mark_write(uint64_t seq) {
     if (vel_unlikely(request_mark != NULL) && !request_mark->seq)
         atomic_set_release(&request_mark->seq, seq);

@@ -10,8 +10,8 @@
 VEL_INLINE bool plan_needs_slot(const write_plan *p) {
     return p->writes && !p->deletes && (p->previous || !p->old.ref);
 }
-/* One table_reserve per collection, with all the hashes that the batch inserts there: a second one
- * would replace the first. total: plans that need a slot. As table_reserve returns. */
+/* Call table_reserve once per collection, with all hashes that the batch inserts there: a second
+ * call would replace the first. total: how many plans need a slot. Returns as table_reserve. */
 vel_status slots_reserve(const vel_write *writes, const write_plan *plans, size_t count,
                          size_t total);
 
