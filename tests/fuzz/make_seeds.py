@@ -152,6 +152,17 @@ def seed_wire():
     kept.add("mailbox", "size", struct.pack("<BI", 16, 0xFFFFFFFF) + b"abc")
 
 
+def seed_calls():
+    """For a collection "c" with the number 2, which knows the names n0 and n1."""
+    from velocity.py.wire.values import encoded
+
+    nested = {"n0": [1.5, "é", {"n1": None}], "n1": {"n0": "x" * 300}}
+    for method, fields in {"put": nested, "update": {"n1": 2}, "replace": {"new": 1}}.items():
+        call = encoded({"method": method, "collection": ["c", 2], "args": ["a", fields]})
+        kept.add("call", method, call)
+    kept.add("call", "cut-off", call[:-1])
+
+
 def seed_runs(directory):
     """The list of a database, and a run of two leaves."""
 
@@ -188,6 +199,7 @@ def main():
     encode_bodies()
     seed_readers()
     seed_wire()
+    seed_calls()
 
 
 if __name__ == "__main__":

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import socket
 import tempfile
+from contextlib import closing
 
 import velocity
 from support.serving import MailCaller
 from velocity._core.engine import WAITING, Answers, RemoteNames
+from velocity.py.cluster.entries import Entry
+from velocity.py.cluster.members import Members
+from velocity.py.cluster.replica import Replica
 from velocity.py.wire.frames import Channel, FrameError
+from velocity.py.wire.values import decoded, encoded
 
 
 def frames(data):
@@ -58,4 +63,16 @@ def mailbox(data):
                 raise ValueError("it was refused")
 
 
-TARGETS = [frames, hot, mailbox]
+def call(data):
+    """A replica stores the fields that the call's bytes are decoded to."""
+    fields, members = decoded(data)["args"][1], Members(("n1",))
+    before = [
+        encoded({"method": "_create_collection", "args": ["c", None], "kwargs": {"consistency": "strong"}}),
+        encoded({"method": "put", "collection": ["c", 2], "args": ["a", {"n0": 0, "n1": 0}]}),
+    ]
+    with tempfile.TemporaryDirectory() as directory, closing(Replica(directory, {}, members, 1, lambda *_: None)) as node:
+        node.apply(2, 1, Entry(1, 1, 1, 100, [*before, data]), members)
+        assert node.db["c"]["a"].version == 2 and node.db["c"]["a"].fields.items() >= fields.items()
+
+
+TARGETS = [frames, hot, mailbox, call]
