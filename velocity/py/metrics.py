@@ -27,6 +27,8 @@ GAUGES = {
         "memory_beside_cache",
         "Bytes that may be in memory beside the cache; 0: no limit.",
     ),
+    "indexes_building": ("indexes_building", "Indexes that are not ready yet."),
+    "index_progress_ratio": ("index_progress", "Part of the documents in the one that has least."),
     "lag_seconds": ("lag", "Seconds behind the owner, or in a cluster the leader."),
     "clients": ("clients", "Connections of clients."),
     "uptime_seconds": ("uptime", "Seconds since the database was opened."),
