@@ -84,9 +84,16 @@ MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
 
 # Parts of the names of the longest tests: they run with --modes=all alone.
 LONG = (
-    "test_every_bit[closed",
-    "test_every_length[closed",
+    "test_every_bit[",
+    "test_every_length[",
     "test_btree_model.py::TestSharedPrefixes",
+    "test_btree_model.py::TestFewValues",
+    "test_table_model.py::TestFewTags",
+    "test_each_once_and_in_order",
+    "test_large_and_reopened",
+    "test_the_next_match_is_the_first_second_that_matches",
+    "test_a_document_is_a_mapping_for_type_checkers_too",
+    "[system",
     "test_life_cycle_model.py",
     "test_long_queue.py",
     "test_beside_writes_and_claims",
