@@ -3,7 +3,7 @@
     python -m bench.served [--rounds N] [--seconds S]
 
 Redis is asked by redis-py with hiredis, and keeps msgpack. Ours keeps a log. `shared` opens the directory
-with share=True beside its owner, `TCP` asks the same process over 127.0.0.1. Results are dicts, and what is written was made before.
+with share=True beside its owner, `TCP` asks the same process over 127.0.0.1, and `TLS` with certificates. Results are dicts, and what is written was made before.
 One caller: the median time of a call, in rounds that take turns, and the processor time that both sides take for one,
 which is the better measure on a machine that has other work. Eight processes: calls in a second. A figure is the median of the rounds;
 in parentheses, how many times as quick as Redis, or as many, of the same round.
@@ -28,6 +28,7 @@ import msgpack
 
 import velocity
 from bench.timing import percentile
+from velocity.py.cli.certificates import make_certificates
 
 COUNT = 10_000  # documents
 CLIENTS = 8
@@ -54,7 +55,8 @@ OWNER = """
 import sys, threading, velocity
 db = velocity.open(sys.argv[1], share=True)
 db.create_collection("users")
-print(velocity.serve(db, "127.0.0.1:0").addresses[0], flush=True)
+for tls in None, velocity.TLSConfig(*sys.argv[2:]):
+    print(velocity.serve(db, "127.0.0.1:0", tls=tls).addresses[0], flush=True)
 computes = threading.Event()
 def listen():
     for line in sys.stdin:
@@ -85,9 +87,26 @@ def redis_calls(address: str) -> dict[str, Call]:
     }
 
 
-def our_calls(address: str) -> dict[str, Call]:
-    """address: HOST:PORT, or a directory to share."""
-    db = velocity.connect(address) if ":" in address else velocity.open(address, share=True)
+def certificates(directory: str) -> list[str]:
+    """As TLSConfig takes them."""
+    return [f"{directory}/{name}" for name in ("ca.pem", "both.pem", "both.key")]
+
+
+def shared_calls(directory: str) -> dict[str, Call]:
+    return our_calls(velocity.open(directory, share=True))
+
+
+def tcp_calls(address: str) -> dict[str, Call]:
+    return our_calls(velocity.connect(address))
+
+
+def tls_calls(address: str) -> dict[str, Call]:
+    """address: HOST:PORT, a space, and the directory of the certificates."""
+    address, _, directory = address.partition(" ")
+    return our_calls(velocity.connect(address, tls=velocity.TLSConfig(*certificates(directory))))
+
+
+def our_calls(db: Any) -> dict[str, Call]:
     users = db.collection("users")
     return {
         "get": lambda n: users[IDS[n % COUNT]].to_dict(),
@@ -98,7 +117,7 @@ def our_calls(address: str) -> dict[str, Call]:
     }
 
 
-STORES = {"Redis": redis_calls, "shared": our_calls, "TCP": our_calls}
+STORES = {"Redis": redis_calls, "shared": shared_calls, "TCP": tcp_calls, "TLS": tls_calls}
 
 
 class Servers:
@@ -108,20 +127,21 @@ class Servers:
         socket = f"{directory}/redis.sock"
         command = ["redis-server", "--port", "0", "--save", "", "--unixsocket", socket]
         redis = subprocess.Popen(command, stdout=subprocess.DEVNULL, cwd=directory)
+        make_certificates(directory, {"both": ["127.0.0.1"]})
         self.owner = subprocess.Popen(
-            [sys.executable, "-c", OWNER, f"{directory}/data"],
+            [sys.executable, "-c", OWNER, f"{directory}/data", *certificates(directory)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
         )  # fmt: skip
         for process in (redis, self.owner):
             ending.enter_context(process)
             ending.callback(process.terminate)
         assert self.owner.stdout
-        tcp = self.owner.stdout.readline().strip()
+        tcp, tls = (self.owner.stdout.readline().strip() for _ in range(2))
         while not Path(socket).exists():
             assert redis.poll() is None, "redis-server did not start"
             time.sleep(0.01)
-        self.addresses = {"Redis": socket, "shared": f"{directory}/data", "TCP": tcp}
-        self.pids = {"Redis": redis.pid, "shared": self.owner.pid, "TCP": self.owner.pid}
+        self.addresses = {"Redis": socket, "shared": f"{directory}/data", "TCP": tcp, "TLS": f"{tls} {directory}"}
+        self.pids = dict.fromkeys(STORES, self.owner.pid) | {"Redis": redis.pid}
 
     @contextmanager
     def computing(self) -> Iterator[None]:
@@ -281,7 +301,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--seconds", type=float, default=0.5, help="of each store in a round")
     options = parser.parse_args()
-    print(f"| | {' | '.join(STORES)} |\n|---|---:|---:|---:|")
+    print(f"| | {' | '.join(STORES)} |\n|---|{'---:|' * len(STORES)}")
     for row, rounds in measure(options.rounds, options.seconds):
         print(f"| {row} | {' | '.join(cells(row, rounds))} |", flush=True)
     print(f"\nA bare echo over 127.0.0.1 takes {echo_us(options.seconds):.1f} µs.")
