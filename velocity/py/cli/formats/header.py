@@ -118,6 +118,6 @@ def column_names(cells: Sequence[object], line: int) -> Names:
                 "names, give them with --header, as in --header id,name,age"
             )
         if name and name in names[: number - 1]:
-            raise InputError(f"line {line}: two columns are named {name!r}")
+            raise InputError(f"line {line}: two columns are named {name!r}: rename one")
     numbered = {n: f"column {n}" for n, name in enumerate(names, 1) if not name}
     return Names([name or numbered[n] for n, name in enumerate(names, 1)], list(numbered.values()))
