@@ -219,7 +219,8 @@ def test_an_index_that_cannot_take_a_document_stops_no_node(cluster):
     logs.put("a", {"n": 1})
     converged(cluster, {"long": {"s": "x" * 2000}, "a": {"n": 1}})
     for db in cluster.nodes.values():
-        assert [index.name for index in db["logs"].indexes] == ["n_1"]
+        # A node builds its indexes again after it has stored the document.
+        until(lambda db=db: [index.name for index in db["logs"].indexes] == ["n_1"], 120)
         assert db["logs"].find_one({"s": "x" * 2000}).id == "long"
 
 
