@@ -8,5 +8,10 @@ bool room_came(vel_engine *e, int flags, uint64_t *seen, const vel_error *error)
     pthread_mutex_lock(&e->commit_lock);
     bool failed = e->compaction_delay && clock_monotonic_ns() < e->compaction_next;
     pthread_mutex_unlock(&e->commit_lock);
-    return !failed && background_wait_room(e, seen);
+    if (failed || !background_wait_room(e, seen)) return false;
+    /* The next try may find the log grown by the preparer, and then would leave the text. */
+    pthread_mutex_lock(&e->commit_lock);
+    e->log.full_text[0] = 0;
+    pthread_mutex_unlock(&e->commit_lock);
+    return true;
 }
