@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import http.client
 import json
 import multiprocessing
 import os
@@ -112,7 +113,7 @@ def serving(tmp_path, *command):
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30) as answer:
                 return json.load(answer)
-        except OSError:
+        except (OSError, http.client.HTTPException):  # a reloader may end it within an answer
             assert server.poll() is None, server.stdout.read().decode()
             return None
 
