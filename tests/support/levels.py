@@ -115,6 +115,7 @@ NEVER = {
     "test_filling_is_finished_when_opened_again": CORE,
     "test_a_request_means_the_same_on_collection_and_database": LOCAL,
     "test_disk_usage_is_what_the_files_take": DIRECTORY,
+    "test_compaction_leaves_alone_what_a_watch_has_still_to_read": "disk_usage has the files of a node, too",
     "test_a_batch_has_one_sequence_and_may_be_large": SEQUENCE,
     "test_each_verb": SEQUENCE,
     "test_numbers_of_schemas_searches_and_comparisons": SEQUENCE,
