@@ -169,17 +169,6 @@ def test_new_ids_seldom_read_the_runs(persistent):
     assert 0 < sum(path.endswith(".run") for path in reads) < 1000
 
 
-def test_runs_that_are_read_much_are_joined(persistent):
-    for count in (20_000, 100):
-        with small(persistent) as db:
-            jobs = db.create_collection("jobs", if_not_exists=True)
-            jobs.put_many((str(n), {}) for n in range(count))
-    assert len(list(persistent.path.glob("*.run"))) == 2
-    with small(persistent) as db:
-        assert all(str(n) in db["jobs"] for n in range(10_000))
-        eventually(lambda: len(list(persistent.path.glob("*.run"))) == 1)
-
-
 def test_a_journal_that_cannot_be_written_is_still_read(persistent):
     with small(persistent, flush_interval=0.005) as db:
         life = Life(db, 3)

@@ -174,6 +174,8 @@ def seed_runs(directory):
     leaves = page(0, b"\0\4ab", b"\1\3c", b"\2\2d") + page(0, b"\0\2m", b"\1\2n")
     root = page(1, b"\0\0" + struct.pack("<Iq", 1, 1), b"\0\2m" + struct.pack("<Iq", 2, 2))
     kept.add("run", "tree", b"\0\1a" + leaves + root)
+    for name, word in ("filter", b"\xff"), ("wrong-filter", b"\0"):
+        kept.add("run", name, b"\0\1a" + leaves + root + struct.pack("<HI", 4092, 0xFFFF) + word * 4088)
     kept.add("run", "no-child", b"\0\1a" + root.replace(b"m\2", b"m\7"))
     kept.add("run", "list", b"\1" + (directory / "RUNS").read_bytes()[:-8])
 

@@ -1,8 +1,8 @@
 /* run.c: the pages of a run, searched and walked; or the file RUNS.
  *
  * Input: u8 kind. An even one: u8 size and a key to seek; then up to PAGES_MAX pages, each as u16
- * size and the bytes behind its checksum, the root last. An odd one: RUNS without its checksum. The
- * target adds the checksums, and writes the file.
+ * size and the bytes behind its checksum, the root last but for those of a filter. An odd one:
+ * RUNS without its checksum. The target adds the checksums, and writes the file.
  */
 #include "runs/listing.h"
 #include "fuzz.h"
@@ -13,6 +13,7 @@
 #define STEPS_MAX 5000  /* pages may name one child again and again */
 
 static vel_directory folder;
+static run_pages kept;
 static char folder_path[] = "/tmp/fuzz-run-XXXXXX", file_path[sizeof folder_path + 8];
 
 static void remove_folder(void) {
@@ -48,12 +49,12 @@ static void read_listing(FILE *file, const uint8_t *data, size_t size) {
     buffer_free(&l.data);
 }
 
-/* Write the pages. The level of the last one gives the height. */
+/* Write the pages. The level of the last node gives the height. */
 static run_info write_pages(FILE *file, const uint8_t *at, const uint8_t *end) {
     run_info info = {.pages = 1, .root = 1, .height = 1};
     uint8_t page[RUN_PAGE_SIZE] = {0};
     fwrite(page, 1, sizeof page, file);
-    for (; end - at >= 2 && info.pages <= PAGES_MAX; info.root = info.pages++) {
+    for (; end - at >= 2 && info.pages <= PAGES_MAX; info.pages++) {
         size_t size = load_u16(at) % (RUN_PAGE_SIZE - 3);
         at += 2;
         if (size > (size_t)(end - at)) size = (size_t)(end - at);
@@ -61,9 +62,12 @@ static run_info write_pages(FILE *file, const uint8_t *at, const uint8_t *end) {
         memcpy(page + 4, at, size);
         at += size;
         store_u32(page, (uint32_t)xxh3_64(page + 4, RUN_PAGE_SIZE - 4, info.pages));
-        info.height = page[4] % RUN_HEIGHT_MAX + 1;
         fwrite(page, 1, sizeof page, file);
+        if (load_u32(page + 4) == RUN_FILTER_LEVEL) continue;
+        info.root = info.pages;
+        info.height = page[4] % RUN_HEIGHT_MAX + 1;
     }
+    if (info.pages == 1) info.pages++;  /* a list names no run without a root */
     fflush(file);
     return info;
 }
@@ -76,11 +80,17 @@ static void read_run(FILE *file, const uint8_t *data, size_t size, bool below) {
     vel_run run = {.info = write_pages(file, data + 1 + key_size, data + size), .fd = fileno(file)};
     run_cursor *c;
     CHECK(run_cursor_new(&run, &c) == VEL_OK);
-    vel_status status = run_seek(c, key, key_size, below, NULL);
+    c->kept = memset(&kept, 0, sizeof kept.names);
+    vel_status status = run_may_have(c, run_key_head(key), NULL);
+    if (status == VEL_NOT_FOUND || !status) status = run_seek(c, key, key_size, below, NULL);
     for (int step = 0; !status && step < STEPS_MAX; step++) {
         if ((status = run_next(c, NULL))) break;
         const run_node *leaf = c->nodes;
         CHECK(leaf->size <= RUN_KEY_MAX);
+        if (run_begins_leaf(c)) {
+            if ((status = run_pass_leaf(c, key, key_size, NULL)) == VEL_MISMATCH) status = VEL_OK;
+            continue;
+        }
         if (step % 3 != 2 || leaf->size == RUN_KEY_MAX) continue;
         memcpy(key, leaf->key, leaf->size);
         key[leaf->size] = data[0];

@@ -13,6 +13,7 @@ import velocity
 PAGE = 4096
 PAGES_MAX = 6
 HEIGHT_MAX = 12
+FILTER = b"\xff\xff\0\0"  # the level of its pages
 ID = 1000  # of the run
 
 
@@ -34,11 +35,12 @@ def write_run(directory, pages):
     """A run of these pages, and a list that names it alone."""
     if not pages:
         raise ValueError("it has no page")
-    header = sealed(struct.pack("<8sIIQQ", b"VELRUN01", 1, PAGE, ID, 0)).ljust(PAGE, b"\0")
+    header = sealed(struct.pack("<8sIIQQ", b"VELRUN01", 2, PAGE, ID, 0)).ljust(PAGE, b"\0")
     (directory / f"{ID:010x}.run").write_bytes(header + b"".join(pages))
     listed = (directory / "RUNS").read_bytes()
     space, segments = struct.unpack_from("<I8xI", listed, 48)
-    info = struct.pack("<QQQIII4x", ID, 0, 1, len(pages) + 1, len(pages), pages[-1][4] % HEIGHT_MAX + 1)
+    root = max((n for n, page in enumerate(pages, 1) if page[4:8] != FILTER), default=1)
+    info = struct.pack("<QQQIII4x", ID, 0, 1, len(pages) + 1, root, pages[root - 1][4] % HEIGHT_MAX + 1)
     counts = struct.pack("<QIIII", ID + 1, space, 1, 0, segments)
     (directory / "RUNS").write_bytes(sealed(listed[:40] + counts + info + listed[-8 - 40 * segments : -8]))
 

@@ -124,7 +124,7 @@ cdef extern from "base/radix.h":
         uint64_t key, value
     enum:
         STRING_SLACK
-    void radix_sort_strings(const uint8_t *, radix_item *, radix_item *, size_t)
+    void radix_sort_strings(const uint8_t *, radix_item *, radix_item *, size_t, size_t)
 
 epoch_init()
 
@@ -162,7 +162,7 @@ def sorted_strings(list strings not None):
             items[i].value = at
             places[at] = strings[i]
             at += 4 + len(strings[i])
-        radix_sort_strings(data, items, items + count, count)
+        radix_sort_strings(data, items, items + count, count, 0)
         return [places[items[i].value] for i in range(count)]
     finally:
         free(items)

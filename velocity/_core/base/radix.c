@@ -13,16 +13,23 @@ static void insert_numbers(radix_item *items, size_t count) {
     }
 }
 
-void radix_sort(radix_item *items, radix_item *spare, size_t count) {
-    if (count <= FEW) {
-        insert_numbers(items, count);
-        return;
-    }
+/* The bits in which keys differ. *sorted: they are in order. */
+static uint64_t differing(const radix_item *items, size_t count, bool *sorted) {
     uint64_t differ = 0;
-    for (size_t i = 1; i < count; i++) differ |= items[i].key ^ items[0].key;
+    bool falls = false;
+    for (size_t i = 1; i < count; i++) {
+        differ |= items[i].key ^ items[0].key;
+        falls |= items[i].key < items[i - 1].key;
+    }
+    *sorted = !falls;
+    return differ;
+}
+
+/* Sort by those bytes of the keys in which `bits` has one. */
+static void sort_by_bytes(radix_item *items, radix_item *spare, size_t count, uint64_t bits) {
     radix_item *from = items, *to = spare;
     for (int shift = 0; shift < 64; shift += 8) {
-        if (!(differ >> shift & 0xFF)) continue;
+        if (!(bits >> shift & 0xFF)) continue;
         size_t starts[256] = {0}, sum = 0;
         for (size_t i = 0; i < count; i++) starts[from[i].key >> shift & 0xFF]++;
         for (size_t byte = 0; byte < 256; byte++) {
@@ -38,6 +45,40 @@ void radix_sort(radix_item *items, radix_item *spare, size_t count) {
     if (from != items) memcpy(items, from, count * sizeof *items);
 }
 
+/* The highest bytes in which keys differ: as many as tell `count` random keys apart. Returns how
+ * many bits lie below them. */
+static int first_bytes(uint64_t differ, size_t count) {
+    int shift = 64;
+    for (size_t apart = 1; apart < 4 * count && shift && differ << (64 - shift); ) {
+        shift -= 8;
+        apart <<= __builtin_popcount(differ >> shift & 0xFF);
+    }
+    return shift;
+}
+
+/* The end of the items from `from` on whose keys are equal but for their lowest bits. */
+VEL_INLINE size_t group_end(const radix_item *items, size_t from, size_t count, int shift) {
+    size_t to = from + 1;
+    while (to < count && !((items[to].key ^ items[from].key) >> shift)) to++;
+    return to;
+}
+
+void radix_sort(radix_item *items, radix_item *spare, size_t count) {
+    bool sorted;
+    if (count <= FEW) {
+        insert_numbers(items, count);
+        return;
+    }
+    uint64_t differ = differing(items, count, &sorted);
+    if (sorted) return;
+    int shift = first_bytes(differ, count);
+    uint64_t first = differ >> shift << shift;
+    sort_by_bytes(items, spare, count, first);
+    for (size_t from = 0, to; from < count && first != differ; from = to)
+        if ((to = group_end(items, from, count, shift)) - from > 1)
+            radix_sort(items + from, spare, to - from);
+}
+
 /* --- strings --------------------------------------------------------------------------------- */
 
 /* The eight bytes from `depth` on, as a number; zeros behind the end. */
@@ -49,27 +90,8 @@ VEL_INLINE uint64_t string_head(const uint8_t *string, size_t depth) {
     return left >= 8 ? head : head & ~(UINT64_MAX >> 8 * left);
 }
 
-static void insert_strings(const uint8_t *strings, radix_item *items, size_t count) {
-    for (size_t i = 1; i < count; i++) {
-        radix_item item = items[i];
-        const uint8_t *string = radix_string(strings, item.value);
-        size_t at = i;
-        for (; at; at--) {
-            const uint8_t *before = radix_string(strings, items[at - 1].value);
-            if (bytes_order(before + 4, load_u32(before), string + 4, load_u32(string)) <= 0) break;
-            items[at] = items[at - 1];
-        }
-        items[at] = item;
-    }
-}
-
-/* All strings are equal up to `depth`, if zeros are put behind the shorter ones. */
-static void sort_from(const uint8_t *strings, radix_item *items, radix_item *spare, size_t count,
-                      size_t depth) {
-    if (count <= FEW) {
-        insert_strings(strings, items, count);
-        return;
-    }
+void radix_sort_strings(const uint8_t *strings, radix_item *items, radix_item *spare, size_t count,
+                        size_t depth) {
     bool ended = true;
     for (size_t i = 0; i < count; i++) {
         if (i + PREFETCH_DISTANCE < count)
@@ -85,13 +107,7 @@ static void sort_from(const uint8_t *strings, radix_item *items, radix_item *spa
         return;
     }
     radix_sort(items, spare, count);
-    for (size_t from = 0, to; from < count; from = to) {
-        for (to = from + 1; to < count && items[to].key == items[from].key;) to++;
-        if (to - from > 1) sort_from(strings, items + from, spare, to - from, depth + 8);
-    }
-}
-
-void radix_sort_strings(const uint8_t *strings, radix_item *items, radix_item *spare,
-                        size_t count) {
-    sort_from(strings, items, spare, count, 0);
+    for (size_t from = 0, to; from < count; from = to)
+        if ((to = group_end(items, from, count, 0)) - from > 1)
+            radix_sort_strings(strings, items + from, spare, to - from, depth + 8);
 }

@@ -10,7 +10,7 @@
 typedef struct { uint64_t key, value; } radix_item;
 
 /* Sort items by their keys. Items with equal keys keep their order. `spare` has room for as many
- * items. The time grows with the number of bytes in which the keys differ. */
+ * items. The time grows with the number of bytes that it takes to tell the keys apart. */
 void radix_sort(radix_item *items, radix_item *spare, size_t count);
 
 #define STRING_SLACK 8u  /* bytes that may be read behind the last string */
@@ -20,7 +20,9 @@ VEL_INLINE const uint8_t *radix_string(const uint8_t *strings, uint64_t place) {
     return (const uint8_t *)((uintptr_t)strings + place);
 }
 /* Sort strings as memcmp orders them; a prefix comes before longer strings. A value is the place of
- * a string in `strings`: a u32 size, then the bytes. Keys need not be set, and are overwritten. */
-void radix_sort_strings(const uint8_t *strings, radix_item *items, radix_item *spare, size_t count);
+ * a string in `strings`: a u32 size, then the bytes. The first `depth` bytes of all are equal, if
+ * zeros are put behind the shorter ones. Keys need not be set, and are overwritten. */
+void radix_sort_strings(const uint8_t *strings, radix_item *items, radix_item *spare, size_t count,
+                        size_t depth);
 
 #endif

@@ -268,6 +268,7 @@ static cached *turn_find(const vel_engine *e, turn *t) {
 static bool cache_leave(vel_engine *e, cache_queue *q, const turn *t, epoch_group *left) {
     vel_ref cold;
     if (slab_alloc(&e->slab, sizeof(uint64_t), &cold)) return false;
+    slab_prefetch(&e->slab, sizeof(uint64_t));
     uint64_t header = block_header(slab_at(&e->slab, t->ref));
     store_u64(slab_at(&e->slab, cold), (header & ~BLOCK_VISITED) | BLOCK_COLD);
     ghost_add(&e->cache, q, t->name);

@@ -4,12 +4,16 @@
 void map_begin(vel_engine *e, vel_collection *c) {
     engine_requires_lock(e);
     c->notes_map = spaces_note(e);
-    if (c->notes_map) c->map = e->spaces.next++;
+    if (c->notes_map) c->map = SPACE_OF_MAP | e->spaces.next++;
+}
+
+static sum_cursor *reader_of(const map_cursor *m) {
+    return spaces_reader(&m->e->spaces, m->c->map);
 }
 
 vel_status map_next(map_cursor *m) {
     engine_requires_lock(m->e);
-    const sum_cursor *in = &m->e->spaces.reader;
+    const sum_cursor *in = reader_of(m);
     vel_status status = spaces_next(m->e, m->c->map, m->error);
     m->tag = TABLE_TAGS;
     if (status) return status == VEL_END ? VEL_OK : status;
@@ -27,9 +31,15 @@ vel_status map_skip(map_cursor *m, uint64_t tag) {
     if (m->begun && m->tag >= tag) return VEL_OK;
     store_u64(key, __builtin_bswap64((uint64_t)m->c->map << 32 | tag));
     vel_status status = m->begun
-        ? sum_skip(&m->e->spaces.reader, key, sizeof key, m->error)
+        ? sum_skip(reader_of(m), key, sizeof key, m->error)
         : spaces_seek(m->e, m->c->map, key + JOURNAL_SPACE_SIZE, 4, m->error);
     m->begun = true;
+    return status ? status : map_next(m);
+}
+
+vel_status map_find(map_cursor *m, uint64_t tag) {
+    engine_requires_lock(m->e);
+    vel_status status = spaces_find(m->e, m->c->map, (uint32_t)tag, m->error);
     return status ? status : map_next(m);
 }
 
@@ -37,10 +47,10 @@ vel_status map_check(const map_cursor *m) {
     engine_requires_lock(m->e);
     const vel_log *log = &m->e->log;
     uint64_t address = m->place & BLOCK_LOCATION;
-    if (m->e->spaces.reader.sum == 1 && !(m->place & ~BLOCK_PLACE) && log->count &&
+    if (reader_of(m)->sum == 1 && !(m->place & ~BLOCK_PLACE) && log->count &&
         address > log->list[0]->first && address < log->next_address)
         return VEL_OK;
-    return vel_fail(m->error, VEL_E_CORRUPT, 0, NULL, 0, "runs contradict one another");
+    return runs_unsound(m->error);
 }
 
 vel_status map_list(sum_cursor *in, uint32_t space, vel_buffer *out, vel_error *error) {
@@ -78,7 +88,7 @@ void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64
 /* Those that come first of what the heap lacks, and all of the same time. */
 static vel_status bring_expiries(vel_engine *e, vel_error *error) {
     uint8_t first[8];
-    const sum_cursor *in = &e->spaces.reader;
+    const sum_cursor *in = spaces_reader(&e->spaces, e->spaces.expiries);
     int64_t last = e->expiry.horizon, next = INT64_MAX;
     size_t count = 0;
     store_time(first, last);

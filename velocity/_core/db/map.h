@@ -41,6 +41,8 @@ typedef struct {
  * one. VEL_OK, VEL_E_*. */
 vel_status map_skip(map_cursor *m, uint64_t tag);
 vel_status map_next(map_cursor *m);
+/* As map_skip for a new cursor that is only asked for the documents of this tag. */
+vel_status map_find(map_cursor *m, uint64_t tag);
 /* VEL_E_CORRUPT unless the document at hand can be there. Requires: its part is away. */
 vel_status map_check(const map_cursor *m);
 

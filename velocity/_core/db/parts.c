@@ -149,7 +149,7 @@ vel_status parts_bring_tags(vel_engine *e, vel_collection *c, const radix_item *
     arrivals a = {.map = {.e = e, .c = c, .error = error}};
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status; i++) {
-        status = map_skip(&a.map, tags[i].key);
+        status = count == 1 ? map_find(&a.map, tags->key) : map_skip(&a.map, tags[i].key);
         while (!status && a.map.tag == tags[i].key) status = read_document(&a);
     }
     return arrive(e, c, &a, status);

@@ -61,3 +61,10 @@ void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_p
         cache_remove(e, c, old->ref);
     collection_changed(c, hash);
 }
+
+void publish_prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    table_prefetch(&c->table, hash);
+    if (!e->options.bounded) return;
+    cache_prefetch(&e->cache, hash);
+    tag_filter_prefetch(c->filter, table_tag(hash));
+}

@@ -16,5 +16,7 @@ typedef struct { vel_ref ref; uint32_t size; int64_t expiry; } vel_published;
 void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old,
                  const vel_published *with);
 void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old);
+/* Prefetch what they read for a document. */
+void publish_prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash);
 
 #endif

@@ -9,7 +9,7 @@
 
 void spaces_begin(vel_spaces *s) {
     memset(s, 0, sizeof *s);
-    runs_begin(&s->runs);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_begin(&s->runs[family], family);
     s->next_run = 1;
     s->expiries = 1;
     s->next = 2;
@@ -22,9 +22,13 @@ void spaces_close(vel_spaces *s) {
     unwritten_free(s->sorted);
     s->sorted = NULL;
     for (uint32_t i = 0; i < TAKEN_MAX; i++) taken_journal_free(&s->taken[i]);
-    sum_close(&s->reader);
+    spaces_close_readers(s);
     free(s->pages);
-    runs_close(&s->runs);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_close(&s->runs[family]);
+}
+
+void spaces_close_readers(vel_spaces *s) {
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) sum_close(&s->readers[family]);
 }
 
 void taken_journal_free(taken_journal *t) {
@@ -96,33 +100,36 @@ void spaces_taken(vel_engine *e, uint32_t collection) {
     if (!e->options.bounded) background_wake_keeper(e);  /* it reads them into memory */
 }
 
-static vel_status open_runs(vel_spaces *s) {
-    sum_close(&s->reader);
+static vel_status open_runs(vel_spaces *s, vel_runs *runs, sum_cursor *in) {
+    sum_close(in);
     if (s->read && !s->pages) s->pages = calloc(1, sizeof *s->pages);  /* NULL: it does without */
-    vel_status status = sum_open(&s->reader, &s->runs, 0, RUNS_MAX);
-    if (status) sum_close(&s->reader);
-    for (uint32_t i = 0; i < s->reader.count; i++) s->reader.sources[i].run->kept = s->pages;
+    vel_status status = sum_open(in, runs, 0, RUNS_MAX);
+    if (status) sum_close(in);
+    for (uint32_t i = 0; i < in->count; i++) in->sources[i].run->kept = s->pages;
     return status;
 }
 
 static vel_status add_journal(vel_engine *e, vel_unwritten **sorted, const vel_journal *j,
-                              uint32_t space, vel_error *error) {
+                              uint32_t space, const uint64_t *head, vel_error *error) {
     if (j->lost) return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "changes found no memory");
-    return unwritten_add(sorted, j, space, &e->slab, &e->spaces.reader);
+    return unwritten_add(sorted, j, space, head, &e->slab, spaces_reader(&e->spaces, space));
 }
 
-/* Let the reader read a key space as it is now. */
-static vel_status open_reader(vel_engine *e, uint32_t space, vel_error *error) {
+/* Let the reader read a key space as it is now, or with `head` the keys that begin so. */
+static vel_status open_reader(vel_engine *e, uint32_t space, const uint64_t *head,
+                              vel_error *error) {
     engine_requires_lock(e);
     vel_spaces *s = &e->spaces;
-    bool same = s->reader.count && s->reader.changes == atomic_get_relaxed(&s->runs.changes);
-    vel_status status = same ? VEL_OK : open_runs(s);
-    if ((atomic_add_relaxed(&s->runs.seeks, 1) + 1) % RUNS_SEEKS == 0 && e->opened && s->read)
+    vel_runs *runs = &s->runs[space_family(space)];
+    sum_cursor *in = spaces_reader(s, space);
+    bool same = in->count && in->changes == atomic_get_relaxed(&runs->changes);
+    vel_status status = same ? VEL_OK : open_runs(s, runs, in);
+    if ((atomic_add_relaxed(&runs->seeks, 1) + 1) % RUNS_SEEKS == 0 && e->opened && s->read)
         background_wake_keeper(e);
-    s->reader.trees = 0;
+    in->trees = 0;
     for (uint32_t i = 0; i < TAKEN_MAX && !status; i++)
-        status = add_journal(e, &s->taken[i].sorted, &s->taken[i].journal, space, error);
-    if (!status && s->read) status = add_journal(e, &s->sorted, &s->journal, space, error);
+        status = add_journal(e, &s->taken[i].sorted, &s->taken[i].journal, space, head, error);
+    if (!status && s->read) status = add_journal(e, &s->sorted, &s->journal, space, head, error);
     return status;
 }
 
@@ -132,16 +139,23 @@ vel_status spaces_seek(vel_engine *e, uint32_t space, const uint8_t *key, uint32
     uint8_t whole[RUN_KEY_MAX];
     store_u32(whole, __builtin_bswap32(space));
     memcpy(whole + JOURNAL_SPACE_SIZE, key, size);
-    vel_status status = open_reader(e, space, error);
-    if (status) return status;
-    return sum_seek(&e->spaces.reader, whole, JOURNAL_SPACE_SIZE + size, NULL, error);
+    vel_status status = open_reader(e, space, NULL, error);
+    sum_cursor *in = spaces_reader(&e->spaces, space);
+    return status ? status : sum_seek(in, whole, JOURNAL_SPACE_SIZE + size, NULL, error);
+}
+
+vel_status spaces_find(vel_engine *e, uint32_t space, uint32_t tag, vel_error *error) {
+    engine_requires_lock(e);
+    uint64_t head = (uint64_t)space << 32 | tag;
+    vel_status status = open_reader(e, space, &head, error);
+    return status ? status : sum_find(spaces_reader(&e->spaces, space), head, error);
 }
 
 vel_status spaces_next(vel_engine *e, uint32_t space, vel_error *error) {
     engine_requires_lock(e);
-    sum_cursor *in = &e->spaces.reader;
+    sum_cursor *in = spaces_reader(&e->spaces, space);
     vel_status status = sum_next(in, error);
-    return status || load_u32(in->key) == __builtin_bswap32(space) ? status : VEL_END;
+    return status || run_key_space(in->key) == space ? status : VEL_END;
 }
 
 vel_status spaces_mend(vel_engine *e, vel_status status, vel_error *error) {
@@ -160,10 +174,10 @@ static vel_status bring(vel_engine *e, vel_btree *t, vel_latch *latch, const btr
     if (!error) error = &own;
     sum_part part = {.keys = {0}};
     engine_requires_lock(e);
-    vel_status status = open_reader(e, t->space, error);
+    vel_status status = open_reader(e, t->space, NULL, error);
     if (!status)
-        status = sum_read_part(&s->reader, t->space, gap, key, size, below, count, &part,
-                               error);
+        status = sum_read_part(spaces_reader(s, t->space), t->space, gap, key, size, below, count,
+                               &part, error);
     if (!status) {
         if (latch) latch_close(latch);
         status = btree_fill(t, gap, &part.part);

@@ -10,7 +10,7 @@
  * Then any part may leave memory at any time (shed.h), and a write need not bring in what it
  * changes. Without `read`, a part is brought in before it changes, and stays.
  *
- * Threads: commit_lock guards everything except `runs`, which has a lock of its own.
+ * Threads: commit_lock guards everything except `runs`, which have locks of their own.
  */
 #ifndef VEL_SPACES_H
 #define VEL_SPACES_H
@@ -37,10 +37,10 @@ typedef struct {
     bool read;                /* the reader adds `journal` to the runs */
     vel_unwritten *sorted;    /* owned: of `journal` */
     taken_journal taken[TAKEN_MAX];  /* it adds these, too; those that cannot be written stay */
-    vel_runs runs;
-    sum_cursor reader;        /* over all runs */
-    run_pages *pages;         /* owned: the reader's */
-    uint32_t next;            /* key space */
+    vel_runs runs[RUN_FAMILIES];
+    sum_cursor readers[RUN_FAMILIES];  /* over all runs of each */
+    run_pages *pages;         /* owned: the readers' */
+    uint32_t next;            /* key space, without SPACE_OF_MAP */
     uint32_t expiries;        /* key space of what expires, in all collections (db/map.h) */
     uint64_t first_run;       /* where the log was read instead: older ones are of no use */
     uint64_t next_run;        /* id; who writes runs */
@@ -67,6 +67,19 @@ typedef struct {
     bool wants_all;           /* the keeper was told that a tree with gaps is in use */
 } vel_spaces;
 
+/* The reader of a key space. */
+VEL_INLINE sum_cursor *spaces_reader(vel_spaces *s, uint32_t space) {
+    return &s->readers[space_family(space)];
+}
+/* The count of runs in the family that has most. Takes no lock. */
+VEL_INLINE uint32_t spaces_most_runs(const vel_spaces *s) {
+    uint32_t trees = atomic_get_relaxed(&s->runs[FAMILY_TREES].count);
+    uint32_t maps = atomic_get_relaxed(&s->runs[FAMILY_MAPS].count);
+    return trees > maps ? trees : maps;
+}
+/* Let the readers give up their runs. Requires: commit_lock. */
+void spaces_close_readers(vel_spaces *s);
+
 /* Give a new tree the key space that it has in the runs. `definition` is that of listed_tree.
  * Returns the tree's item of the list, or NULL if the tree must be built. Requires: commit_lock, or
  * the engine is being opened. */
@@ -77,12 +90,14 @@ bool spaces_wait(const struct vel_engine *e);
 /* Note that the indexes of a collection are made. Requires: commit_lock. */
 void spaces_taken(struct vel_engine *e, uint32_t collection);
 
-/* Put `reader` before the first key of a key space that is not less than this one. spaces_next then
- * goes to the next key of that space, or returns VEL_END. Both return VEL_OK or VEL_E_*. Require:
- * commit_lock throughout. */
+/* Put its reader before the first key of a key space that is not less than this one. spaces_next
+ * then goes to the next key of that space, or returns VEL_END. Both return VEL_OK or VEL_E_*.
+ * Require: commit_lock throughout. */
 vel_status spaces_seek(struct vel_engine *e, uint32_t space, const uint8_t *key, uint32_t size,
                        vel_error *error);
 vel_status spaces_next(struct vel_engine *e, uint32_t space, vel_error *error);
+/* As spaces_seek, for the keys of a map that begin with a tag, and no others (sum_find). */
+vel_status spaces_find(struct vel_engine *e, uint32_t space, uint32_t tag, vel_error *error);
 /* Call it with the status of a read of the runs. After damage it builds all trees anew and returns
  * VEL_BUSY: the caller begins again. Requires: commit_lock. */
 vel_status spaces_mend(struct vel_engine *e, vel_status status, vel_error *error);

@@ -1,27 +1,22 @@
 /* tag_filter.c: see tag_filter.h. */
 #include "db/tag_filter.h"
 
+#include "base/bloom.h"
 #include "db/map.h"
 
 #define SHARE 8u         /* of the cache's budget */
 #define WORD_TAGS 3u     /* when a filter is begun, if there is room; twice as many in the end */
 #define SLICE_TAGS 512u  /* take about as long to read as a lookup */
 
-static uint64_t bits_of(uint64_t tag) {
-    uint64_t mixed = tag * 0x9E3779B97F4A7C15u, bits = 0;
-    for (int i = 0; i < 4; i++, mixed <<= 6) bits |= (uint64_t)1 << (mixed >> 58);
-    return bits;
-}
-
 void tag_filter_add(tag_filter *f, uint64_t tag) {
-    *tag_filter_word(f, tag) |= bits_of(tag);
+    *tag_filter_word(f, tag) |= bloom_bits(tag);
     if (f->misses[tag % FILTER_MISSES] == tag + 1) f->misses[tag % FILTER_MISSES] = 0;
-    f->room--;
+    f->tags++;
 }
 
 bool tag_filter_denies(tag_filter *f, uint64_t tag) {
     if (!f) return false;
-    return (tag < f->known && (bits_of(tag) & ~*tag_filter_word(f, tag))) ||
+    return (tag < f->known && bloom_denies(*tag_filter_word(f, tag), tag)) ||
            f->misses[tag % FILTER_MISSES] == tag + 1;
 }
 
@@ -44,22 +39,28 @@ static uint64_t share_of(const vel_engine *e, const vel_collection *c, uint64_t 
 static void begin(vel_engine *e, vel_collection *c) {
     uint64_t all = 1, words = 1 + c->documents / WORD_TAGS;
     for (uint32_t i = 0; i < e->alive_count; i++) all += e->alive[i]->documents;
+    if (words > share_of(e, c, all)) words = share_of(e, c, all);
+    tag_filter *f = c->filter;
+    if (f && f->count >= words - words / 4 && f->tags - f->tags / 4 <= c->documents) {
+        f->tags_max = 2 * f->tags;  /* a new one would be hardly better */
+        return;
+    }
     for (uint32_t i = 0; i < e->alive_count; i++) {
         vel_collection *other = e->alive[i];
         if (other->filter && other->filter->count / 2 > share_of(e, other, all))
             tag_filter_free(e, other);
     }
     tag_filter_free(e, c);
-    if (words > share_of(e, c, all)) words = share_of(e, c, all);
     if (!(c->filter = calloc(1, bytes_for(words)))) return;
     (void)slab_charge(&e->slab, (int64_t)bytes_for(words));  /* this slab has no budget */
     c->filter->count = words;
-    c->filter->room = (int64_t)c->documents;
+    c->filter->tags = c->documents;
+    c->filter->tags_max = 2 * c->documents;
 }
 
 vel_status tag_filter_miss(vel_engine *e, vel_collection *c, uint64_t tag, vel_error *error) {
     engine_requires_lock(e);
-    if (!c->filter || c->filter->room < 0) begin(e, c);
+    if (!c->filter || c->filter->tags > c->filter->tags_max) begin(e, c);
     tag_filter *f = c->filter;
     if (!f) return VEL_OK;
     f->misses[tag % FILTER_MISSES] = (uint32_t)tag + 1;
@@ -67,7 +68,7 @@ vel_status tag_filter_miss(vel_engine *e, vel_collection *c, uint64_t tag, vel_e
     map_cursor m = {.e = e, .c = c, .error = error};
     vel_status status = map_skip(&m, f->known);
     for (uint32_t n = 0; !status && n < SLICE_TAGS && m.tag < TABLE_TAGS; n++) {
-        *tag_filter_word(f, m.tag) |= bits_of(m.tag);
+        *tag_filter_word(f, m.tag) |= bloom_bits(m.tag);
         status = map_next(&m);
     }
     if (!status) f->known = m.tag;

@@ -17,7 +17,7 @@
 
 typedef struct tag_filter {
     uint64_t known;           /* it has all tags below this one */
-    int64_t room;             /* for further tags */
+    uint64_t tags, tags_max;  /* that it has or will get; with more it may be begun anew */
     uint64_t count;           /* of words */
     uint32_t misses[FILTER_MISSES];  /* 1 + a tag that was looked for in vain */
     uint64_t words[];

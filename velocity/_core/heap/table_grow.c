@@ -217,10 +217,10 @@ static vel_status leaf_make_room(vel_table *t, const uint32_t *tags, size_t coun
 static size_t tags_part(uint32_t *tags, size_t count, uint32_t bit) {
     size_t clear = 0;
     for (size_t i = 0; i < count; i++) {
-        if (tags[i] & bit) continue;
         uint32_t tag = tags[i];
         tags[i] = tags[clear];
-        tags[clear++] = tag;
+        tags[clear] = tag;
+        clear += !(tag & bit);  /* no branch: it would be guessed wrongly half of the time */
     }
     return clear;
 }

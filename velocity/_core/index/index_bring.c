@@ -16,7 +16,7 @@ vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_
 vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor *at, bool nonblock,
                                vel_error *error) {
     engine_requires_lock(e);
-    const sum_cursor *in = &e->spaces.reader;
+    const sum_cursor *in = spaces_reader(&e->spaces, ix->tree.space);
     bool large = engine_sheds(e) && ix->tree.count * ENTRY_BYTES > e->cache.budget / SHED_SHARE;
     if (large && e->spaces.read && !nonblock) {
         vel_status status = spaces_seek(e, ix->tree.space, at->from, at->from_size, error);

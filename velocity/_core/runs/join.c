@@ -1,11 +1,15 @@
 /* join.c: the list of runs, and joining some of them. See sum.h. */
-#include "log/fileio.h"
 #include "runs/sum.h"
 
-#define JOINED_MIN 4u        /* fewer are left for later */
+#define SOON_MIN 4u          /* fewer runs are left for later */
+#define SOON_PAGES_MAX 512u  /* more pages of trees are joined late, */
+#define SOON_RUNS (RUNS_MAX / 3)  /* unless more runs than this wait */
+#define LATE_MIN 8u
 #define KEYS_WENT_MIN 4096u  /* fewer keys are left for later, too, whatever they are */
 #define PAGE_READS 8u        /* take as long as joining one page */
 #define KEYS_BETWEEN 4096u   /* keys written between two questions whether to go on */
+/* After so many keys of one run its leaves are copied. The page before the first is not filled. */
+#define KEYS_IN_A_ROW 512u
 
 void runs_add(vel_runs *r, vel_run *run, uint32_t older) {
     pthread_mutex_lock(&r->lock);
@@ -13,26 +17,20 @@ void runs_add(vel_runs *r, vel_run *run, uint32_t older) {
     if (older > r->count) older = r->count;
     memmove(r->at + older + 1, r->at + older, (r->count - older) * sizeof *r->at);
     r->at[older] = run;
-    atomic_set_relaxed(&r->seeks, 0);
     atomic_set_relaxed(&r->count, r->count + 1);
     atomic_add_relaxed(&r->changes, 1);
     pthread_mutex_unlock(&r->lock);
 }
 
-static void discard(const vel_directory *in, vel_run *run) {
-    file_discard(in, run->path);
-    run_release(run);
-}
-
 /* Requires: the list's lock. */
 static void set_aside(vel_runs *r, const vel_directory *in, vel_run *run) {
     if (r->gone_count < RUNS_MAX) r->gone[r->gone_count++] = run;
-    else discard(in, run);  /* RUNS no longer counts then, which costs the next opening time */
+    else run_discard(in, run);  /* RUNS no longer counts then, which costs the next opening time */
 }
 
 void runs_sweep(vel_runs *r, const vel_directory *in) {
     pthread_mutex_lock(&r->lock);
-    while (r->gone_count) discard(in, r->gone[--r->gone_count]);
+    while (r->gone_count) run_discard(in, r->gone[--r->gone_count]);
     pthread_mutex_unlock(&r->lock);
 }
 
@@ -64,71 +62,111 @@ static bool replace(vel_runs *r, const vel_directory *in, const runs_choice *x, 
     return there;
 }
 
-/* A seek reads a page of each run. Returns the first of the newest runs whose join costs less than
- * the seeks since the last new run would have saved; r->count: there are none. */
+/* --- choosing ---------------------------------------------------------------------------------
+ * These functions return the first of the newest runs that are worth a join, or r->count. */
+
+/* A seek reads a page of each run: join those for which seeks have read more than a join takes. */
 static uint32_t first_sought(const vel_runs *r, uint32_t busy, uint64_t pages_max) {
-    uint64_t seeks = atomic_get_relaxed(&r->seeks), pages = 0;
+    uint64_t pages = 0, reads = 0, most = 0;
     uint32_t first = r->count;
-    for (uint32_t i = r->count; seeks >= RUNS_SEEKS && i-- > busy;) {
-        pages += r->at[i]->info.pages;
-        if (pages <= pages_max && pages * PAGE_READS <= seeks * (r->count - 1 - i)) first = i;
+    for (uint32_t i = r->count; i-- > busy && (pages += r->at[i]->info.pages) <= pages_max;) {
+        uint64_t its = atomic_get_relaxed(&r->at[i]->seeks);
+        reads += its;
+        if (its > most) most = its;  /* one run would have had as many */
+        if (reads - most >= RUNS_SEEKS && reads - most >= pages * PAGE_READS) first = i;
     }
     return first;
+}
+
+/* Up to the first that is much larger than all behind it together, or with `all` any. */
+static uint32_t first_soon(const vel_runs *r, uint32_t busy, uint64_t pages_max, bool all) {
+    uint32_t first = r->count;
+    for (uint64_t pages = 0; first > busy; first--) {
+        uint64_t its = r->at[first - 1]->info.pages;
+        if ((pages && its > 2 * pages && !all) || (pages += its) > pages_max) break;
+    }
+    return r->count - first >= SOON_MIN || (all && !first) ? first : r->count;
+}
+
+/* Those that are of about one size. */
+static uint32_t first_late(const vel_runs *r, uint32_t busy, uint64_t pages_max) {
+    uint32_t first = r->count;
+    for (uint64_t pages = 0, most = 0; first > busy; first--) {
+        uint64_t its = r->at[first - 1]->info.pages;
+        bool larger = pages && its > pages / 2 && its > most + most / 2;
+        if (larger || (pages += its) > pages_max) break;
+        if (its > most) most = its;
+    }
+    return r->count - first >= LATE_MIN ? first : r->count;
 }
 
 bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max,
                  runs_choice *out) {
     pthread_mutex_lock(&r->lock);
-    uint32_t first = r->count;
-    uint64_t pages = 0, keys = 0;
+    uint64_t keys = 0;
     for (uint32_t i = 0; i < r->count; i++) keys += r->at[i]->info.entries;
     bool most_went = !busy && r->count > 1 && keys / 2 > living && keys > KEYS_WENT_MIN;
-    /* Up to the first that is much larger than all behind it. */
-    while (first > busy && (first == r->count || r->at[first - 1]->info.pages <= 2 * pages ||
-                            most_went || r->count > RUNS_MAX / 2) &&
-           pages + r->at[first - 1]->info.pages <= pages_max)
-        pages += r->at[--first]->info.pages;
-    bool pays = r->count - first >= JOINED_MIN || (most_went && !first);
-    if (!pays) first = first_sought(r, busy, pages_max);
-    *out = (runs_choice){first, r->count, first < r->count ? r->at[first]->info.id : 0, !pays};
+    bool soon = most_went || r->family == FAMILY_MAPS || r->count - busy > SOON_RUNS ||
+                pages_max < SOON_PAGES_MAX;
+    uint32_t first = first_soon(r, busy, soon ? pages_max : SOON_PAGES_MAX,
+                                most_went || r->count > RUNS_MAX / 2);
+    if (first == r->count) first = first_late(r, busy, pages_max);
+    bool sought = first == r->count;
+    if (sought) first = first_sought(r, busy, pages_max);
+    *out = (runs_choice){first, r->count, first < r->count ? r->at[first]->info.id : 0, sought};
     pthread_mutex_unlock(&r->lock);
     return out->from < out->to;
 }
 
+void runs_forget_seeks(vel_runs *r) {
+    pthread_mutex_lock(&r->lock);
+    for (uint32_t i = 0; i < r->count; i++) atomic_set_relaxed(&r->at[i]->seeks, 0);
+    pthread_mutex_unlock(&r->lock);
+}
+
+/* --- joining --------------------------------------------------------------------------------- */
+
 static vel_status join(sum_cursor *c, bool oldest, const runs_asks *asks, run_writer *w,
                        vel_error *error) {
-    uint32_t space = 0;
+    uint32_t space = 0, source = 0, in_a_row = 0, unasked = 0;
     bool there = false;
     vel_status status = sum_seek(c, NULL, 0, NULL, error);
-    for (uint64_t n = 1; !status && !(status = sum_next(c, error)); n++) {
-        uint32_t now = __builtin_bswap32(load_u32(c->key));
-        if (now != space) there = asks->is_there(asks->context, now);
-        space = now;
-        if (n % KEYS_BETWEEN == 0 && !asks->goes_on(asks->context)) return VEL_E_CLOSED;
+    while (!status) {
+        if (vel_unlikely(++unasked > KEYS_BETWEEN)) {
+            if (!asks->goes_on(asks->context)) return VEL_E_CLOSED;
+            unasked = 0;
+        }
+        in_a_row = (in_a_row + 1) * (sum_ahead(c) == source);
+        source = sum_ahead(c);
+        if (vel_unlikely(in_a_row > KEYS_IN_A_ROW) && there &&
+            (status = sum_copy_leaf(c, oldest, w, error)) != VEL_MISMATCH) {
+            unasked += KEYS_BETWEEN / 32;
+            continue;
+        }
+        if ((status = sum_next(c, error))) break;
+        if (vel_unlikely(run_key_space(c->key) != space))
+            there = asks->is_there(asks->context, space = run_key_space(c->key));
         if (!there) continue;
-        if (c->sum > 1 || c->sum < (oldest ? 1 : -1))
-            return vel_fail(error, VEL_E_CORRUPT, 0, w->run->path, 0,
-                            "runs contradict one another");
+        if (c->sum > 1 || c->sum < (oldest ? 1 : -1)) return runs_unsound(error);
         status = run_write(w, c->key, c->size, c->sum > 0, error);
     }
     return status == VEL_END ? VEL_OK : status;
 }
 
-vel_status runs_join(vel_runs *r, const vel_directory *in, const runs_choice *x, uint64_t id,
-                     uint64_t salt, const runs_asks *asks, vel_error *error) {
-    sum_cursor c = {0};
-    vel_run *run = NULL;
-    run_writer *w = calloc(1, sizeof *w);
-    if (!w) return VEL_E_NOMEM;
+vel_status runs_join(vel_runs *r, const vel_directory *in, const runs_choice *x,
+                     const run_info *info, const runs_asks *asks, vel_error *error) {
+    sum_cursor c;
+    vel_run *run;
+    run_writer *w = NULL;
     vel_status status = sum_open(&c, r, x->from, x->to);
     if (!status && (!c.count || c.sources->run->run->info.id != x->first))
         status = VEL_E_CLOSED;
-    if (!status) status = run_write_begin(w, in, id, salt, error);
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < c.count; i++) keys += c.sources[i].run->run->info.entries;
+    if (!status) status = run_write_begin(in, info, keys, &w);
     if (!status) status = join(&c, !x->from, asks, w, error);
-    if (!status) status = run_write_end(w, &run, error);
-    if (status) run_write_drop(w);
+    status = run_write_end(w, status, &run, error);
     sum_close(&c);
-    free(w);
-    if (!status && !replace(r, in, x, run) && run) discard(in, run);
+    if (!status && !replace(r, in, x, run) && run) run_discard(in, run);
     return status;
 }

@@ -47,12 +47,20 @@ static bool items_fit(const runs_listing *l) {
     for (uint32_t i = 0; i < l->run_count; i++) {
         const run_info *r = &l->runs[i];
         if (r->id >= l->next_run || r->root >= r->pages || !r->root || !r->height ||
-            r->height > RUN_HEIGHT_MAX)
+            r->height > RUN_HEIGHT_MAX || r->family >= RUN_FAMILIES)
             return false;
     }
-    for (uint32_t i = 0; i < l->tree_count; i++)
-        if (l->trees[i].space >= l->next_space || !l->trees[i].space) return false;
-    return true;
+    for (uint32_t i = 0; i < l->tree_count; i++) {
+        uint32_t space = l->trees[i].space ^ (l->trees[i].definition == LISTED_MAP) * SPACE_OF_MAP;
+        if (space >= l->next_space || !space) return false;
+    }
+    return l->next_space < SPACE_OF_MAP;
+}
+
+uint32_t listing_most_runs(const runs_listing *l) {
+    uint32_t maps = 0;
+    for (uint32_t i = 0; i < l->run_count; i++) maps += l->runs[i].family == FAMILY_MAPS;
+    return maps > l->run_count - maps ? maps : l->run_count - maps;
 }
 
 vel_status listing_load(const vel_directory *in, runs_listing *out, vel_error *error) {

@@ -5,15 +5,15 @@
  * as long as the segments up to that place are the same ones. Nobody needs the runs or their list
  * to get the data back: the log has all of it.
  *
- *     0   8  magic "VELRUNS1"     8   4  format version (2)     12  4  version of the keys' format
+ *     0   8  magic "VELRUNS1"     8   4  format version (3)     12  4  version of the keys' format
  *     16  8  listing_hash of the segments up to that place
  *     24  8  id of the last of them    32  8  bytes of it that the runs know
  *     40  8  next run id: every listed one is lower
- *     48  4  next key space, likewise
+ *     48  4  next key space, likewise; SPACE_OF_MAP does not count
  *     52  4  count of runs     56  4  count of trees     60  4  count of segments
- *     64     run_info of each run, the oldest first; listed_tree of each tree, by rising
- *            collection; listed_segment of each segment up to the place; XXH3-64 of everything
- *            before, seed 0
+ *     64     run_info of each run, in each family the oldest first; listed_tree of each tree, by
+ *            rising collection; listed_segment of each segment up to the place; XXH3-64 of
+ *            everything before, seed 0
  *
  * Thread-safe: the functions only touch their arguments.
  */
@@ -23,7 +23,7 @@
 #include "base/xxh3.h"
 #include "runs/run.h"
 
-#define LISTING_FORMAT 2
+#define LISTING_FORMAT 3
 
 /* Instead of an index's definition: */
 #define LISTED_IDS 0          /* the ordered ids */
@@ -70,6 +70,8 @@ typedef struct {
 /* VEL_OK; VEL_NOT_FOUND, also for one of an older version; VEL_E_CORRUPT: it is damaged; VEL_E_IO,
  * VEL_E_NOMEM. The caller frees out->data by buffer_free, also after a failure. */
 vel_status listing_load(const vel_directory *in, runs_listing *out, vel_error *error);
+/* The count of runs in the family that has most. */
+uint32_t listing_most_runs(const runs_listing *l);
 /* Replace the file, unless it has the same contents already. The runs must be synced before. */
 vel_status listing_store(const vel_directory *in, const runs_listing *l, vel_error *error);
 void listing_remove(const vel_directory *in);

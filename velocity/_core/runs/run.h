@@ -5,12 +5,16 @@
  * big-endian (journal.h). The sum over all runs is what the trees hold. Opposite signs cancel, so
  * the order of the runs does not matter (sum.h).
  *
+ * There are two families of runs, and the highest bit of a tree's number says which has the tree.
+ * Each read of a document on disk asks all runs with maps, so these are joined soon. The other
+ * trees have most of the keys, and are read a part at a time, so their runs are joined late.
+ *
  * File NNNNNNNNNN.run (ten hex digits, the run's id), pages of RUN_PAGE_SIZE bytes. The first is
  * the header:
- *     0   8  magic "VELRUN01"     8   4  format version (1)     12  4  size of a page
- * 16  8  id                   24  8  salt                   32  8  XXH3-64 of bytes 0..32, seed 0
- *     40  .. zeros
- * All others are nodes of a B+ tree, written from the left to the right:
+ *     0   8  magic "VELRUN01"     8   4  format version (2)     12  4  size of a page
+ *     16  8  id                   24  8  salt
+ *     32  8  XXH3-64 of bytes 0..32, seed 0                 40  .. zeros
+ * Nodes of a B+ tree follow, written from the left to the right, the root last:
  *     0   4  low 32 bits of the XXH3-64 of bytes 4..4096, seeded with salt + number of the page
  *     4   2  level, 0: a leaf     6   2  zero
  *     8   4  count of entries     12  4  bytes in use, this header included
@@ -22,6 +26,8 @@
  *   if the key went; these bytes; in an inner node then u32 number of the child, and i64 sum of the
  *   signs below it. An inner node's key is greater than all keys left of the child, and not greater
  *   than those in it; the first may be empty. A varint has one byte up to 127, or two.
+ * Behind the root a run of maps may have a Bloom filter of the first RUN_HEAD bytes of its keys:
+ *     0   4  checksum, as above     4   4  RUN_FILTER_LEVEL     8  RUN_FILTER_WORDS words of 8
  *
  * Pages are read by pread and never mapped. So a disk that fails gives an error and not a signal.
  *
@@ -33,7 +39,7 @@
 #include "heap/btree.h"
 #include "log/directory.h"
 
-#define RUN_FORMAT 1
+#define RUN_FORMAT 2
 #define RUN_PAGE_SIZE 4096u
 #define RUN_PAGE_HEAD 16u
 #define RUN_RESTARTS 7u
@@ -43,6 +49,21 @@
 #define RUN_HEIGHT_MAX 12u
 #define RUN_SLACK 16u  /* bytes behind a key that may be read and written: keys go by words */
 #define RUN_KEY_ROOM (RUN_KEY_MAX + RUN_SLACK)
+#define RUN_HEAD 8u    /* bytes: the key space and the tag of a map's key */
+#define RUN_FILTER_LEVEL 0xFFFFu
+#define RUN_FILTER_WORDS (RUN_PAGE_SIZE / 8 - 1)
+
+enum { FAMILY_TREES, FAMILY_MAPS, RUN_FAMILIES };
+#define SPACE_OF_MAP (1u << 31)
+VEL_INLINE uint32_t space_family(uint32_t space) { return space / SPACE_OF_MAP; }
+VEL_INLINE uint32_t run_key_space(const uint8_t *key) { return __builtin_bswap32(load_u32(key)); }
+
+VEL_INLINE uint64_t run_key_head(const uint8_t *key) { return __builtin_bswap64(load_u64(key)); }
+/* The word of a filter that has a head. Tags have 30 bits; their words are in their order. */
+VEL_INLINE uint64_t run_filter_word(uint64_t head, uint32_t pages) {
+    uint32_t place = ((uint32_t)head << 2) + (uint32_t)(head >> 32) * 0x9E3779B1u;
+    return (uint64_t)place * pages * RUN_FILTER_WORDS >> 32;
+}
 
 /* The size of the common beginning of two keys. Both have RUN_SLACK. */
 VEL_INLINE uint32_t run_keys_share(const uint8_t *a, uint32_t a_size, const uint8_t *b,
@@ -72,7 +93,7 @@ typedef struct {
     uint64_t id, salt;
     uint64_t entries;
     uint32_t pages;       /* with the header */
-    uint32_t root, height, _pad;
+    uint32_t root, height, family;
 } run_info;
 
 typedef struct {
@@ -80,6 +101,7 @@ typedef struct {
     int fd;
     bool synced;
     uint32_t holds;       /* atomic: run_hold, run_release */
+    uint64_t seeks;       /* atomic: of cursors over several runs (sum.h) */
     char path[VEL_PATH_MAX];
 } vel_run;
 
@@ -93,11 +115,70 @@ void run_release(vel_run *r);
 /* Sync the file. Its name in the directory is not synced. */
 vel_status run_sync(vel_run *r, vel_error *error);
 
+/* --- run_read.c ------------------------------------------------------------------------------ */
+
+/* A node that a cursor is in, and the cursor's place in it. */
+typedef struct {
+    uint32_t number;          /* of the page; 0: none was read */
+    uint32_t at, left;        /* the next entry, and how many are still to come */
+    bool again;               /* the entry at hand is yet to be given */
+    bool went;                /* the entry: its sign, */
+    uint32_t child;           /* in inner nodes its child */
+    int64_t sum;
+    uint32_t size, shared;    /* of its key; bytes that the page takes of the key before */
+    uint8_t key[RUN_KEY_ROOM];
+    uint8_t bytes[RUN_PAGE_SIZE + RUN_SLACK];
+} run_node;
+
+/* Inner pages and pages of filters that were read and checked, so that a seek reads one page of a
+ * run at most. Zeroed: none. */
+#define RUN_PAGES_KEPT 1024u
+typedef struct {
+    uint64_t seed;            /* of its checksum, which tells pages of all runs apart */
+    uint32_t level;           /* 0: no page is there */
+} run_page_name;
+typedef struct {
+    run_page_name names[RUN_PAGES_KEPT];
+    uint8_t bytes[RUN_PAGES_KEPT][RUN_PAGE_SIZE];
+} run_pages;
+
+typedef struct {
+    vel_run *run;
+    run_pages *kept;          /* the caller's; NULL: none */
+    int64_t before;           /* after run_seek: the sum of the signs of all keys before */
+    uint32_t low_size;        /* after run_seek: no key of the leaf is less than `low` */
+    uint8_t low[RUN_KEY_ROOM];
+    run_node nodes[];         /* by level */
+} run_cursor;
+
+/* Make a cursor. The run must stay held. The caller frees the cursor by free. VEL_OK or
+ * VEL_E_NOMEM. */
+vel_status run_cursor_new(vel_run *r, run_cursor **out);
+/* Go before the first key that is not less than this one. With `below` go to the leaf where the
+ * greatest key less than this one belongs. The key has RUN_SLACK. VEL_OK, VEL_E_CORRUPT,
+ * VEL_E_IO. */
+vel_status run_seek(run_cursor *c, const uint8_t *key, uint32_t size, bool below, vel_error *error);
+/* VEL_NOT_FOUND if the run surely has no key that begins with this head, else as run_seek. The
+ * cursor stays where it is. Without `kept` it does not ask the filter. */
+vel_status run_may_have(run_cursor *c, uint64_t head, vel_error *error);
+/* As run_seek for a key after the one at hand, without `below`. It is quicker if that is near. */
+vel_status run_skip(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error);
+/* Go to the next key. c->nodes[0] then has it. VEL_OK, VEL_END, or an error as above. */
+vel_status run_next(run_cursor *c, vel_error *error);
+/* Whether the key at hand is the first of a leaf that is well filled. */
+bool run_begins_leaf(const run_cursor *c);
+/* From there go to the leaf's last key, if that is less than this one; c->before then is the sum of
+ * the leaf's signs. Else stay, and return VEL_MISMATCH. VEL_OK, VEL_E_CORRUPT. */
+vel_status run_pass_leaf(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error);
+/* Read all keys of a run, and ask its filter for each. VEL_OK, VEL_E_*. */
+vel_status run_verify(vel_run *r, vel_error *error);
+
 /* --- run_write.c ----------------------------------------------------------------------------- */
 
 typedef struct {
     uint8_t *page;            /* being filled; NULL: none was begun */
     uint32_t used, count, restarts;
+    uint32_t plain;           /* an entry that ends before it needs no restart and no new page */
     uint64_t pages;           /* written on this level */
     int64_t sum;              /* of the signs in the page and below */
     uint8_t restart[RUN_RESTARTS][RUN_RESTART_SIZE];
@@ -110,63 +191,35 @@ typedef struct {
     const vel_directory *in;
     vel_buffer pages;         /* not written yet */
     uint64_t written;         /* bytes */
+    vel_buffer filter;        /* words */
+    uint32_t filter_pages;    /* 0: the run gets none */
     run_level levels[RUN_HEIGHT_MAX];
 } run_writer;
 
-/* Begin a run. After any failure of these functions call run_write_drop. */
-vel_status run_write_begin(run_writer *w, const vel_directory *in, uint64_t id, uint64_t salt,
-                           vel_error *error);
+/* Begin a run with the id, salt and family of `info`, for so many keys at most. The caller calls
+ * run_write_end. VEL_OK or VEL_E_NOMEM. */
+vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64_t keys,
+                           run_writer **out);
 /* Add a key. It must be greater than the key before, and have RUN_SLACK. */
 vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool comes,
                      vel_error *error);
-/* Add the net changes of a journal that is not empty. It is defined in run_journal.c. */
-vel_status run_write_journal(run_writer *w, const vel_journal *j, vel_error *error);
-/* End the run, without syncing it. The caller gets one hold on *out. If no key was added, *out is
+/* The same for all keys of the leaf that run_pass_leaf has passed. `first` is its first key.
+ * Requires: the run gets no filter. */
+vel_status run_write_leaf(run_writer *w, const run_cursor *from, const uint8_t *first,
+                          uint32_t first_size, vel_error *error);
+/* End the run, without syncing it, and free the writer, which may be NULL. `status` is that of the
+ * calls before. The caller gets one hold on *out. After a failure, or if no key was added, *out is
  * NULL and there is no file. */
-vel_status run_write_end(run_writer *w, vel_run **out, vel_error *error);
-void run_write_drop(run_writer *w);
+vel_status run_write_end(run_writer *w, vel_status status, vel_run **out, vel_error *error);
+/* Remove the file of a run, and give up a hold. */
+void run_discard(const vel_directory *in, vel_run *r);
 
-/* --- run_read.c ------------------------------------------------------------------------------ */
+/* --- run_journal.c --------------------------------------------------------------------------- */
 
-/* A node that a cursor is in, and the cursor's place in it. */
-typedef struct {
-    uint32_t number;          /* of the page; 0: none was read */
-    uint32_t at, left;        /* the next entry, and how many are still to come */
-    bool again;               /* the entry at hand is yet to be given */
-    bool went;                /* the entry: its sign, */
-    uint32_t child;           /* in inner nodes its child */
-    int64_t sum;
-    uint32_t size;
-    uint8_t key[RUN_KEY_ROOM];
-    uint8_t bytes[RUN_PAGE_SIZE + RUN_SLACK];
-} run_node;
-
-/* Inner pages that were read and checked, so that a seek reads one page of a run. Zeroed: none. */
-#define RUN_PAGES_KEPT 512u
-typedef struct {
-    uint64_t seeds[RUN_PAGES_KEPT];  /* of their checksums, which tell pages of all runs apart */
-    uint8_t bytes[RUN_PAGES_KEPT][RUN_PAGE_SIZE];
-} run_pages;
-
-typedef struct {
-    const vel_run *run;
-    run_pages *kept;          /* the caller's; NULL: none */
-    int64_t before;           /* after run_seek: the sum of the signs of all keys before */
-    uint32_t low_size;        /* after run_seek: no key of the leaf is less than `low` */
-    uint8_t low[RUN_KEY_ROOM];
-    run_node nodes[];         /* by level */
-} run_cursor;
-
-/* Make a cursor. The run must stay held. The caller frees the cursor by free. VEL_OK or
- * VEL_E_NOMEM. */
-vel_status run_cursor_new(const vel_run *r, run_cursor **out);
-/* Go before the first key that is not less than this one. With `below` go to the leaf where the
- * greatest key less than this one belongs. The key has RUN_SLACK. VEL_OK, VEL_E_CORRUPT,
- * VEL_E_IO. */
-vel_status run_seek(run_cursor *c, const uint8_t *key, uint32_t size, bool below, vel_error *error);
-/* The same for a key after the one at hand, without `below`. It costs less where that is near. */
-vel_status run_skip(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error);
-/* Go to the next key. c->nodes[0] then has it. VEL_OK, VEL_END, or an error as above. */
-vel_status run_next(run_cursor *c, vel_error *error);
+/* Write the net changes of a journal that is not empty: a run for each family, as run_write_begin
+ * and run_write_end do. After a failure there is none. */
+vel_status runs_of_journal(const vel_journal *j, const vel_directory *in,
+                           const run_info infos[RUN_FAMILIES], vel_run *out[RUN_FAMILIES],
+                           vel_error *error);
 
 #endif

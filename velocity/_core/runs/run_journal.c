@@ -3,7 +3,8 @@
 #include "base/xxh3.h"
 #include "runs/run.h"
 
-#define STRINGS_AHEAD 8u    /* are being fetched while one is written */
+#define STRINGS_AHEAD 16u   /* are being fetched while one is written */
+#define GATHER_AHEAD 512u   /* bytes, likewise */
 #define RECENT_MAX 65536u   /* keys that came, which are looked for when one goes */
 #define TRIED 32768u        /* entries, after which it is known whether that pays */
 
@@ -14,11 +15,17 @@ VEL_INLINE bool are_equal(const uint8_t *a, const uint8_t *b) {
     return load_u32(b) == size && run_keys_share(a + 4, size, b + 4, size) == size;
 }
 
-/* An item for each entry, with the address of its string. */
+/* An item for each entry: its key space, and the address of its string. With the family in the
+ * lowest bit, a few key spaces differ in one byte. */
 static void gather(const vel_journal *j, radix_item *item) {
-    for (const journal_piece *piece = j->first; piece; piece = piece->next)
-        for (uint32_t at = 0; at < piece->used; at += 5 + load_u32(piece->bytes + at + 1))
-            *item++ = (radix_item){0, (uintptr_t)(piece->bytes + at + 1)};
+    for (const journal_piece *piece = j->first; piece; piece = piece->next) {
+        for (uint32_t at = 0; at < piece->used; at += 5 + load_u32(piece->bytes + at + 1)) {
+            uint32_t space = run_key_space(piece->bytes + at + 5);
+            __builtin_prefetch(piece->bytes + at + GATHER_AHEAD);
+            *item++ =
+                (radix_item){space << 1 | space_family(space), (uintptr_t)(piece->bytes + at + 1)};
+        }
+    }
 }
 
 /* Take out keys that came and went soon after, as most do in a queue: that costs a fraction of
@@ -53,8 +60,11 @@ static vel_status write_sums(run_writer *w, const radix_item *items, size_t coun
         uint32_t size = load_u32(string);
         int sum = string[-1] ? 1 : -1;
         for (next = i + 1; next < count; next++) {
-            if (next + STRINGS_AHEAD < count)
-                __builtin_prefetch(radix_string(NULL, items[next + STRINGS_AHEAD].value));
+            if (next + STRINGS_AHEAD < count) {
+                const uint8_t *later = radix_string(NULL, items[next + STRINGS_AHEAD].value);
+                __builtin_prefetch(later - 1);
+                __builtin_prefetch(later + 2 * RUN_SLACK);
+            }
             const uint8_t *other = radix_string(NULL, items[next].value);
             if (!are_equal(string, other)) break;
             sum += other[-1] ? 1 : -1;
@@ -65,14 +75,44 @@ static vel_status write_sums(run_writer *w, const radix_item *items, size_t coun
     return status;
 }
 
-vel_status run_write_journal(run_writer *w, const vel_journal *j, vel_error *error) {
+/* Sort and write the key spaces of one family. The items are in the order of key spaces. */
+static vel_status write_family(run_writer *w, radix_item *items, size_t count, radix_item *spare,
+                               vel_error *error) {
+    vel_status status = VEL_OK;
+    for (size_t from = 0, to; from < count && !status; from = to) {
+        uint64_t space = items[from].key;
+        for (to = from + 1; to < count && items[to].key == space;) to++;
+        if (space % 2 != w->run->info.family) continue;
+        radix_sort_strings(NULL, items + from, spare, to - from, JOURNAL_SPACE_SIZE);
+        status = write_sums(w, items + from, to - from, error);
+        for (size_t i = from; i < to; i++) items[i].key = space;
+    }
+    return status;
+}
+
+vel_status runs_of_journal(const vel_journal *j, const vel_directory *in,
+                           const run_info infos[RUN_FAMILIES], vel_run *out[RUN_FAMILIES],
+                           vel_error *error) {
     vel_buffer room = {0};
-    if (buffer_reserve(&room, 2 * j->count * sizeof(radix_item))) return VEL_E_NOMEM;
+    vel_status status = buffer_reserve(&room, 2 * j->count * sizeof(radix_item));
+    memset(out, 0, RUN_FAMILIES * sizeof *out);
+    if (status) return status;
     radix_item *items = (radix_item *)(void *)room.data;
     gather(j, items);
     size_t count = cancel_pairs(items, items + j->count, j->count);
-    radix_sort_strings(NULL, items, items + count, count);
-    vel_status status = write_sums(w, items, count, error);
+    radix_sort(items, items + count, count);
+    for (uint32_t family = 0; family < RUN_FAMILIES && !status; family++) {
+        run_writer *w;
+        size_t keys = 0;
+        for (size_t i = 0; i < count; i++) keys += items[i].key % 2 == family;
+        status = run_write_begin(in, &infos[family], keys, &w);
+        if (!status) status = write_family(w, items, count, items + count, error);
+        status = run_write_end(w, status, &out[family], error);
+    }
+    for (uint32_t family = 0; family < RUN_FAMILIES && status; family++) {
+        if (out[family]) run_discard(in, out[family]);
+        out[family] = NULL;
+    }
     buffer_free(&room);
     return status;
 }

@@ -1,15 +1,15 @@
 /* run_read.c: see run.h. Finding keys in a run, and going on from there. */
+#include "base/bloom.h"
 #include "base/xxh3.h"
 #include "log/fileio.h"
 #include "runs/run.h"
 
-static vel_status damaged(const run_cursor *c, const run_node *n, const char *why,
-                          vel_error *error) {
-    return vel_fail(error, VEL_E_CORRUPT, 0, c->run->path, (uint64_t)n->number * RUN_PAGE_SIZE,
+static vel_status damaged(const run_cursor *c, uint32_t page, const char *why, vel_error *error) {
+    return vel_fail(error, VEL_E_CORRUPT, 0, c->run->path, (uint64_t)page * RUN_PAGE_SIZE,
                     "a page is damaged: %s", why);
 }
 
-vel_status run_cursor_new(const vel_run *r, run_cursor **out) {
+vel_status run_cursor_new(vel_run *r, run_cursor **out) {
     run_cursor *c = malloc(sizeof *c + r->info.height * sizeof *c->nodes);
     if (!c) return VEL_E_NOMEM;
     c->run = r;
@@ -19,42 +19,62 @@ vel_status run_cursor_new(const vel_run *r, run_cursor **out) {
     return VEL_OK;
 }
 
-static vel_status page_read(run_cursor *c, uint32_t level, vel_error *error) {
-    run_node *n = &c->nodes[level];
+static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number, uint8_t *to,
+                            vel_error *error) {
     const vel_run *r = c->run;
-    uint64_t seed = r->info.salt + n->number, place = seed % RUN_PAGES_KEPT;
-    run_pages *kept = level ? c->kept : NULL;
-    if (kept && kept->seeds[place] == seed && load_u32(kept->bytes[place] + 4) == level) {
-        memcpy(n->bytes, kept->bytes[place], RUN_PAGE_SIZE);
-        return VEL_OK;
-    }
     size_t got;
-    vel_status status = file_read(r->fd, r->path, (uint64_t)n->number * RUN_PAGE_SIZE, n->bytes,
+    vel_status status = file_read(r->fd, r->path, (uint64_t)number * RUN_PAGE_SIZE, to,
                                   RUN_PAGE_SIZE, &got, error);
     if (status) return status;
-    if (got < RUN_PAGE_SIZE) return damaged(c, n, "the file ends inside it", error);
-    if (load_u32(n->bytes) != (uint32_t)xxh3_64(n->bytes + 4, RUN_PAGE_SIZE - 4, seed))
-        return damaged(c, n, "its checksum is wrong", error);
-    if (load_u32(n->bytes + 4) != level || !load_u32(n->bytes + 8) ||
-        load_u32(n->bytes + 12) > RUN_PAGE_SIZE)
-        return damaged(c, n, "its header is wrong", error);
-    if (kept) {
-        kept->seeds[place] = seed;
-        memcpy(kept->bytes[place], n->bytes, RUN_PAGE_SIZE);
-    }
+    if (got < RUN_PAGE_SIZE) return damaged(c, number, "the file ends inside it", error);
+    if (load_u32(to) != (uint32_t)xxh3_64(to + 4, RUN_PAGE_SIZE - 4, r->info.salt + number))
+        return damaged(c, number, "its checksum is wrong", error);
+    bool is_node = load_u32(to + 8) && load_u32(to + 12) <= RUN_PAGE_SIZE;
+    if (load_u32(to + 4) != level || (level != RUN_FILTER_LEVEL && !is_node))
+        return damaged(c, number, "its header is wrong", error);
     return VEL_OK;
+}
+
+/* The same among the pages that are kept. *out holds until the next one is asked for. */
+static vel_status page_keep(const run_cursor *c, uint32_t level, uint32_t number,
+                            const uint8_t **out, vel_error *error) {
+    uint64_t seed = c->run->info.salt + number, place = seed % RUN_PAGES_KEPT;
+    run_page_name *name = &c->kept->names[place];
+    *out = c->kept->bytes[place];
+    if (name->seed == seed && name->level == level) return VEL_OK;
+    vel_status status = page_read(c, level, number, c->kept->bytes[place], error);
+    *name = (run_page_name){seed, status ? 0 : level};
+    return status;
+}
+
+static vel_status node_read(run_cursor *c, uint32_t level, uint32_t number, vel_error *error) {
+    const uint8_t *kept;
+    if (!level || !c->kept) return page_read(c, level, number, c->nodes[level].bytes, error);
+    vel_status status = page_keep(c, level, number, &kept, error);
+    if (!status) memcpy(c->nodes[level].bytes, kept, RUN_PAGE_SIZE);
+    return status;
+}
+
+vel_status run_may_have(run_cursor *c, uint64_t head, vel_error *error) {
+    const run_info *info = &c->run->info;
+    const uint8_t *page;
+    uint32_t first = info->root + 1;
+    if (!c->kept || first == info->pages) return VEL_OK;
+    uint64_t word = run_filter_word(head, info->pages - first);
+    vel_status status =
+        page_keep(c, RUN_FILTER_LEVEL, first + (uint32_t)(word / RUN_FILTER_WORDS), &page, error);
+    if (status) return status;
+    bool denies = bloom_denies(load_u64(page + 8 + word % RUN_FILTER_WORDS * 8), head);
+    return denies ? VEL_NOT_FOUND : VEL_OK;
 }
 
 /* Go to the first entry of a page, which is read unless it is the one at hand. */
 static vel_status node_open(run_cursor *c, uint32_t level, uint32_t number, vel_error *error) {
     run_node *n = &c->nodes[level];
     if (number != n->number) {
-        n->number = number;
-        vel_status status = page_read(c, level, error);
-        if (status) {
-            n->number = 0;
-            return status;
-        }
+        vel_status status = node_read(c, level, number, error);
+        n->number = status ? 0 : number;
+        if (status) return status;
     }
     n->at = RUN_PAGE_HEAD;
     n->left = load_u32(n->bytes + 8);
@@ -92,7 +112,7 @@ VEL_INLINE vel_status node_take(run_cursor *c, run_node *n, const entry *x, vel_
     n->child = load_u32(n->bytes + x->end - 12);
     n->sum = load_i64(n->bytes + x->end - 8);
     bool there = n->child && n->child < c->run->info.pages;
-    return there ? VEL_OK : damaged(c, n, "an entry has no child", error);
+    return there ? VEL_OK : damaged(c, n->number, "an entry has no child", error);
 }
 
 /* VEL_OK, VEL_END behind the last, VEL_E_CORRUPT. */
@@ -104,8 +124,9 @@ VEL_INLINE vel_status node_next(run_cursor *c, run_node *n, vel_error *error) {
     }
     if (!n->left) return VEL_END;
     if (!entry_read(n, n != c->nodes, n->at, n->size, &x))
-        return damaged(c, n, "an entry is too long", error);
+        return damaged(c, n->number, "an entry is too long", error);
     run_key_copy(n->key + x.shared, n->bytes + x.at, x.rest);
+    n->shared = x.shared;
     n->left--;
     return node_take(c, n, &x, error);
 }
@@ -140,7 +161,7 @@ VEL_INLINE vel_status node_pass(run_cursor *c, run_node *n, bool inner, const ui
     uint64_t before = 0;
     for (; left; left--, last = x) {
         if (!entry_read(n, inner, last.end, last.shared + last.rest, &x))
-            return damaged(c, n, "an entry is too long", error);
+            return damaged(c, n->number, "an entry is too long", error);
         const uint8_t *rest = n->bytes + x.at;
         if (x.shared <= matched) {
             uint32_t more = run_keys_share(rest, x.rest, key + x.shared, size - x.shared);
@@ -210,19 +231,52 @@ vel_status run_skip(run_cursor *c, const uint8_t *key, uint32_t size, vel_error 
     return go_down(c, 0, 0, key, size, false, error);
 }
 
-vel_status run_next(run_cursor *c, vel_error *error) {
-    vel_status status;
-    while ((status = node_next(c, c->nodes, error)) == VEL_END) {
-        uint32_t level = 1;
-        while (level < c->run->info.height &&
-               (status = node_next(c, &c->nodes[level], error)) == VEL_END)
-            level++;
-        if (level == c->run->info.height) return VEL_END;
-        for (; !status && level; level--) {
-            status = node_open(c, level - 1, c->nodes[level].child, error);
-            if (!status && level > 1) status = node_next(c, &c->nodes[level - 1], error);
-        }
-        if (status) return status;
+static VEL_ONE_COPY vel_status next_leaf(run_cursor *c, vel_error *error) {
+    vel_status status = VEL_END;
+    uint32_t level = 1;
+    while (level < c->run->info.height &&
+           (status = node_next(c, &c->nodes[level], error)) == VEL_END)
+        level++;
+    for (; !status && level; level--) {
+        status = node_open(c, level - 1, c->nodes[level].child, error);
+        if (!status) status = node_next(c, &c->nodes[level - 1], error);  /* a page has an entry */
     }
     return status;
+}
+
+vel_status run_next(run_cursor *c, vel_error *error) {
+    vel_status status = node_next(c, c->nodes, error);
+    return vel_unlikely(status == VEL_END) ? next_leaf(c, error) : status;
+}
+
+bool run_begins_leaf(const run_cursor *c) {
+    const run_node *leaf = c->nodes;
+    uint32_t used = load_u32(leaf->bytes + 12);
+    return leaf->left + 1 == load_u32(leaf->bytes + 8) && used >= RUN_PAGE_SIZE / 4 * 3 &&
+           used <= RUN_RESTARTS_AT;
+}
+
+vel_status run_pass_leaf(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error) {
+    run_node *leaf = c->nodes;
+    c->before = 0;
+    vel_status status = go_down(c, 1, leaf->number, key, size, false, error);
+    if (status || (!leaf->left && !leaf->again)) return status;
+    status = node_open(c, 0, leaf->number, error);
+    if (!status) status = node_next(c, leaf, error);
+    return status ? status : VEL_MISMATCH;
+}
+
+vel_status run_verify(vel_run *r, vel_error *error) {
+    run_cursor *c;
+    vel_status status = run_cursor_new(r, &c);
+    if (status) return status;
+    c->kept = calloc(1, sizeof *c->kept);
+    status = c->kept ? run_seek(c, (uint8_t[RUN_SLACK]){0}, 0, false, error) : VEL_E_NOMEM;
+    while (!status && !(status = run_next(c, error)))
+        status = run_may_have(c, run_key_head(c->nodes->key), error);
+    if (status == VEL_NOT_FOUND)
+        status = damaged(c, c->nodes->number, "the filter lacks one of its keys", error);
+    free(c->kept);
+    free(c);
+    return status == VEL_END ? VEL_OK : status;
 }

@@ -1,4 +1,5 @@
 /* run_write.c: see run.h. Writing a run, from the left to the right. */
+#include "base/bloom.h"
 #include "base/xxh3.h"
 #include "log/fileio.h"
 #include "log/segment.h"
@@ -9,7 +10,10 @@
 #define PAGES_TOGETHER (256u * RUN_PAGE_SIZE)  /* bytes written by one call */
 /* Bytes between two syncs. The keeper lists no journal while it waits for one, so each is short. */
 #define SYNCED_TOGETHER (16u * PAGES_TOGETHER)
+#define FILTER_PAGE_KEYS 4096u  /* 8 bits each: one question of 30 is answered wrongly */
+#define FILTER_KEYS_MIN 256u    /* fewer lie in one leaf, which a cursor keeps */
 #define CHILD_SIZE 12u
+#define SIZES_MAX 4u  /* bytes of the two varints of an entry */
 #define RESTART_SHARED_MAX 48u  /* bytes that a restart may repeat */
 
 static const char RUN_MAGIC[8] = {'V', 'E', 'L', 'R', 'U', 'N', '0', '1'};
@@ -42,6 +46,11 @@ void run_release(vel_run *r) {
     free(r);
 }
 
+void run_discard(const vel_directory *in, vel_run *r) {
+    if (r->fd >= 0 && !in->only_read) file_discard(in, r->path);
+    run_release(r);
+}
+
 vel_status run_sync(vel_run *r, vel_error *error) {
     vel_status status = r->synced ? VEL_OK : file_sync(r->fd, r->path, error);
     if (!status) r->synced = true;
@@ -70,24 +79,36 @@ vel_status run_open_listed(const vel_directory *in, const run_info *info, vel_ru
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-vel_status run_write_begin(run_writer *w, const vel_directory *in, uint64_t id, uint64_t salt,
-                           vel_error *error) {
-    const run_info info = {.id = id, .salt = salt, .pages = 1};
-    memset(w, 0, sizeof *w);
+vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64_t keys,
+                           run_writer **out) {
+    run_writer *w = *out = calloc(1, sizeof *w);
+    if (!w) return VEL_E_NOMEM;
     w->in = in;
-    if (!(w->run = run_new(in, &info))) return VEL_E_NOMEM;
-    vel_status status = buffer_reserve(&w->pages, PAGES_TOGETHER);
-    if (status) return status;
-    header_make(&info, w->pages.data);
+    w->run = run_new(in, info);
+    if (!w->run || buffer_reserve(&w->pages, PAGES_TOGETHER)) return VEL_E_NOMEM;
+    w->run->info.pages = 1;
+    header_make(info, w->pages.data);
     w->pages.size = RUN_PAGE_SIZE;
-    return in->only_read ? file_open_nameless(w->run->path, &w->run->fd, error)
-                         : file_open(in, w->run->path, O_RDWR | O_CREAT | O_TRUNC, &w->run->fd,
-                                     error);
+    /* A filter that readers cannot keep would spare them nothing. */
+    uint64_t pages = keys / FILTER_PAGE_KEYS + 1, bytes = pages * RUN_FILTER_WORDS * 8;
+    if (info->family != FAMILY_MAPS || keys < FILTER_KEYS_MIN || pages > RUN_PAGES_KEPT)
+        return VEL_OK;
+    if (buffer_reserve(&w->filter, bytes)) return VEL_E_NOMEM;
+    memset(w->filter.data, 0, bytes);
+    w->filter_pages = (uint32_t)pages;
+    return VEL_OK;
+}
+
+static vel_status file_make(const vel_directory *in, vel_run *r, vel_error *error) {
+    return in->only_read ? file_open_nameless(r->path, &r->fd, error)
+                         : file_open(in, r->path, O_RDWR | O_CREAT | O_TRUNC, &r->fd, error);
 }
 
 static vel_status pages_flush(run_writer *w, vel_error *error) {
     vel_run *r = w->run;
-    vel_status status = file_write(r->fd, r->path, w->written, w->pages.data, w->pages.size, error);
+    vel_status status = w->written ? VEL_OK : file_make(w->in, r, error);
+    if (!status)
+        status = file_write(r->fd, r->path, w->written, w->pages.data, w->pages.size, error);
     w->written += w->pages.size;
     w->pages.size = 0;
     if (!status && w->written % SYNCED_TOGETHER == 0 && !w->in->only_read)
@@ -99,26 +120,32 @@ static vel_status too_large(const run_writer *w, vel_error *error) {
     return vel_fail(error, VEL_E_TOO_LARGE, 0, w->run->path, 0, "a run is too large");
 }
 
-/* Write the page of a level; *number: its own. */
-static vel_status page_end(run_writer *w, uint32_t level, uint32_t *number, vel_error *error) {
-    run_level *l = &w->levels[level];
+/* Where the next page is made. */
+static uint8_t *page_begin(const run_writer *w) { return w->pages.data + w->pages.size; }
+
+static vel_status page_end(run_writer *w, uint32_t level, vel_error *error) {
     run_info *info = &w->run->info;
-    store_u32(l->page + 4, level);
-    store_u32(l->page + 8, l->count);
-    store_u32(l->page + 12, l->used);
-    memset(l->page + l->used, 0, RUN_RESTARTS_AT - l->used);
-    memcpy(l->page + RUN_RESTARTS_AT, l->restart, sizeof l->restart);
-    memset(l->restart, 0, sizeof l->restart);
-    *number = info->pages++;
-    uint64_t sum = xxh3_64(l->page + 4, RUN_PAGE_SIZE - 4, info->salt + *number);
-    store_u32(l->page, (uint32_t)sum);
-    memcpy(w->pages.data + w->pages.size, l->page, RUN_PAGE_SIZE);
+    uint8_t *page = page_begin(w);
+    store_u32(page + 4, level);
+    store_u32(page, (uint32_t)xxh3_64(page + 4, RUN_PAGE_SIZE - 4, info->salt + info->pages));
     w->pages.size += RUN_PAGE_SIZE;
+    if (!++info->pages) return too_large(w, error);
+    return w->pages.size == PAGES_TOGETHER ? pages_flush(w, error) : VEL_OK;
+}
+
+/* Write the page of a level; *number: its own. */
+static vel_status node_write(run_writer *w, uint32_t level, uint32_t *number, vel_error *error) {
+    run_level *l = &w->levels[level];
+    uint8_t *page = memcpy(page_begin(w), l->page, l->used);
+    store_u32(page + 8, l->count);
+    store_u32(page + 12, l->used);
+    memset(page + l->used, 0, RUN_RESTARTS_AT - l->used);
+    memcpy(page + RUN_RESTARTS_AT, l->restart, sizeof l->restart);
+    memset(l->restart, 0, sizeof l->restart);
     l->pages++;
     l->count = l->restarts = 0;
-    l->used = RUN_PAGE_HEAD;
-    if (!info->pages) return too_large(w, error);
-    return w->pages.size == PAGES_TOGETHER ? pages_flush(w, error) : VEL_OK;
+    *number = w->run->info.pages;
+    return page_end(w, level, error);
 }
 
 typedef struct {
@@ -129,30 +156,58 @@ typedef struct {
     int64_t sum;
 } run_entry;
 
+static vel_status level_add(run_writer *w, uint32_t level, const run_entry *x, vel_error *error);
+
+/* Write the page of a level, and give the level above its entry. */
+static vel_status level_end(run_writer *w, uint32_t level, vel_error *error) {
+    run_level *l = &w->levels[level];
+    run_entry up = {.key = l->first, .size = l->first_size, .sum = l->sum};
+    vel_status status = node_write(w, level, &up.child, error);
+    l->sum = 0;
+    if (status) return status;
+    return level + 1 == RUN_HEIGHT_MAX ? too_large(w, error) : level_add(w, level + 1, &up, error);
+}
+
+/* Begin a page with a key. */
+static vel_status level_begin(run_writer *w, uint32_t level, const uint8_t *key, uint32_t size,
+                              vel_error *error) {
+    run_level *l = &w->levels[level];
+    vel_status status = l->count ? level_end(w, level, error) : VEL_OK;
+    if (!l->page && !(l->page = malloc(RUN_PAGE_SIZE))) return VEL_E_NOMEM;
+    l->used = RUN_PAGE_HEAD;
+    /* What parts the leaf from the one before: as short as it can be. */
+    l->first_size = level      ? size
+                    : l->pages ? run_keys_share(l->last, l->last_size, key, size) + 1
+                               : 0;
+    memcpy(l->first, key, l->first_size);
+    return status;
+}
+
+/* Returns where the entry goes on. */
+VEL_INLINE uint8_t *entry_write(run_level *l, const run_entry *x, uint32_t shared) {
+    uint32_t rest = x->size - shared;
+    uint8_t *to = varint_write(varint_write(l->page + l->used, shared), 2 * rest + x->went);
+    l->used = (uint32_t)(to + rest - l->page);
+    l->count++;
+    l->sum += x->sum;
+    l->last_size = x->size;
+    run_key_copy(to, x->key + shared, rest);
+    run_key_copy(l->last, x->key, x->size);
+    return to + rest;
+}
+
+static uint32_t next_restart(const run_level *l) {
+    return (l->restarts + 1) * (RUN_PAGE_SIZE / (RUN_RESTARTS + 1));
+}
+
 static vel_status level_add(run_writer *w, uint32_t level, const run_entry *x, vel_error *error) {
     run_level *l = &w->levels[level];
     uint32_t shared = run_keys_share(l->last, l->last_size, x->key, x->size);
-    uint32_t child_size = level ? CHILD_SIZE : 0;
-    if (!l->page) {
-        if (!(l->page = malloc(RUN_PAGE_SIZE))) return VEL_E_NOMEM;
-        l->used = RUN_PAGE_HEAD;
-    }
-    bool restarts = l->used >= (l->restarts + 1) * (RUN_PAGE_SIZE / (RUN_RESTARTS + 1)) &&
-                    shared <= RESTART_SHARED_MAX;
-    uint32_t end = l->used + 4 + x->size - (restarts ? 0 : shared) + child_size;
-    if (l->count && end > RUN_RESTARTS_AT) {
-        run_entry up = {.key = l->first, .size = l->first_size, .sum = l->sum};
-        vel_status status = page_end(w, level, &up.child, error);
+    bool restarts = l->used >= next_restart(l) && shared <= RESTART_SHARED_MAX;
+    uint32_t end = l->used + SIZES_MAX + x->size - (restarts ? 0 : shared);
+    if (!l->count || end + (level ? CHILD_SIZE : 0) > RUN_RESTARTS_AT) {
+        vel_status status = level_begin(w, level, x->key, x->size, error);
         if (status) return status;
-        if (level + 1 == RUN_HEIGHT_MAX)
-            return too_large(w, error);
-        if ((status = level_add(w, level + 1, &up, error))) return status;
-        l->sum = 0;
-    }
-    if (!l->count) {
-        /* What parts the leaf from the one before: as short as it can be. */
-        l->first_size = level ? x->size : l->pages ? shared + 1 : 0;
-        memcpy(l->first, x->key, l->first_size);
         shared = 0;
     } else if (restarts) {
         uint8_t *restart = l->restart[l->restarts++];
@@ -161,66 +216,75 @@ static vel_status level_add(run_writer *w, uint32_t level, const run_entry *x, v
         store_i64(restart + 4, l->sum);
         shared = 0;
     }
-    uint8_t *to = varint_write(l->page + l->used, shared);
-    to = varint_write(to, 2 * (x->size - shared) + x->went);
-    run_key_copy(to, x->key + shared, x->size - shared);
-    to += x->size - shared;
+    uint8_t *to = entry_write(l, x, shared);
     if (level) {
         store_u32(to, x->child);
         store_i64(to + 4, x->sum);
-        to += CHILD_SIZE;
+        l->used += CHILD_SIZE;
     }
-    l->used = (uint32_t)(to - l->page);
-    l->count++;
-    l->sum += x->sum;
-    run_key_copy(l->last, x->key, x->size);
-    l->last_size = x->size;
+    l->plain = next_restart(l) < RUN_RESTARTS_AT ? next_restart(l) : RUN_RESTARTS_AT;
     return VEL_OK;
 }
 
 vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool comes,
                      vel_error *error) {
     const run_entry entry = {.key = key, .size = size, .went = !comes, .sum = comes ? 1 : -1};
+    run_level *l = w->levels;
+    uint32_t shared = run_keys_share(l->last, l->last_size, key, size);
     vel_assert(size <= RUN_KEY_MAX);
     w->run->info.entries++;
-    return level_add(w, 0, &entry, error);
-}
-
-vel_status run_write_end(run_writer *w, vel_run **out, vel_error *error) {
-    run_info *info = &w->run->info;
-    vel_status status = VEL_OK;
-    *out = NULL;
-    if (!info->entries) {
-        run_write_drop(w);
-        return VEL_OK;
+    if (w->filter_pages) {
+        uint8_t *word = w->filter.data + 8 * run_filter_word(run_key_head(key), w->filter_pages);
+        store_u64(word, load_u64(word) | bloom_bits(run_key_head(key)));
     }
-    /* The last page of each level, up to the one that has no other beside it. */
-    for (uint32_t level = 0; !status && !info->height; level++) {
-        run_level *l = &w->levels[level];
-        run_entry up = {.key = l->first, .size = l->first_size, .sum = l->sum};
-        bool top = !l->pages;
-        status = page_end(w, level, &up.child, error);
-        if (top) {
-            info->root = up.child;
-            info->height = level + 1;
-        } else if (!status) {
-            status = level_add(w, level + 1, &up, error);
-        }
-    }
-    if (!status) status = pages_flush(w, error);
-    if (status) return status;
-    *out = w->run;
-    w->run = NULL;
-    run_write_drop(w);
+    if (vel_unlikely(l->used + SIZES_MAX + size - shared > l->plain))
+        return level_add(w, 0, &(run_entry){key, size, entry.went, 0, entry.sum}, error);
+    entry_write(l, &entry, shared);
     return VEL_OK;
 }
 
-void run_write_drop(run_writer *w) {
+vel_status run_write_leaf(run_writer *w, const run_cursor *from, const uint8_t *first,
+                          uint32_t first_size, vel_error *error) {
+    const run_node *leaf = from->nodes;
+    run_level *l = w->levels;
+    vel_status status = level_begin(w, 0, first, first_size, error);
+    if (status) return status;
+    memcpy(l->page, leaf->bytes, RUN_RESTARTS_AT);
+    memcpy(l->restart, leaf->bytes + RUN_RESTARTS_AT, sizeof l->restart);
+    l->count = load_u32(leaf->bytes + 8);
+    l->used = load_u32(leaf->bytes + 12);
+    l->restarts = RUN_RESTARTS;  /* it gets no more */
+    l->plain = 0;
+    l->sum = from->before;
+    run_key_copy(l->last, leaf->key, leaf->size);
+    l->last_size = leaf->size;
+    w->run->info.entries += l->count;
+    return VEL_OK;
+}
+
+/* Write the last page of each level, up to the one that has no other beside it, and the filter. */
+static vel_status write_rest(run_writer *w, vel_error *error) {
+    run_info *info = &w->run->info;
+    vel_status status = VEL_OK;
+    uint32_t level = 0;
+    while (!status && w->levels[level].pages) status = level_end(w, level++, error);
+    if (!status) status = node_write(w, level, &info->root, error);
+    info->height = level + 1;
+    for (size_t i = 0; i < w->filter_pages && level && !status; i++) {
+        memcpy(page_begin(w) + 8, w->filter.data + i * RUN_FILTER_WORDS * 8, RUN_FILTER_WORDS * 8);
+        status = page_end(w, RUN_FILTER_LEVEL, error);
+    }
+    return status ? status : pages_flush(w, error);
+}
+
+vel_status run_write_end(run_writer *w, vel_status status, vel_run **out, vel_error *error) {
+    *out = NULL;
+    if (!w) return status;
+    if (!status && w->run->info.entries && !(status = write_rest(w, error))) *out = w->run;
+    else if (w->run) run_discard(w->in, w->run);
     for (uint32_t i = 0; i < RUN_HEIGHT_MAX; i++) free(w->levels[i].page);
     buffer_free(&w->pages);
-    if (w->run) {
-        if (w->run->fd >= 0 && !w->in->only_read) file_discard(w->in, w->run->path);
-        run_release(w->run);
-    }
-    memset(w, 0, sizeof *w);
+    buffer_free(&w->filter);
+    free(w);
+    return status;
 }

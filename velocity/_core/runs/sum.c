@@ -1,8 +1,9 @@
 /* sum.c: see sum.h. */
 #include "runs/sum.h"
 
-void runs_begin(vel_runs *r) {
+void runs_begin(vel_runs *r, uint32_t family) {
     memset(r, 0, sizeof *r);
+    r->family = family;
     pthread_mutex_init(&r->lock, NULL);
 }
 
@@ -16,6 +17,10 @@ void runs_forget(vel_runs *r) {
 void runs_close(vel_runs *r) {
     runs_forget(r);
     pthread_mutex_destroy(&r->lock);
+}
+
+vel_status runs_unsound(vel_error *error) {
+    return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs contradict one another");
 }
 
 /* --- cursors --------------------------------------------------------------------------------- */
@@ -37,10 +42,10 @@ vel_status sum_open(sum_cursor *c, vel_runs *r, uint32_t from, uint32_t to) {
 
 void sum_close(sum_cursor *c) {
     for (uint32_t i = 0; i < c->count; i++) {
-        run_release((vel_run *)(uintptr_t)c->sources[i].run->run);
+        run_release(c->sources[i].run->run);
         free(c->sources[i].run);
     }
-    c->count = c->trees = c->left = 0;
+    c->count = c->trees = c->width = 0;
 }
 
 void sum_add_tree(sum_cursor *c, const vel_btree *t, btree_cursor *at, int sign) {
@@ -49,28 +54,81 @@ void sum_add_tree(sum_cursor *c, const vel_btree *t, btree_cursor *at, int sign)
     c->sources[c->count + c->trees++] = (sum_source){.tree = at, .sign = sign};
 }
 
-VEL_INLINE int source_order(const sum_source *s, const uint8_t *key, uint32_t size) {
-    return run_keys_order(s->key, s->size, key, size, run_keys_share(s->key, s->size, key, size));
+/* --- the least key ---------------------------------------------------------------------------
+ *
+ * The sources play a tournament (Knuth, "Sorting and Searching", 5.4.1). matches[0] has the winner,
+ * and matches[n] the loser between the winners of 2n and 2n + 1. When the winner has gone on to its
+ * next key, only its own matches are played again.
+ *
+ * A player is an offset-value code (Conner, 1977): where its key first differs from the key that
+ * has beaten it, the four bytes there, how many of these the key has, and in the lowest byte the
+ * source. The lesser code has the lesser key, so most matches compare two numbers and no bytes. */
+
+#define CODE_SOURCE 0xFFu
+#define CODE_ENDED (UINT64_MAX - CODE_SOURCE)  /* and 0 is a key that differs nowhere */
+
+/* The code of a source's key beside a lesser one that begins with `shared` of its bytes. */
+VEL_INLINE uint64_t code_of(const sum_source *s, uint32_t shared) {
+    uint32_t at = shared & ~3u, there = s->size - at < 4 ? s->size - at : 4;
+    uint64_t bytes = __builtin_bswap32(load_u32(s->key + at)) & ~(0xFFFFFFFFull >> 8 * there);
+    return (uint64_t)(0xFFFEu - at) << 48 | bytes << 16 | there << 8;
 }
 
-/* Read the next key of a source that is not in the order, and put it there unless it has ended. */
-VEL_INLINE vel_status source_next(sum_cursor *c, sum_source *s, vel_error *error) {
-    if (vel_likely(s->run != NULL)) {
-        vel_status status = run_next(s->run, error);
-        if (status) return status == VEL_END ? VEL_OK : status;
-        s->key = s->run->nodes->key;
-        s->size = s->run->nodes->size;
-        s->sign = s->run->nodes->went ? -1 : 1;
-    } else {
-        if (!btree_next(s->tree)) return VEL_OK;
-        s->key = s->tree->key;
-        s->size = s->tree->size;
+/* A match of two equal codes. Returns the winner; the loser gets its code beside that one. */
+static VEL_ONE_COPY uint64_t play_tie(const sum_cursor *c, uint64_t *loser, uint64_t code) {
+    uint64_t common = code & ~(uint64_t)CODE_SOURCE, one = code - common, other = *loser - common;
+    if (!common || common == CODE_ENDED) return code;
+    const sum_source *a = &c->sources[one], *b = &c->sources[other];
+    uint32_t shared = run_keys_share(a->key, a->size, b->key, b->size);
+    int order = run_keys_order(a->key, a->size, b->key, b->size, shared);
+    *loser = !order ? other : order < 0 ? code_of(b, shared) | other : code_of(a, shared) | one;
+    return order <= 0 ? code : common | other;
+}
+
+VEL_INLINE uint64_t play(const sum_cursor *c, uint64_t *loser, uint64_t code) {
+    uint64_t other = *loser, winner = other < code ? other : code;
+    if (vel_unlikely((code ^ other) <= CODE_SOURCE)) return play_tie(c, loser, code);
+    *loser = code ^ other ^ winner;
+    return winner;
+}
+
+/* Play all matches below one. Returns the winner. */
+static uint64_t play_all(sum_cursor *c, uint32_t match) {
+    if (match < c->width) {
+        c->matches[match] = play_all(c, 2 * match);
+        return play(c, &c->matches[match], play_all(c, 2 * match + 1));
     }
-    uint32_t at = c->left++;
-    for (; at && source_order(c->order[at - 1], s->key, s->size) < 0; at--)
-        c->order[at] = c->order[at - 1];
-    c->order[at] = s;
-    return VEL_OK;
+    uint32_t i = match - c->width;
+    return (i < c->count + c->trees && c->sources[i].key ? code_of(&c->sources[i], 0) : CODE_ENDED)
+           | i;
+}
+
+/* `status` is that of moving the sources. */
+static vel_status begin_tournament(sum_cursor *c, vel_status status) {
+    for (c->width = 1; c->width < c->count + c->trees;) c->width *= 2;
+    c->matches[0] = status ? CODE_ENDED : play_all(c, 1);
+    return status;
+}
+
+/* --- reading --------------------------------------------------------------------------------- */
+
+VEL_INLINE vel_status source_next(sum_source *s, vel_error *error) {
+    if (vel_unlikely(!s->run)) {
+        s->key = btree_next(s->tree) ? s->tree->key : NULL;
+        s->size = s->tree->size;
+        return VEL_OK;
+    }
+    vel_status status = run_next(s->run, error);
+    s->key = status ? NULL : s->run->nodes->key;
+    s->size = s->run->nodes->size;
+    s->sign = s->run->nodes->went ? -1 : 1;
+    return status == VEL_END ? VEL_OK : status;
+}
+
+static bool is_before(const sum_source *s, const uint8_t *key, uint32_t size) {
+    if (!s->key) return false;
+    uint32_t shared = run_keys_share(s->key, s->size, key, size);
+    return run_keys_order(s->key, s->size, key, size, shared) < 0;
 }
 
 static int64_t source_before(const sum_source *s, const uint8_t *key, uint32_t size) {
@@ -78,135 +136,103 @@ static int64_t source_before(const sum_source *s, const uint8_t *key, uint32_t s
     return s->sign * (int64_t)btree_count_range(s->tree->tree, key, 0, key, size);
 }
 
+/* Go to the first key of a source that is not less than the one at hand. */
+static vel_status source_seek(sum_cursor *c, sum_source *s, int64_t *before, vel_error *error) {
+    vel_status status = VEL_OK;
+    if (s->run) atomic_add_relaxed(&s->run->run->seeks, 1);
+    if (s->run) status = run_seek(s->run, c->key, c->size, false, error);
+    else btree_seek(s->tree->tree, s->tree, c->key, c->size, false);
+    if (!status && before) *before += source_before(s, c->key, c->size);
+    return status ? status : source_next(s, error);
+}
+
 vel_status sum_seek(sum_cursor *c, const uint8_t *key, uint32_t size, int64_t *before,
                     vel_error *error) {
     vel_status status = VEL_OK;
     if (before) *before = 0;
-    if (size) memcpy(c->key, key, size);
-    c->left = 0;
+    if ((c->size = size)) memcpy(c->key, key, size);
+    for (uint32_t i = 0; i < c->count + c->trees && !status; i++)
+        status = source_seek(c, &c->sources[i], before, error);
+    return begin_tournament(c, status);
+}
+
+vel_status sum_find(sum_cursor *c, uint64_t head, vel_error *error) {
+    vel_status status = VEL_OK;
+    store_u64(c->key, __builtin_bswap64(head));
+    c->size = RUN_HEAD;
     for (uint32_t i = 0; i < c->count + c->trees && !status; i++) {
         sum_source *s = &c->sources[i];
-        if (s->run) status = run_seek(s->run, c->key, size, false, error);
-        else btree_seek(s->tree->tree, s->tree, c->key, size, false);
-        if (!status && before) *before += source_before(s, c->key, size);
-        if (!status) status = source_next(c, s, error);
+        s->key = NULL;
+        if (s->run) status = run_may_have(s->run, head, error);
+        if (!status) status = source_seek(c, s, NULL, error);
+        else if (status == VEL_NOT_FOUND) status = VEL_OK;
     }
-    return status;
+    return begin_tournament(c, status);
 }
 
 vel_status sum_skip(sum_cursor *c, const uint8_t *key, uint32_t size, vel_error *error) {
     vel_status status = VEL_OK;
     memcpy(c->key, key, size);
-    while (!status && c->left && source_order(c->order[c->left - 1], c->key, size) < 0) {
-        sum_source *s = c->order[--c->left];
+    for (uint32_t i = 0; i < c->count + c->trees && !status; i++) {
+        sum_source *s = &c->sources[i];
+        if (!is_before(s, c->key, size)) continue;
         if (s->run) status = run_skip(s->run, c->key, size, error);
         else btree_seek(s->tree->tree, s->tree, c->key, size, false);
-        if (!status) status = source_next(c, s, error);
+        if (!status) status = source_next(s, error);
     }
+    return begin_tournament(c, status);
+}
+
+/* Let the winner, whose key is the one at hand, go on to its next one. */
+VEL_INLINE vel_status winner_next(sum_cursor *c, vel_error *error) {
+    uint32_t i = sum_ahead(c);
+    sum_source *s = &c->sources[i];
+    vel_status status = source_next(s, error);
+    uint64_t code = CODE_ENDED;
+    if (vel_likely(s->key != NULL)) {
+        uint32_t shared = s->run ? s->run->nodes->shared : 0;
+        if (vel_unlikely(!shared)) shared = run_keys_share(s->key, s->size, c->key, c->size);
+        code = code_of(s, shared);
+    }
+    code |= i;
+    for (uint32_t match = (c->width + i) / 2; match; match /= 2)
+        code = play(c, &c->matches[match], code);
+    c->matches[0] = code;
     return status;
 }
 
 vel_status sum_next(sum_cursor *c, vel_error *error) {
-    do {
-        if (!c->left) return VEL_END;
-        sum_source *s = c->order[c->left - 1];
-        run_key_copy(c->key, s->key, s->size);
+    int sum = 0;
+    vel_assert(c->width);
+    while (!sum) {
+        if (c->matches[0] >= CODE_ENDED) return VEL_END;
+        const sum_source *s = &c->sources[sum_ahead(c)];
         c->size = s->size;
-        c->sum = 0;
+        run_key_copy(c->key, s->key, s->size);
         do {
-            s = c->order[--c->left];
-            c->sum += s->sign;
-            vel_status status = source_next(c, s, error);
+            sum += c->sources[sum_ahead(c)].sign;
+            vel_status status = winner_next(c, error);
             if (status) return status;
-        } while (c->left && c->order[c->left - 1] != s &&
-                 !source_order(c->order[c->left - 1], c->key, c->size));
-    } while (!c->sum);
+        } while (c->matches[0] <= CODE_SOURCE);
+    }
+    c->sum = sum;
     return VEL_OK;
 }
 
-/* --- trees ----------------------------------------------------------------------------------- */
-
-static vel_status unsound(vel_error *error) {
-    return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs contradict one another");
-}
-
-typedef struct {
-    uint32_t size;
-    uint8_t key[RUN_KEY_ROOM];
-} bound;
-
-static bound bound_of(uint32_t space, const uint8_t *key, uint32_t size) {
-    bound b = {.size = JOURNAL_SPACE_SIZE + size};
-    store_u32(b.key, __builtin_bswap32(space));
-    if (size) memcpy(b.key + JOURNAL_SPACE_SIZE, key, size);
-    return b;
-}
-
-static int order_of(const bound *b, const uint8_t *key, uint32_t size) {
-    return bytes_order(b->key, b->size, key, size);
-}
-
-/* The greatest bound of the leaves, one of each run, that a key belongs to. */
-static vel_status find_low(sum_cursor *c, const bound *key, bool below, bound *low,
-                           vel_error *error) {
-    vel_status status = VEL_OK;
-    for (uint32_t i = 0; i < c->count && !status; i++) {
-        run_cursor *x = c->sources[i].run;
-        status = run_seek(x, key->key, key->size, below, error);
-        if (status || order_of(low, x->low, x->low_size) >= 0) continue;
-        memcpy(low->key, x->low, x->low_size);
-        low->size = x->low_size;
-    }
-    return status;
-}
-
-/* Read keys up to `end`, but not many more than are wanted. *ended: those were all. */
-static vel_status read_keys(sum_cursor *c, const bound *end, const bound *key, uint64_t count,
-                            sum_part *out, bool *ended, vel_error *error) {
-    vel_status status;
-    while (!(status = sum_next(c, error)) && order_of(end, c->key, c->size) > 0) {
-        uint32_t size = c->size - JOURNAL_SPACE_SIZE;
-        if (c->sum != 1) return unsound(error);
-        if (out->part.count >= count && order_of(key, c->key, c->size) < 0) return VEL_OK;
-        if ((status = buffer_reserve(&out->keys, 4 + size))) return status;
-        store_u32(out->keys.data + out->keys.size, size);
-        memcpy(out->keys.data + out->keys.size + 4, c->key + JOURNAL_SPACE_SIZE, size);
-        out->keys.size += 4 + size;
-        out->part.count++;
-    }
-    *ended = true;
-    return status == VEL_END ? VEL_OK : status;
-}
-
-vel_status sum_read_part(sum_cursor *c, uint32_t space, const btree_gap *gap, const uint8_t *key,
-                         uint32_t size, bool below, uint64_t count, sum_part *out,
-                         vel_error *error) {
-    bound low = bound_of(space, gap->low, gap->low_size), first = low;
-    bound high = gap->ends ? bound_of(space + 1, NULL, 0)
-                           : bound_of(space, gap->high, gap->high_size);
-    bound at = below && !size ? high : bound_of(space, key, size);
-    bool whole = !below || order_of(&at, high.key, high.size) >= 0, ended = false;
-    int64_t gap_at, part_at;
-    memset(&out->part, 0, sizeof out->part);
-    out->keys = (vel_buffer){0};
-    vel_status status = sum_seek(c, first.key, first.size, &gap_at, error);
-    if (!status) status = find_low(c, &at, below, &low, error);
-    if (!status) status = sum_seek(c, low.key, low.size, &part_at, error);
-    if (!status)
-        status = read_keys(c, whole ? &high : &at, &at, below ? UINT64_MAX : count, out, &ended,
-                           error);
+vel_status sum_copy_leaf(sum_cursor *c, bool came, run_writer *to, vel_error *error) {
+    if (c->matches[0] >= CODE_ENDED || to->filter_pages) return VEL_MISMATCH;
+    sum_source *s = &c->sources[sum_ahead(c)];
+    if (!s->run || !run_begins_leaf(s->run)) return VEL_MISMATCH;
+    uint8_t next_space[JOURNAL_SPACE_SIZE + RUN_SLACK] = {0};
+    store_u32(next_space, __builtin_bswap32(run_key_space(c->key) + 1));
+    const sum_source *end = &(sum_source){.key = next_space, .size = JOURNAL_SPACE_SIZE};
+    if (!is_before(s, end->key, end->size)) return VEL_MISMATCH;
+    for (const sum_source *other = c->sources; other < c->sources + c->count + c->trees; other++)
+        if (other != s && is_before(other, end->key, end->size)) end = other;
+    run_key_copy(c->key, s->key, c->size = s->size);
+    vel_status status = run_pass_leaf(s->run, end->key, end->size, error);
     if (status) return status;
-    uint64_t before = (uint64_t)(part_at - gap_at), all = before + out->part.count;
-    if (part_at < gap_at || all > gap->count || (ended && whole && all != gap->count))
-        return unsound(error);
-    const uint8_t *end = ended ? at.key : c->key;
-    out->part.high_size = (ended ? at.size : c->size) - JOURNAL_SPACE_SIZE;
-    memcpy(out->high, end + JOURNAL_SPACE_SIZE, out->part.high_size);
-    out->part.low_size = low.size - JOURNAL_SPACE_SIZE;
-    memcpy(out->low, low.key + JOURNAL_SPACE_SIZE, out->part.low_size);
-    out->part.low = out->low;
-    out->part.high = out->high;
-    out->part.before = before;
-    out->part.keys = out->keys.data;
-    return VEL_OK;
+    if (came && s->run->before != load_u32(s->run->nodes->bytes + 8)) return runs_unsound(error);
+    status = run_write_leaf(to, s->run, c->key, c->size, error);
+    return begin_tournament(c, status ? status : source_next(s, error));
 }

@@ -14,19 +14,22 @@
 #define RUNS_MAX 64u  /* merging keeps them far fewer */
 #define RUNS_SEEKS 8192u  /* after so many a join may pay */
 
-/* The runs of a database, the oldest first. */
+/* The runs of one family, the oldest first. */
 typedef struct {
     pthread_mutex_t lock;
     uint32_t count;
     uint64_t changes;     /* of the list */
-    uint64_t seeks;       /* atomic: of readers, since a run was added */
+    uint64_t seeks;       /* atomic: of readers */
+    uint32_t family;
     vel_run *at[RUNS_MAX];
     uint32_t gone_count;  /* off the list, but the file RUNS may name them */
     vel_run *gone[RUNS_MAX];
 } vel_runs;
 
-void runs_begin(vel_runs *r);
+void runs_begin(vel_runs *r, uint32_t family);
 void runs_close(vel_runs *r);
+/* VEL_E_CORRUPT, for a sum that cannot be. */
+vel_status runs_unsound(vel_error *error);
 /* Empty the list; the files stay. */
 void runs_forget(vel_runs *r);
 /* Add a run behind `older` others, or behind all. The list owns it from then on. Requires: the list
@@ -46,6 +49,8 @@ typedef struct { uint32_t from, to; uint64_t first; bool sought; } runs_choice;
  * keys have gone: `living` counts those left. The first `busy` runs are not chosen. Returns false
  * if there is nothing to join. */
 bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max, runs_choice *out);
+/* Let the seeks so far ask for no join. */
+void runs_forget_seeks(vel_runs *r);
 /* What runs_join asks its caller: whether a key space still exists, and now and then whether to go
  * on. */
 typedef struct {
@@ -55,16 +60,18 @@ typedef struct {
 } runs_asks;
 /* Put one run in the place of several, unless these were taken off the list meanwhile. Returns
  * VEL_OK; VEL_E_CLOSED if `goes_on` said no; VEL_E_*, with the list as before. */
-vel_status runs_join(vel_runs *r, const vel_directory *in, const runs_choice *x, uint64_t id,
-                     uint64_t salt, const runs_asks *asks, vel_error *error);
+vel_status runs_join(vel_runs *r, const vel_directory *in, const runs_choice *x,
+                     const run_info *info, const runs_asks *asks, vel_error *error);
 
 #define SUM_TREES_MAX 10u
+#define SUM_SOURCES_MAX 128u
+_Static_assert(RUNS_MAX + SUM_TREES_MAX <= SUM_SOURCES_MAX, "a power of two that has them all");
 
 /* What a cursor adds up: a run, or a tree whose keys all have one sign. */
 typedef struct {
     run_cursor *run;          /* owned; NULL: a tree */
     btree_cursor *tree;
-    const uint8_t *key;       /* the next one */
+    const uint8_t *key;       /* the next one; NULL: there is none */
     uint32_t size;
     int sign;
 } sum_source;
@@ -74,8 +81,8 @@ typedef struct {
     uint32_t count, trees;
     uint64_t changes;         /* of the list when it was opened */
     sum_source sources[RUNS_MAX + SUM_TREES_MAX];  /* the runs, then the trees */
-    sum_source *order[RUNS_MAX + SUM_TREES_MAX];   /* those with a next key, the least one last */
-    uint32_t left;            /* in `order` */
+    uint32_t width;           /* places for sources in `matches`; 0: there was no seek */
+    uint64_t matches[SUM_SOURCES_MAX];  /* which source has the least key: see sum.c */
     uint32_t size;            /* the key at hand, and the sum of its signs */
     int sum;
     uint8_t key[RUN_KEY_ROOM];
@@ -94,8 +101,19 @@ vel_status sum_seek(sum_cursor *c, const uint8_t *key, uint32_t size, int64_t *b
                     vel_error *error);
 /* The same for a key after the one at hand; it costs less where that is near. */
 vel_status sum_skip(sum_cursor *c, const uint8_t *key, uint32_t size, vel_error *error);
+/* Go before the keys that begin with a head (run.h). What comes behind these is not to be used:
+ * runs whose filters deny the head are left out. */
+vel_status sum_find(sum_cursor *c, uint64_t head, vel_error *error);
 /* Go to the next key whose sum is not 0. VEL_OK, VEL_END, VEL_E_CORRUPT, VEL_E_IO. */
 vel_status sum_next(sum_cursor *c, vel_error *error);
+/* The source that has the next key, if there is one. */
+VEL_INLINE uint32_t sum_ahead(const sum_cursor *c) { return c->matches[0] & 0xFF; }
+/* If the next keys are those of one leaf, and of the key space at hand, add that leaf to a run as
+ * it is, and go on behind it. came: it is damage if one of them went. VEL_OK; VEL_MISMATCH: they
+ * are not; VEL_E_*. */
+vel_status sum_copy_leaf(sum_cursor *c, bool came, run_writer *to, vel_error *error);
+
+/* --- sum_part.c ------------------------------------------------------------------------------ */
 
 /* A part of a tree, in the form that btree_fill takes. */
 typedef struct {

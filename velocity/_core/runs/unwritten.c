@@ -1,8 +1,13 @@
 /* unwritten.c: see unwritten.h. */
 #include "runs/unwritten.h"
 
+#include "base/bloom.h"
+
+#define HEADS_PAGES 64u  /* of the filter: one wrong answer has the whole journal sorted in */
+
 void unwritten_free(vel_unwritten *u) {
     for (int sign = 0; u && sign < 2; sign++) btree_close(&u->keys[sign]);
+    if (u) free(u->heads);
     free(u);
 }
 
@@ -29,29 +34,46 @@ static vel_status sort_in(vel_unwritten *u, const uint8_t *key, uint32_t size, b
     return status;
 }
 
+/* The entry at a place, which may be at the end of its piece. NULL: there is none yet. */
+VEL_INLINE const uint8_t *entry_at(const vel_journal *j, journal_place *p) {
+    if (!p->piece) p->piece = j->first;
+    while (p->at == p->piece->used) {
+        if (!p->piece->next) return NULL;
+        *p = (journal_place){p->piece->next, 0};
+    }
+    return p->piece->bytes + p->at;
+}
+
 static vel_status catch_up(vel_unwritten *u, const vel_journal *j, uint32_t space) {
     uint32_t number = number_of(u, space);
     if (number == u->count && number < UNWRITTEN_SPACES) u->spaces[u->count++] = space;
     journal_place *p = &u->next[number];
-    if (!p->piece) p->piece = j->first;
-    for (;; *p = (journal_place){p->piece->next, 0}) {
-        while (p->at < p->piece->used) {
-            const uint8_t *entry = p->piece->bytes + p->at;
-            uint32_t size = load_u32(entry + 1), its = __builtin_bswap32(load_u32(entry + 5));
-            if (number < UNWRITTEN_SPACES ? its == space : number_of(u, its) == number) {
-                vel_status status = sort_in(u, entry + 5, size, *entry);
-                if (status) return status;
-            }
-            p->at += 5 + size;
-        }
-        if (!p->piece->next) return VEL_OK;
+    for (const uint8_t *entry; (entry = entry_at(j, p)); p->at += 5 + load_u32(entry + 1)) {
+        uint32_t its = run_key_space(entry + 5);
+        if (number < UNWRITTEN_SPACES ? its != space : number_of(u, its) != number) continue;
+        vel_status status = sort_in(u, entry + 5, load_u32(entry + 1), *entry);
+        if (status) return status;
     }
+    return VEL_OK;
 }
 
-vel_status unwritten_add(vel_unwritten **u, const vel_journal *j, uint32_t space, vel_slab *slab,
-                         sum_cursor *to) {
+/* Whether the journal surely has no key of a map that begins with a head. */
+static bool lacks_head(vel_unwritten *u, const vel_journal *j, uint64_t head) {
+    journal_place *p = &u->next_head;
+    if (!u->heads && !(u->heads = calloc(HEADS_PAGES, RUN_PAGE_SIZE))) return false;
+    for (const uint8_t *entry; (entry = entry_at(j, p)); p->at += 5 + load_u32(entry + 1)) {
+        if (space_family(run_key_space(entry + 5)) != FAMILY_MAPS) continue;
+        uint64_t its = run_key_head(entry + 5);
+        u->heads[run_filter_word(its, HEADS_PAGES)] |= bloom_bits(its);
+    }
+    return bloom_denies(u->heads[run_filter_word(head, HEADS_PAGES)], head);
+}
+
+vel_status unwritten_add(vel_unwritten **u, const vel_journal *j, uint32_t space,
+                         const uint64_t *head, vel_slab *slab, sum_cursor *to) {
     if (!j->first) return VEL_OK;
     if (!*u && !(*u = unwritten_new(slab))) return VEL_E_NOMEM;
+    if (head && lacks_head(*u, j, *head)) return VEL_OK;
     vel_status status = catch_up(*u, j, space);
     for (int comes = 0; comes < 2 && !status; comes++)
         if ((*u)->keys[comes].count)

@@ -2,7 +2,8 @@
  *
  * A journal has its entries in the order of time. A reader of a key space first puts the new
  * entries of that space into two trees, one for each sign. So writers pay nothing, and spaces that
- * nobody reads are not sorted twice.
+ * nobody reads are not sorted twice. Who asks a map for one tag first asks a Bloom filter, which
+ * costs a tenth to keep up.
  *
  * Threads: the commit lock of the slab.
  */
@@ -21,13 +22,15 @@ typedef struct {
     btree_cursor at[2];
     uint32_t count, spaces[UNWRITTEN_SPACES];
     journal_place next[UNWRITTEN_SPACES + 1];  /* of each space: the first entry not looked at */
+    uint64_t *heads;          /* owned: the filter, of the keys of maps; NULL: nobody has asked */
+    journal_place next_head;  /* the first entry that it lacks */
 } vel_unwritten;
 
-/* Let a cursor count what a journal has of a key space. *u is NULL at first. The cursor must seek
- * before it reads, and again after each such call. VEL_OK, VEL_E_NOMEM. The caller calls
- * unwritten_free. */
-vel_status unwritten_add(vel_unwritten **u, const vel_journal *j, uint32_t space, vel_slab *slab,
-                         sum_cursor *to);
+/* Let a cursor count what a journal has of a key space, or with `head` of the keys that begin so
+ * (sum_find). *u is NULL at first. The cursor must seek before it reads, and again after each such
+ * call. VEL_OK, VEL_E_NOMEM. The caller calls unwritten_free. */
+vel_status unwritten_add(vel_unwritten **u, const vel_journal *j, uint32_t space,
+                         const uint64_t *head, vel_slab *slab, sum_cursor *to);
 void unwritten_free(vel_unwritten *u);
 /* Bytes in the slab. */
 VEL_INLINE uint64_t unwritten_memory(const vel_unwritten *u) {

@@ -113,7 +113,7 @@ static bool bring_tables(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         vel_collection *c = e->collections[i];
         if (!c->parts || !c->parts->left || !c->table.directory) continue;
-        if (!e->spaces.runs.count || parts_bring_all(e, c, NULL)) return false;
+        if (!spaces_most_runs(&e->spaces) || parts_bring_all(e, c, NULL)) return false;
     }
     return true;
 }

@@ -45,7 +45,7 @@ vel_status gathered_insert(gathered *g, vel_index *ix) {
     if (!count) return VEL_OK;
     if (buffer_reserve(&g->items, g->items.size)) return VEL_E_NOMEM;
     radix_item *items = (radix_item *)(void *)g->items.data;
-    radix_sort_strings(g->strings.data, items, items + count, count);
+    radix_sort_strings(g->strings.data, items, items + count, count, 0);
     latch_close(&ix->latch);
     vel_status status =
         btree_build(&ix->tree, next_entry, &(sorted){g->strings.data, items, items + count});

@@ -1,4 +1,4 @@
-/* keep.c: see keep.h. The keeper's work; keep_list.c opens and closes. */
+/* keep.c: see keep.h. The keeper's work. */
 #include "upkeep/keep.h"
 
 #include "db/parts.h"
@@ -14,8 +14,8 @@ static uint64_t journal_full = JOURNAL_FULL;
 void journal_full_set(uint64_t bytes) { journal_full = bytes ? bytes : JOURNAL_FULL; }
 
 bool keep_is_full(const vel_engine *e) {
-    uint64_t full = journal_full < e->spaces.room / 2 ? journal_full : e->spaces.room / 2;
-    return atomic_get_relaxed(&e->spaces.journal.bytes) >= full;
+    uint64_t bytes = atomic_get_relaxed(&e->spaces.journal.bytes);
+    return bytes >= journal_full || bytes >= e->spaces.room / 3 * 2;
 }
 
 bool keep_is_due(const vel_engine *e) {
@@ -23,25 +23,22 @@ bool keep_is_due(const vel_engine *e) {
     if (e->options.read_only || atomic_get_acquire(&s->waiting)) return false;
     return keep_is_full(e) ||
            (atomic_get_relaxed(&s->stale) &&
-            (atomic_get_relaxed(&s->runs.count) || atomic_get_relaxed(&s->journal.count)));
+            (spaces_most_runs(s) || atomic_get_relaxed(&s->journal.count)));
 }
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-static uint64_t run_salt(const vel_engine *e, uint64_t id) {
-    return xxh3_64(e->uuid, sizeof e->uuid, id ^ (uint64_t)clock_wall_ns());
+static run_info next_run(vel_engine *e, uint32_t family) {
+    uint64_t id = atomic_add_relaxed(&e->spaces.next_run, 1);
+    uint64_t salt = xxh3_64(e->uuid, sizeof e->uuid, id ^ (uint64_t)clock_wall_ns());
+    return (run_info){.id = id, .salt = salt, .family = family};
 }
 
-static vel_status write_run(vel_engine *e, const vel_journal *j, vel_run **out, vel_error *error) {
-    run_writer *w = calloc(1, sizeof *w);
-    if (!w) return VEL_E_NOMEM;
-    uint64_t id = atomic_add_relaxed(&e->spaces.next_run, 1);
-    vel_status status = run_write_begin(w, e->directory, id, run_salt(e, id), error);
-    if (!status) status = run_write_journal(w, j, error);
-    if (!status) status = run_write_end(w, out, error);
-    if (status) run_write_drop(w);
-    free(w);
-    return status;
+static vel_status write_runs(vel_engine *e, const vel_journal *j, vel_run *out[RUN_FAMILIES],
+                             vel_error *error) {
+    run_info infos[RUN_FAMILIES];
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) infos[family] = next_run(e, family);
+    return runs_of_journal(j, e->directory, infos, out, error);
 }
 
 /* The next opening has to build the trees from the documents. */
@@ -55,8 +52,8 @@ static void note_lost(vel_engine *e, const vel_error *error) {
 typedef struct {
     vel_journal journal;
     taken_journal *read;      /* where the reader finds it meanwhile; NULL: it needs none */
-    uint32_t older;           /* runs: a writer may add the next one first */
-    vel_run *run;
+    uint32_t older[RUN_FAMILIES];  /* runs: a writer may add the next ones first */
+    vel_run *runs[RUN_FAMILIES];
     vel_status status;
     vel_error error;
 } flush;
@@ -65,7 +62,9 @@ static void flush_begin(vel_engine *e, flush *f) {
     engine_requires_lock(e);
     vel_spaces *s = &e->spaces;
     vel_journal *j = &s->journal;
-    *f = (flush){.journal = *j, .older = atomic_get_relaxed(&s->runs.count)};
+    *f = (flush){.journal = *j};
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
+        f->older[family] = atomic_get_relaxed(&s->runs[family].count);
     if (s->read && (j->first || j->lost)) {
         for (f->read = s->taken; f->read->journal.first || f->read->journal.lost;) f->read++;
         vel_assert(f->read < s->taken + TAKEN_MAX);
@@ -84,17 +83,18 @@ static void flush_write(vel_engine *e, flush *f) {
     error_begin(&f->error);
     if (f->journal.lost) f->status = VEL_E_NOMEM;
     else if (atomic_get_relaxed(&e->spaces.lost)) f->status = VEL_BUSY;
-    else if (f->journal.count) f->status = write_run(e, &f->journal, &f->run, &f->error);
+    else if (f->journal.count) f->status = write_runs(e, &f->journal, f->runs, &f->error);
     if (!f->read) journal_free(&f->journal);
 }
 
-/* The reader exchanges the journal for the run in one step. */
+/* The reader exchanges the journal for its runs in one step. */
 static void flush_end(vel_engine *e, flush *f) {
     engine_requires_lock(e);
     if (f->status < 0) note_lost(e, &f->error);
-    if (f->run) runs_add(&e->spaces.runs, f->run, f->older);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
+        if (f->runs[family]) runs_add(&e->spaces.runs[family], f->runs[family], f->older[family]);
     if (f->read && !f->status) taken_journal_free(f->read);
-    sum_close(&e->spaces.reader);  /* it would keep the files of runs that were joined */
+    spaces_close_readers(&e->spaces);  /* they would keep the files of runs that were joined */
     shed_soon(e);
 }
 
@@ -108,7 +108,7 @@ void keep_flush(vel_engine *e) {
 
 void keep_flush_full(vel_engine *e) {
     engine_requires_lock(e);
-    uint32_t runs = atomic_get_relaxed(&e->spaces.runs.count);
+    uint32_t runs = spaces_most_runs(&e->spaces);
     if (e->spaces.journal.bytes >= journal_full << runs / 8) keep_flush(e);
 }
 
@@ -117,7 +117,7 @@ void keep_make_room(vel_engine *e) {
     if (e->spaces.journal.bytes <= e->spaces.room) return;  /* another one has made room */
     atomic_set_relaxed(&e->spaces.stale, true);
     /* Where joining is far behind, too, the journal takes more. */
-    if (atomic_get_relaxed(&e->spaces.runs.count) < RUNS_MAX / 2) keep_flush(e);
+    if (spaces_most_runs(&e->spaces) < RUNS_MAX / 2) keep_flush(e);
     background_wake_keeper(e);
 }
 
@@ -126,7 +126,7 @@ static void write_and_list(vel_engine *e) {
     keep_moment m;
     vel_error error;
     flush f;
-    if (atomic_get_relaxed(&e->spaces.runs.count) >= RUNS_MAX - 1) return;
+    if (spaces_most_runs(&e->spaces) >= RUNS_MAX - 1) return;
     pthread_mutex_lock(&e->commit_lock);
     flush_begin(e, &f);
     atomic_set_release(&e->spaces.listing, true);
@@ -135,15 +135,15 @@ static void write_and_list(vel_engine *e) {
     if (status == VEL_BUSY) atomic_set_relaxed(&e->spaces.stale, true);
     pthread_mutex_unlock(&e->commit_lock);
     flush_write(e, &f);
-    if (f.run) run_hold(f.run);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
+        if (f.runs[family]) keep_hold(&m, f.runs[family]);
     pthread_mutex_lock(&e->commit_lock);
     flush_end(e, &f);
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = f.status;
     if (!status) status = log_sync(&e->log, &e->commit_lock, m.seq, &error);
     /* Else the old list holds on, and more lies behind it. */
-    (void)keep_list(e, &m, f.run, status, &error);
-    run_release(f.run);
+    (void)keep_list(e, &m, status, &error);
     pthread_mutex_lock(&e->wake_lock);
     atomic_set_release(&e->spaces.listing, false);
     pthread_cond_broadcast(&e->room_wake);
@@ -173,7 +173,7 @@ static void keep_meanwhile(vel_engine *e) {
 
 typedef struct {
     vel_engine *e;
-    runs_choice choice;
+    uint32_t busy[RUN_FAMILIES];  /* the runs up to there are being joined, or older */
     uint32_t *spaces;
     size_t count;
     bool closing;
@@ -224,19 +224,22 @@ static bool is_there(void *context, uint32_t space) {
     return j->count && bsearch(&space, j->spaces, j->count, sizeof space, compare_numbers);
 }
 
-/* How many keys the runs would have if nothing had gone. */
-static uint64_t count_living(vel_engine *e) {
+/* How many keys the runs of a family would have if nothing had gone. */
+static uint64_t count_living(vel_engine *e, uint32_t family) {
     pthread_mutex_lock(&e->commit_lock);
-    uint64_t living = e->spaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
+    uint64_t maps = 0, trees = e->spaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
-        living += c->ids.journal ? 2 * c->documents : c->documents;
+        maps += c->documents;
+        if (c->ids.journal) trees += c->documents;
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
-            living += c->indexes->at[n]->tree.count;
+            trees += c->indexes->at[n]->tree.count;
     }
     pthread_mutex_unlock(&e->commit_lock);
-    return living;
+    return family == FAMILY_MAPS ? maps : trees;
 }
+
+static bool join_any(vel_engine *e, const uint32_t busy[RUN_FAMILIES], uint64_t pages_max);
 
 /* A long join does not hold up the journal, nor the joins of the runs that come meanwhile. */
 static bool goes_on(void *context) {
@@ -244,32 +247,44 @@ static bool goes_on(void *context) {
     if (j->closing) return true;
     if (keep_is_due(j->e)) {
         write_and_list(j->e);
-        keep_join(j->e, j->choice.to, UINT64_MAX);
+        join_any(j->e, j->busy, UINT64_MAX);
     }
     return !atomic_get_relaxed(&j->e->closing);
 }
 
-bool keep_join(vel_engine *e, uint32_t busy, uint64_t pages_max) {
-    vel_spaces *s = &e->spaces;
+static bool join_family(vel_engine *e, uint32_t family, const uint32_t busy[RUN_FAMILIES],
+                        uint64_t pages_max) {
+    vel_runs *runs = &e->spaces.runs[family];
     joining j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
+    runs_choice choice;
     vel_error error;
-    if (atomic_get_relaxed(&s->lost) || e->options.read_only ||
-        !runs_choose(&s->runs, busy, count_living(e), pages_max, &j.choice))
+    if (atomic_get_relaxed(&e->spaces.lost) || e->options.read_only ||
+        !runs_choose(runs, busy[family], count_living(e, family), pages_max, &choice))
         return false;
+    memcpy(j.busy, busy, sizeof j.busy);
+    j.busy[family] = choice.to;
     error_begin(&error);
-    uint64_t id = atomic_add_relaxed(&s->next_run, 1);
+    const run_info info = next_run(e, family);
     const runs_asks asks = {is_there, goes_on, &j};
     vel_status status = list_spaces(&j);
-    if (!status)
-        status = runs_join(&s->runs, e->directory, &j.choice, id, run_salt(e, id), &asks, &error);
+    if (!status) status = runs_join(runs, e->directory, &choice, &info, &asks, &error);
     free(j.spaces);
     if (!status || status == VEL_E_CLOSED) return !status;
-    atomic_set_relaxed(&s->runs.seeks, 0);
-    if (j.choice.sought && file_met_full_disk(&error)) return false;  /* the runs do as they are */
+    runs_forget_seeks(runs);
+    if (choice.sought && file_met_full_disk(&error)) return false;  /* the runs do as they are */
     pthread_mutex_lock(&e->commit_lock);
     note_lost(e, &error);
     pthread_mutex_unlock(&e->commit_lock);
     return false;
+}
+
+static bool join_any(vel_engine *e, const uint32_t busy[RUN_FAMILIES], uint64_t pages_max) {
+    bool maps = join_family(e, FAMILY_MAPS, busy, pages_max);
+    return join_family(e, FAMILY_TREES, busy, pages_max) || maps;
+}
+
+bool keep_join(vel_engine *e, uint64_t pages_max) {
+    return join_any(e, (uint32_t[RUN_FAMILIES]){0}, pages_max);
 }
 
 /* --- bringing in ----------------------------------------------------------------------------- */
@@ -319,6 +334,6 @@ void keep_all(vel_engine *e) {
         if (joined || keep_is_due(e)) write_and_list(e);
         if (behind) bring_all(e);
         behind = false;
-        joined = !atomic_get_relaxed(&e->closing) && keep_join(e, 0, UINT64_MAX);
+        joined = !atomic_get_relaxed(&e->closing) && keep_join(e, UINT64_MAX);
     } while (joined || (!atomic_get_relaxed(&e->closing) && keep_is_full(e)));
 }

@@ -16,8 +16,9 @@
 #include "upkeep/tail.h"
 
 #define JOURNAL_FULL ((uint64_t)4 << 20)  /* bytes that are worth a run */
-#define JOURNAL_ROOM (2 * JOURNAL_FULL)   /* in the bounded modes a writer makes the run then */
-#define KEEP_MEMORY (4 * JOURNAL_ROOM)    /* for one that fills, one that is written, and sorting */
+#define JOURNAL_ROOM (JOURNAL_FULL / 2 * 3)  /* in the bounded modes a writer makes the run then */
+/* For a journal that fills, one that is written, sorting, filters, and the pages that are kept. */
+#define KEEP_MEMORY ((uint64_t)32 << 20)
 
 /* Whether the journal is worth a run, and whether the keeper has something to do. Take no lock. */
 bool keep_is_full(const vel_engine *e);
@@ -37,9 +38,9 @@ void keep_make_room(vel_engine *e);
 /* Write the journal to a run. After a failure, which is noted, there are no runs when the database
  * is next opened. Requires: commit_lock. */
 void keep_flush(vel_engine *e);
-/* Join some of the runs behind the first `busy`, if that pays and they have at most `pages_max`
- * pages. Returns whether it did. */
-bool keep_join(vel_engine *e, uint32_t busy, uint64_t pages_max);
+/* Join some of the runs, if that pays and they have at most `pages_max` pages. Returns whether it
+ * did. */
+bool keep_join(vel_engine *e, uint64_t pages_max);
 /* Do the keeper's work until there is none left: write, join and list runs. In the modes that hold
  * everything in memory also bring in the parts of trees that are only on disk. */
 void keep_all(vel_engine *e);
@@ -47,23 +48,27 @@ void keep_all(vel_engine *e);
 /* The work of shed (db/shed.h); give_back.c has it. */
 void keep_give_back(vel_engine *e);
 
-/* --- keep_list.c ----------------------------------------------------------------------------- */
+/* --- keep_store.c ---------------------------------------------------------------------------- */
 
 /* What is to be listed. */
 typedef struct {
     runs_listing l;
     uint64_t seq;             /* up to where the log must be on disk */
     uint32_t count;
-    vel_run *runs[RUNS_MAX];  /* held */
+    vel_run *runs[RUN_FAMILIES * RUNS_MAX];  /* held */
     vel_buffer trees, totals;
 } keep_moment;
 /* Describe the present. VEL_OK, VEL_E_NOMEM; VEL_BUSY: not now. Requires: commit_lock, and the
  * journal was taken under it. The caller calls keep_list, also after a failure. */
 vel_status keep_describe(vel_engine *e, keep_moment *m);
-/* Store the list, with one more run (NULL: none). `status` is the result of the steps before: if it
- * is a failure, nothing is stored. */
-vel_status keep_list(vel_engine *e, keep_moment *m, vel_run *newest, vel_status status,
-                     vel_error *error);
+/* Add a run. */
+VEL_INLINE void keep_hold(keep_moment *m, vel_run *run) { run_hold(m->runs[m->count++] = run); }
+/* Store the list. `status` is the result of the steps before: after a failure nothing is stored. */
+vel_status keep_list(vel_engine *e, keep_moment *m, vel_status status, vel_error *error);
+/* Write what the journal still has, and list the runs. */
+void keep_close(vel_engine *e);
+
+/* --- keep_open.c, keep_anew.c, keep_check.c -------------------------------------------------- */
 
 /* Read the list, and take up the runs if they fit the log. Then no document is in memory, and what
  * the log has behind them is to be applied: see spaces.tail. Returns VEL_OK; VEL_NOT_FOUND:
@@ -78,8 +83,6 @@ vel_status keep_take(vel_engine *e, vel_error *error);
 /* Call it when all indexes are made. If the runs did not get what the log had behind them, it calls
  * keep_anew. VEL_OK, VEL_E_*. Requires: commit_lock. */
 vel_status keep_end_tail(vel_engine *e, vel_error *error);
-/* Write what the journal still has, and list the runs. */
-void keep_close(vel_engine *e);
 
 /* Call it when a run is damaged. It builds all trees that are not whole in memory from the
  * documents, and writes all trees anew. Writers wait meanwhile. *error says what is wrong with the

@@ -147,8 +147,10 @@ vel_status keep_anew(vel_engine *e, vel_error *error) {
                 write_anew(e, &c->indexes->at[n]->tree);
     }
     s->waiting = 0;
-    sum_close(&s->reader);
-    if (e->options.read_only) runs_forget(&s->runs);
-    else runs_drop(&s->runs, e->directory, first_run);
+    spaces_close_readers(s);
+    for (vel_runs *runs = s->runs; runs < s->runs + RUN_FAMILIES; runs++) {
+        if (e->options.read_only) runs_forget(runs);
+        else runs_drop(runs, e->directory, first_run);
+    }
     return VEL_OK;
 }

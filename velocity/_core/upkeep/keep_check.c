@@ -26,8 +26,8 @@ static vel_status check_tree(sum_cursor *c, const vel_btree *t, const char **why
 vel_status keep_check(vel_engine *e, const char **why) {
     vel_spaces *s = &e->spaces;
     sum_cursor c;
-    if (!s->runs.count || s->lost || s->journal.count || e->options.read_only) return VEL_OK;
-    vel_status status = sum_open(&c, &s->runs, 0, RUNS_MAX);
+    if (!spaces_most_runs(s) || s->lost || s->journal.count || e->options.read_only) return VEL_OK;
+    vel_status status = sum_open(&c, &s->runs[FAMILY_TREES], 0, RUNS_MAX);
     for (uint32_t i = 0; !status && i < e->alive_count; i++) {
         const vel_collection *x = e->alive[i];
         if (x->ids_complete) status = check_tree(&c, &x->ids, why);

@@ -20,6 +20,8 @@
 
 #define SCRATCH_KEPT ((size_t)16 << 10)  /* bytes: more than this is given back after a batch */
 #define LIMBO_KEPT ((uint64_t)64 << 10)  /* bytes: more than this is not left for the next write */
+#define CACHED_MAX 256u  /* operations: of more, what was planned has left the processor's caches */
+#define AHEAD 8u         /* operations of these are being fetched */
 
 __thread vel_mark *request_mark;
 
@@ -136,6 +138,7 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
     if (!status) status = reserve_slots(b, count);
     if (!status) status = ids_reserve(e, b->writes, b->plans, count);
     if (status) return status;
+    uintptr_t before = 0;
     for (size_t i = 0; i < count; i++) {
         write_plan *p = &b->plans[i];
         if (!p->writes || p->deletes) continue;
@@ -146,6 +149,10 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
         }
         uint32_t next = i + 1 < count ? b->plans[i + 1].record.size : 0;
         if (next) slab_prefetch(&e->slab, block_size(e, next));
+        /* Blocks that left a cache together mostly lie in a row. */
+        uintptr_t at = (uintptr_t)slab_at(&e->slab, p->ref);
+        if (count > CACHED_MAX) __builtin_prefetch((void *)(at + AHEAD * (at - before)), 1);
+        before = at;
     }
     return VEL_OK;
 }
@@ -252,6 +259,13 @@ static void take_back(batch *b, size_t count, const vel_buffer *defines) {
     release(e, b->writes, b->plans, count, count);
 }
 
+static void prefetch_published(const vel_engine *e, const vel_write *w, const write_plan *p) {
+    if (!p->writes) return;
+    publish_prefetch(e, w->collection, w->hash);
+    if (!p->deletes) __builtin_prefetch(slab_at(&e->slab, p->ref));
+    if (p->old.ref) __builtin_prefetch(slab_at(&e->slab, p->old.ref));
+}
+
 VEL_INLINE void publish(batch *b, size_t count) {
     vel_engine *e = b->e;
     epoch_group replaced;
@@ -260,6 +274,8 @@ VEL_INLINE void publish(batch *b, size_t count) {
         write_plan *p = &b->plans[i];
         vel_collection *c = b->writes[i].collection;
         vel_published old = p->old;
+        if (count > CACHED_MAX && i + AHEAD < count)
+            prefetch_published(e, &b->writes[i + AHEAD], p + AHEAD);
         if (p->previous) {
             const write_plan *before = &b->plans[p->previous - 1];
             old = (vel_published){before->ref, before->record.size, before->record.expiry};

@@ -6,7 +6,6 @@
 #include "db/parts.h"
 #include "db/read.h"
 #include "db/rules.h"
-#include "db/tag_filter.h"
 #include "index/index.h"
 #include "write/ids.h"
 
@@ -53,15 +52,11 @@ vel_status engine_find(vel_engine *e, vel_collection *c, uint64_t hash, const ui
 
 /* --- earlier operations of the batch on the same id ----------------------------------------- */
 
-static bool same_document(const vel_write *a, const vel_write *b) {
-    return a->hash == b->hash && a->collection == b->collection && a->id_size == b->id_size &&
-           memcmp(a->id, b->id, a->id_size) == 0;
-}
-
-typedef struct { uint32_t *places; uint32_t mask; } batch_index;
+/* A place has the top half of a hash, and the index + 1 of an operation. */
+typedef struct { uint64_t *places; uint32_t mask; } batch_index;
 
 /* few: FEW_PLACES of the caller's, which usual batches need no more than. */
-VEL_INLINE vel_status index_open(batch_index *x, size_t count, uint32_t *few) {
+VEL_INLINE vel_status index_open(batch_index *x, size_t count, uint64_t *few) {
     *x = (batch_index){0};
     if (count <= LINEAR_MAX) return VEL_OK;
     size_t capacity = 16;
@@ -75,40 +70,44 @@ VEL_INLINE vel_status index_open(batch_index *x, size_t count, uint32_t *few) {
     return VEL_OK;
 }
 
-/* Index + 1 of the last operation before i on the same document, 0: none; and remember i. */
-static uint32_t index_previous(batch_index *x, const vel_write *writes, size_t i) {
-    if (!x->places) {
-        for (size_t j = i; j-- > 0;)
-            if (writes[j].id_size && same_document(&writes[j], &writes[i])) return (uint32_t)j + 1;
-        return 0;
-    }
-    uint32_t at = (uint32_t)(writes[i].hash ^ writes[i].hash >> 32 ^ writes[i].collection->id) &
-                  x->mask;
-    while (x->places[at] && !same_document(&writes[x->places[at] - 1], &writes[i]))
-        at = (at + 1) & x->mask;
-    uint32_t previous = x->places[at];
-    x->places[at] = (uint32_t)i + 1;
-    return previous;
+VEL_INLINE uint32_t index_home(const batch_index *x, const vel_write *w) {
+    return (uint32_t)(w->hash ^ w->hash >> 32 ^ w->collection->id) & x->mask;
 }
 
-/* Whether an operation before i is on another document of the same hash. */
-static bool index_has_twin(const batch_index *x, const vel_write *writes, size_t i) {
-    const vel_write *w = &writes[i];
-    if (!x->places) {
-        for (size_t j = 0; j < i; j++)
-            if (writes[j].hash == w->hash && writes[j].collection == w->collection &&
-                writes[j].id_size && !same_document(&writes[j], w))
-                return true;
+/* What the operations before one have to do with it. */
+typedef struct {
+    uint32_t previous;  /* index + 1 of the last one on the same document; 0: none */
+    bool twin;          /* one is on another document of the same hash */
+} earlier;
+
+/* Note what operation j is to a later one. Returns whether it is on the same document. */
+VEL_INLINE bool index_meet(const vel_write *writes, size_t j, const vel_write *w, earlier *found) {
+    const vel_write *other = &writes[j];
+    if (other->hash != w->hash || other->collection != w->collection || !other->id_size)
         return false;
+    bool same = other->id_size == w->id_size && memcmp(other->id, w->id, w->id_size) == 0;
+    if (same) found->previous = (uint32_t)j + 1;
+    else found->twin = true;
+    return same;
+}
+
+/* Look at the operations before i, and remember i. */
+static earlier index_add(batch_index *x, const vel_write *writes, size_t i) {
+    const vel_write *w = &writes[i];
+    earlier found = {0};
+    if (!x->places) {
+        for (size_t j = 0; j < i; j++) index_meet(writes, j, w, &found);
+        return found;
     }
-    uint32_t at = (uint32_t)(w->hash ^ w->hash >> 32 ^ w->collection->id) & x->mask;
+    uint64_t *own = NULL;
+    uint32_t at = index_home(x, w);
     for (; x->places[at]; at = (at + 1) & x->mask) {
-        const vel_write *other = &writes[x->places[at] - 1];
-        if (other->hash == w->hash && other->collection == w->collection &&
-            !same_document(other, w))
-            return true;
+        uint64_t *place = &x->places[at];
+        if (*place >> 32 == w->hash >> 32 && index_meet(writes, (uint32_t)*place - 1, w, &found))
+            own = place;
     }
-    return false;
+    *(own ? own : &x->places[at]) = w->hash >> 32 << 32 | (i + 1);
+    return found;
 }
 
 /* --- one operation -------------------------------------------------------------------------- */
@@ -130,6 +129,7 @@ typedef struct {
     vel_outcome *outcome;
     vel_error *error;
     batch_index index;
+    bool twin;              /* of the operation at hand, as in `earlier` */
     given_fields merged;    /* by the operation at hand; size 0: it is no merge */
 } planner;
 
@@ -341,8 +341,7 @@ static vel_status plan_indexes(planner *b, size_t i, const write_plan *before) {
     index_body changes = {b->merged.size ? given_body(b, &b->merged) : NULL, b->merged.size};
     index_write x = {w->collection, (uint32_t)i, w->hash, w->id, w->id_size,
                      stored_body(b, before), stored_body(b, p), changes, !before->present,
-                     p->previous != 0, before->old.ref != 0,
-                     index_has_twin(&b->index, b->writes, i), false};
+                     p->previous != 0, before->old.ref != 0, b->twin, false};
     return index_plan(b->e, &x, b->now, b->nonblock, b->error);
 }
 
@@ -399,11 +398,8 @@ static void prefetch_slots(const vel_engine *e, const vel_write *writes, size_t 
                            size_t count) {
     size_t end = from + PREFETCH_GROUP < count ? from + PREFETCH_GROUP : count;
     for (size_t i = from; i < end; i++) {
-        if (writes[i].collection->dropped) continue;
-        table_prefetch(&writes[i].collection->table, writes[i].hash);
-        if (!e->options.bounded) continue;
-        cache_prefetch(&e->cache, writes[i].hash);
-        tag_filter_prefetch(writes[i].collection->filter, table_tag(writes[i].hash));
+        const vel_collection *c = writes[i].collection;
+        if (!c->dropped) publish_prefetch(e, c, writes[i].hash);
     }
 }
 static void prefetch_records(const vel_engine *e, const vel_write *writes, size_t from,
@@ -435,12 +431,15 @@ static void prefetch_ahead(const vel_engine *e, const vel_write *writes, size_t 
 }
 
 VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
-    uint32_t few[FEW_PLACES];
+    uint64_t few[FEW_PLACES];
     vel_status status = index_open(&b->index, count, few);
     for (size_t i = 0; !status && i < count; i++) {
         plan_begin(&b->plans[i]);
-        if (count > 1 && b->writes[i].kind != WRITE_UNCHANGED)
-            b->plans[i].previous = index_previous(&b->index, b->writes, i);
+        if (count > 1 && b->writes[i].kind != WRITE_UNCHANGED) {
+            earlier found = index_add(&b->index, b->writes, i);
+            b->plans[i].previous = found.previous;
+            b->twin = found.twin;
+        }
         b->outcome->failed = i;
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         status = plan_one(b, i, flags);
@@ -456,7 +455,7 @@ vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_
     bool dictated = e->options.dictated;
     int64_t before = dictated ? now : stamp_before(e, &e->stamps, now);
     planner b = {e, writes, plans, now, before, !dictated, (flags & APPLY_NONBLOCK) != 0, outcome,
-                 error, {0}, {0}};
+                 error, {0}, false, {0}};
     e->scratch.size = 0;
     vel_assert(!e->index_batch->count);
     return count == 1 ? plan_all(&b, 1, flags) : plan_all(&b, count, flags);

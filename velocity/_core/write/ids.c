@@ -168,7 +168,7 @@ static vel_status put_sorted(builder *b, vel_error *error) {
     vel_status status = buffer_reserve(&b->items, b->items.size);
     if (status) return status;
     radix_item *items = (radix_item *)(void *)b->items.data;
-    radix_sort_strings(b->strings.data, items, items + count, count);
+    radix_sort_strings(b->strings.data, items, items + count, count, 0);
     for (size_t from = 0; !status && from < count; from += BUILD_SLICE) {
         if (atomic_get_relaxed(&b->e->closing)) return VEL_E_CLOSED;
         pthread_mutex_lock(&b->e->commit_lock);

@@ -1,5 +1,4 @@
-/* keep_list.c: see keep.h. Taking the runs up when a database is opened, and listing them when it
- * is closed. */
+/* keep_open.c: see keep.h. Taking the runs up when a database is opened. */
 #include "base/report.h"
 #include "db/catalog.h"
 #include "db/parts.h"
@@ -8,10 +7,6 @@
 #include "upkeep/keep.h"
 #include "upkeep/restore.h"
 #include "write/ids.h"
-
-#define JOINED_AT_CLOSE 4096u  /* pages: more are left to the next time */
-
-/* --- opening --------------------------------------------------------------------------------- */
 
 static bool is_listed(const runs_listing *l, uint64_t id) {
     for (uint32_t i = 0; i < l->run_count; i++)
@@ -77,25 +72,22 @@ static bool fits(const vel_manifest *m, const runs_listing *l) {
     return false;
 }
 
-/* Read a run to its end, and put it on a list. */
-static vel_status verify_run(const vel_directory *in, const run_info *info, vel_runs *all,
+/* Read a run to its end, and put it on a list if it has maps. */
+static vel_status verify_run(const vel_directory *in, const run_info *info, vel_runs *maps,
                              vel_error *error) {
     vel_run *run;
-    run_cursor *c = NULL;
     vel_status status = run_open_listed(in, info, &run, error);
     if (status) return status;
-    status = run_cursor_new(run, &c);
-    if (!status) status = run_seek(c, (uint8_t[RUN_SLACK]){0}, 0, false, error);
-    while (!status) status = run_next(c, error);
-    free(c);
-    runs_add(all, run, RUNS_MAX);
-    return status == VEL_END ? VEL_OK : status;
+    status = run_verify(run, error);
+    if (info->family == FAMILY_MAPS) runs_add(maps, run, RUNS_MAX);
+    else run_release(run);
+    return status;
 }
 
-static vel_status list_documents(vel_runs *all, const runs_listing *l, vel_buffer *out,
+static vel_status list_documents(vel_runs *maps, const runs_listing *l, vel_buffer *out,
                                  vel_error *error) {
     sum_cursor in;
-    vel_status status = sum_open(&in, all, 0, RUNS_MAX);
+    vel_status status = sum_open(&in, maps, 0, RUNS_MAX);
     for (uint32_t i = 0; i < l->tree_count && !status; i++)
         if (l->trees[i].definition == LISTED_MAP)
             status = map_list(&in, l->trees[i].space, out, error);
@@ -106,15 +98,15 @@ static vel_status list_documents(vel_runs *all, const runs_listing *l, vel_buffe
 vel_status keep_verify(const vel_directory *in, const vel_manifest *m, vel_buffer *documents,
                        vel_error *error) {
     runs_listing l;
-    vel_runs all;
+    vel_runs maps;
     vel_status status = m->clean ? listing_load(in, &l, error) : VEL_NOT_FOUND;
     if (!m->clean) return VEL_OK;
-    runs_begin(&all);
-    if (!status && (!fits(m, &l) || l.run_count >= RUNS_MAX)) status = VEL_NOT_FOUND;
+    runs_begin(&maps, FAMILY_MAPS);
+    if (!status && (!fits(m, &l) || listing_most_runs(&l) >= RUNS_MAX)) status = VEL_NOT_FOUND;
     for (uint32_t i = 0; !status && i < l.run_count; i++)
-        status = verify_run(in, &l.runs[i], &all, error);
-    if (!status) status = list_documents(&all, &l, documents, error);
-    runs_close(&all);
+        status = verify_run(in, &l.runs[i], &maps, error);
+    if (!status) status = list_documents(&maps, &l, documents, error);
+    runs_close(&maps);
     buffer_free(&l.data);
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
@@ -124,7 +116,7 @@ static vel_status open_runs(vel_engine *e, const runs_listing *l, vel_error *err
     for (uint32_t i = 0; i < l->run_count && !status; i++) {
         vel_run *run;
         status = run_open_listed(e->directory, &l->runs[i], &run, error);
-        if (!status) runs_add(&e->spaces.runs, run, RUNS_MAX);
+        if (!status) runs_add(&e->spaces.runs[run->info.family], run, RUNS_MAX);
     }
     return status;
 }
@@ -156,7 +148,7 @@ static void forget(vel_engine *e, const vel_error *error) {
         snprintf(s->text, sizeof s->text, "indexes were built anew: %.250s", error->what);
         vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
     }
-    runs_forget(&s->runs);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_forget(&s->runs[family]);
     buffer_free(&s->listed.data);
     s->listed = (runs_listing){0};
     s->stale = true;
@@ -219,7 +211,7 @@ vel_status keep_open(vel_engine *e) {
         return VEL_NOT_FOUND;
     }
     vel_status status = listing_load(e->directory, &s->listed, &error);
-    if (!status && (!find_place(e, l, &position) || l->run_count > RUNS_MAX * 3 / 4 ||
+    if (!status && (!find_place(e, l, &position) || listing_most_runs(l) > RUNS_MAX * 3 / 4 ||
                     l->segment_count != (l->segment ? position + 1 : 0) || !has_collections(e, l)))
         status = VEL_NOT_FOUND;
     bool behind = log->count && (position + 1 < log->count ||
@@ -274,121 +266,4 @@ vel_status keep_end_tail(vel_engine *e, vel_error *error) {
     if (!s->lost) return VEL_OK;
     snprintf(error->what, sizeof error->what, "%s", s->text);
     return keep_anew(e, error);  /* what the tail had is in no run */
-}
-
-/* --- closing --------------------------------------------------------------------------------- */
-
-static void describe_index(const vel_index *ix, listed_tree *to) {
-    *to = (listed_tree){.definition = ix->definition, .count = ix->tree.count,
-                        .documents = ix->lists.documents, .space = ix->tree.space,
-                        .collection = ix->collection->id, .fields = (uint32_t)ix->lists.fields,
-                        .ever = ix->lists.ever};
-}
-
-/* Whether an index may be taken over: what is not known of its lists is found out by building it
- * anew. */
-static bool is_whole(const vel_index *ix) {
-    return index_state_of(ix) == INDEX_READY && !ix->lists.unsure;
-}
-
-/* Every tree that is whole. */
-static vel_status describe(vel_engine *e, vel_buffer *trees) {
-    vel_status status = buffer_reserve(trees, sizeof(listed_tree));
-    if (status) return status;
-    *(listed_tree *)(void *)trees->data =
-        (listed_tree){LISTED_EXPIRIES, e->expiry.live, 0, e->spaces.expiries, 0, 0, 0};
-    trees->size = sizeof(listed_tree);
-    for (uint32_t i = 0; i < e->collection_count; i++) {
-        const vel_collection *c = e->collections[i];
-        uint32_t count = c->indexes ? c->indexes->count : 0;
-        /* While one that was dropped is being cleared, its documents count in the segments. */
-        if (c->dropped && c->documents && c->table.directory) return VEL_BUSY;
-        if (c->dropped) continue;
-        status = buffer_reserve(trees, (count + 2) * sizeof(listed_tree));
-        if (status) return status;
-        listed_tree *to = (listed_tree *)(void *)(trees->data + trees->size);
-        *to++ = (listed_tree){LISTED_MAP, c->documents, 0, c->map, c->id, 0, 0};
-        if (c->ids_complete || ids_noted(c))
-            *to++ = (listed_tree){LISTED_IDS, c->documents, 0, c->ids.space, c->id, 0, 0};
-        for (uint32_t n = 0; n < count; n++)
-            if (is_whole(c->indexes->at[n])) describe_index(c->indexes->at[n], to++);
-        trees->size = (size_t)((uint8_t *)to - trees->data);
-    }
-    return VEL_OK;
-}
-
-vel_status keep_describe(vel_engine *e, keep_moment *m) {
-    engine_requires_lock(e);
-    vel_spaces *s = &e->spaces;
-    memset(m, 0, sizeof *m);
-    m->seq = e->log.seq;
-    m->l.next_space = s->next;
-    uint64_t hash = 0;
-    for (uint32_t i = 0; i < e->log.count; i++) {
-        const vel_segment *x = e->log.list[i];
-        if (x->tail == SEGMENT_HEADER_SIZE) break;  /* one without frames may not stay */
-        m->l.segments = hash = listing_hash(hash, x->id, x->salt);
-        m->l.segment = x->id;
-        m->l.offset = x->tail;
-        m->l.segment_count++;
-        listed_segment item = {x->put_bytes, x->live_bytes, x->tombstone_bytes, x->live_count,
-                               x->max_stamp};
-        vel_status status = buffer_reserve(&m->totals, sizeof item);
-        if (status) return status;
-        memcpy(m->totals.data + m->totals.size, &item, sizeof item);
-        m->totals.size += sizeof item;
-    }
-    pthread_mutex_lock(&s->runs.lock);
-    for (; m->count < s->runs.count; m->count++) {
-        m->runs[m->count] = s->runs.at[m->count];
-        run_hold(m->runs[m->count]);
-    }
-    pthread_mutex_unlock(&s->runs.lock);
-    return describe(e, &m->trees);
-}
-
-vel_status keep_list(vel_engine *e, keep_moment *m, vel_run *newest, vel_status status,
-                     vel_error *error) {
-    run_info infos[RUNS_MAX];
-    bool named = true;
-    if (newest) run_hold(m->runs[m->count++] = newest);
-    if (!status && atomic_get_relaxed(&e->spaces.lost)) status = VEL_E_CORRUPT;
-    for (uint32_t i = 0; i < m->count && !status; i++) {
-        infos[i] = m->runs[i]->info;
-        named &= m->runs[i]->synced;
-        status = run_sync(m->runs[i], error);
-    }
-    /* Else power loss could leave the list without a run. */
-    if (!status && !named) status = directory_sync(e->directory, error);
-    m->l.next_run = atomic_get_relaxed(&e->spaces.next_run);
-    m->l.run_count = m->count;
-    m->l.runs = infos;
-    m->l.tree_count = (uint32_t)(m->trees.size / sizeof(listed_tree));
-    m->l.trees = (const listed_tree *)(const void *)m->trees.data;
-    m->l.totals = (const listed_segment *)(const void *)m->totals.data;
-    if (!status) status = listing_store(e->directory, &m->l, error);
-    if (!status) runs_sweep(&e->spaces.runs, e->directory);
-    for (uint32_t i = 0; i < m->count; i++) run_release(m->runs[i]);
-    buffer_free(&m->trees);
-    buffer_free(&m->totals);
-    return status;
-}
-
-void keep_close(vel_engine *e) {
-    vel_spaces *s = &e->spaces;
-    keep_moment m;
-    vel_error error;
-    pthread_mutex_lock(&e->commit_lock);
-    keep_flush(e);
-    pthread_mutex_unlock(&e->commit_lock);
-    while (keep_join(e, 0, JOINED_AT_CLOSE)) {}
-    pthread_mutex_lock(&e->commit_lock);
-    vel_status status = s->waiting ? VEL_BUSY : keep_describe(e, &m);
-    pthread_mutex_unlock(&e->commit_lock);
-    if (status == VEL_BUSY) return;  /* nobody has used it: what is listed still holds */
-    if (!m.count && !status) status = VEL_NOT_FOUND;
-    if (!keep_list(e, &m, NULL, status, &error)) return;
-    runs_drop(&s->runs, e->directory, UINT64_MAX);
-    listing_remove(e->directory);
-    runs_sweep(&s->runs, e->directory);
 }

@@ -1,0 +1,25 @@
+"""What the file RUNS says of the runs (docs/formats.md)."""
+
+from __future__ import annotations
+
+import struct
+from pathlib import Path
+from typing import NamedTuple
+
+PAGE = 4096
+TREES, MAPS = range(2)
+
+
+class Run(NamedTuple):
+    path: Path
+    entries: int
+    pages: int
+    root: int
+
+
+def listed(directory, family):
+    """The runs of a family, the oldest first."""
+    data = (directory / "RUNS").read_bytes()
+    (count,) = struct.unpack_from("<I", data, 52)
+    items = struct.iter_unpack("<Q8xQII4xI", data[64 : 64 + 40 * count])
+    return [Run(directory / f"{id:010x}.run", *rest) for id, *rest, its in items if its == family]

@@ -1,0 +1,83 @@
+/* sum_part.c: reads a part of a tree out of the runs. See sum.h. */
+#include "runs/sum.h"
+
+typedef struct {
+    uint32_t size;
+    uint8_t key[RUN_KEY_ROOM];
+} bound;
+
+static bound bound_of(uint32_t space, const uint8_t *key, uint32_t size) {
+    bound b = {.size = JOURNAL_SPACE_SIZE + size};
+    store_u32(b.key, __builtin_bswap32(space));
+    if (size) memcpy(b.key + JOURNAL_SPACE_SIZE, key, size);
+    return b;
+}
+
+static int order_of(const bound *b, const uint8_t *key, uint32_t size) {
+    return bytes_order(b->key, b->size, key, size);
+}
+
+/* The greatest bound of the leaves, one of each run, that a key belongs to. */
+static vel_status find_low(sum_cursor *c, const bound *key, bool below, bound *low,
+                           vel_error *error) {
+    vel_status status = VEL_OK;
+    for (uint32_t i = 0; i < c->count && !status; i++) {
+        run_cursor *x = c->sources[i].run;
+        status = run_seek(x, key->key, key->size, below, error);
+        if (status || order_of(low, x->low, x->low_size) >= 0) continue;
+        memcpy(low->key, x->low, x->low_size);
+        low->size = x->low_size;
+    }
+    return status;
+}
+
+/* Read keys up to `end`, but not many more than are wanted. *ended: those were all. */
+static vel_status read_keys(sum_cursor *c, const bound *end, const bound *key, uint64_t count,
+                            sum_part *out, bool *ended, vel_error *error) {
+    vel_status status;
+    while (!(status = sum_next(c, error)) && order_of(end, c->key, c->size) > 0) {
+        uint32_t size = c->size - JOURNAL_SPACE_SIZE;
+        if (c->sum != 1) return runs_unsound(error);
+        if (out->part.count >= count && order_of(key, c->key, c->size) < 0) return VEL_OK;
+        if ((status = buffer_reserve(&out->keys, 4 + size))) return status;
+        store_u32(out->keys.data + out->keys.size, size);
+        memcpy(out->keys.data + out->keys.size + 4, c->key + JOURNAL_SPACE_SIZE, size);
+        out->keys.size += 4 + size;
+        out->part.count++;
+    }
+    *ended = true;
+    return status == VEL_END ? VEL_OK : status;
+}
+
+vel_status sum_read_part(sum_cursor *c, uint32_t space, const btree_gap *gap, const uint8_t *key,
+                         uint32_t size, bool below, uint64_t count, sum_part *out,
+                         vel_error *error) {
+    bound low = bound_of(space, gap->low, gap->low_size), first = low;
+    bound high = gap->ends ? bound_of(space + 1, NULL, 0)
+                           : bound_of(space, gap->high, gap->high_size);
+    bound at = below && !size ? high : bound_of(space, key, size);
+    bool whole = !below || order_of(&at, high.key, high.size) >= 0, ended = false;
+    int64_t gap_at, part_at;
+    memset(&out->part, 0, sizeof out->part);
+    out->keys = (vel_buffer){0};
+    vel_status status = sum_seek(c, first.key, first.size, &gap_at, error);
+    if (!status) status = find_low(c, &at, below, &low, error);
+    if (!status) status = sum_seek(c, low.key, low.size, &part_at, error);
+    if (!status)
+        status = read_keys(c, whole ? &high : &at, &at, below ? UINT64_MAX : count, out, &ended,
+                           error);
+    if (status) return status;
+    uint64_t before = (uint64_t)(part_at - gap_at), all = before + out->part.count;
+    if (part_at < gap_at || all > gap->count || (ended && whole && all != gap->count))
+        return runs_unsound(error);
+    const uint8_t *end = ended ? at.key : c->key;
+    out->part.high_size = (ended ? at.size : c->size) - JOURNAL_SPACE_SIZE;
+    memcpy(out->high, end + JOURNAL_SPACE_SIZE, out->part.high_size);
+    out->part.low_size = low.size - JOURNAL_SPACE_SIZE;
+    memcpy(out->low, low.key + JOURNAL_SPACE_SIZE, out->part.low_size);
+    out->part.low = out->low;
+    out->part.high = out->high;
+    out->part.before = before;
+    out->part.keys = out->keys.data;
+    return VEL_OK;
+}
