@@ -64,6 +64,7 @@ typedef struct {
     bool refused;             /* opening has failed with them, and does without; `text` says why */
     bool stale;               /* the file RUNS does not fit the log, or hardly; read relaxed */
     bool listing;             /* atomic: it is being written */
+    bool keeper_told;         /* that the journal is short of room */
     bool wants_all;           /* the keeper was told that a tree with gaps is in use */
 } vel_spaces;
 
@@ -76,6 +77,10 @@ VEL_INLINE uint32_t spaces_most_runs(const vel_spaces *s) {
     uint32_t trees = atomic_get_relaxed(&s->runs[FAMILY_TREES].count);
     uint32_t maps = atomic_get_relaxed(&s->runs[FAMILY_MAPS].count);
     return trees > maps ? trees : maps;
+}
+/* Whether the journal should be written now, before it has used up its room. Takes no lock. */
+VEL_INLINE bool spaces_room_is_short(const vel_spaces *s) {
+    return atomic_get_relaxed(&s->journal.bytes) >= s->room / 8 * 5;
 }
 /* Let the readers give up their runs. Requires: commit_lock. */
 void spaces_close_readers(vel_spaces *s);

@@ -37,11 +37,7 @@ void background_wake_keeper(vel_engine *e) {
 }
 
 void background_unlock_filled(vel_engine *e) {
-    bool asks = e->slab.spare_wanted && (!e->options.bounded || e->cache.budget > CACHE_SMALL);
-    if (asks) {
-        e->spare_asked = true;
-        e->slab.spare_wanted = false;
-    }
+    bool asks = (!e->options.bounded || e->cache.budget > CACHE_SMALL) && background_asks_region(e);
     pthread_mutex_unlock(&e->commit_lock);
     if (asks) background_wake_preparer(e);
 }

@@ -15,8 +15,15 @@ void background_wake_compactor(vel_engine *e);
 void background_wake_preparer(vel_engine *e);
 void background_wake_keeper(vel_engine *e);
 
+/* Whether the slab wants its next region of huge pages (slab.h). The caller then wakes the
+ * preparer. Requires: commit_lock. */
+VEL_INLINE bool background_asks_region(vel_engine *e) {
+    if (vel_likely(!e->slab.spare_wanted)) return false;
+    e->slab.spare_wanted = false;
+    return e->spare_asked = true;
+}
 /* Let go of commit_lock after documents have come into memory without a write. As a write does, it
- * asks the preparer for the next region of huge pages (slab.h), unless the cache is a small one. */
+ * asks the preparer for that region, unless the cache is a small one. */
 void background_unlock_filled(vel_engine *e);
 
 /* Call it when the disk is full. It waits until compaction has removed files. *seen is the value of

@@ -63,7 +63,8 @@ static bool replace(vel_runs *r, const vel_directory *in, const runs_choice *x, 
 }
 
 /* --- choosing ---------------------------------------------------------------------------------
- * These functions return the first of the newest runs that are worth a join, or r->count. */
+ * These functions return the first of some runs that are worth a join. Unless one says otherwise,
+ * the runs are the newest, and r->count means that there are none. */
 
 /* A seek reads a page of each run: join those for which seeks have read more than a join takes. */
 static uint32_t first_sought(const vel_runs *r, uint32_t busy, uint64_t pages_max) {
@@ -88,16 +89,16 @@ static uint32_t first_soon(const vel_runs *r, uint32_t busy, uint64_t pages_max,
     return r->count - first >= SOON_MIN || (all && !first) ? first : r->count;
 }
 
-/* Those that are of about one size. */
-static uint32_t first_late(const vel_runs *r, uint32_t busy, uint64_t pages_max) {
-    uint32_t first = r->count;
-    for (uint64_t pages = 0, most = 0; first > busy; first--) {
+/* Those before `to` that are of about one size. Returns `to` if they are too few. */
+static uint32_t first_late(const vel_runs *r, uint32_t busy, uint32_t to, uint64_t pages_max) {
+    uint32_t first = to;
+    for (uint64_t pages = 0, most = SOON_PAGES_MAX; first > busy; first--) {
         uint64_t its = r->at[first - 1]->info.pages;
-        bool larger = pages && its > pages / 2 && its > most + most / 2;
+        bool larger = pages && its > pages / 2 && its > 2 * most;
         if (larger || (pages += its) > pages_max) break;
         if (its > most) most = its;
     }
-    return r->count - first >= LATE_MIN ? first : r->count;
+    return to - first >= LATE_MIN ? first : to;
 }
 
 bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max,
@@ -108,12 +109,14 @@ bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max
     bool most_went = !busy && r->count > 1 && keys / 2 > living && keys > KEYS_WENT_MIN;
     bool soon = most_went || r->family == FAMILY_MAPS || r->count - busy > SOON_RUNS ||
                 pages_max < SOON_PAGES_MAX;
-    uint32_t first = first_soon(r, busy, soon ? pages_max : SOON_PAGES_MAX,
-                                most_went || r->count > RUNS_MAX / 2);
-    if (first == r->count) first = first_late(r, busy, pages_max);
-    bool sought = first == r->count;
-    if (sought) first = first_sought(r, busy, pages_max);
-    *out = (runs_choice){first, r->count, first < r->count ? r->at[first]->info.id : 0, sought};
+    bool all = most_went || r->count > RUNS_MAX / 2;
+    runs_choice x = {.from = first_soon(r, busy, soon ? pages_max : SOON_PAGES_MAX, all),
+                     .to = r->count};
+    for (uint32_t to = r->count; x.from == x.to && to > busy; to--)
+        x = (runs_choice){.from = first_late(r, busy, to, pages_max), .to = to};
+    if (x.from == x.to) x = (runs_choice){first_sought(r, busy, pages_max), r->count, 0, true};
+    if (x.from < x.to) x.first = r->at[x.from]->info.id;
+    *out = x;
     pthread_mutex_unlock(&r->lock);
     return out->from < out->to;
 }

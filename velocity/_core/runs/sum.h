@@ -44,7 +44,7 @@ void runs_sweep(vel_runs *r, const vel_directory *in);
 /* The runs [from, to) of the list. `first` is the id of the first one. `sought`: only seeks ask for
  * the join. */
 typedef struct { uint32_t from, to; uint64_t first; bool sought; } runs_choice;
-/* Choose the runs to join next. They are some of the newest, with at most pages_max pages together.
+/* Choose the runs to join next. They are neighbours, with at most pages_max pages together.
  * So few runs are left, and each key is written only a few times. It is all runs if most of their
  * keys have gone: `living` counts those left. The first `busy` runs are not chosen. Returns false
  * if there is nothing to join. */

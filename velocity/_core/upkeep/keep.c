@@ -14,8 +14,8 @@ static uint64_t journal_full = JOURNAL_FULL;
 void journal_full_set(uint64_t bytes) { journal_full = bytes ? bytes : JOURNAL_FULL; }
 
 bool keep_is_full(const vel_engine *e) {
-    uint64_t bytes = atomic_get_relaxed(&e->spaces.journal.bytes);
-    return bytes >= journal_full || bytes >= e->spaces.room / 3 * 2;
+    return atomic_get_relaxed(&e->spaces.journal.bytes) >= journal_full ||
+           spaces_room_is_short(&e->spaces);
 }
 
 bool keep_is_due(const vel_engine *e) {
@@ -73,7 +73,7 @@ static void flush_begin(vel_engine *e, flush *f) {
     }
     if (s->lost) s->read = false;
     j->first = j->last = NULL;
-    j->lost = false;
+    j->lost = s->keeper_told = false;
     atomic_set_relaxed(&j->count, 0);
     atomic_set_relaxed(&j->bytes, 0);
 }

@@ -16,7 +16,7 @@
 #include "upkeep/tail.h"
 
 #define JOURNAL_FULL ((uint64_t)4 << 20)  /* bytes that are worth a run */
-#define JOURNAL_ROOM (JOURNAL_FULL / 2 * 3)  /* in the bounded modes a writer makes the run then */
+#define JOURNAL_ROOM (JOURNAL_FULL / 5 * 8)  /* in the bounded modes a writer makes the run */
 /* For a journal that fills, one that is written, sorting, filters, and the pages that are kept. */
 #define KEEP_MEMORY ((uint64_t)32 << 20)
 

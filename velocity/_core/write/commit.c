@@ -1,0 +1,64 @@
+/* commit.c: see commit.h. */
+#include "write/commit.h"
+
+#include "db/read.h"
+#include "db/shed.h"
+#include "db/wake.h"
+#include "index/index.h"
+
+#define SCRATCH_KEPT ((size_t)16 << 10)  /* bytes: more than this is given back after a batch */
+#define LIMBO_KEPT ((uint64_t)64 << 10)  /* bytes: more than this is not left for the next write */
+
+/* Whether a batch only checks what was read: that needs no log. */
+static bool only_checks(const vel_write *writes, size_t count) {
+    bool only = true;
+    for (size_t i = 0; i < count && only; i++)
+        only = writes[i].kind == WRITE_CHECK || writes[i].kind == WRITE_UNCHANGED;
+    return only;
+}
+
+vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flags,
+                        vel_error *error) {
+    vel_status status = engine_usable(e);
+    if (status) return status;
+    /* The keeper has not kept pace with the writers, and memory is bounded. */
+    bool full = atomic_get_relaxed(&e->spaces.journal.bytes) > e->spaces.room;
+    if (!(flags & APPLY_NONBLOCK)) {
+        bool warms = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
+        if (warms) engine_warm(e, writes, count);
+        pthread_mutex_lock(&e->commit_lock);
+        if (vel_unlikely(full)) e->spaces.make_room(e);
+    } else if (vel_unlikely(full) || pthread_mutex_trylock(&e->commit_lock)) {
+        return VEL_BUSY;
+    }
+    status = engine_usable(e);
+    if (!status && vel_unlikely(atomic_get_relaxed(&e->log.failed)) && !only_checks(writes, count))
+        status = log_refuse(&e->log, error);
+    if (status) pthread_mutex_unlock(&e->commit_lock);
+#ifndef VEL_FREE_THREADED
+    else e->limbo.attached = (flags & APPLY_NONBLOCK) != 0;
+#endif
+    return status;
+}
+
+void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) {
+    if (vel_unlikely(e->scratch.capacity > SCRATCH_KEPT)) buffer_free(&e->scratch);
+    if (vel_unlikely(e->index_batch->count)) index_batch_clear(e->index_batch);
+    if (vel_unlikely(e->index_turn % 2)) engine_turn_indexes(e);
+    shed(e);
+    /* Without a log the flusher has only memory to give back. */
+    bool first = e->flusher_idle && (outcome->seq || e->slab.trims);
+    bool wake = first || engine_next_expiry(e) < next_expiry;
+    if (first) e->flusher_idle = false;  /* it is told once, not by every write until it runs */
+    if (vel_unlikely(e->limbo.bytes > LIMBO_KEPT)) epoch_collect(&e->limbo, &e->slab);
+    e->limbo.attached = false;
+    bool watched = e->changes && !e->options.sync_writes;
+    bool prepare = background_asks_region(e) | log_wants_ahead(&e->log);
+    bool keep = spaces_room_is_short(&e->spaces) && !e->spaces.keeper_told;
+    if (vel_unlikely(keep)) e->spaces.keeper_told = true;
+    pthread_mutex_unlock(&e->commit_lock);
+    if (vel_unlikely(wake)) background_wake_flusher(e);
+    if (vel_unlikely(prepare)) background_wake_preparer(e);
+    if (vel_unlikely(keep)) background_wake_keeper(e);
+    if (vel_unlikely(watched)) changes_wake(e);
+}
