@@ -26,7 +26,6 @@ from bench.command import data_folder, parser_for, say
 from bench.data import Fields, document, document_id
 from bench.peers.compare import ROOT
 from bench.sizes import disk_bytes, private_bytes
-from bench.tables import table
 
 CACHE_MB = 64
 BATCH = 10_000
@@ -280,6 +279,8 @@ def measure(name: str, count: int, parent: Path | None) -> dict[str, Any]:
 
 
 def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
+    from bench.tables import table  # it loads all peers, whose memory a child must not count
+
     rows = []
     for name, all in results.items():
         for end in ("close", "kill"):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+from contextlib import closing, suppress
 from datetime import datetime, timedelta, timezone
 
 import pytest
@@ -9,10 +11,11 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster  # noqa: E402
+from support.clusters import Cluster, until  # noqa: E402
 from velocity.py.cluster.entries import Entry  # noqa: E402
 from velocity.py.cluster.members import Members  # noqa: E402
-from velocity.py.cluster.replica import Replica  # noqa: E402
+from velocity.py.cluster.replica import Failure, Replica  # noqa: E402
+from velocity.py.dictated import dictate  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
 
 
@@ -72,3 +75,58 @@ def test_each_call_of_an_entry_has_its_own_time(tmp_path):
     assert {each.id: each._stamp for each in replica.db["c"].scan()} == {"a": 1001, "b": 1002, "c": 1005, "d": 1006}
     assert [type(getattr(each, "error", each)) for each in replies[1:]] == [int, int, velocity.DuplicateKeyError, int, int, int]
     replica.close()
+
+
+def applied(path, entries):
+    """Replies and documents, after entries of (time, calls) about a collection with a unique field."""
+    members, replies = Members(("n1",)), []
+    named = ["c", 2]
+    beginning = [
+        {"method": "_create_collection", "args": ["c", None], "kwargs": {"consistency": "strong"}},
+        {"method": "create_index", "collection": named, "args": ["n"], "kwargs": {"unique": True}},
+        {"method": "put", "collection": named, "args": ["brief", {"n": -1}], "kwargs": {"ttl": 1e-6}},
+    ]
+    with closing(Replica(str(path), {}, members, 1, lambda entry, given: replies.extend(given))) as replica:
+        for index, (time, calls) in enumerate([(100, beginning), *entries], 2):
+            messages = [encoded({"method": call["method"], "collection": named} | call) for call in calls]
+            if index == 2:
+                messages[0] = encoded(calls[0])
+            replica.apply(index, 1, Entry(1, index, index, time, messages), members)
+        with dictate(2000):
+            found = {each.id: (each.version, each._times, each.fields) for each in replica.db["c"].scan()}
+    return [type(each.error) if isinstance(each, Failure) else each for each in replies], found
+
+
+@pytest.mark.parametrize("refused", [0, 0.02])
+def test_calls_that_are_applied_together_do_what_they_do_alone(tmp_path, refused):
+    """Also to a document that expires between two of them."""
+    chance = random.Random(7)
+    calls = [{"method": "put", "args": [str(chance.randrange(40)), {"n": n}]} for n in range(400)]
+    for at in range(len(calls)):
+        if chance.random() < refused:
+            calls[at] = chance.choice([{"method": "put", "args": ["x", {"n": at - 1}]}, calls[at - 1] | {"method": "insert"}])
+    calls[50] = {"method": "update", "args": ["brief", {"n": -2}]}
+    calls[110] = {"method": "insert", "args": ["brief", {"n": -3}]}
+    together = applied(tmp_path / "together", [(1000, calls)])
+    assert together == applied(tmp_path / "alone", [(1000, [call]) for call in calls])
+    replies = together[0][3:]
+    assert (replies[50], replies[110]) == (2, 1)
+    assert {velocity.UniqueError, velocity.DuplicateKeyError} <= set(replies) if refused else min(replies) == 1
+
+
+def test_eventual_documents_reach_other_nodes_as_they_are(tmp_path):
+    """The second time their names are known, and no Python reads them."""
+
+    def state(db):
+        return {each.id: (each.version, repr(each.fields), each.created, each.expires) for each in db["logs"].scan()}
+
+    with Cluster(tmp_path, 2) as cluster:
+        one, other = cluster.nodes.values()
+        logs = one.create_collection("logs", consistency="eventual")
+        for fields in FIELDS:
+            for id in "a", "é" * 200:
+                with suppress(velocity.SchemaError):
+                    logs.put(id, fields, ttl=3600 if id == "a" else None)
+                until(lambda: "logs" in other and state(other) == state(one), 60)
+        assert logs["a"].version > 20
+        until(lambda: not other._node.state.merger.batches, 60)

@@ -9,6 +9,15 @@ static uint32_t count_fields(const uint8_t *body, const uint8_t *end) {
     return it.left;
 }
 
+static void check_way_back(const vel_buffer *body, const vel_names *names) {
+    vel_buffer spelled = {0}, again = {0};
+    CHECK(spelled_of_body(body->data, body->size, names, &spelled));
+    CHECK(body_of_spelled(spelled.data, spelled.data + spelled.size, names, &again));
+    CHECK(again.size == body->size && !memcmp(again.data, body->data, body->size));
+    buffer_free(&spelled);
+    buffer_free(&again);
+}
+
 static void check_call(const vel_plain_call *call, const uint8_t *data, size_t size) {
     const uint8_t *const order[] = {data, call->name, call->number, call->named_end,
                                     call->id, call->fields, call->end};
@@ -21,6 +30,7 @@ static void check_call(const vel_plain_call *call, const uint8_t *data, size_t s
         const uint8_t *spelled = call->fields + (*call->fields == TAG_OBJECT8 ? 2 : 5);
         CHECK(made.valid);
         CHECK(count_fields(made.body, made.body + made.size) == count_fields(spelled, call->end));
+        check_way_back(&body, names);
         document_free(&made);
     }
     buffer_free(&body);

@@ -10,8 +10,10 @@ from velocity._core.engine import hold_clock  # noqa: E402
 from velocity.py.cluster import outbox  # noqa: E402
 from velocity.py.cluster.journal import Members  # noqa: E402
 from velocity.py.cluster.merging import Merger  # noqa: E402
+from velocity.py.cluster.pieces import arguments_of  # noqa: E402
 from velocity.py.simulation.disks import BrokenPromise  # noqa: E402
 from velocity.py.simulation.eventual import NAME, Documents, EventualWorld, Merging  # noqa: E402
+from velocity.py.wire.values import encoded  # noqa: E402
 
 
 @pytest.mark.parametrize("nodes", [1, 3, 5])
@@ -63,7 +65,7 @@ class Pair:
         if parcel is not None:
             self.index += 1
             for node in to:
-                node.merger.merge(sender.name, *parcel)
+                node.merger.merge(*arguments_of(encoded({"args": [sender.name, *parcel]})))
                 node.merger.applied = self.index, 1
                 node.merger.store()
             sender.outbox.sent()

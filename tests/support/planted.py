@@ -47,9 +47,9 @@ def ack_before_disk(parts):
 def leader_counts_before_disk(parts):
     def write(self):
         if not self.leads:
-            Consensus._write(self)
+            Consensus.write(self)
 
-    parts.consensus._write = write
+    parts.consensus.write = write
 
 
 def vote_not_written(parts):

@@ -4,6 +4,10 @@ cdef extern from "value/record.h" nogil:
     uint32_t record_measure(vel_record *r)
     void record_write(const vel_record *r, uint8_t *to)
 
+cdef extern from "value/value_spelled.h" nogil:
+    bint body_of_spelled(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                         vel_buffer *out)
+
 # --- batches ----------------------------------------------------------------------------------
 
 @cython.final
@@ -14,6 +18,7 @@ cdef class _Batch:
     cdef Engine engine
     cdef vel_buffer writes, bodies  # vel_write; encoded bodies, `body` holds an offset until commit
     cdef list ids                   # owners of the id bytes
+    cdef uint64_t seq               # of its frame, once it is applied
 
     def __cinit__(self, Engine engine):
         self.engine = engine
@@ -31,36 +36,53 @@ cdef class _Batch:
 
     cdef vel_write *add(self, CollectionBase c, object id, int kind, int require, object fields,
                         object ttl) except NULL:
+        cdef vel_write *w = self.add_bare(c, id, kind, require)
+        if kind == WRITE_PUT or kind == WRITE_MERGE:
+            document_encode(c, id, fields, &self.bodies)
+            w.body_size = <uint32_t>(self.bodies.size - <size_t>w.body)
+        if ttl is not None:
+            w.expiry = expiry_of(ttl, 0)   # from the commit on
+        return w
+
+    cdef vel_write *add_bare(self, CollectionBase c, object id, int kind, int require) except NULL:
+        """An operation whose body, if it gets one, is what is added to `bodies` next."""
         cdef vel_write *w
         cdef Py_ssize_t size = 0
         cdef const char *bytes = NULL
-        cdef size_t at = self.bodies.size
         if c.e != self.engine.e:
             raise SchemaError(f"collection {c.name!r} belongs to another database")
         if kind != WRITE_UNCHANGED:
             bytes = id_bytes(id, &size)
             self.ids.append(id)
-        if kind == WRITE_PUT or kind == WRITE_MERGE:
-            document_encode(c, id, fields, &self.bodies)
         if buffer_reserve(&self.writes, sizeof(vel_write)):
             raise MemoryError()
         w = <vel_write *>(self.writes.data + self.writes.size)
         write_begin(w, c.c, engine_hash(self.engine.e, bytes, size) if size else 0, bytes, size,
                     kind, require)
-        if ttl is not None:
-            w.expiry = expiry_of(ttl, 0)   # from the commit on
-        w.body = <const uint8_t *>at
-        w.body_size = <uint32_t>(self.bodies.size - at)
+        w.body = <const uint8_t *>self.bodies.size
         self.writes.size += sizeof(vel_write)
         return w
+
+    cdef bint add_spelled(self, vel_write *w, const uint8_t *fields, const uint8_t *end) noexcept:
+        """Give the last operation the fields of a message; False: as body_of_spelled."""
+        if not body_of_spelled(fields, end, w.collection.names, &self.bodies):
+            return False
+        w.body_size = <uint32_t>(self.bodies.size - <size_t>w.body)
+        return True
 
     cdef vel_write *add_record(self, CollectionBase c, object id, object fields,
                                tuple about) except NULL:
         """A document of another database. about: version, and ns since 1970 when it was created and
         when it expires."""
-        cdef vel_write *w = self.add(c, id, WRITE_PUT, REQUIRE_NONE, fields, None)
+        cdef vel_write *w = self.add_bare(c, id, WRITE_PUT, REQUIRE_NONE)
         cdef size_t at = <size_t>w.body, size
+        cdef const uint8_t *spelled = NULL
         cdef vel_record r
+        if isinstance(fields, bytes):
+            spelled = <bytes>fields
+        if spelled == NULL or not self.add_spelled(w, spelled, spelled + len(<bytes>fields)):
+            document_encode(c, id, fields if spelled == NULL else fields.read(), &self.bodies)
+            w.body_size = <uint32_t>(self.bodies.size - at)
         memset(&r, 0, sizeof(r))
         r.version, r.created, r.expiry = about
         r.modified = r.created + 1   # another time, which takes as much room; the batch sets it
@@ -110,38 +132,53 @@ cdef class _Batch:
             w.expected_stamp = expected
         return 0
 
-    cdef size_t run(self) except? 0:
-        """Apply; returns how many operations there were."""
-        cdef size_t count = self.writes.size // sizeof(vel_write), i
+    cdef int add_ops(self, ops) except -1:
+        for kind, collection, id, fields, ttl, expected in ops:
+            self.add_op(kind, collection, id, fields, ttl, expected)
+        return 0
+
+    cdef inline size_t count(self) noexcept:
+        return self.writes.size // sizeof(vel_write)
+
+    cdef vel_status apply(self, int64_t now, int flags, vel_outcome *outcome,
+                          vel_error *error) noexcept:
+        """Once, and not without operations."""
+        cdef size_t count = self.count(), i
         cdef vel_write *w = <vel_write *>self.writes.data
-        cdef vel_outcome outcome
-        cdef vel_error error
         cdef vel_status status = VEL_BUSY
-        cdef int64_t now = clock_wall_ns()
         cdef vel_engine *e = self.engine.e
-        cdef bint writes = False
-        self.engine._check()
-        if not count:
-            return 0
-        memset(&outcome, 0, sizeof(outcome))
+        memset(outcome, 0, sizeof(vel_outcome))
         error.path[0] = error.what[0] = 0
         for i in range(count):
-            if w[i].kind != WRITE_CHECK and w[i].kind != WRITE_UNCHANGED:
-                writes = True
             w[i].body = self.bodies.data + <size_t>w[i].body
             if w[i].expiry:
                 w[i].expiry = w[i].expiry + now if w[i].expiry > 0 else -w[i].expiry
-        if writes:
-            self.engine._check(True)
         give_way()
         if (count <= APPLY_ATTACHED_MAX and self.bodies.size <= APPLY_ATTACHED_BYTES
                 and not e.options.sync_writes):
-            status = engine_apply(e, w, count, now, APPLY_NONBLOCK, &outcome, &error)
+            status = engine_apply(e, w, count, now, APPLY_NONBLOCK | flags, outcome, error)
         if status == VEL_BUSY:
             with nogil:
-                status = apply_waiting(e, w, count, now, 0, &outcome, &error)
+                status = apply_waiting(e, w, count, now, flags, outcome, error)
                 gil_want()
             gil_got()
+        self.seq = outcome.seq
+        return status
+
+    cdef size_t run(self) except? 0:
+        """Apply; returns how many operations there were."""
+        cdef size_t count = self.count(), i = 0
+        cdef vel_write *w = <vel_write *>self.writes.data
+        cdef vel_outcome outcome
+        cdef vel_error error
+        cdef int64_t now = clock_wall_ns()
+        cdef vel_engine *e = self.engine.e
+        while i < count and (w[i].kind == WRITE_CHECK or w[i].kind == WRITE_UNCHANGED):
+            i += 1
+        self.engine._check(i < count)
+        if not count:
+            return 0
+        cdef vel_status status = self.apply(now, 0, &outcome, &error)
         if e.calls != NULL:
             calls_add_write(e.calls, CALL_BATCH, now, True)
         if status == VEL_MISMATCH:

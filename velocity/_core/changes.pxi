@@ -12,6 +12,7 @@ cdef class ChangeReader:
     cdef CollectionBase collection
     cdef Filter filter              # None: every change
     cdef object make                # None: changes are given out as tuples
+    cdef set passed                 # sequences whose changes are left out, or None
     cdef object ready               # a deque: what was read and not given out
     cdef vel_buffer items
     cdef size_t count, at           # changes in items that are not in `ready`, where they begin
@@ -19,7 +20,7 @@ cdef class ChangeReader:
     cdef bint reading               # a finalizer or signal handler may ask again meanwhile
 
     def __cinit__(self, CollectionBase collection not None, since=None, position=None, filter=None,
-                  make=None):
+                  make=None, set passed=None):
         cdef uint64_t floor = 0, newest = 0
         cdef uint64_t at = CHANGES_NOW if since is None else since
         cdef uint32_t place = 0xFFFFFFFF if position is None else position
@@ -28,7 +29,7 @@ cdef class ChangeReader:
         self.collection = collection
         if filter is not None:
             self.filter = collection._filter(filter)
-        self.make = make
+        self.make, self.passed = make, passed
         self.ready = deque()
         with nogil:
             status = changes_open(&self.r, collection.e, collection.c, at, place, &floor, &newest)
@@ -117,8 +118,9 @@ cdef class ChangeReader:
         cdef const uint8_t *record = self.items.data + self.at + sizeof(change_item)
         cdef vel_record r
         record_read(record, &r)
-        if self.filter is None or item.deletes or filter_decide(&self.filter.f, r.body,
-                                                                r.body_size):
+        if (self.passed is None or item.seq not in self.passed) and (
+                self.filter is None or item.deletes
+                or filter_decide(&self.filter.f, r.body, r.body_size)):
             id = PyUnicode_DecodeUTF8(<const char *>r.id, r.id_size, NULL)
             document = None
             if not item.deletes:

@@ -1,9 +1,9 @@
 """Encodes messages between processes; and, for tests and benchmarks, a thin face on the codec's C
 files, which the engine calls directly."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
-from typing import Any
+from typing import Any, final
 
 from typing_extensions import Buffer
 
@@ -11,13 +11,40 @@ def hash64(data: Buffer, seed: int = 0) -> int:
     """XXH3-64 of any contiguous buffer."""
 
 def dict_layout_holds() -> bool: ...
-def message_encode(fields: dict[str, Any], mark: Callable[[Any], Any], most: int) -> bytes:
-    """The bytes of a dict. mark: gives for a value that no document has what is to stand for it.
-    Raises: SchemaError when it takes more than `most` bytes, however many these are."""
+def message_encode(
+    fields: dict[str, Any], mark: Callable[[Any], Any], most: int, tuples: bool = True
+) -> bytes:
+    """The bytes of a dict. mark: gives for a value that no document has what is to stand for it, or
+    its bytes. tuples False: they are written as lists. Raises: SchemaError when it takes more than
+    `most` bytes, however many these are."""
 
-def message_decode(message: bytes, unmark: Callable[[Any], Any]) -> dict[str, Any]:
-    """The dict of a message. unmark: gives the value for what stands for it. Raises: ValueError
-    when it is malformed."""
+@final
+class CallEncoder:
+    """Encodes the calls of a method, which differ in their arguments alone. fields: the others of
+    the messages. check: is given each message in which something stands for a value. mark, most: as
+    for message_encode."""
+    def __init__(
+        self, fields: dict[str, Any], mark: Callable[[Any], Any], check: Callable[[bytes], Any],
+        most: int,
+    ) -> None: ...
+    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        """With the field "kwargs", unless there are none, and then "args"."""
+
+def message_decode(
+    message: bytes,
+    unmark: Callable[[Any], Any],
+    depth: int = 0,
+    spelled: Callable[[bytes], Any] | None = None,
+) -> dict[str, Any]:
+    """The dict of a message. unmark: gives the value for what stands for it. spelled: gives the
+    value for the bytes of an object that lies in `depth` lists and objects of a field. Raises:
+    ValueError when it is malformed."""
+
+def sized_join(head: bytes, parts: Iterable[bytes]) -> bytes:
+    """The head, and then each of some bytes behind its size, which takes four."""
+
+def sized_split(data: bytes, at: int) -> list[bytes] | None:
+    """The parts again, which begin at an offset; None: they are not whole."""
 
 def decode_time(ns: int) -> datetime:
     """Nanoseconds since 1970 as an aware datetime, rounded down to microseconds."""

@@ -9,10 +9,6 @@
 cdef extern from "base/base.h" nogil:
     void clock_hold(int64_t ns)
 
-cdef extern from "value/value_spelled.h" nogil:
-    bint body_of_spelled(const uint8_t *value, const uint8_t *end, const vel_names *names,
-                         vel_buffer *out)
-
 cdef extern from "write/plain_call.h" nogil:
     ctypedef struct vel_plain_call:
         int kind, require, flags
@@ -73,39 +69,40 @@ cdef class QuickApply:
     cdef Marker marker
     cdef dict methods, handles
     cdef object read, failed
-    cdef vel_buffer body
 
     def __init__(self, Marker marker not None, dict methods not None, dict handles not None,
                  read, failed):
         self.marker, self.methods, self.handles = marker, methods, handles
         self.read, self.failed = read, failed
 
-    def __dealloc__(self):
-        buffer_free(&self.body)
-
     def run(self, list calls not None, dict state not None, list replies not None):
         """Go on behind the calls that have replies, up to one that is something else. state: what
         the marker says, with the clock's time of the last call."""
         cdef int64_t clock = state["clock"]
-        cdef size_t at
+        cdef Py_ssize_t at = len(replies), alone = 0  # calls before `alone` go one by one
+        cdef Py_ssize_t count
+        cdef _Batch batch
         try:
-            for at in range(<size_t>len(replies), <size_t>len(calls)):
-                state["clock"], state["calls"] = clock + 1, at + 1
+            while at < len(calls):
+                batch = self._gather(calls, at, at + (1 if at < alone else APPLY_ATTACHED_MAX))
+                count = max(<Py_ssize_t>batch.count(), 1)
+                state["clock"], state["calls"] = clock + count, at + count
                 self.marker.set(state)
                 clock_hold(clock + 1)
-                reply = self._store(calls[at], clock + 1)
-                if reply is NotImplemented:
+                if not batch.count() or not self._store(batch, clock + 1, replies):
+                    if count > 1:
+                        alone = at + count
+                        continue
                     reply = self._call(self.read(calls[at]))
-                if reply is NotImplemented:
-                    return
-                clock += 1
-                replies.append(reply)
+                    if reply is NotImplemented:
+                        return
+                    replies.append(reply)
+                clock += count
+                at += count
         finally:
             state["clock"] = clock
             self.marker.set(None)
             clock_hold(0)
-            if self.body.capacity > BODY_ROOM:
-                buffer_free(&self.body)
 
     cdef CollectionBase _find(self, name, number):
         """None: it is not known, or was dropped."""
@@ -114,32 +111,50 @@ cdef class QuickApply:
             return None
         return found
 
-    cdef object _store(self, bytes call, int64_t now):
-        """The version that a plain call gives, whose fields never become Python's objects.
-        NotImplemented: it is another call, or is refused, and nothing has changed."""
+    cdef _Batch _gather(self, list calls, Py_ssize_t first, Py_ssize_t end):
+        """Calls in a row, as long as they are plain. Their fields become no Python objects."""
+        cdef _Batch batch = _Batch.__new__(_Batch, self.marker.engine)
         cdef vel_plain_call plain
-        cdef vel_write w
-        cdef vel_outcome outcome
-        cdef vel_error error
+        cdef vel_write *w
         cdef CollectionBase collection
         cdef vel_names *any_names = self.marker.collection.c.names  # strings and ints have none
-        if not plain_call_read(call, len(call), &plain):
-            return NotImplemented
-        collection = self._find(value_decode(plain.name, plain.number, any_names),
-                                value_decode(plain.number, plain.named_end, any_names))
-        if collection is None or not body_of_spelled(plain.fields, plain.end, collection.c.names,
-                                                     &self.body):
-            return NotImplemented
-        id = value_decode(plain.id, plain.fields, any_names)
-        try:
-            collection._begin(&w, id, plain.kind, plain.require)
-        except SchemaError:
-            return NotImplemented
-        w.flags, w.body, w.body_size = plain.flags, self.body.data, <uint32_t>self.body.size
-        memset(&outcome, 0, sizeof(outcome))
-        if collection._apply_one(&w, now, 0, &outcome, &error):
-            return NotImplemented
-        return w.version
+        cdef bytes call
+        cdef Py_ssize_t at
+        for at in range(first, min(end, len(calls))):
+            call = calls[at]
+            if not plain_call_read(call, len(call), &plain):
+                break
+            collection = self._find(value_decode(plain.name, plain.number, any_names),
+                                    value_decode(plain.number, plain.named_end, any_names))
+            if collection is None:
+                break
+            try:
+                w = batch.add_bare(collection, value_decode(plain.id, plain.fields, any_names),
+                                   plain.kind, plain.require)
+            except SchemaError:
+                break
+            w.flags = plain.flags
+            if not batch.add_spelled(w, plain.fields, plain.end):
+                batch.writes.size -= sizeof(vel_write)
+                break
+            if batch.bodies.size > APPLY_ATTACHED_BYTES // 2:
+                break
+        return batch
+
+    cdef bint _store(self, _Batch batch, int64_t now, list replies) except -1:
+        """Apply calls as if each came alone, and add their versions to the replies. False: one is
+        refused, and nothing has changed."""
+        cdef vel_write *w = <vel_write *>batch.writes.data
+        cdef vel_outcome outcome
+        cdef vel_error error
+        cdef size_t i
+        if batch.engine._limits or batch.apply(now, APPLY_IN_TURN, &outcome, &error):
+            return False
+        for i in range(batch.count()):
+            replies.append(w[i].version)
+            if batch.engine.e.calls != NULL:
+                calls_add_write(batch.engine.e.calls, calls_kind(&w[i], False), now, False)
+        return True
 
     cdef object _call(self, dict call):
         """The reply of the collection's method. NotImplemented: it is another call."""

@@ -96,6 +96,8 @@ class Engine:
         Raises NotFoundError, DuplicateKeyError, ConflictError (an expected stamp or change_count
         differs), SchemaError, MemoryLimitError, StorageError; nothing is changed then.
         """
+    def apply_sequenced(self, ops: Iterable[tuple[Any, ...]]) -> int:
+        """The same, but it returns the batch's sequence. A "merge" may have Spelled fields."""
     def flush(self) -> None: ...
     def compact(self) -> int: ...
     def stats(self) -> dict[str, Any]: ...
@@ -348,7 +350,7 @@ class ChangeReader(Iterator[Any]):
     Begins after operation `position` of batch `since` (None: after all of it), or with what is
     acknowledged from now on. filter: only changes after which the document matches, and removals.
     make: called with a change's (kind, id, document, version, sequence, position), gives what comes
-    in place of this tuple, or None to leave it out.
+    in place of this tuple, or None to leave it out. passed: sequences whose changes are left out.
     Raises HistoryLostError, QueryError for the filter.
     """
 
@@ -359,6 +361,7 @@ class ChangeReader(Iterator[Any]):
         position: int | None = None,
         filter: Mapping[str, Any] | None = None,
         make: Callable[[str, str, Document | None, int, int, int], object] | None = None,
+        passed: set[int] | None = None,
     ) -> None: ...
     @property
     def sequence(self) -> int: ...
@@ -526,6 +529,9 @@ def write_backup(
 
 def pack_documents(documents: list[Document]) -> tuple[bytes, bytes] | None:
     """Names and records of documents that were read in one collection; None: they are others."""
+
+def pack_writes(documents: list[Any], node: str) -> bytes | None:
+    """The writes that have made documents on a node, as a list of a message; None: encode them."""
 
 def unpack_documents(names: bytes, records: bytes) -> list[Document]:
     """The documents again. Raises ValueError for what pack_documents does not give."""

@@ -2,7 +2,9 @@
 # and a little deeper than a document, with every name written out. A value that documents do not
 # have is a marker: an object of one field, whose name is MARK, and what stands for the value in it.
 
+cimport cython
 from cpython.datetime cimport datetime
+from cpython.ref cimport PyObject
 from cpython.sequence cimport PySequence_GetItem, PySequence_SetItem
 from cpython.unicode cimport PyUnicode_AsUTF8AndSize
 from libc.string cimport memcmp
@@ -23,34 +25,108 @@ cdef vel_names *no_names = names_new()
 cdef list recent_names = [""] * RECENT_NAMES  # by their hashes
 
 
-def message_encode(fields not None, mark not None, size_t most):
-    """The bytes of a dict. mark: gives for a value that no document has what is to stand for it.
-    Raises: SchemaError when it takes more than `most` bytes, however many these are."""
-    cdef writer w = writer(vel_buffer(NULL, 0, 0), most, False)
+def message_encode(fields not None, mark not None, size_t most, bint tuples=True):
+    """The bytes of a dict. mark: gives for a value that no document has what is to stand for it, or
+    its bytes. tuples False: they are written as lists. Raises: SchemaError when it takes more than
+    `most` bytes, however many these are."""
+    cdef writer w = writer(vel_buffer(NULL, 0, 0), most, False, tuples, False)
     try:
         put_fields(&w, fields, mark, 0)
-        put_bytes(&w, b"", 0)  # the last value may have been too large
-        return PyBytes_FromStringAndSize(<const char *>w.out.data, <Py_ssize_t>w.out.size)
+        return written(&w)
     finally:
         buffer_free(&w.out)
 
 
-def message_decode(bytes message not None, unmark not None):
-    """The dict of a message. unmark: gives the value for what stands for it. Raises: ValueError
-    when it is malformed."""
+@cython.final
+cdef class CallEncoder:
+    """Encodes the calls of a method, which differ in their arguments alone. fields: the others of
+    the messages. check: is given each message in which something stands for a value. mark, most: as
+    for message_encode."""
+
+    cdef bytes head
+    cdef size_t count, most
+    cdef object mark, check
+
+    def __init__(self, dict fields not None, mark not None, check not None, size_t most):
+        assert len(fields) < 100  # their count has one byte
+        self.head, self.count = message_encode(fields, mark, most)[1:], <size_t>len(fields)
+        self.mark, self.check, self.most = mark, check, most
+
+    def encode(self, tuple args not None, dict kwargs not None):
+        """With the field "kwargs", unless there are none, and then "args"."""
+        cdef writer w = writer(vel_buffer(NULL, 0, 0), self.most, False, True, False)
+        try:
+            put_count(&w, self.count + (2 if kwargs else 1))
+            put_bytes(&w, <const char *>self.head, <size_t>len(self.head))
+            if kwargs:
+                put_bytes(&w, b"\0\6kwargs", 8)
+                put_value(&w, kwargs, self.mark, 0)
+            put_bytes(&w, b"\0\4args", 6)
+            put_container(&w, args, self.mark, 0)
+            message = written(&w)
+        finally:
+            buffer_free(&w.out)
+        if w.marked:
+            self.check(message)
+        return message
+
+
+def message_decode(bytes message not None, unmark not None, int depth=0, spelled=None):
+    """The dict of a message. unmark: gives the value for what stands for it. spelled: gives the
+    value for the bytes of an object that lies in `depth` lists and objects of a field. Raises:
+    ValueError when it is malformed."""
     cdef const uint8_t *begin = message
+    cdef reader r = reader(<PyObject *>unmark, <PyObject *>spelled, depth if spelled else -1)
     if not message:
         raise ValueError("malformed message: it is empty")
-    return get_fields(begin, begin + len(message), unmark, 0)
+    return get_fields(begin, begin + len(message), &r, 0)
+
+
+def sized_join(bytes head not None, parts not None):
+    """The head, and then each of some bytes behind its size, which takes four."""
+    cdef writer w = writer(vel_buffer(NULL, 0, 0), <size_t>-1, False, False, False)
+    cdef uint32_t size
+    cdef bytes part
+    try:
+        put_bytes(&w, <const char *>head, <size_t>len(head))
+        for part in parts:
+            size = len(part)
+            put_bytes(&w, &size, 4)
+            put_bytes(&w, <const char *>part, size)
+        return written(&w)
+    finally:
+        buffer_free(&w.out)
+
+
+def sized_split(bytes data not None, size_t at):
+    """The parts again, which begin at an offset; None: they are not whole."""
+    cdef const char *bytes = data
+    cdef size_t end = <size_t>len(data)
+    cdef uint32_t size
+    parts = []
+    while at + 4 <= end:
+        memcpy(&size, bytes + at, 4)
+        at += 4 + <size_t>size
+        if at <= end:
+            parts.append(bytes[at - size:at])
+    return parts if at == end else None
+
+
+cdef struct reader:
+    PyObject *unmark
+    PyObject *spelled
+    int spelled_depth
 
 
 cdef struct writer:
     vel_buffer out
     size_t most
     bint cut  # it is nested too deep, perhaps without end: only what is begun is written
+    bint tuples  # are marked as such
+    bint marked  # something stands for a value
 
 
-cdef int put_bytes(writer *w, const void *bytes, size_t size) except -1:
+cdef inline int put_bytes(writer *w, const void *bytes, size_t size) except -1:
     if size > w.most or w.out.size > w.most - size:
         raise SchemaError(f"a message takes at most {w.most:,} bytes: send or ask for less at once")
     if buffer_reserve(&w.out, size) != VEL_OK:
@@ -60,7 +136,12 @@ cdef int put_bytes(writer *w, const void *bytes, size_t size) except -1:
     return 0
 
 
-cdef int put_count(writer *w, size_t count) except -1:
+cdef bytes written(writer *w):
+    put_bytes(w, b"", 0)  # the last value may have been too large
+    return PyBytes_FromStringAndSize(<const char *>w.out.data, <Py_ssize_t>w.out.size)
+
+
+cdef inline int put_count(writer *w, size_t count) except -1:
     cdef uint8_t room[5]
     if count > BODY_FIELDS_MAX:
         raise SchemaError(f"a message holds at most {BODY_FIELDS_MAX} values side by side")
@@ -84,11 +165,11 @@ cdef int put_container(writer *w, value, mark, int depth) except -1:
     cdef size_t begin = w.out.size, size
     cdef uint8_t head[5]
     if w.cut or depth == MESSAGE_DEPTH_MAX - 1:
-        w.cut = True
+        w.cut = w.marked = True
         return put_bytes(w, b"\x13\x05\x01\x00\x01\x01\x01", 7)  # {MARK: None}
-    head[0] = TAG_LIST32 if type(value) is list else TAG_OBJECT32
+    head[0] = TAG_OBJECT32 if type(value) is dict else TAG_LIST32
     put_bytes(w, head, 5)
-    if type(value) is list:
+    if type(value) is not dict:
         put_count(w, <size_t>len(value))
         for item in value:
             put_value(w, item, mark, depth + 1)
@@ -127,7 +208,12 @@ cdef int put_value(writer *w, value, mark, int depth) except -1:
             return value_encode(value, no_names, &w.out)
         except SchemaError:  # such as an int of more than 64 bits: for the other side to refuse
             pass
-    return put_container(w, {MARK: mark(value)}, mark, depth)
+    elif not w.tuples and isinstance(value, tuple):
+        return put_container(w, value, mark, depth)
+    w.marked, marked = True, mark(value)
+    if isinstance(marked, bytes):
+        return put_bytes(w, <const char *><bytes>marked, <size_t>len(<bytes>marked))
+    return put_container(w, {MARK: marked}, mark, depth)
 
 
 cdef object get_name(const char *text, size_t size):
@@ -144,7 +230,7 @@ cdef object get_name(const char *text, size_t size):
     return name
 
 
-cdef dict get_fields(const uint8_t *p, const uint8_t *end, unmark, int depth):
+cdef dict get_fields(const uint8_t *p, const uint8_t *end, const reader *r, int depth):
     cdef uint32_t count, number, size
     cdef dict fields = {}
     p = varint_read(p, end, &count)
@@ -157,7 +243,7 @@ cdef dict get_fields(const uint8_t *p, const uint8_t *end, unmark, int depth):
             break
         name = get_name(<const char *>p, size)
         p += size
-        fields[name] = get_value(&p, end, unmark, depth)
+        fields[name] = get_value(&p, end, r, depth)
         count -= 1
     if p is not end or count:
         raise ValueError("malformed message: a bad object")
@@ -173,7 +259,7 @@ cdef object get_scalar(const uint8_t *p, const uint8_t *next):
     return value
 
 
-cdef object get_value(const uint8_t **at, const uint8_t *end, unmark, int depth):
+cdef object get_value(const uint8_t **at, const uint8_t *end, const reader *r, int depth):
     cdef const uint8_t *p = at[0]
     cdef const uint8_t *next = value_skip(p, end)
     cdef uint32_t count
@@ -185,14 +271,16 @@ cdef object get_value(const uint8_t **at, const uint8_t *end, unmark, int depth)
     if depth == MESSAGE_DEPTH_MAX:
         raise ValueError("malformed message: nested too deep")
     cdef bint is_list = p[0] <= TAG_LIST32
+    if not is_list and depth == r.spelled_depth:
+        return (<object>r.spelled)((<const char *>p)[:next - p])
     p += 2 if p[0] == TAG_LIST8 or p[0] == TAG_OBJECT8 else 5
     if not is_list:
-        fields = get_fields(p, next, unmark, depth + 1)
-        return unmark(fields[MARK]) if len(fields) == 1 and MARK in fields else fields
+        fields = get_fields(p, next, r, depth + 1)
+        return (<object>r.unmark)(fields[MARK]) if len(fields) == 1 and MARK in fields else fields
     p = varint_read(p, next, &count)
     items = []
     while p is not NULL and count:
-        items.append(get_value(&p, next, unmark, depth + 1))
+        items.append(get_value(&p, next, r, depth + 1))
         count -= 1
     if p is not next:
         raise ValueError("malformed message: a bad list")

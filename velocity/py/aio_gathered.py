@@ -3,14 +3,14 @@ can be in flight and share entries of the log."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from functools import partial
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity.py.mirror import Runner
 
-T = TypeVar("T")
+AS_GIVEN = {"delete", "insert", "put", "replace"}  # their methods only hand the arguments on
 
 
 class GatheringRunner(Runner):
@@ -18,19 +18,24 @@ class GatheringRunner(Runner):
 
     def __init__(self, runner: Runner, collection: Any) -> None:
         super().__init__(runner)
+        self._ask = collection._documents.ask_in_task
         # Takes the collection's place in its methods, which then give coroutines.
         self._awaited = SimpleNamespace(
-            _documents=SimpleNamespace(ask=partial(collection._documents.ask_in_task, runner)),
+            _documents=SimpleNamespace(ask=partial(self._ask, runner)),
             _call=partial(runner.wait, collection._call),
         )
         verbs = collection._documents.IN_TASKS
         self._methods = {verb: getattr(type(collection), verb) for verb in verbs}
 
-    def wait(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> Coroutine[Any, Any, T]:
-        method = self._methods.get(getattr(call, "__name__", ""))
-        if method is None or "consistency" in kwargs:
-            return super().wait(call, *args, **kwargs)
-        begun: Coroutine[Any, Any, T] = method(self._awaited, *args, **kwargs)
+    def begin(
+        self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Coroutine[Any, Any, Any]:
+        if name not in self._methods or "consistency" in kwargs:
+            return super().begin(of, name, args, kwargs)
+        if name in AS_GIVEN:
+            begun: Coroutine[Any, Any, Any] = self._ask(self, name, args, kwargs)
+        else:
+            begun = self._methods[name](self._awaited, *args, **kwargs)
         return begun
 
 

@@ -6,8 +6,6 @@ Only the thread that applies an entry sees them. Elsewhere there are the clock a
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 from datetime import datetime, timedelta, timezone
 
 from velocity._core.engine import hold_clock
@@ -23,14 +21,18 @@ class _Said(threading.local):
 _said = _Said()
 
 
-@contextmanager
-def dictate(ns: int) -> Iterator[None]:
-    """What this thread does meanwhile happens at that time."""
-    _said.ns, _said.ids = ns, 0
-    hold_clock(ns)
-    try:
-        yield
-    finally:
+class dictate:
+    """What this thread does meanwhile happens at that time. A generator would take three times as
+    long."""
+
+    def __init__(self, ns: int) -> None:
+        self._ns = ns
+
+    def __enter__(self) -> None:
+        _said.ns, _said.ids = self._ns, 0
+        hold_clock(self._ns)
+
+    def __exit__(self, *_: object) -> None:
         _said.ns = 0
         hold_clock(0)
 

@@ -59,6 +59,12 @@ class Runner:
             return bound()
         return await outcome
 
+    def begin(
+        self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Coroutine[Any, Any, Any]:
+        """The same of a method of an object, which may be served elsewhere."""
+        return self.wait(getattr(of, name), *args, **kwargs)
+
     def end(self) -> None:
         self._ended = True
         self._executor.shutdown(wait=False)
@@ -92,8 +98,9 @@ def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
 
     async def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if self._runner.reads_may_wait:
-            return await self._runner.wait(_of(self, method), *args, **kwargs)
-        done: T = getattr(self._sync, name)(*args, **kwargs)  # as _of, without a call between
+            done: T = await self._runner.begin(self._sync, name, args, kwargs)
+        else:
+            done = getattr(self._sync, name)(*args, **kwargs)
         return done
 
     _named(call, method)
@@ -105,8 +112,9 @@ def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
 
     async def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if self._runner.writes_may_wait:
-            return await self._runner.wait(_of(self, method), *args, **kwargs)
-        done: T = getattr(self._sync, name)(*args, **kwargs)  # as _of, without a call between
+            done: T = await self._runner.begin(self._sync, name, args, kwargs)
+        else:
+            done = getattr(self._sync, name)(*args, **kwargs)
         return done
 
     _named(call, method)

@@ -18,53 +18,65 @@ static bool add_varint(vel_buffer *out, uint32_t v) {
     return true;
 }
 
-static bool add_value(const uint8_t *p, const uint8_t *end, const vel_names *names,
-                      vel_buffer *out, int depth);
+/* What is copied from one form to the other. */
+typedef struct {
+    const vel_names *names;
+    vel_buffer *out;
+    bool spells;  /* names are written out; else they get their numbers */
+} copy;
 
-static bool add_fields(const uint8_t *p, const uint8_t *end, const vel_names *names,
-                       vel_buffer *out, int depth) {
+static bool add_number(const copy *c, const vel_field *f) {
+    if (f->number || !f->name_size || *f->name == MARK || *f->name == '$') return false;
+    uint32_t number = names_find(c->names, f->name, f->name_size);
+    return number && add_varint(c->out, number);
+}
+
+static bool add_name(const copy *c, const vel_field *f) {
+    uint32_t size = f->name_size;
+    const uint8_t *name = f->number ? names_bytes(c->names, f->number, &size) : f->name;
+    if ((size && *name == MARK) || !add_varint(c->out, 0) || !add_varint(c->out, size) ||
+        buffer_reserve(c->out, size))
+        return false;
+    memcpy(c->out->data + c->out->size, name, size);
+    c->out->size += size;
+    return true;
+}
+
+static bool add_value(const copy *c, const uint8_t *p, const uint8_t *end, int depth);
+
+static bool add_fields(const copy *c, const uint8_t *p, const uint8_t *end, int depth) {
     vel_fields it;
     vel_field f;
     vel_status status = fields_begin(&it, p, (size_t)(end - p));
-    if (status || !add_varint(out, it.left)) return false;
-    while (!(status = fields_next(&it, &f))) {
-        if (f.number || !f.name_size || *f.name == MARK || *f.name == '$') return false;
-        uint32_t number = names_find(names, f.name, f.name_size);
-        if (!number || !add_varint(out, number) || !add_value(f.value, f.next, names, out, depth))
+    if (status || !add_varint(c->out, it.left)) return false;
+    while (!(status = fields_next(&it, &f)))
+        if (!(c->spells ? add_name : add_number)(c, &f) || !add_value(c, f.value, f.next, depth))
             return false;
-    }
     return status == VEL_END;
 }
 
-static bool add_items(const uint8_t *p, const uint8_t *end, const vel_names *names,
-                      vel_buffer *out, int depth) {
+static bool add_items(const copy *c, const uint8_t *p, const uint8_t *end, int depth) {
     uint32_t count;
-    if (!(p = varint_read(p, end, &count)) || !add_varint(out, count)) return false;
+    if (!(p = varint_read(p, end, &count)) || !add_varint(c->out, count)) return false;
     for (const uint8_t *next; count; count--, p = next)
-        if (!(next = value_skip(p, end)) || !add_value(p, next, names, out, depth)) return false;
+        if (!(next = value_skip(p, end)) || !add_value(c, p, next, depth)) return false;
     return p == end;
 }
 
-/* Requires: [p, end) is one value, as value_skip has it. */
-static bool add_value(const uint8_t *p, const uint8_t *end, const vel_names *names,
-                      vel_buffer *out, int depth) {
-    size_t at = out->size, size = is_container(*p) ? HEAD_WIDE : (size_t)(end - p);
-    if (buffer_reserve(out, size)) return false;
-    out->size += size;
-    if (!is_container(*p)) {
-        memcpy(out->data + at, p, size);
-        return true;
-    }
-    bool list = *p <= TAG_LIST32;
-    if (depth == VALUE_DEPTH_MAX ||
-        !(list ? add_items : add_fields)(inside(p), end, names, out, depth + 1))
-        return false;
+/* Add a list or an object, whose inside is [p, end). */
+static bool add_container(const copy *c, bool list, const uint8_t *p, const uint8_t *end,
+                          int depth) {
+    vel_buffer *out = c->out;
+    size_t at = out->size;
+    if (buffer_reserve(out, HEAD_WIDE)) return false;
+    out->size += HEAD_WIDE;
+    if (!(list ? add_items : add_fields)(c, p, end, depth)) return false;
     uint8_t *head = out->data + at;
-    size = out->size - at - HEAD_WIDE;
+    size_t size = out->size - at - HEAD_WIDE;
     if (size > UINT8_MAX) {
         head[0] = list ? TAG_LIST32 : TAG_OBJECT32;
         store_u32(head + 1, (uint32_t)size);
-        return true;
+        return size <= UINT32_MAX;
     }
     head[0] = list ? TAG_LIST8 : TAG_OBJECT8;
     head[1] = (uint8_t)size;
@@ -73,12 +85,30 @@ static bool add_value(const uint8_t *p, const uint8_t *end, const vel_names *nam
     return true;
 }
 
+/* Requires: [p, end) is one value, as value_skip has it. */
+static bool add_value(const copy *c, const uint8_t *p, const uint8_t *end, int depth) {
+    if (is_container(*p))
+        return depth < VALUE_DEPTH_MAX &&
+               add_container(c, *p <= TAG_LIST32, inside(p), end, depth + 1);
+    if (buffer_reserve(c->out, (size_t)(end - p))) return false;
+    memcpy(c->out->data + c->out->size, p, (size_t)(end - p));
+    c->out->size += (size_t)(end - p);
+    return true;
+}
+
 bool body_of_spelled(const uint8_t *value, const uint8_t *end, const vel_names *names,
                      vel_buffer *out) {
-    size_t where;
+    size_t at = out->size, where;
     const char *why;
-    out->size = 0;
-    return value_skip(value, end) == end && (*value == TAG_OBJECT8 || *value == TAG_OBJECT32) &&
-           add_fields(inside(value), end, names, out, 0) && out->size <= BODY_SIZE_MAX &&
-           !body_validate(out->data, out->size, names_count(names), &where, &why);
+    if (value_skip(value, end) == end && (*value == TAG_OBJECT8 || *value == TAG_OBJECT32) &&
+        add_fields(&(copy){names, out, false}, inside(value), end, 0) &&
+        out->size - at <= BODY_SIZE_MAX &&
+        !body_validate(out->data + at, out->size - at, names_count(names), &where, &why))
+        return true;
+    out->size = at;
+    return false;
+}
+
+bool spelled_of_body(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out) {
+    return add_container(&(copy){names, out, true}, false, body, body + size, 0);
 }

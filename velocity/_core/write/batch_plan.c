@@ -443,6 +443,7 @@ VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
         b->outcome->failed = i;
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         status = plan_one(b, i, flags);
+        if (count > 1 && flags & APPLY_IN_TURN) b->stamp = ++b->now;
     }
     if (b->index.mask >= FEW_PLACES) free(b->index.places);
     return status;

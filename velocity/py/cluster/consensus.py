@@ -180,7 +180,7 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
     def tick(self) -> None:
         turn.clock = self.clock
         self._tell()  # first, so that leader and followers write at the same time
-        self._write()  # before the library counts this node in a majority
+        self.write()  # before the library counts this node in a majority
         if not self.leads:  # the library must not see a later moment than who holds it back
             turn.clock = partial(float, self.clock())
         self.elections.hold_back()
@@ -191,7 +191,7 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
         self.barriers.ask_again()
         self._tell()
         if self.replies:
-            self._write()
+            self.write()
         if self.copies.asked:
             self.copies.serve()
         self.barriers.serve()
@@ -215,7 +215,7 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
     def match(self, name: str) -> int:
         return int(self._SyncObj__raftMatchIndex.get(Peer(name), 0))
 
-    def _write(self) -> None:
+    def write(self) -> None:
         """One sync for all that came in. Only then a word about it, and none of an older term."""
         if not self.journal.clean:
             self.journal.sync()
@@ -254,7 +254,7 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
     def _SyncObj__onBecomeLeader(self) -> None:
         super()._SyncObj__onBecomeLeader()
         if len(self.voters) == 1:  # the library commits the first entry of the term at once
-            self._write()
+            self.write()
 
     def _SyncObj__generateRaftTimeout(self) -> float:
         return self.rng.uniform(self.timing.patience, self.timing.patience_max)

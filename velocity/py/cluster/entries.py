@@ -11,10 +11,10 @@ import struct
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from velocity._core.codec import sized_join, sized_split
 from velocity._core.errors import CorruptionError
 
 _HEAD = struct.Struct("<QQQq")
-_SIZE = struct.Struct("<I")
 
 
 class Entry(NamedTuple):
@@ -26,26 +26,14 @@ class Entry(NamedTuple):
 
 
 def pack(entry: Entry) -> bytes:
-    parts = [_HEAD.pack(entry.session, entry.number, entry.floor, entry.time)]
-    for call in entry.calls:
-        parts += [_SIZE.pack(len(call)), call]
-    return b"".join(parts)
+    return sized_join(_HEAD.pack(*entry[:-1]), entry.calls)
 
 
 def unpack(data: bytes) -> Entry:
     """Raises CorruptionError for what is none."""
-    calls, at = [], _HEAD.size
     if data[7:8] >= b"\x80":
         raise CorruptionError("a newer release wrote the replicated log: upgrade this node")
-    try:
-        head = _HEAD.unpack_from(data)
-        while at < len(data):
-            (size,) = _SIZE.unpack_from(data, at)
-            at += _SIZE.size + size
-            calls.append(data[at - size : at])
-    except struct.error:
-        at = -1
-    if at != len(data):
+    calls = sized_split(data, _HEAD.size)
+    if calls is None:
         raise CorruptionError("an entry of the replicated log is not whole")
-    session, number, floor, time = head
-    return Entry(session, number, floor, time, calls)
+    return Entry._make((*_HEAD.unpack_from(data), calls))

@@ -56,15 +56,14 @@ library.monotonicTime = lambda: turn.clock()
 library.createJournal = lambda journal: journal  # the setting `journalFile` carries our object
 
 
-class _Peer(library.Node):  # type: ignore[misc]
-    """A node's name as the library wants it. Its hash gives the same order in every run."""
+class _Peer(library.Node, int):  # type: ignore[misc]
+    """A node's name as the library wants it. It is also the number that is its hash: that gives the
+    same order in every run, and costs no call of Python."""
 
-    def __init__(self, name: str) -> None:
-        library.Node.__init__(self, name)
-        self._hash = zlib.crc32(name.encode())
+    __hash__ = int.__hash__
 
-    def __hash__(self) -> int:
-        return self._hash
+    def __new__(cls, name: str) -> _Peer:
+        return int.__new__(cls, zlib.crc32(name.encode()))
 
 
 Peer = functools.cache(_Peer)

@@ -15,12 +15,13 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.engine import Engine, hold_clock
+from velocity._core.engine import hold_clock
 from velocity._core.errors import ConflictError, SchemaError
 from velocity.py.cluster.eventual import EventualDatabase, clock_of
 from velocity.py.cluster.members import Members
 from velocity.py.cluster.pieces import Pieces
 from velocity.py.collection import Collection
+from velocity.py.wire.values import Spelled
 
 AT = "at"  # the document that says up to where the log is merged
 MEMBERS = "members"  # the document with the cluster's members as of there
@@ -36,7 +37,7 @@ class Write(NamedTuple):
     version: int = 0
     created: int = 0  # ns since 1970
     expiry: int = 0  # the same; 0: never
-    fields: dict[str, Any] | None = None
+    fields: Spelled | dict[str, Any] | None = None
 
 
 Row = Sequence[Any]  # a Write, or its values as they come in a call
@@ -59,6 +60,7 @@ class Merger:
         # Others wait for this node to say that it has sent all.
         self.asked = any(len(db.notes(name)) for name in db.numbers)
         self._forgotten = 0  # no note is older
+        self.batches: set[int] = set()  # sequences of its own, until the outbox has passed them
 
     def merge(self, node: str, upto: int, groups: Sequence[Any]) -> None:
         """Take the writes that a node has sent. groups: of each collection its name, number and
@@ -92,11 +94,12 @@ class Merger:
     def take(self, name: str, writes: Sequence[Row]) -> None:
         """Store those that are newer than what is here."""
         collection, notes = self.db.collection(name), self.db.notes(name)
+        self.asked = True
         while True:
             ops = list(self._ops(collection, notes, writes))
             try:
                 with self.above(max(map(itemgetter(1), writes))):
-                    Engine.apply(collection._engine, ops)
+                    self.batches.add(collection._engine.apply_sequenced(ops))
                 return
             except ConflictError:  # somebody here has written one of them meanwhile
                 if len(writes) > 1:
@@ -143,7 +146,7 @@ class Merger:
         """Remove those that are still as they were, without a note."""
         ops = [("delete", collection, each.id, None, None, each._stamp) for each in documents]
         try:
-            Engine.apply(collection._engine, ops)
+            self.batches.add(collection._engine.apply_sequenced(ops))
         except ConflictError:
             if len(documents) > 1:
                 for each in documents:

@@ -139,7 +139,7 @@ class Node:
         if message["type"] != "alive" and self._stopped is None:
             self._inbox.append((self._consensus.receive, (peer, message)))
             if not self._can_wait(message):
-                self._drive(wait=False)
+                self._drive(wait=False, whole=message["type"] != "append_entries")
 
     def _can_wait(self, message: dict[str, Any]) -> bool:
         """Whether the next turn is soon enough: it confirms what a majority has already."""
@@ -295,19 +295,21 @@ class Node:
             self.links.close()  # the others take it for dead
             self.on_failure()
 
-    def _drive(self, wait: bool) -> None:
-        """Do what there is to do. Without waiting, the thread that is at it does it."""
+    def _drive(self, wait: bool, whole: bool = True) -> None:
+        """Do what there is to do. Without waiting, the thread that is at it does it. Unless it is
+        whole, or a call waits here, entries are only stored and confirmed. The next beat applies
+        them together."""
         self._given = True
         if self._driving.acquire(blocking=wait):
             try:
-                self._turn()
+                self._turn(whole)
             finally:
                 self._driving.release()
             if self._given:
                 self._bell.end()
 
-    def _turn(self) -> None:
-        self._given, self._turned = False, clock()
+    def _turn(self, whole: bool) -> None:
+        self._given = False
         if self._stopped is not None:
             return
         try:
@@ -316,6 +318,10 @@ class Node:
                 call(*values)
             if self.left:
                 return
+            if not (whole or self.writes.busy or self.reads.busy):
+                self._consensus.write()
+                return
+            self._turned = clock()
             self.reads.ask(self._consensus)
             if not self.writes.waiting and self.replica.has_expired() and self._consensus.leads:
                 self.writes.waiting.append(Call(EXPIRE, None, Wait(gone=True)))

@@ -7,18 +7,20 @@ was sent last.
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from itertools import islice
 from operator import attrgetter
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader, Engine
+from velocity._core.engine import ChangeReader, Engine, pack_writes
 from velocity._core.errors import ConflictError, HistoryLostError
 from velocity.py.cluster.eventual import clock_of
 from velocity.py.cluster.merging import Merger, Row, Write, made
-from velocity.py.wire.values import encoded
+from velocity.py.wire.values import Spelled, encoded
 
 MARK = "mark"  # the document whose stamp is what a node promises; it says what of the feed was sent
 BYTES = 1 << 20  # of documents that are sent together, unless one is larger
@@ -26,7 +28,7 @@ COUNT = 2000
 AHEAD = 10  # times as many documents are read of the feed at once: later writes replace earlier
 QUIET = 1.0  # seconds after which a node without writes says that it has none
 
-Parcel = tuple[int, list[Any]]  # as Merger.merge takes it
+Parcel = tuple[int, list[Any]]  # as Merger.merge takes it, once it was encoded and decoded
 Unsent = Document | Write  # a document stands for the write here that has made it
 
 _DELETED_HERE = {"clock": {"$exists": False}}  # of notes
@@ -88,6 +90,7 @@ class Outbox:
                 self._open(name, number)
         readers = [reader for both in self._readers.values() for reader in both]
         news = self.has_more() or any(reader.read() for reader in readers)
+        self._forget_merged(min((reader.sequence for reader in readers), default=math.inf))
         asked = self._merger.asked and self._clock() > self._quiet + QUIET
         if not news and not asked:
             return None
@@ -122,9 +125,14 @@ class Outbox:
             elif key in before:
                 self._places[key] = before[key]
 
+    def _forget_merged(self, passed: float) -> None:
+        merged = self._merger.batches
+        merged -= {sequence for sequence in merged.copy() if sequence <= passed}
+
     def _follow(self, name: str, place: int | None) -> list[ChangeReader]:
-        notes = ChangeReader(self._db.notes(name), place, filter=_DELETED_HERE)
-        return [ChangeReader(self._db.collection(name), place), notes]
+        merged = self._merger.batches
+        notes = ChangeReader(self._db.notes(name), place, filter=_DELETED_HERE, passed=merged)
+        return [ChangeReader(self._db.collection(name), place, passed=merged), notes]
 
     def _open(self, name: str, number: int) -> None:
         place = self._places.get(str(number))
@@ -140,7 +148,7 @@ class Outbox:
             if write.node == self._merger.name and write.clock > sent
         ]
 
-    def _next(self, name: str, number: int, promise: int, room: _Room) -> list[Row]:
+    def _next(self, name: str, number: int, promise: int, room: _Room) -> list[Row] | Spelled:
         """The next writes of a collection, until nothing is left from before the promise, or there
         is no room."""
         if room.left and not self._unsent.get(number):
@@ -150,19 +158,19 @@ class Outbox:
         else:
             room.whole = False
         found, node = self._unsent.get(number, []), self._merger.name
-        taken: list[Row] = []
+        taken: list[Unsent] = []
         size = 0
-        while found and len(taken) < room.count and size < room.bytes:
-            write = found.pop()
-            if isinstance(write, Document):
-                size += write.__sizeof__()
-                taken.append(made(write, write._stamp, node))
-            else:
-                size += len(encoded(write._asdict()))
-                taken.append(list(write))
+        for write in islice(reversed(found), max(room.count, 0)):
+            if size >= room.bytes:
+                break
+            size += len(encoded(write._asdict())) if type(write) is Write else write.__sizeof__()
+            taken.append(write)
+        del found[len(found) - len(taken) :]
         room.take(len(taken), size)
         room.whole &= not found
-        return taken
+        if taken and (packed := pack_writes(taken, node)):
+            return Spelled(packed)
+        return [made(it, it._stamp, node) if isinstance(it, Document) else [*it] for it in taken]
 
     def _newest(self, name: str, number: int, promise: int, room: _Room) -> list[Unsent]:
         """Of each document that the feed has next, the last write that was made here."""

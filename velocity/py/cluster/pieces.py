@@ -9,10 +9,17 @@ from typing import Any
 from velocity._core.engine import Engine
 from velocity.py.cluster.replica import MERGE
 from velocity.py.collection import Collection
-from velocity.py.wire.values import decoded, encoded
+from velocity.py.wire.values import decoded_down_to, encoded
 
 PIECE = 1 << 20  # bytes, so that no entry holds up the others for long
+FIELDS_DEPTH = 5  # arguments, groups, a group, its writes, a write
 PREFIX = "piece/"  # begins the ids of the documents that are pieces
+
+
+def arguments_of(call: bytes) -> list[Any]:
+    """Those of a merge. The fields of its writes stay as they came."""
+    arguments: list[Any] = decoded_down_to(FIELDS_DEPTH, call)["args"]
+    return arguments
 
 
 def cut(call: bytes, node: str) -> list[bytes]:
@@ -42,8 +49,7 @@ class Pieces:
         found = [each["bytes"] for each in self._own.get_many(ids) if each is not None]
         if len(found) < count:  # it was merged before a crash, and comes again
             return None
-        arguments: list[Any] = decoded(b"".join(found))["args"]
-        return arguments
+        return arguments_of(b"".join(found))
 
     def drop(self, node: str) -> None:
         """Remove those of a node: all of its call is merged, or the node is gone."""

@@ -47,6 +47,10 @@ class Proposals:
 
     # --- any thread ---
 
+    @property
+    def busy(self) -> bool:
+        return bool(self.waiting or self._underway)
+
     def are_due(self) -> bool:
         """Whether the calls that wait should become an entry now."""
         count, underway = len(self.waiting), len(self._underway)

@@ -37,6 +37,10 @@ class Readers:
         self._replies = Replies(int)
         self.line = self._replies.line
 
+    @property
+    def busy(self) -> bool:
+        return bool(self.waiting or self._asked)
+
     def calls(self) -> list[Call]:
         """All that may have no reply yet. Any thread."""
         with self._taking:

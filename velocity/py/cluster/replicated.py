@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
+from velocity._core.codec import CallEncoder
 from velocity._core.document import Document
 from velocity._core.errors import (
     ConsistencyError,
@@ -36,7 +37,7 @@ from velocity.py.signatures import method_signature
 from velocity.py.staleness import Stale, stale
 from velocity.py.watch import ChangeEvent, Watch
 from velocity.py.wire.methods import READS
-from velocity.py.wire.values import MARKED, decoded, encoded
+from velocity.py.wire.values import call_encoder
 
 if TYPE_CHECKING:
     from velocity.py.mirror import Runner
@@ -69,38 +70,36 @@ class _Documents:
     def __init__(self, collection: ReplicatedCollection) -> None:
         self._collection, self._db = collection, collection._replicated
         named = [collection._name, collection._number]
-        heads = {verb: encoded({"method": verb, "collection": named}) for verb in WRITES}
-        # A message begins with the count of its fields: one more follows.
-        self._heads = {verb: b"\x03" + head[1:] for verb, head in heads.items()}
-        self._heads_named = {verb: b"\x04" + head[1:] for verb, head in heads.items()}
+        self._encoders = {
+            verb: self._db._encoder({"method": verb, "collection": named}) for verb in WRITES
+        }
+        self._may_want_copies = self._db.config.quorum_size is not None
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        if verb not in self._heads or self._db.wants_copies(self._collection._name):
-            args, kwargs = as_method(verb, args, kwargs)
+        args, kwargs = as_method(verb, args, kwargs)
+        if verb not in WRITES or (self._may_want_copies and self._wants_copies()):
             return self._collection._call(verb, *args, **kwargs)
-        return self._db._write_message(self._message(verb, args, kwargs))
+        return self._db._write_message(self._encoders[verb].encode(args, kwargs))
 
     async def ask_in_task(
         self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         """The same of a write, for which no thread waits."""
-        db, node, loop = self._db, self._db._node, runner.loop()
-        if db.wants_copies(self._collection._name):
+        db, loop = self._db, runner.loop()
+        if self._may_want_copies and self._wants_copies():
             return await runner.wait(self.ask, verb, args, kwargs)
-        future, until = loop.create_future(), steady_clock() + db._config.timeout
-        node.write_soon(Call(self._message(verb, args, kwargs), loop, future, until))
+        if verb == "update":
+            args, kwargs = as_method(verb, args, kwargs)
+        message, future = self._encoders[verb].encode(args, kwargs), loop.create_future()
+        db._node.write_soon(Call(message, loop, future, steady_clock() + db._config.timeout))
         reply = await future
         db._writes.count += 1
         if type(reply) is Failure:
             raise reply.error
         return reply
 
-    def _message(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        args, kwargs = as_method(verb, args, kwargs)
-        if kwargs:  # before the others, as in _call
-            rest = self._db._encoded({"kwargs": kwargs, "args": [*args]})
-            return self._heads_named[verb] + rest[1:]
-        return self._heads[verb] + self._db._encoded({"args": [*args]})[1:]
+    def _wants_copies(self) -> bool:
+        return self._db.wants_copies(self._collection._name)
 
 
 class ReplicatedCollection(RemoteCollection):
@@ -185,7 +184,7 @@ class ReplicatedDatabase(RemoteDatabase):
         if collection is not None:
             call["collection"] = [collection.name, collection._number]
         call["kwargs"] = dict(kwargs or {})
-        call["args"] = list(args)  # last, as what is nested too deep ends the message
+        call["args"] = list(args)
         if method in READS or method in ("flush", "compact"):
             weak = str(call["kwargs"].get("consistency")) in WEAK
             lag = self._node.lag() if weak else 0.0
@@ -248,7 +247,8 @@ class ReplicatedDatabase(RemoteDatabase):
     def _write(self, call: dict[str, Any]) -> Any:
         refuse_unknown(call["method"], call.get("collection"))
         end = steady_clock() + self._config.timeout
-        reply = self._write_message(self._encoded(call))
+        fields = {name: call[name] for name in ("method", "collection") if name in call}
+        reply = self._write_message(self._encoder(fields).encode((*call["args"],), call["kwargs"]))
         if self._config.quorum_size and any(map(self.wants_copies, _named_in(call))):
             self._node.await_copies(self._config.quorum_size, max(0.0, end - steady_clock()))
         return reply
@@ -261,11 +261,8 @@ class ReplicatedDatabase(RemoteDatabase):
         db = self._node.replica.db
         return name in db and db.collection(name).consistency is Consistency.QUORUM
 
-    def _encoded(self, fields: dict[str, Any]) -> bytes:
-        message = encoded(fields, self._engine.default, CALL_MAX)
-        if message.find(MARKED) >= 0:  # `in` takes longer: it tries it as a number first
-            decoded(message)  # what nobody can read must raise here, not on all nodes
-        return message
+    def _encoder(self, fields: dict[str, Any]) -> CallEncoder:
+        return call_encoder(fields, self._engine.default, CALL_MAX)
 
     def _write_message(self, message: bytes) -> Any:
         try:

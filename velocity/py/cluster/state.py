@@ -22,11 +22,12 @@ from velocity.py.cluster.journal import Row
 from velocity.py.cluster.members import NODE, OWN, Members
 from velocity.py.cluster.merging import TOGETHER, Merger, made
 from velocity.py.cluster.outbox import Parcel
+from velocity.py.cluster.pieces import arguments_of
 from velocity.py.cluster.replica import AT, MERGE, Replica, Reply, is_merge
 from velocity.py.cluster.snapshots import Inbox, Snapshot
 from velocity.py.levels import Consistency
 from velocity.py.restore import restore
-from velocity.py.wire.values import decoded, encoded
+from velocity.py.wire.values import encoded
 
 _MERGE = MERGE.encode()
 NOTED = 1000  # entries after which it is stored that they held no eventual writes
@@ -107,7 +108,7 @@ class State:
 
     def _arguments(self, call: bytes) -> list[Any]:
         changes, own, arguments = self._own
-        return arguments if (changes, own) == (self._changes, call) else decoded(call)["args"]
+        return arguments if (changes, own) == (self._changes, call) else arguments_of(call)
 
     # --- what the consensus asks ---
 

@@ -17,10 +17,11 @@ from velocity.py.cluster.members import Members
 from velocity.py.cluster.merging import Merger, made
 from velocity.py.cluster.outbox import MARK, Outbox, Parcel
 from velocity.py.levels import StorageMode
+from velocity.py.cluster.pieces import arguments_of
 from velocity.py.simulation.disks import BrokenPromise, Step
 from velocity.py.simulation.site import Site
 from velocity.py.simulation.world import World
-from velocity.py.wire.values import decoded, encoded
+from velocity.py.wire.values import encoded
 
 NAME, IDS = "documents", 12
 LAYOUT = {NAME: (1, b"")}
@@ -194,7 +195,7 @@ def database(name: str, image: Image) -> EventualDatabase:
 def unpacked(data: bytes | None) -> tuple[str, Parcel]:
     if data is None:
         return "", (0, [])
-    node, promise, groups = decoded(data)["parcel"]
+    node, promise, groups = arguments_of(data)
     return node, (promise, groups)
 
 
@@ -233,7 +234,7 @@ class EventualSite(Site):
             parcel = self.machine.outbox.pack()
             if parcel is None:
                 return False
-            self.waiting = encoded({"parcel": [self.name, *parcel]})
+            self.waiting = encoded({"args": [self.name, *parcel]})
         if self.node is not None:
             self.node.propose(self.waiting)
         return True
@@ -265,7 +266,7 @@ class EventualWorld(World):
         node, (_, groups) = unpacked(data)
         for *_, rows in groups if node in members.all else ():
             for id, clock, by, _, _, _, fields in rows:
-                value = None if fields is None else fields["value"]
+                value = None if fields is None else fields.read()["value"]
                 self.newest[id] = max((clock, by, value), self.newest.get(id, (0, "", None)))
 
     def _write(self, site: Site) -> None:

@@ -15,7 +15,7 @@ from enum import Enum
 from functools import partial
 from typing import Any
 
-from velocity._core.codec import message_decode, message_encode
+from velocity._core.codec import CallEncoder, message_decode, message_encode
 from velocity._core.document import Document, _copied
 from velocity._core.engine import (
     CASResult,
@@ -40,7 +40,6 @@ from velocity.py.wire.frames import MESSAGE_MAX
 
 _NOTHING = {"NaTType", "NAType", "datetime64", "MaskedConstant"}  # what others have for no value
 PIECE = 8 << 20  # bytes: what is longer than a document goes in pieces
-MARKED = b"\0\1\1"  # is in a message where something stands for a value
 
 _RECORDS = {
     kind.__name__: kind
@@ -63,12 +62,33 @@ class Foreign:
         return self._text
 
 
+class Spelled(bytes):
+    """A value as a message has it. So documents pass from one engine to another without becoming
+    Python's objects."""
+
+    __slots__ = ()
+
+    def read(self) -> Any:
+        """Raises ValueError when it is malformed."""
+        return decoded(b"\1\0\0" + self)[""]  # a message of one field without a name
+
+
 def encoded(
     message: dict[str, Any], default: Default | None = None, most: int = MESSAGE_MAX
 ) -> bytes:
     """The bytes of a message, `most` at most. default: as in Config."""
-    mark = _mark if default is None else partial(_mark, default=default)
-    return message_encode(message, mark, most)
+    return message_encode(message, _mark_with(default), most)
+
+
+def call_encoder(fields: dict[str, Any], default: Default | None, most: int) -> CallEncoder:
+    """For the calls that have these fields beside their arguments. A call that nobody can read
+    raises an error where it is encoded."""
+    return CallEncoder(fields, _mark_with(default), decoded, most)
+
+
+def encoded_plain(message: dict[str, Any]) -> bytes:
+    """The same with tuples as lists."""
+    return message_encode(message, _mark, MESSAGE_MAX, False)
 
 
 def decoded(payload: bytes) -> dict[str, Any]:
@@ -76,8 +96,19 @@ def decoded(payload: bytes) -> dict[str, Any]:
     return message_decode(payload, _unmark)
 
 
-def _mark(value: Any, default: Default | None = None) -> list[Any]:
+def decoded_down_to(depth: int, payload: bytes) -> dict[str, Any]:
+    """The same, but objects that lie in so many lists and objects of a field stay Spelled."""
+    return message_decode(payload, _unmark, depth, Spelled)
+
+
+def _mark_with(default: Default | None) -> Callable[[Any], Any]:
+    return _mark if default is None else partial(_mark, default=default)
+
+
+def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
     kind = type(value)
+    if kind is Spelled:
+        return value  # type: ignore[no-any-return]
     known = _MARKS.get(kind)
     if known is not None:
         return known(value)
