@@ -247,7 +247,7 @@ class ReplicatedDatabase(RemoteDatabase):
     def _write(self, call: dict[str, Any]) -> Any:
         refuse_unknown(call["method"], call.get("collection"))
         end = steady_clock() + self._config.timeout
-        fields = {name: call[name] for name in ("method", "collection") if name in call}
+        fields = {name: it for name, it in call.items() if name not in ("args", "kwargs")}
         reply = self._write_message(self._encoder(fields).encode((*call["args"],), call["kwargs"]))
         if self._config.quorum_size and any(map(self.wants_copies, _named_in(call))):
             self._node.await_copies(self._config.quorum_size, max(0.0, end - steady_clock()))

@@ -16,8 +16,8 @@ from velocity.py.cluster.journal import Row
 from velocity.py.cluster.members import Members
 from velocity.py.cluster.merging import Merger, made
 from velocity.py.cluster.outbox import MARK, Outbox, Parcel
-from velocity.py.levels import StorageMode
 from velocity.py.cluster.pieces import arguments_of
+from velocity.py.levels import StorageMode
 from velocity.py.simulation.disks import BrokenPromise, Step
 from velocity.py.simulation.site import Site
 from velocity.py.simulation.world import World
