@@ -115,10 +115,6 @@ cdef extern from "heap/btree.h" nogil:
                                uint32_t)
     vel_status btree_check(const vel_btree *, const char **)
 
-cdef extern from "heap/btree.h":
-    ctypedef c_bool (*btree_source)(void *, const uint8_t **, uint32_t *) noexcept
-    vel_status btree_build(vel_btree *, btree_source, void *)
-
 cdef extern from "base/radix.h":
     ctypedef struct radix_item:
         uint64_t key, value
@@ -610,25 +606,12 @@ cdef class Table:
             _raise(status, why)
 
 
-cdef c_bool key_next(void *context, const uint8_t **key, uint32_t *size) noexcept:
-    cdef BTree tree = <BTree>context
-    if tree.built == len(tree.keys):
-        return False
-    cdef bytes next_key = <bytes>tree.keys[tree.built]
-    key[0] = <const uint8_t *><const char *>next_key
-    size[0] = <uint32_t>len(next_key)
-    tree.built += 1
-    return True
-
-
 @cython.final
 cdef class BTree:
     """An ordered set of bytes, in a slab of its own. It belongs to one thread at a time."""
 
     cdef vel_slab slab
     cdef vel_btree tree
-    cdef list keys
-    cdef Py_ssize_t built
 
     def __cinit__(self, uint64_t budget=0):
         cdef vel_status status = slab_open(&self.slab, budget)
@@ -663,17 +646,6 @@ cdef class BTree:
     def remove(self, bytes key):
         """Whether it was there."""
         return bool(btree_remove(&self.tree, key, <uint32_t>len(key)))
-
-    def build(self, list keys):
-        """Fill an empty tree from sorted keys."""
-        for key in keys:
-            self.small(key)
-        self.keys = keys
-        self.built = 0
-        cdef vel_status status = btree_build(&self.tree, key_next, <void *>self)
-        self.keys = None
-        if status:
-            _raise(status, NULL)
 
     def scan(self, bytes key=None, bint reverse=False, Py_ssize_t limit=-1):
         """The keys from *key* on; in reverse, those before it."""

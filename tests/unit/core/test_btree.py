@@ -214,8 +214,8 @@ def test_ranges(tree):
         assert tree.count_range(start, end) == count
 
 
-def test_building(tree):
+def test_entries_in_order_lie_close(tree):
     keys = sorted(entries(20_000))
-    tree.build([keys[0], *keys])
+    fill(tree, keys)
     assert tree.scan() == keys
     assert per_entry(tree, keys) < 6

@@ -22,11 +22,11 @@ void map_begin(vel_engine *e, vel_collection *c);
 /* Note in the journal that a document came to a place, or went. */
 VEL_INLINE void map_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
                          bool comes) {
-    uint8_t key[MAP_KEY_SIZE];
     if (!c->notes_map) return;
+    uint8_t *key = journal_begin(&e->spaces.journal, c->map, MAP_KEY_SIZE, comes);
+    if (!key) return;
     store_u32(key, __builtin_bswap32((uint32_t)table_tag(hash)));
     store_u64(key + 4, __builtin_bswap64(header & BLOCK_PLACE));
-    journal_add(&e->spaces.journal, c->map, key, sizeof key, comes);
 }
 
 /* Reads a map in the order of tags, during one hold of commit_lock. */

@@ -39,14 +39,9 @@ static bool entry_is_due(vel_engine *e, const expiry_entry *entry) {
     if (parts_bring(e, c, entry->hash, false, NULL)) return true;
     table_probe_begin(&c->table, entry->hash, &probe);
     while (!due && (ref = table_probe_next(&probe, &position))) {
-        const uint8_t *block = slab_at(&e->slab, ref), *record = block_record(e, block);
-        size_t at;
-        e->scratch.size = 0;
+        const uint8_t *block = slab_at(&e->slab, ref), *record;
         if (!(block_header(block) & BLOCK_EXPIRES)) continue;
-        if (block_is_cold(e, block)) {
-            if (engine_read_location(e, block_header(block), &e->scratch, &at, NULL)) return true;
-            record = e->scratch.data + at;
-        }
+        if (engine_read_block(e, block, &e->scratch, &record, NULL)) return true;
         due = record_expiry(record) == entry->expiry;
     }
     return due;

@@ -9,6 +9,9 @@
 #include "db/tag_filter.h"
 #include "db/wake.h"
 
+/* A batch of so many writes mostly loads new documents. One in WARM_SAMPLE tells if it does. */
+#define WARM_SAMPLED 1000u
+#define WARM_SAMPLE 16u
 #define READ_AHEAD 16  /* keys in flight in a batch read: the knee measured on this layout */
 
 bool engine_is_expired(int64_t expiry) {
@@ -333,26 +336,34 @@ static size_t without_new(vel_engine *e, const vel_write **writes, size_t count)
     return left;
 }
 
+/* engine_warm for READ_AHEAD writes at most. Returns whether a document was on disk. */
+static bool warm_group(vel_engine *e, const vel_write *writes, size_t count, vel_buffer *unused) {
+    const vel_write *group[READ_AHEAD];
+    size_t n = 0, cold = 0;
+    bool found = false;
+    epoch_slot *slot = epoch_pin_take();
+    for (const vel_write *w = writes; w < writes + count && w < writes + READ_AHEAD; w++) {
+        if (w->kind == WRITE_UNCHANGED || engine_readable(e, w->collection)) continue;
+        group[n++] = w;
+        prefetch_home(e, w->collection, w->hash);
+    }
+    for (size_t j = 0; j < n; j++) prefetch_block(e, group[j]->collection, group[j]->hash);
+    for (size_t j = 0; j < n; j++)
+        if (may_be_cold(e, group[j]->collection, group[j]->hash)) group[cold++] = group[j];
+    epoch_pin_give(slot);
+    if (cold > 1) cold = without_new(e, group, cold);
+    for (size_t j = 0; j < cold; j++)  /* the batch reads again what failed, and tells of it */
+        found |= !engine_read_cold(e, group[j]->collection, group[j]->hash, group[j]->id,
+                                   group[j]->id_size, unused, NULL);
+    return found;
+}
+
 void engine_warm(vel_engine *e, const vel_write *writes, size_t count) {
     vel_buffer unused = {0};
-    for (size_t i = 0; i < count; i += READ_AHEAD) {
-        const vel_write *group[READ_AHEAD];
-        size_t n = 0, cold = 0;
-        epoch_slot *slot = epoch_pin_take();
-        for (size_t j = i; j < count && j < i + READ_AHEAD; j++) {
-            if (writes[j].kind == WRITE_UNCHANGED || engine_readable(e, writes[j].collection))
-                continue;
-            group[n++] = &writes[j];
-            prefetch_home(e, writes[j].collection, writes[j].hash);
-        }
-        for (size_t j = 0; j < n; j++) prefetch_block(e, group[j]->collection, group[j]->hash);
-        for (size_t j = 0; j < n; j++)
-            if (may_be_cold(e, group[j]->collection, group[j]->hash)) group[cold++] = group[j];
-        epoch_pin_give(slot);
-        if (cold > 1) cold = without_new(e, group, cold);
-        for (size_t j = 0; j < cold; j++)  /* the batch reads again what failed, and tells of it */
-            (void)engine_read_cold(e, group[j]->collection, group[j]->hash, group[j]->id,
-                                   group[j]->id_size, &unused, NULL);
-    }
+    bool all = count < WARM_SAMPLED;
+    for (size_t i = 0; i < count && !all; i += WARM_SAMPLE * READ_AHEAD)
+        all = warm_group(e, writes + i, count - i, &unused);
+    for (size_t i = 0; i < count && all; i += READ_AHEAD)
+        warm_group(e, writes + i, count - i, &unused);
     buffer_free(&unused);
 }

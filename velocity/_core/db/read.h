@@ -5,7 +5,7 @@
 #ifndef VEL_READ_H
 #define VEL_READ_H
 
-#include "db/engine.h"
+#include "db/block.h"
 #include "db/write.h"
 
 /* Copy the current record of an id into buffer (capacity bytes). Returns VEL_OK with *size;
@@ -42,6 +42,18 @@ vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
  * there. Requires: pinned slot, or commit_lock. */
 vel_status engine_read_location(vel_engine *e, uint64_t header, vel_buffer *out, size_t *at,
                                 vel_error *error);
+/* The record of a block. One that is on disk is read into *cold, which loses what it had. Requires
+ * the same. */
+VEL_INLINE vel_status engine_read_block(vel_engine *e, const uint8_t *block, vel_buffer *cold,
+                                        const uint8_t **record, vel_error *error) {
+    size_t at;
+    *record = block_record(e, block);
+    if (!block_is_cold(e, block)) return VEL_OK;
+    cold->size = 0;
+    vel_status status = engine_read_location(e, block_header(block), cold, &at, error);
+    if (!status) *record = cold->data + at;
+    return status;
+}
 
 /* --- shared by the functions that read records --- */
 
@@ -67,8 +79,8 @@ vel_status engine_put_in_memory(vel_engine *e, vel_collection *c, uint64_t hash,
 /* The same, but not when it would have to wait. Requires: not pinned. */
 void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t header,
                   const uint8_t *record);
-/* Read into the cache what a batch will look at under commit_lock. Requires: not pinned, without
- * the GIL. */
+/* Read into the cache what a batch will look at under commit_lock. Of a large batch it reads only a
+ * sample, unless that has a document on disk. Requires: not pinned, without the GIL. */
 void engine_warm(vel_engine *e, const vel_write *writes, size_t count);
 
 #endif

@@ -18,15 +18,9 @@ typedef struct {
 /* block_visit */
 static inline vel_status visit_block(void *context, const uint8_t *block) {
     visitor *v = context;
-    const uint8_t *record = block_record(v->e, block);
-    if (block_is_cold(v->e, block)) {
-        size_t at;
-        v->cold.size = 0;
-        vel_status status =
-            engine_read_location(v->e, block_header(block), &v->cold, &at, v->error);
-        if (status) return status;
-        record = v->cold.data + at;
-    }
+    const uint8_t *record;
+    vel_status status = engine_read_block(v->e, block, &v->cold, &record, v->error);
+    if (status) return status;
     return engine_is_expired(record_expiry(record)) ? VEL_OK : v->visit(v->context, v->e, record);
 }
 

@@ -352,14 +352,3 @@ bool btree_remove_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t 
     }
     return note_change(t, key, size, false);
 }
-
-vel_status btree_build(vel_btree *t, btree_source next, void *context) {
-    const uint8_t *key;
-    uint32_t size;
-    while (next(context, &key, &size)) {
-        vel_status status = btree_reserve(t, 1);
-        if (status) return status;
-        btree_insert(t, key, size);
-    }
-    return VEL_OK;
-}

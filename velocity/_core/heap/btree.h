@@ -83,13 +83,6 @@ bool btree_remove_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t 
 bool btree_remove(vel_btree *t, const uint8_t *key, uint32_t size);
 bool btree_has(const vel_btree *t, const uint8_t *key, uint32_t size);
 
-/* Fill an empty tree from keys in ascending order. A key that equals the one before it is skipped.
- * `next` gives a key, which must stay valid until `next` is called again, or returns false at the
- * end. Returns VEL_OK, VEL_E_MEMORY_LIMIT or VEL_E_NOMEM. After a failure the keys added so far
- * are in the tree. */
-typedef bool (*btree_source)(void *context, const uint8_t **key, uint32_t *size);
-vel_status btree_build(vel_btree *t, btree_source next, void *context);
-
 /* A position among the keys, valid until the tree changes. Then seek again by the last key. */
 typedef struct {
     const vel_btree *tree;

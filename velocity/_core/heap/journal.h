@@ -33,12 +33,11 @@ void journal_free(vel_journal *j);
 bool journal_grow(vel_journal *j, uint32_t size);
 
 /* An entry is a byte, whether the key came, and then a string as radix_sort_strings takes them: its
- * size, the key space (big-endian) and the key. */
-VEL_INLINE void journal_add(vel_journal *j, uint32_t space, const uint8_t *key, uint32_t size,
-                            bool comes) {
+ * size, the key space (big-endian) and the key. Returns the place for the key; NULL: no memory. */
+VEL_INLINE uint8_t *journal_begin(vel_journal *j, uint32_t space, uint32_t size, bool comes) {
     uint32_t all = JOURNAL_HEAD + size;
     if (vel_unlikely(!j->last || j->last->room - j->last->used < all) && !journal_grow(j, all))
-        return;
+        return NULL;
     uint8_t *to = j->last->bytes + j->last->used;
     j->last->used += all;
     atomic_set_relaxed(&j->count, j->count + 1);
@@ -48,7 +47,12 @@ VEL_INLINE void journal_add(vel_journal *j, uint32_t space, const uint8_t *key, 
     to[0] = comes;
     store_u32(to + 1, JOURNAL_SPACE_SIZE + size);
     store_u32(to + 5, __builtin_bswap32(space));
-    bytes_copy(to + JOURNAL_HEAD, key, size);
+    return to + JOURNAL_HEAD;
+}
+VEL_INLINE void journal_add(vel_journal *j, uint32_t space, const uint8_t *key, uint32_t size,
+                            bool comes) {
+    uint8_t *to = journal_begin(j, space, size, comes);
+    if (to) bytes_copy(to, key, size);
 }
 
 #endif

@@ -4,6 +4,7 @@
 #include "index/index.h"
 
 #define PLACES_MIN 64u
+#define BYTES_AHEAD 1024u  /* of what a batch notes are being fetched */
 
 VEL_INLINE bool change_tree(vel_index *ix, const uint8_t *entry, uint32_t size, bool insert) {
     latch_close(&ix->latch);
@@ -108,7 +109,9 @@ VEL_INLINE vel_status add_change(index_batch *b, vel_index *ix, const index_writ
     if (!status && ix->unique) status = places_reserve(b);
     if (status) return status;
     uint8_t *to = b->bytes.data + b->bytes.size;
-    memcpy(to, key, size);
+    __builtin_prefetch(to + BYTES_AHEAD, 1);
+    __builtin_prefetch((uint8_t *)&b->changes[b->count] + BYTES_AHEAD, 1);
+    bytes_copy(to, key, size);
     index_store_hash(to + size, w->hash);
     b->changes[b->count] =
         (index_change){.index = ix, .at = b->bytes.size, .size = size + INDEX_HASH_SIZE,
@@ -384,6 +387,7 @@ static vel_status insert_early(index_batch *b, bool *late) {
     for (size_t i = 0; i < b->count && !status; i++) {
         index_change *c = &b->changes[i];
         vel_index *ix = c->index;
+        __builtin_prefetch((uint8_t *)c + BYTES_AHEAD);
         if (vel_unlikely(c->lists)) note_listed(c);
         if (c->again) {
             ix->batch_inserts += c->insert;
@@ -425,6 +429,7 @@ index_undo *index_publish(vel_engine *e, size_t write) {
         const index_change *c = &b->changes[b->published];
         bool changed = c->early;
         if (c->write != write) break;
+        __builtin_prefetch((const uint8_t *)c + BYTES_AHEAD);
         if (is_made_late(c)) changed = make_change(b, b->published);
         if (vel_unlikely(c->listed < 0)) index_lists_remove(c->index);
         size_t ahead = b->published + INDEX_AHEAD;

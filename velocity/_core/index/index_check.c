@@ -55,18 +55,10 @@ static vel_status check_documents(checker *k, uint64_t *slots, const char **why)
         size_t count = table_walk(&k->ix->collection->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < count && !status; i++) {
             const uint8_t *block = slab_at(&e->slab, table_slot_ref(slots[i]));
-            const uint8_t *record = block_record(e, block);
-            if (block_is_cold(e, block)) {
-                vel_error error;
-                size_t at;
-                k->cold.size = 0;
-                if (engine_read_location(e, block_header(block), &k->cold, &at, &error)) {
-                    k->unreadable = true;
-                    continue;
-                }
-                record = k->cold.data + at;
-            }
-            status = check_document(k, record, why);
+            const uint8_t *record;
+            vel_error error;
+            if (engine_read_block(e, block, &k->cold, &record, &error)) k->unreadable = true;
+            else status = check_document(k, record, why);
         }
     }
     return status;

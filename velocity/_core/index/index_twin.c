@@ -11,15 +11,9 @@ static vel_status next_of_hash(vel_engine *e, uint64_t hash, table_probe *probe,
     vel_ref ref;
     while ((ref = table_probe_next(probe, &position))) {
         const uint8_t *block = slab_at(&e->slab, ref);
-        *record = block_record(e, block);
-        if (block_is_cold(e, block)) {
-            size_t at;
-            if (nonblock) return VEL_BUSY;
-            cold->size = 0;
-            vel_status status = engine_read_location(e, block_header(block), cold, &at, error);
-            if (status) return status;
-            *record = cold->data + at;
-        }
+        if (nonblock && block_is_cold(e, block)) return VEL_BUSY;
+        vel_status status = engine_read_block(e, block, cold, record, error);
+        if (status) return status;
         if (engine_hash(e, record_id(*record), record_id_size(*record)) == hash) return VEL_OK;
     }
     return VEL_END;

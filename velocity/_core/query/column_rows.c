@@ -245,13 +245,9 @@ vel_status column_cache_check(vel_engine *e, vel_collection *c, const char **why
         size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < count; i++) {
             const uint8_t *block = slab_at(&e->slab, table_slot_ref(slots[i]));
-            const uint8_t *record = block_record(e, block);
-            if (block_is_cold(e, block)) {
-                size_t at = e->scratch.size = 0;
-                if (engine_read_location(e, block_header(block), &e->scratch, &at, NULL))
-                    return VEL_OK;  /* a disk that fails */
-                record = e->scratch.data + at;
-            }
+            const uint8_t *record;
+            if (engine_read_block(e, block, &e->scratch, &record, NULL))
+                return VEL_OK;  /* a disk that fails */
             vel_status status = set_row(x, x->rows, record);
             if (status) return status;
             documents += sum_row(x, x->rows, (uint32_t)(slots[i] >> SLAB_REF_BITS));

@@ -15,17 +15,23 @@ VEL_INLINE bool are_equal(const uint8_t *a, const uint8_t *b) {
     return load_u32(b) == size && run_keys_share(a + 4, size, b + 4, size) == size;
 }
 
+typedef struct { size_t maps, went; } counts;  /* of entries */
+
 /* An item for each entry: its key space, and the address of its string. With the family in the
  * lowest bit, a few key spaces differ in one byte. */
-static void gather(const vel_journal *j, radix_item *item) {
+static counts gather(const vel_journal *j, radix_item *item) {
+    counts met = {0};
     for (const journal_piece *piece = j->first; piece; piece = piece->next) {
         for (uint32_t at = 0; at < piece->used; at += 5 + load_u32(piece->bytes + at + 1)) {
-            uint32_t space = run_key_space(piece->bytes + at + 5);
-            __builtin_prefetch(piece->bytes + at + GATHER_AHEAD);
-            *item++ =
-                (radix_item){space << 1 | space_family(space), (uintptr_t)(piece->bytes + at + 1)};
+            const uint8_t *entry = piece->bytes + at;
+            uint32_t space = run_key_space(entry + 5);
+            __builtin_prefetch(entry + GATHER_AHEAD);
+            *item++ = (radix_item){space << 1 | space_family(space), (uintptr_t)(entry + 1)};
+            met.maps += space_family(space) == FAMILY_MAPS;
+            met.went += !*entry;
         }
     }
+    return met;
 }
 
 /* Take out keys that came and went soon after, as most do in a queue: that costs a fraction of
@@ -98,13 +104,12 @@ vel_status runs_of_journal(const vel_journal *j, const vel_directory *in,
     memset(out, 0, RUN_FAMILIES * sizeof *out);
     if (status) return status;
     radix_item *items = (radix_item *)(void *)room.data;
-    gather(j, items);
-    size_t count = cancel_pairs(items, items + j->count, j->count);
+    counts met = gather(j, items);
+    size_t count = met.went ? cancel_pairs(items, items + j->count, j->count) : j->count;
     radix_sort(items, items + count, count);
     for (uint32_t family = 0; family < RUN_FAMILIES && !status; family++) {
         run_writer *w;
-        size_t keys = 0;
-        for (size_t i = 0; i < count; i++) keys += items[i].key % 2 == family;
+        size_t keys = family == FAMILY_MAPS ? met.maps : j->count - met.maps;
         status = run_write_begin(in, &infos[family], keys, &w);
         if (!status) status = write_family(w, items, count, items + count, error);
         status = run_write_end(w, status, &out[family], error);

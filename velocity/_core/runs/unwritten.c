@@ -62,6 +62,7 @@ static bool lacks_head(vel_unwritten *u, const vel_journal *j, uint64_t head) {
     journal_place *p = &u->next_head;
     if (!u->heads && !(u->heads = calloc(HEADS_PAGES, RUN_PAGE_SIZE))) return false;
     for (const uint8_t *entry; (entry = entry_at(j, p)); p->at += 5 + load_u32(entry + 1)) {
+        __builtin_prefetch(entry + 2 * JOURNAL_AHEAD);
         if (space_family(run_key_space(entry + 5)) != FAMILY_MAPS) continue;
         uint64_t its = run_key_head(entry + 5);
         u->heads[run_filter_word(its, HEADS_PAGES)] |= bloom_bits(its);

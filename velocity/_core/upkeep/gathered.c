@@ -21,34 +21,24 @@ vel_status gathered_add(gathered *g, vel_index *ix, const index_keys *keys, uint
     return VEL_OK;
 }
 
-typedef struct {
-    const uint8_t *strings;
-    const radix_item *next, *end;
-} sorted;
-
-/* btree_source */
-static bool next_entry(void *context, const uint8_t **key, uint32_t *size) {
-    sorted *s = context;
-    if (s->next == s->end) return false;
-    const uint8_t *string = s->strings + s->next++->value;
-    *size = load_u32(string);
-    *key = string + sizeof *size;
-    for (; s->next < s->end; s->next++) {
-        const uint8_t *other = s->strings + s->next->value;
-        if (bytes_order(other + sizeof *size, load_u32(other), *key, *size)) break;
-    }
-    return true;
-}
-
 vel_status gathered_insert(gathered *g, vel_index *ix) {
     size_t count = g->items.size / sizeof(radix_item);
     if (!count) return VEL_OK;
     if (buffer_reserve(&g->items, g->items.size)) return VEL_E_NOMEM;
     radix_item *items = (radix_item *)(void *)g->items.data;
     radix_sort_strings(g->strings.data, items, items + count, count, 0);
+    vel_status status = VEL_OK;
+    const uint8_t *before = NULL;
     latch_close(&ix->latch);
-    vel_status status =
-        btree_build(&ix->tree, next_entry, &(sorted){g->strings.data, items, items + count});
+    for (size_t i = 0; i < count && !status; i++) {
+        const uint8_t *string = g->strings.data + items[i].value;
+        /* Documents of one hash share an entry, and a gap would count it twice. */
+        if (before && !bytes_order(before + 4, load_u32(before), string + 4, load_u32(string)))
+            continue;
+        if (!(status = btree_reserve(&ix->tree, 1)))
+            btree_insert(&ix->tree, string + 4, load_u32(string));
+        before = string;
+    }
     latch_open(&ix->latch);
     g->strings.size = g->items.size = 0;
     return status;

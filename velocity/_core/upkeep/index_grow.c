@@ -49,20 +49,15 @@ static int compare_places(const void *a, const void *b) {
 }
 
 static vel_status find_record(grower *g, const uint8_t *block, const uint8_t **record) {
-    *record = block_record(g->e, block);
-    if (!block_is_cold(g->e, block)) return VEL_OK;
-    size_t at, count = g->places.size / sizeof(radix_item);
-    const radix_item sought = {block_header(block) & BLOCK_LOCATION, 0};
+    size_t count = block_is_cold(g->e, block) ? g->places.size / sizeof(radix_item) : 0;
+    const radix_item sought = {count ? block_header(block) & BLOCK_LOCATION : 0, 0};
     const radix_item *copy =
         count ? bsearch(&sought, g->places.data, count, sizeof sought, compare_places) : NULL;
     if (copy) {
         *record = g->records.data + copy->value;
         return VEL_OK;
     }
-    g->cold.size = 0;
-    vel_status status = engine_read_location(g->e, block_header(block), &g->cold, &at, g->error);
-    if (!status) *record = g->cold.data + at;
-    return status;
+    return engine_read_block(g->e, block, &g->cold, record, g->error);
 }
 
 static vel_status gather_document(grower *g, uint64_t slot) {

@@ -34,20 +34,15 @@ static vel_status live_id(search *w, uint64_t hash, int64_t now, vel_buffer *ids
         if (brought != VEL_BUSY) return brought;
     table_probe_begin(&w->ix->collection->table, hash, &probe);
     while ((ref = table_probe_next(&probe, &position))) {
-        const uint8_t *block = slab_at(&e->slab, ref), *record = block_record(e, block);
-        if (block_is_cold(e, block)) {
-            size_t at;
-            w->cold.size = 0;
-            vel_status status =
-                engine_read_location(e, block_header(block), &w->cold, &at, w->error);
-            if (status) return status;
-            record = w->cold.data + at;
-        }
+        const uint8_t *record;
+        vel_status status =
+            engine_read_block(e, slab_at(&e->slab, ref), &w->cold, &record, w->error);
+        if (status) return status;
         uint16_t size = record_id_size(record);
         if (engine_hash(e, record_id(record), size) != hash) continue;
         int64_t expiry = record_expiry(record);
         if (expiry && expiry <= now) continue;
-        vel_status status = buffer_reserve(ids, size);
+        status = buffer_reserve(ids, size);
         if (status) return status;
         memcpy(ids->data + ids->size, record_id(record), size);
         ids->size += size;

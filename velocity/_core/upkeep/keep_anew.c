@@ -74,22 +74,15 @@ static vel_status write_document(vel_engine *e, const vel_collection *c, uint64_
                                  vel_buffer *cold, vel_error *error) {
     const uint8_t *block = slab_at(&e->slab, table_slot_ref(slot)), *record;
     uint64_t header = block_header(block);
-    size_t at;
     map_note(e, c, table_hash(slot >> SLAB_REF_BITS), header, true);
     if (!(header & BLOCK_EXPIRES)) return VEL_OK;
-    record = block_record(e, block);
-    cold->size = 0;
-    if (block_is_cold(e, block)) {
-        vel_status status = engine_read_location(e, header, cold, &at, error);
-        if (status) return status;
-        record = cold->data + at;
-    }
+    vel_status status = engine_read_block(e, block, cold, &record, error);
+    if (status) return status;
     uint64_t hash = engine_hash(e, record_id(record), record_id_size(record));
     int64_t expiry = record_expiry(record);
     expiries_note(e, c, hash, header, expiry, true);
     if (expiry < e->expiry.horizon) return VEL_OK;
-    vel_status status = expiry_reserve(&e->expiry, 1);
-    if (!status) expiry_push(&e->expiry, expiry, c->id, hash);
+    if (!(status = expiry_reserve(&e->expiry, 1))) expiry_push(&e->expiry, expiry, c->id, hash);
     return status;
 }
 

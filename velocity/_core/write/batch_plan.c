@@ -74,6 +74,10 @@ VEL_INLINE uint32_t index_home(const batch_index *x, const vel_write *w) {
     return (uint32_t)(w->hash ^ w->hash >> 32 ^ w->collection->id) & x->mask;
 }
 
+VEL_INLINE void index_prefetch(const batch_index *x, const vel_write *w) {
+    __builtin_prefetch(&x->places[index_home(x, w)], 1);
+}
+
 /* What the operations before one have to do with it. */
 typedef struct {
     uint32_t previous;  /* index + 1 of the last one on the same document; 0: none */
@@ -441,6 +445,8 @@ VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
             b->twin = found.twin;
         }
         b->outcome->failed = i;
+        if (b->index.mask >= FEW_PLACES && i + 2 * PREFETCH_GROUP < count)
+            index_prefetch(&b->index, &b->writes[i + 2 * PREFETCH_GROUP]);
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         status = plan_one(b, i, flags);
         if (count > 1 && flags & APPLY_IN_TURN) b->stamp = ++b->now;

@@ -44,15 +44,10 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
     } else if (c) {
         table_probe_begin(&c->table, entry->hash, &probe);
         while (status == VEL_NOT_FOUND && (ref = table_probe_next(&probe, &position))) {
-            const uint8_t *block = slab_at(&e->slab, ref), *record = block_record(e, block);
+            const uint8_t *block = slab_at(&e->slab, ref), *record;
             if (e->directory && !(block_header(block) & BLOCK_EXPIRES)) continue;
-            if (block_is_cold(e, block)) {
-                size_t at;
-                cold.size = 0;
-                vel_status read = engine_read_location(e, block_header(block), &cold, &at, error);
-                if (read) { status = read; break; }
-                record = cold.data + at;
-            }
+            vel_status read = engine_read_block(e, block, &cold, &record, error);
+            if (read) { status = read; break; }
             uint16_t id_size = record_id_size(record);
             /* Another document's slot may have the same tag, and the same expiry too. */
             if (record_expiry(record) != entry->expiry ||
