@@ -33,6 +33,7 @@ EXTENSIONS = {
     "document": ("base", "value", "python"),
     "filter": ("base", "value", "python", "eval"),
     "grouping": ("base", "value", "python", "eval"),
+    "waiting": ("base",),
     "memory": ("base", "heap"),
     "storage": ("base", "value", "python", "log"),
     "engine": ROOMS,

@@ -11,7 +11,7 @@ WANTED = (
     "velocity/py/cli/page/page.html",
     "velocity/py/cli/page/page.js",
 )
-EXTENSIONS = {"codec", "document", "engine", "filter", "grouping"}
+EXTENSIONS = {"codec", "document", "engine", "filter", "grouping", "waiting"}
 REFUSED = (".c", ".h", ".pyx", ".pxd", "memory.pyi", "storage.pyi")
 
 for path in sys.argv[1:]:

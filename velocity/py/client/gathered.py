@@ -16,6 +16,7 @@ from collections import defaultdict, deque
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import UnavailableError, VelocityError
+from velocity._core.waiting import Line, Wait
 from velocity.py.client.pool import (
     BROKEN,
     Connection,
@@ -23,7 +24,7 @@ from velocity.py.client.pool import (
     unanswered,
     unknown_outcome,
 )
-from velocity.py.waiting import Line, Wait, finish_futures
+from velocity.py.futures import finish_futures
 from velocity.py.wire.frames import CALL, RESULT, Message, framed
 from velocity.py.wire.values import encoded
 

@@ -8,10 +8,11 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from velocity._core.waiting import Line, Wait
 from velocity.py.cluster.replica import Failure, Reply
+from velocity.py.futures import finish_futures
 from velocity.py.server.calls import reply_of
 from velocity.py.server.served import Served
-from velocity.py.waiting import Line, Wait, finish_futures
 
 
 class Call:

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
+from velocity._core.waiting import Wait
 from velocity.py.clocks import steady_clock as clock
 from velocity.py.cluster.calls import Call
 from velocity.py.cluster.config import ClusterConfig
@@ -26,7 +27,6 @@ from velocity.py.cluster.replica import Failure, Reply
 from velocity.py.cluster.roster import Roster
 from velocity.py.cluster.state import State
 from velocity.py.cluster.versions import refuse_other, speaks
-from velocity.py.waiting import Wait
 from velocity.py.wire.frames import FrameError
 from velocity.py.wire.values import encoded
 
@@ -193,10 +193,11 @@ class Node:
     def write(self, payload: bytes, timeout: float) -> Reply:
         """What a call gives or raises that all nodes execute. payload: CALL_MAX bytes at most.
         Raises UnavailableError."""
-        call = Call(payload, None, Wait())
-        self.submit(self.writes, call)
-        self.writes.look()
-        return _wait_for(call, self.writes, timeout)
+        call, writes = Call(payload, None, Wait()), self.writes
+        self.submit(writes, call)
+        if writes.are_due():
+            self._bell.end()
+        return _wait_for(call, writes, timeout)
 
     def write_soon(self, call: Call) -> None:
         """Begin a task's write when its event loop has had its turn: the writes of all tasks that

@@ -76,7 +76,8 @@ class _Documents:
         self._may_want_copies = self._db.config.quorum_size is not None
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        args, kwargs = as_method(verb, args, kwargs)
+        if verb == "update":
+            args, kwargs = as_method(verb, args, kwargs)
         if verb not in WRITES or (self._may_want_copies and self._wants_copies()):
             return self._collection._call(verb, *args, **kwargs)
         return self._db._write_message(self._encoders[verb].encode(args, kwargs))

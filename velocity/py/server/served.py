@@ -8,7 +8,7 @@ import threading
 from collections import deque
 from collections.abc import Callable
 
-from velocity.py.waiting import Wait
+from velocity._core.waiting import Wait
 from velocity.py.wire.frames import AT_ONCE, MESSAGE_MAX, Channel, Message, framed
 
 OWED_MAX = 1024  # requests that wait for other threads' answers

@@ -1,0 +1,125 @@
+"""Threads that wait for what others do. Hundreds of them wake in a row, each on a cold processor,
+where a call of Python costs microseconds."""
+
+cimport cython
+from cpython.exc cimport PyErr_CheckSignals
+from libc.stdint cimport int64_t
+
+from collections import deque
+
+cdef extern from "pythread.h" nogil:
+    ctypedef void *PyThread_type_lock
+    enum:
+        PY_LOCK_ACQUIRED, PY_LOCK_INTR
+    PyThread_type_lock PyThread_allocate_lock()
+    void PyThread_free_lock(PyThread_type_lock lock)
+    int PyThread_acquire_lock_timed(PyThread_type_lock lock, long long microseconds, int signals)
+    void PyThread_release_lock(PyThread_type_lock lock)
+
+cdef extern from "base/base.h" nogil:
+    int64_t clock_monotonic_ns()
+    enum:
+        __ATOMIC_SEQ_CST
+    int __atomic_exchange_n(int *place, int value, int order)
+
+DEF SECONDS_MAX = 1e8  # longer waits have no end
+
+
+@cython.final
+cdef class Wait:
+    """For what another thread does. One thread waits for it, and may do so again."""
+
+    cdef PyThread_type_lock lock  # held unless it has ended
+    cdef int ended                # atomic
+    cdef readonly bint gone       # no thread waits for it any more
+
+    def __cinit__(self, bint gone=False):
+        self.gone, self.lock = gone, PyThread_allocate_lock()
+        if self.lock == NULL:
+            raise MemoryError
+        PyThread_acquire_lock_timed(self.lock, 0, 0)
+
+    def __dealloc__(self):
+        if self.lock != NULL:
+            self._end()
+            PyThread_free_lock(self.lock)
+
+    cpdef bint wait(self, double timeout) except -1:
+        """Return when it has ended, or after seconds; whether it has. Below 0: no limit."""
+        cdef bint limited = 0 <= timeout < SECONDS_MAX
+        cdef int64_t left = <int64_t>(timeout * 1e6) if limited else -1
+        cdef int64_t end = clock_monotonic_ns() // 1000 + left
+        cdef int result = PyThread_acquire_lock_timed(self.lock, 0, 0)
+        while result != PY_LOCK_ACQUIRED and left:
+            with nogil:
+                result = PyThread_acquire_lock_timed(self.lock, left, 1)
+            if result != PY_LOCK_INTR:
+                break
+            PyErr_CheckSignals()
+            if limited:
+                left = max(end - clock_monotonic_ns() // 1000, 0)
+        if result == PY_LOCK_ACQUIRED:
+            __atomic_exchange_n(&self.ended, 0, __ATOMIC_SEQ_CST)
+        return result == PY_LOCK_ACQUIRED
+
+    def end(self):
+        """Any thread, more than once."""
+        self._end()
+
+    cdef void _end(self) noexcept:
+        if not __atomic_exchange_n(&self.ended, 1, __ATOMIC_SEQ_CST):
+            PyThread_release_lock(self.lock)
+
+
+@cython.final
+cdef class Line:
+    """Threads whose waits have ended. Each wakes the next one.
+
+    If all were woken at once, they would only wait again, for the GIL: that takes three times the
+    processor's time. ended: called when all are awake.
+    """
+
+    cdef object waits, ended
+
+    def __cinit__(self, ended):
+        self.waits, self.ended = deque(), ended
+
+    def __len__(self):
+        """How many are still to be woken."""
+        return len(self.waits)
+
+    def holds_back(self, Py_ssize_t waiting, bint underway):
+        """Whether to wait for more of them, who may call again at once: so many wait already, and
+        others are under way. If none are, half of them go first: then some always are, and nobody
+        waits for nothing."""
+        cdef Py_ssize_t count = len(self.waits)
+        return count > 0 and (underway or waiting < count)
+
+    def wake(self, waits):
+        self.waits.extend(waits)
+        self.go_on()
+
+    cpdef go_on(self):
+        """Wake the next one."""
+        cdef Wait wait
+        while self.waits:
+            try:
+                wait = self.waits.popleft()
+            except IndexError:  # another thread was quicker
+                return
+            wait._end()
+            if not self.waits:
+                self.ended()
+            if not wait.gone:
+                return
+
+    def wait(self, Wait wait not None, double timeout):
+        """As Wait.wait. Who was woken wakes the next one."""
+        cdef bint woken = False
+        try:
+            woken = wait.wait(timeout)
+        finally:  # also when a signal ends it
+            wait.gone = not woken
+            if woken or wait.wait(0):
+                self.go_on()
+        return woken
