@@ -9,6 +9,7 @@ The CPU time is that of all threads of the process, in the order of the columns.
 """
 
 import argparse
+import importlib
 import json
 import os
 import random
@@ -201,6 +202,7 @@ STORES: dict[str, Callable[[Path], Store]] = {
     "LMDB": Lmdb,
     "RocksDB": Rocks,
 }
+MODULES = {"sqlite3": "sqlite3", "LMDB": "lmdb", "RocksDB": "rocksdict"}  # of the peers
 
 
 def fill(store: Store, count: int) -> dict[str, Any]:
@@ -310,6 +312,7 @@ def main(arguments: list[str] | None = None) -> None:
     options = parser.parse_args(arguments)
     if options.child:
         action, name, directory = options.child
+        importlib.import_module(MODULES.get(name, "velocity"))  # which is not a part of opening
         if action == "answer":
             print(json.dumps(answer(lambda: STORES[name](Path(directory)), options.count)))
             return

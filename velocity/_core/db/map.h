@@ -14,6 +14,7 @@
 #include "db/block.h"
 
 #define MAP_KEY_SIZE 12u
+#define MAP_LARGE (1u << 21)  /* documents: of more, each that changes is in another leaf */
 #define EXPIRIES_KEY_SIZE 28u
 #define EXPIRIES_SLICE 4096u  /* come into the heap together */
 
@@ -25,6 +26,8 @@ VEL_INLINE void map_note(vel_engine *e, const vel_collection *c, uint64_t hash, 
     if (!c->notes_map) return;
     uint8_t *key = journal_begin(&e->spaces.journal, c->map, MAP_KEY_SIZE, comes);
     if (!key) return;
+    if (vel_unlikely(c->documents > MAP_LARGE))
+        atomic_set_relaxed(&e->spaces.large_places, e->spaces.large_places + 1);
     store_u32(key, __builtin_bswap32((uint32_t)table_tag(hash)));
     store_u64(key + 4, __builtin_bswap64(header & BLOCK_PLACE));
 }

@@ -15,6 +15,7 @@ void journal_full_set(uint64_t bytes) { journal_full = bytes ? bytes : JOURNAL_F
 
 bool keep_is_full(const vel_engine *e) {
     return atomic_get_relaxed(&e->spaces.journal.bytes) >= journal_full ||
+           atomic_get_relaxed(&e->spaces.large_places) >= LARGE_PLACES_FULL ||
            spaces_room_is_short(&e->spaces);
 }
 
@@ -74,6 +75,7 @@ static void flush_begin(vel_engine *e, flush *f) {
     if (s->lost) s->read = false;
     j->first = j->last = NULL;
     j->lost = s->keeper_told = false;
+    atomic_set_relaxed(&s->large_places, 0);
     atomic_set_relaxed(&j->count, 0);
     atomic_set_relaxed(&j->bytes, 0);
 }

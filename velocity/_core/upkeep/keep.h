@@ -16,6 +16,8 @@
 #include "upkeep/tail.h"
 
 #define JOURNAL_FULL ((uint64_t)4 << 20)  /* bytes that are worth a run */
+/* So many places of large maps are worth a run, too: after a kill, opening looks up each. */
+#define LARGE_PLACES_FULL 80000u
 #define JOURNAL_ROOM (JOURNAL_FULL / 5 * 8)  /* in the bounded modes a writer makes the run */
 /* For a journal that fills, one that is written, sorting, filters, and the pages that are kept. */
 #define KEEP_MEMORY ((uint64_t)32 << 20)
