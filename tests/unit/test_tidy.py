@@ -99,7 +99,7 @@ def test_the_core_knows_nothing_above_it():
 
 
 def test_the_python_layer_uses_a_few_doors_of_the_core():
-    doors = ("codec", "document", "engine", "errors", "filter", "filter_arguments", "foreign")
+    doors = ("codec", "document", "engine", "errors", "filter", "filter_arguments", "foreign", "waiting")
 
     def complaints(path):
         return {name for name in imports(path) if name.startswith("velocity._core")} - {

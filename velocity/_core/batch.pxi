@@ -37,11 +37,13 @@ cdef class _Batch:
     cdef vel_write *add(self, CollectionBase c, object id, int kind, int require, object fields,
                         object ttl) except NULL:
         cdef vel_write *w = self.add_bare(c, id, kind, require)
+        self.writes.size -= sizeof(vel_write)  # errors name an item by the count of those before
         if kind == WRITE_PUT or kind == WRITE_MERGE:
             document_encode(c, id, fields, &self.bodies)
             w.body_size = <uint32_t>(self.bodies.size - <size_t>w.body)
         if ttl is not None:
             w.expiry = expiry_of(ttl, 0)   # from the commit on
+        self.writes.size += sizeof(vel_write)
         return w
 
     cdef vel_write *add_bare(self, CollectionBase c, object id, int kind, int require) except NULL:

@@ -336,7 +336,8 @@ static size_t without_new(vel_engine *e, const vel_write **writes, size_t count)
     return left;
 }
 
-/* engine_warm for READ_AHEAD writes at most. Returns whether a document was on disk. */
+/* engine_warm for READ_AHEAD writes at most. Returns whether that was worth it: a document was on
+ * disk, or the filter has let many through, as it does while it is begun. */
 static bool warm_group(vel_engine *e, const vel_write *writes, size_t count, vel_buffer *unused) {
     const vel_write *group[READ_AHEAD];
     size_t n = 0, cold = 0;
@@ -355,7 +356,7 @@ static bool warm_group(vel_engine *e, const vel_write *writes, size_t count, vel
     for (size_t j = 0; j < cold; j++)  /* the batch reads again what failed, and tells of it */
         found |= !engine_read_cold(e, group[j]->collection, group[j]->hash, group[j]->id,
                                    group[j]->id_size, unused, NULL);
-    return found;
+    return found || cold > READ_AHEAD / 4;
 }
 
 void engine_warm(vel_engine *e, const vel_write *writes, size_t count) {

@@ -18,6 +18,7 @@ void background_wake_keeper(vel_engine *e);
 /* Whether the slab wants its next region of huge pages (slab.h). The caller then wakes the
  * preparer. Requires: commit_lock. */
 VEL_INLINE bool background_asks_region(vel_engine *e) {
+    engine_requires_lock(e);
     if (vel_likely(!e->slab.spare_wanted)) return false;
     e->slab.spare_wanted = false;
     return e->spare_asked = true;
