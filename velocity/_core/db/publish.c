@@ -63,6 +63,7 @@ void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_p
 }
 
 void publish_prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    engine_requires_lock(e);
     table_prefetch(&c->table, hash);
     if (!e->options.bounded) return;
     cache_prefetch(&e->cache, hash);
