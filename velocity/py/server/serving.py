@@ -143,7 +143,7 @@ class Server:
         thread = threading.Thread(target=run, name="velocity-serve", daemon=True)
         with self._lock:
             self._threads.add(thread)
-        thread.start()
+            thread.start()  # `close` joins all that it finds
 
     def _answer_short(self) -> None:
         """Answer what must not wait behind calls: greetings, and what has no answer."""
