@@ -28,8 +28,8 @@ class Owner:
         return self
 
     def __exit__(self, *_) -> None:
-        if self._process.poll() is None:
-            self.kill()
+        with self._process:  # which closes its pipes, also when it has ended by itself
+            self._process.kill()
 
     def start(self, code: str) -> None:
         """Have it run this, without waiting for the end."""
