@@ -22,8 +22,7 @@ _said = _Said()
 
 
 class dictate:
-    """What this thread does meanwhile happens at that time. A generator would take three times as
-    long."""
+    """What this thread does meanwhile happens at that time."""
 
     def __init__(self, ns: int) -> None:
         self._ns = ns

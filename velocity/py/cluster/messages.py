@@ -9,7 +9,6 @@ from velocity.py.wire.values import decoded, encoded_plain
 Message = dict[str, Any]
 
 _NUMBERS = int, float
-_PAIRS = "echo", "last", "at"
 _FORMS: dict[str, dict[str, Any]] = {
     "append_entries": {
         "term": int, "commit_index": int, "prevLogIdx": int, "prevLogTerm": int, "entries": list,
@@ -38,10 +37,6 @@ _FORMS: dict[str, dict[str, Any]] = {
     "wish": {"act": str, "name": str, "about": dict},
     "ends": {"number": int, "end": dict},
 }  # fmt: skip
-_CHECKS = {
-    kind: (("type", *form), [str, *form.values()], [name for name in _PAIRS if name in form])
-    for kind, form in _FORMS.items()
-}  # the names of fields, their types, and those that are pairs
 
 pack = encoded_plain
 
@@ -49,17 +44,16 @@ pack = encoded_plain
 def unpack(payload: bytes) -> Message:
     """Raises ValueError for what no node sends."""
     message = decoded(payload)
-    check = _CHECKS.get(str(message.get("type")))
-    if check is None:
+    form = _FORMS.get(str(message.get("type")))
+    if form is None:
         raise ValueError(f"a message of unknown type {message.get('type')!r:.80}")
-    names, kinds, pairs = check
-    if [*map(type, map(message.get, names))] != kinds:
-        name, kind = next(it for it in zip(names, kinds) if type(message.get(it[0])) is not it[1])
-        raise ValueError(f"{message['type']}: {name} is no {kind.__name__}")
+    for name, kind in form.items():
+        if type(message.get(name)) is not kind:
+            raise ValueError(f"{message['type']}: {name} is no {kind.__name__}")
     if not isinstance(message.get("time", 0), int):  # older releases say none
         raise ValueError(f"{message['type']}: time is no int")
-    for name in pairs:
-        if not _is_pair(message[name]):
+    for name in ("echo", "last", "at"):
+        if name in form and not _is_pair(message[name]):
             raise ValueError(f"{message['type']}: {name} is no pair of numbers")
     if message["type"] == "append_entries":
         message["entries"] = [*map(_entry, message["entries"])]

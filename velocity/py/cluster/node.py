@@ -193,11 +193,10 @@ class Node:
     def write(self, payload: bytes, timeout: float) -> Reply:
         """What a call gives or raises that all nodes execute. payload: CALL_MAX bytes at most.
         Raises UnavailableError."""
-        call, writes = Call(payload, None, Wait()), self.writes
-        self.submit(writes, call)
-        if writes.are_due():
-            self._bell.end()
-        return _wait_for(call, writes, timeout)
+        call = Call(payload, None, Wait())
+        self.submit(self.writes, call)
+        self.writes.look()
+        return _wait_for(call, self.writes, timeout)
 
     def write_soon(self, call: Call) -> None:
         """Begin a task's write when its event loop has had its turn: the writes of all tasks that

@@ -73,12 +73,10 @@ class _Documents:
         self._encoders = {
             verb: self._db._encoder({"method": verb, "collection": named}) for verb in WRITES
         }
-        self._may_want_copies = self._db.config.quorum_size is not None
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        if verb == "update":
-            args, kwargs = as_method(verb, args, kwargs)
-        if verb not in WRITES or (self._may_want_copies and self._wants_copies()):
+        args, kwargs = as_method(verb, args, kwargs)
+        if verb not in WRITES or self._db.wants_copies(self._collection._name):
             return self._collection._call(verb, *args, **kwargs)
         return self._db._write_message(self._encoders[verb].encode(args, kwargs))
 
@@ -87,10 +85,9 @@ class _Documents:
     ) -> Any:
         """The same of a write, for which no thread waits."""
         db, loop = self._db, runner.loop()
-        if self._may_want_copies and self._wants_copies():
+        if db.wants_copies(self._collection._name):
             return await runner.wait(self.ask, verb, args, kwargs)
-        if verb == "update":
-            args, kwargs = as_method(verb, args, kwargs)
+        args, kwargs = as_method(verb, args, kwargs)
         message, future = self._encoders[verb].encode(args, kwargs), loop.create_future()
         db._node.write_soon(Call(message, loop, future, steady_clock() + db._config.timeout))
         reply = await future
@@ -98,9 +95,6 @@ class _Documents:
         if type(reply) is Failure:
             raise reply.error
         return reply
-
-    def _wants_copies(self) -> bool:
-        return self._db.wants_copies(self._collection._name)
 
 
 class ReplicatedCollection(RemoteCollection):

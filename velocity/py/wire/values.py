@@ -82,7 +82,8 @@ def encoded(
 
 def call_encoder(fields: dict[str, Any], default: Default | None, most: int) -> CallEncoder:
     """For the calls that have these fields beside their arguments. A call that nobody can read
-    raises an error where it is encoded."""
+    raises an error where it is encoded. The arguments come last: what is nested too deep ends a
+    message."""
     return CallEncoder(fields, _mark_with(default), decoded, most)
 
 
