@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from itertools import pairwise
 from typing import Any
 
 import velocity
@@ -52,20 +53,22 @@ def call_of(db: Any, act: str) -> Callable[[int], object]:
 
 
 def load(call: Callable[[int], object], flying: int, seconds: float) -> tuple[float, ...]:
-    times: list[int] = []
-    ends: list[float] = []  # the first one counts: it takes time to start many threads
+    clock = time.perf_counter_ns
+    moments: list[list[int]] = []  # of each thread: when its calls began, and when the last one ended
+    ends: list[int] = []  # the first one counts: it takes time to start many threads
 
     def loop(at: int) -> None:
-        ends.append(time.perf_counter() + seconds)
-        mine, clock, end = [], time.perf_counter_ns, ends[0]
-        while time.perf_counter() < end:
-            begun = clock()
+        ends.append(clock() + int(seconds * 1e9))
+        mine, end = [], ends[0]
+        while (now := clock()) < end:
+            mine.append(now)
             call(at)
-            mine.append(clock() - begun)
             at += flying
-        times.extend(mine)
+        mine.append(now)
+        moments.append(mine)
 
-    return figures(together(loop, flying), times)
+    took = together(loop, flying)
+    return figures(took, [after - before for mine in moments for before, after in pairwise(mine)])
 
 
 async def load_of_tasks(db: AsyncVelocityDB, act: str, flying: int, seconds: float) -> tuple[float, ...]:

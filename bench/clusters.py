@@ -167,10 +167,14 @@ def beside_local(nodes: Nodes, alone: Process, rounds: int, seconds: float) -> I
     name = nodes.leader()
     node = nodes.processes[name]
 
+    def rate_of(process: Process, act: str, length: float) -> float:
+        time.sleep(seconds / 2)  # compaction goes on for a while after the writes before
+        return process.figure(RATE, act, 1, length)
+
     def compare(act: str, other: Process, than: str, length: float) -> str:
         pairs = []
-        for _ in range(rounds):
-            pairs.append((other.figure(RATE, than, 1, length), node.figure(RATE, act, 1, length)))
+        for _ in range(rounds if length >= seconds else 3 * rounds):  # short ones differ more
+            pairs.append((rate_of(other, than, length), rate_of(node, act, length)))
             if act == "eventual.put":
                 until_sent(nodes, name)
         rate, share = (statistics.median(each) for each in zip(*((b, b / a) for a, b in pairs)))
@@ -180,7 +184,7 @@ def beside_local(nodes: Nodes, alone: Process, rounds: int, seconds: float) -> I
     yield "local writes, beside a process without a cluster", compare("local.put", alone, "local.put", seconds)
     yield "local reads, likewise", compare("local.get", alone, "local.get", seconds)
     yield "eventual writes in a burst, beside local ones", compare("eventual.put", node, "local.put", 0.2)
-    for act, length, what in (("put", 10 * seconds, f"the same {len(IDS):,}"), ("insert", seconds / 2, "new")):
+    for act, length, what in (("put", 10 * seconds, f"the same {len(IDS):,}"), ("insert", 2 * seconds, "new")):
         count = length * node.figure(RATE, f"eventual.{act}", 1, length)
         late = until_sent(nodes, name)
         yield (

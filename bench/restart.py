@@ -269,13 +269,23 @@ def child(action: str, name: str, directory: Path, count: int) -> dict[str, Any]
     return {} if action == "kill" else json.loads(ended.stdout)
 
 
+def read_all(folder: Path) -> None:
+    """Have the files in the page cache: a machine may have dropped those that were written first."""
+    for path in filter(Path.is_file, folder.rglob("*")):
+        with path.open("rb", buffering=0) as file:
+            while file.read(1 << 20):
+                pass
+
+
 def measure(name: str, count: int, parent: Path | None) -> dict[str, Any]:
     with data_folder(parent) as folder:
         say(f"restart: {name} is filled")
         results = {"fill": child("fill", name, folder, count), "bytes": disk_bytes(folder)}
+        read_all(folder)
         results["close"] = child("answer", name, folder, count)
         say(f"restart: {name} is killed")
         child("kill", name, folder, count)
+        read_all(folder)
         results["kill"] = child("answer", name, folder, count)
     return results
 

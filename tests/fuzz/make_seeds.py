@@ -163,6 +163,13 @@ def seed_calls():
     kept.add("call", "cut-off", call[:-1])
 
 
+def seed_sent():
+    from velocity.py.wire.values import spelled
+
+    for name, fields in {"put": {"n0": [1.5, "é"]}, "delete": None, "no-fields": 3}.items():
+        kept.add("sent", name, spelled(["é", 1 << 60, "n2", 3, 1 << 59, 0, fields]))
+
+
 def seed_runs(directory):
     """The list of a database, and a run of two leaves."""
 
@@ -202,6 +209,7 @@ def main():
     seed_readers()
     seed_wire()
     seed_calls()
+    seed_sent()
 
 
 if __name__ == "__main__":

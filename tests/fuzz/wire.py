@@ -8,12 +8,12 @@ from contextlib import closing
 
 import velocity
 from support.serving import MailCaller
-from velocity._core.engine import WAITING, Answers, RemoteNames
+from velocity._core.engine import WAITING, Answers, Merge, RemoteNames
 from velocity.py.cluster.entries import Entry
 from velocity.py.cluster.members import Members
 from velocity.py.cluster.replica import Replica
 from velocity.py.wire.frames import Channel, FrameError
-from velocity.py.wire.values import decoded, encoded
+from velocity.py.wire.values import decoded, encoded, unspelled
 
 
 def frames(data):
@@ -75,4 +75,14 @@ def call(data):
         assert node.db["c"]["a"].version == 2 and node.db["c"]["a"].fields.items() >= fields.items()
 
 
-TARGETS = [frames, hot, mailbox, call]
+def sent(data):
+    """A node stores the write that the bytes are decoded to, and its note."""
+    with velocity.open(storage_mode="memory-only") as db:
+        documents, notes = db.create_collection("documents"), db.create_collection("notes")
+        Merge(documents, notes, [data], None, unspelled).apply()
+        id, clock, node, version, _, _, fields = unspelled(data)
+        assert notes[id].fields == {"clock": clock, "node": node}
+        assert [(each.version, each.fields) for each in documents.scan()] == ([] if fields is None else [(version, fields)])
+
+
+TARGETS = [frames, hot, mailbox, call, sent]

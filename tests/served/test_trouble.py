@@ -152,6 +152,23 @@ def test_the_next_address_is_taken(db, tmp_path):
         assert gone.value.outcome == "not-applied"
 
 
+def test_a_server_that_stops_while_a_client_greets_it_is_passed_over(db, tmp_path):
+    def refuse(listener):
+        with listener.accept()[0] as connected:
+            channel = Channel(connected)
+            channel.receive()
+            channel.send(0, *threads._refusal())
+
+    first, second = Listener(address_of(f"unix:{tmp_path}/a")), serve(db, tmp_path / "b")
+    with first.socket as listener, contextlib.closing(second):
+        listener.setblocking(True)
+        stopping = threading.Thread(target=refuse, args=(listener,))
+        stopping.start()
+        with velocity.connect(f"unix:{tmp_path}/a", f"unix:{tmp_path}/b") as remote:
+            assert remote["users"].put("b", {}) == 1
+        stopping.join()
+
+
 class Unreliable:
     """A server that applies the first write it gets, and ends without an answer."""
 

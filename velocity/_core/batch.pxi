@@ -36,17 +36,21 @@ cdef class _Batch:
 
     cdef vel_write *add(self, CollectionBase c, object id, int kind, int require, object fields,
                         object ttl) except NULL:
-        cdef vel_write *w = self.add_bare(c, id, kind, require)
-        self.writes.size -= sizeof(vel_write)  # errors name an item by the count of those before
+        cdef vel_write *w = self._begin(c, id, kind, require)
         if kind == WRITE_PUT or kind == WRITE_MERGE:
             document_encode(c, id, fields, &self.bodies)
-            w.body_size = <uint32_t>(self.bodies.size - <size_t>w.body)
         if ttl is not None:
             w.expiry = expiry_of(ttl, 0)   # from the commit on
-        self.writes.size += sizeof(vel_write)
-        return w
+        return self._end(w)
 
-    cdef vel_write *add_bare(self, CollectionBase c, object id, int kind, int require) except NULL:
+    cdef vel_write *add_spelled(self, CollectionBase c, object id, int kind, int require,
+                                const uint8_t *fields, const uint8_t *end) except? NULL:
+        """With the fields of a message. NULL: it is not added, as body_of_spelled has it."""
+        cdef vel_write *w = self._begin(c, id, kind, require)
+        return self._end(w) if body_of_spelled(fields, end, c.c.names, &self.bodies) else NULL
+
+    cdef inline vel_write *_begin(self, CollectionBase c, object id, int kind,
+                                  int require) except NULL:
         """An operation whose body, if it gets one, is what is added to `bodies` next."""
         cdef vel_write *w
         cdef Py_ssize_t size = 0
@@ -62,31 +66,21 @@ cdef class _Batch:
         write_begin(w, c.c, engine_hash(self.engine.e, bytes, size) if size else 0, bytes, size,
                     kind, require)
         w.body = <const uint8_t *>self.bodies.size
+        return w
+
+    cdef inline vel_write *_end(self, vel_write *w) noexcept:
+        """It counts from here on: errors name an item by the count of those before."""
+        w.body_size = <uint32_t>(self.bodies.size - <size_t>w.body)
         self.writes.size += sizeof(vel_write)
         return w
 
-    cdef bint add_spelled(self, vel_write *w, const uint8_t *fields, const uint8_t *end) noexcept:
-        """Give the last operation the fields of a message; False: as body_of_spelled."""
-        if not body_of_spelled(fields, end, w.collection.names, &self.bodies):
-            return False
-        w.body_size = <uint32_t>(self.bodies.size - <size_t>w.body)
-        return True
-
-    cdef vel_write *add_record(self, CollectionBase c, object id, object fields,
-                               tuple about) except NULL:
-        """A document of another database. about: version, and ns since 1970 when it was created and
-        when it expires."""
-        cdef vel_write *w = self.add_bare(c, id, WRITE_PUT, REQUIRE_NONE)
+    cdef vel_write *make_record(self, vel_write *w, uint64_t version, int64_t created,
+                                int64_t expiry) except NULL:
+        """Have the last operation, a put, store a document of another database as that has it."""
         cdef size_t at = <size_t>w.body, size
-        cdef const uint8_t *spelled = NULL
         cdef vel_record r
-        if isinstance(fields, bytes):
-            spelled = <bytes>fields
-        if spelled == NULL or not self.add_spelled(w, spelled, spelled + len(<bytes>fields)):
-            document_encode(c, id, fields if spelled == NULL else fields.read(), &self.bodies)
-            w.body_size = <uint32_t>(self.bodies.size - at)
         memset(&r, 0, sizeof(r))
-        r.version, r.created, r.expiry = about
+        r.version, r.created, r.expiry = version, created, expiry
         r.modified = r.created + 1   # another time, which takes as much room; the batch sets it
         r.id, r.id_size, r.body_size = w.id, <uint16_t>w.id_size, w.body_size
         size = record_measure(&r)
@@ -119,7 +113,8 @@ cdef class _Batch:
             w = self.add(c, id, WRITE_PUT, REQUIRE_NONE, fields, None)
             w.expiry = -<int64_t>ttl   # below 0: the time itself
         elif kind == "merge":
-            w = self.add_record(c, id, fields, ttl)
+            w = self.add(c, id, WRITE_PUT, REQUIRE_NONE, fields, None)
+            self.make_record(w, ttl[0], ttl[1], ttl[2])
         elif kind == "update":
             w = self.add(c, id, WRITE_MERGE, REQUIRE_PRESENT, fields, ttl)
             w.flags = WRITE_KEEP_EXPIRY

@@ -2,6 +2,9 @@
 
 from collections import deque
 
+cdef extern from "db/changes.h" nogil:
+    void changes_pass(vel_changes *r)
+
 
 @cython.final
 @cython.no_gc_clear
@@ -83,6 +86,8 @@ cdef class ChangeReader:
         cdef vel_status status
         self.collection._check()
         self.at = 0
+        while self.passed is not None and self.r.seq + 1 in self.passed:
+            changes_pass(&self.r)
         with nogil:
             status = changes_read(&self.r, &self.items, &self.count, &error)
         if self.count:  # what was found before a failure comes first: the reader is past it

@@ -31,13 +31,10 @@ class CallEncoder:
         """With the field "kwargs", unless there are none, and then "args"."""
 
 def message_decode(
-    message: bytes,
-    unmark: Callable[[Any], Any],
-    depth: int = 0,
-    spelled: Callable[[bytes], Any] | None = None,
+    message: bytes, unmark: Callable[[Any], Any], spelled: int = -1
 ) -> dict[str, Any]:
-    """The dict of a message. unmark: gives the value for what stands for it. spelled: gives the
-    value for the bytes of an object that lies in `depth` lists and objects of a field. Raises:
+    """The dict of a message. unmark: gives the value for what stands for it. spelled: a list that
+    lies in so many lists and objects of a field is given as its bytes. Raises:
     ValueError when it is malformed."""
 
 def sized_join(head: bytes, parts: Iterable[bytes]) -> bytes:

@@ -129,14 +129,13 @@ cdef class QuickApply:
             if collection is None:
                 break
             try:
-                w = batch.add_bare(collection, value_decode(plain.id, plain.fields, any_names),
-                                   plain.kind, plain.require)
+                w = batch.add_spelled(collection, value_decode(plain.id, plain.fields, any_names),
+                                      plain.kind, plain.require, plain.fields, plain.end)
             except SchemaError:
                 break
-            w.flags = plain.flags
-            if not batch.add_spelled(w, plain.fields, plain.end):
-                batch.writes.size -= sizeof(vel_write)
+            if w == NULL:
                 break
+            w.flags = plain.flags
             if batch.bodies.size > APPLY_ATTACHED_BYTES // 2:
                 break
         return batch

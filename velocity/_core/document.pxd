@@ -82,6 +82,10 @@ cdef inline object document_fields(Document d):
     return d.to_dict() if d._fields == NULL else <object>d._fields
 
 
+cdef inline Py_ssize_t document_bytes(Document d) noexcept:
+    return (<PyTypeObject *>Document).tp_basicsize + d._body_size
+
+
 cdef inline object document_read_fields(Document d):
     """What a document made by a program shows as a mapping."""
     return <object>(d._fields if d._owner == NULL else d._owner)

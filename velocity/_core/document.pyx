@@ -252,7 +252,7 @@ cdef class Document:
         return self
 
     def __sizeof__(self):
-        return type(self).__basicsize__ + self._body_size
+        return document_bytes(self)
 
     def __reduce__(self):
         read, own = self.to_dict(), document_fields(self)

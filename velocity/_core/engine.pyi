@@ -97,7 +97,7 @@ class Engine:
         differs), SchemaError, MemoryLimitError, StorageError; nothing is changed then.
         """
     def apply_sequenced(self, ops: Iterable[tuple[Any, ...]]) -> int:
-        """The same, but it returns the batch's sequence. A "merge" may have Spelled fields."""
+        """The same, but it returns the batch's sequence."""
     def flush(self) -> None: ...
     def compact(self) -> int: ...
     def stats(self) -> dict[str, Any]: ...
@@ -376,7 +376,6 @@ _Compiled = tuple[bool, list[tuple[Any, ...]]]
 
 def hold_clock(ns: int) -> None:
     """The time is this, ns since 1970, for what this thread does; 0: the time of day again."""
-
 def has_expired(engine: Engine) -> bool:
     """Whether documents are there that an entry should remove."""
 def remove_expired(engine: Engine) -> None:
@@ -420,25 +419,19 @@ def fault_set(
     point: str, after: int, sys_errno: int, once: bool = False, short: bool = False
 ) -> None:
     """Tests: make a system call of this engine fail; fileio.h has the points."""
-
 def hash_mask_set(mask: int) -> None:
     """Tests: engines opened from now on know only these bits of the hashes of ids."""
-
 def clock_shift(seconds: int) -> None:
     """Tests: have engines believe that it is that much later."""
-
 def fault_clear() -> None:
     """Tests: let system calls work again."""
-
 def file_watch(watcher: Callable[[str, str, str | None, bool, int], object] | None) -> None:
     """Tests: call watcher(point, path, to, done, sys_errno) before and after each call on files.
 
     It runs on the calling thread, which may hold locks of the engine. None: no more.
     """
-
 def segment_size_set(size_min: int) -> None:
     """Tests: segments of every log of the process may be this small; 0: as usual."""
-
 def journal_size_set(size: int) -> None:
     """Tests: a run is written for so many bytes of changes in indexes; 0: as usual."""
 
@@ -529,12 +522,19 @@ def write_backup(
 
 def pack_documents(documents: list[Document]) -> tuple[bytes, bytes] | None:
     """Names and records of documents that were read in one collection; None: they are others."""
-
+def unpack_documents(names: bytes, records: bytes) -> list[Document]:
+    """The documents again. Raises ValueError for what pack_documents does not give."""
+def keep_last(changes: Iterable[Any], found: dict[str, Document]) -> tuple[int, int, int]:
+    """Keep the last document of each id; how many more, their bytes, and the last one's stamp."""
 def pack_writes(documents: list[Any], node: str) -> bytes | None:
     """The writes that have made documents on a node, as a list of a message; None: encode them."""
 
-def unpack_documents(names: bytes, records: bytes) -> list[Document]:
-    """The documents again. Raises ValueError for what pack_documents does not give."""
+@final
+class Merge:
+    """A batch of those eventual writes that are newer than what is there: see sent.pxi."""
+    newest: int
+    def __init__(self, collection: Any, notes: Any, writes: list[bytes], wins: Any, read: Any): ...
+    def apply(self) -> int: ...
 
 @final
 class BackupReader:

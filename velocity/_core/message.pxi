@@ -71,12 +71,12 @@ cdef class CallEncoder:
         return message
 
 
-def message_decode(bytes message not None, unmark not None, int depth=0, spelled=None):
-    """The dict of a message. unmark: gives the value for what stands for it. spelled: gives the
-    value for the bytes of an object that lies in `depth` lists and objects of a field. Raises:
-    ValueError when it is malformed."""
+def message_decode(bytes message not None, unmark not None, int spelled=-1):
+    """The dict of a message. unmark: gives the value for what stands for it. spelled: a list that
+    lies in so many lists and objects of a field is given as its bytes. Raises: ValueError when it
+    is malformed."""
     cdef const uint8_t *begin = message
-    cdef reader r = reader(<PyObject *>unmark, <PyObject *>spelled, depth if spelled else -1)
+    cdef reader r = reader(<PyObject *>unmark, spelled)
     if not message:
         raise ValueError("malformed message: it is empty")
     return get_fields(begin, begin + len(message), &r, 0)
@@ -114,7 +114,6 @@ def sized_split(bytes data not None, size_t at):
 
 cdef struct reader:
     PyObject *unmark
-    PyObject *spelled
     int spelled_depth
 
 
@@ -271,8 +270,8 @@ cdef object get_value(const uint8_t **at, const uint8_t *end, const reader *r, i
     if depth == MESSAGE_DEPTH_MAX:
         raise ValueError("malformed message: nested too deep")
     cdef bint is_list = p[0] <= TAG_LIST32
-    if not is_list and depth == r.spelled_depth:
-        return (<object>r.spelled)((<const char *>p)[:next - p])
+    if is_list and depth == r.spelled_depth:
+        return (<const char *>p)[:next - p]
     p += 2 if p[0] == TAG_LIST8 or p[0] == TAG_OBJECT8 else 5
     if not is_list:
         fields = get_fields(p, next, r, depth + 1)

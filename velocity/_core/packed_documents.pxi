@@ -4,12 +4,6 @@
 cdef extern from "value/record.h" nogil:
     vel_status record_append(vel_buffer *to, const uint8_t *record)
 
-cdef extern from "write/sent.h" nogil:
-    bint sent_begin(uint32_t count, vel_buffer *out)
-    bint sent_add(const uint8_t *record, const vel_names *names, const vel_buffer *node,
-                  vel_buffer *out)
-    bint sent_end(vel_buffer *out)
-
 DEF PACKED_NAMES_MAX = 1000  # a collection with more sends its documents one by one
 
 
@@ -58,29 +52,3 @@ def unpack_documents(bytes names not None, bytes records not None):
         documents.append(document_new(shared, shared.names, at))
         at += vel_align8(record_size(at))
     return documents
-
-
-def pack_writes(list documents not None, str node not None):
-    """The writes that have made documents on a node, as a list of a message. None: they were not
-    read as they are, or have what needs a marker."""
-    cdef vel_buffer writes, name
-    cdef Document document
-    memset(&writes, 0, sizeof(writes))
-    memset(&name, 0, sizeof(name))
-    try:
-        if not sent_begin(<uint32_t>len(documents), &writes):
-            return None
-        for each in documents:
-            if type(each) is not Document or (<Document>each)._record == NULL:
-                return None
-            document = <Document>each
-            if not name.size:
-                value_encode(node, document._names, &name)
-            if not sent_add(document._record, document._names, &name, &writes):
-                return None
-        if not sent_end(&writes):
-            return None
-        return PyBytes_FromStringAndSize(<const char *>writes.data, writes.size)
-    finally:
-        buffer_free(&writes)
-        buffer_free(&name)

@@ -3,6 +3,9 @@
 from collections.abc import Callable, Iterable
 from typing import final
 
+def steady_clock() -> float:
+    """Seconds by a clock that nobody can set, and that goes on while the machine sleeps."""
+
 @final
 class Wait:
     """For what another thread does. gone: no thread waits for it any more."""

@@ -18,11 +18,17 @@ cdef extern from "pythread.h" nogil:
 
 cdef extern from "base/base.h" nogil:
     int64_t clock_monotonic_ns()
+    int64_t clock_steady_ns()
     enum:
         __ATOMIC_SEQ_CST
     int __atomic_exchange_n(int *place, int value, int order)
 
 DEF SECONDS_MAX = 1e8  # longer waits have no end
+
+
+def steady_clock():
+    """Seconds by a clock that nobody can set, and that goes on while the machine sleeps."""
+    return clock_steady_ns() * 1e-9
 
 
 @cython.final

@@ -11,8 +11,8 @@ import time
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 
+from velocity._core.waiting import steady_clock
 from velocity.py.certificate import certificate_end
-from velocity.py.clocks import steady_clock
 from velocity.py.results import Level, level_of
 from velocity.py.sizes import shown
 

@@ -63,6 +63,10 @@ int64_t clock_wall_ns(void) {
     return clock_ns(CLOCK_REALTIME) + atomic_get_relaxed(&wall_shift);
 }
 int64_t clock_monotonic_ns(void) { return clock_ns(CLOCK_MONOTONIC); }
+#ifndef CLOCK_BOOTTIME
+#define CLOCK_BOOTTIME CLOCK_MONOTONIC  /* which counts sleep on macOS */
+#endif
+int64_t clock_steady_ns(void) { return clock_ns(CLOCK_BOOTTIME); }
 int64_t clock_thread_ns(void) { return clock_ns(CLOCK_THREAD_CPUTIME_ID); }
 
 void cond_init(pthread_cond_t *cond) {

@@ -235,6 +235,8 @@ void clock_wall_shift(int64_t ns);
 void clock_hold(int64_t ns);
 bool clock_is_held(void);
 int64_t clock_monotonic_ns(void);
+/* The same, but it goes on while the machine sleeps. */
+int64_t clock_steady_ns(void);
 /* Processor time of this thread. */
 int64_t clock_thread_ns(void);
 

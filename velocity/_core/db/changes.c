@@ -95,6 +95,12 @@ void changes_stop(vel_changes *r) {
     if (!in_fork(r->engine)) changes_wake(r->engine);
 }
 
+void changes_pass(vel_changes *r) {
+    if (r->left) r->at = r->frame_end;
+    r->left = r->position = r->skip = 0;
+    atomic_set_release(&r->seq, r->seq + 1);
+}
+
 vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns) {
     vel_engine *e = r->engine;
     vel_status status = engine_enter(e);
@@ -139,6 +145,7 @@ typedef struct {
     uint64_t tail, last_seq;  /* of the segment, when it was looked up */
     uint64_t limit;     /* the last sequence that may be given out */
     uint64_t from;      /* offset of the window's first byte */
+    uint64_t checked;   /* offset up to which the window has operations that were checked */
     vel_buffer *out;
     size_t *count;
     vel_error *error;
@@ -189,8 +196,11 @@ static vel_status frame_begin(change_scan *k) {
         r->at += length;
         return VEL_OK;
     }
-    if (length <= there && frame_read(p, length, 0, k->segment->salt, &frame, &why))
-        return scan_corrupt(k, why);
+    r->frame_end = r->at + length;
+    if (length <= there) {
+        if (frame_read(p, length, 0, k->segment->salt, &frame, &why)) return scan_corrupt(k, why);
+        k->checked = r->frame_end;
+    }
     if (seq != r->seq + 1) return scan_corrupt(k, "its sequence does not follow");
     r->left = load_u32(p + 16);
     r->position = 0;
@@ -227,14 +237,12 @@ static vel_status op_next(change_scan *k) {
     }
     if (status) return status;
     const uint8_t *p = window_at(k);
-    if (op_read(p, p + load_u32(p), k->segment->salt, &op, &why)) return scan_corrupt(k, why);
+    if (r->at < k->checked) op_view(p, &op);
+    else if (op_read(p, p + load_u32(p), k->segment->salt, &op, &why)) return scan_corrupt(k, why);
     if ((status = item_add(k, &op))) return status;
     r->at += op.size;
     r->position++;
-    if (--r->left == 0) {
-        r->position = r->skip = 0;
-        atomic_set_release(&r->seq, r->seq + 1);
-    }
+    if (--r->left == 0) changes_pass(r);
     return VEL_OK;
 }
 

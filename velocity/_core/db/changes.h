@@ -42,6 +42,7 @@ typedef struct vel_changes {
     uint32_t skip;                /* operations of frame seq + 1 that are not wanted */
     uint64_t segment;             /* id of the one that `at` lies in; 0: to be found */
     uint64_t at;                  /* log: offset of what is read next; ring: its place there */
+    uint64_t frame_end;           /* log: offset behind frame seq + 1, once it is begun */
     uint32_t left;                /* operations of frame seq + 1 to be read; 0: none was begun */
     uint32_t stopped;             /* atomic */
     vel_buffer window;
@@ -78,6 +79,8 @@ vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64
  * or the ring has overtaken the reader. VEL_E_*: *count changes were found before, and do not come
  * again. Without the GIL. */
 vel_status changes_read(vel_changes *r, vel_buffer *out, size_t *count, vel_error *error);
+/* Go on behind frame seq + 1, which is acknowledged. What is left of it is not read. */
+void changes_pass(vel_changes *r);
 /* Wait until there may be something to read after frame seq, at most ns. VEL_OK; VEL_BUSY: the time
  * is over; VEL_END: stopped; VEL_E_CLOSED. Any thread, without the GIL. */
 vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns);

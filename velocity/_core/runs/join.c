@@ -107,8 +107,7 @@ bool runs_choose(vel_runs *r, uint32_t busy, uint64_t living, uint64_t pages_max
     uint64_t keys = 0;
     for (uint32_t i = 0; i < r->count; i++) keys += r->at[i]->info.entries;
     bool most_went = !busy && r->count > 1 && keys / 2 > living && keys > KEYS_WENT_MIN;
-    bool soon = most_went || r->family == FAMILY_MAPS || r->count - busy > SOON_RUNS ||
-                pages_max < SOON_PAGES_MAX;
+    bool soon = most_went || r->family == FAMILY_MAPS || r->count - busy > SOON_RUNS;
     bool all = most_went || r->count > RUNS_MAX / 2;
     runs_choice x = {.from = first_soon(r, busy, soon ? pages_max : SOON_PAGES_MAX, all),
                      .to = r->count};
@@ -165,11 +164,16 @@ vel_status runs_join(vel_runs *r, const vel_directory *in, const runs_choice *x,
     if (!status && (!c.count || c.sources->run->run->info.id != x->first))
         status = VEL_E_CLOSED;
     uint64_t keys = 0;
-    for (uint32_t i = 0; i < c.count; i++) keys += c.sources[i].run->run->info.entries;
+    run_ahead *ahead = calloc(c.count, sizeof *ahead);  /* without it, pages are read one by one */
+    for (uint32_t i = 0; i < c.count; i++) {
+        keys += c.sources[i].run->run->info.entries;
+        if (ahead) c.sources[i].run->ahead = &ahead[i];
+    }
     if (!status) status = run_write_begin(in, info, keys, &w);
     if (!status) status = join(&c, !x->from, asks, w, error);
     status = run_write_end(w, status, &run, error);
     sum_close(&c);
+    free(ahead);
     if (!status && !replace(r, in, x, run) && run) run_discard(in, run);
     return status;
 }

@@ -142,9 +142,18 @@ typedef struct {
     uint8_t bytes[RUN_PAGES_KEPT][RUN_PAGE_SIZE];
 } run_pages;
 
+/* Pages in a row that were read together, for a cursor that will come to all leaves. Zeroed: none.
+ */
+#define RUN_PAGES_AHEAD 8u
+typedef struct {
+    uint32_t first, count;
+    uint8_t bytes[RUN_PAGES_AHEAD][RUN_PAGE_SIZE];
+} run_ahead;
+
 typedef struct {
     vel_run *run;
     run_pages *kept;          /* the caller's; NULL: none */
+    run_ahead *ahead;         /* likewise */
     int64_t before;           /* after run_seek: the sum of the signs of all keys before */
     uint32_t low_size;        /* after run_seek: no key of the leaf is less than `low` */
     uint8_t low[RUN_KEY_ROOM];

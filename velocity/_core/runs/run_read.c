@@ -14,19 +14,41 @@ vel_status run_cursor_new(vel_run *r, run_cursor **out) {
     if (!c) return VEL_E_NOMEM;
     c->run = r;
     c->kept = NULL;
+    c->ahead = NULL;
     for (uint32_t i = 0; i < r->info.height; i++) c->nodes[i].number = 0;
     *out = c;
+    return VEL_OK;
+}
+
+/* Read *count pages from one on, or as many as there are. */
+static vel_status pages_fetch(const run_cursor *c, uint32_t number, uint8_t *to, uint32_t *count,
+                              vel_error *error) {
+    size_t got = 0;
+    vel_status status = file_read(c->run->fd, c->run->path, (uint64_t)number * RUN_PAGE_SIZE, to,
+                                  (size_t)*count * RUN_PAGE_SIZE, &got, error);
+    *count = status ? 0 : (uint32_t)(got / RUN_PAGE_SIZE);
+    return status || *count ? status : damaged(c, number, "the file ends inside it", error);
+}
+
+static vel_status leaf_fetch_ahead(const run_cursor *c, uint32_t number, uint8_t *to,
+                                   vel_error *error) {
+    run_ahead *a = c->ahead;
+    if (number - a->first >= a->count) {
+        a->first = number;
+        a->count = RUN_PAGES_AHEAD;
+        vel_status status = pages_fetch(c, number, (uint8_t *)a->bytes, &a->count, error);
+        if (status) return status;
+    }
+    memcpy(to, a->bytes[number - a->first], RUN_PAGE_SIZE);
     return VEL_OK;
 }
 
 static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number, uint8_t *to,
                             vel_error *error) {
     const vel_run *r = c->run;
-    size_t got;
-    vel_status status = file_read(r->fd, r->path, (uint64_t)number * RUN_PAGE_SIZE, to,
-                                  RUN_PAGE_SIZE, &got, error);
+    vel_status status = c->ahead && !level ? leaf_fetch_ahead(c, number, to, error)
+                                           : pages_fetch(c, number, to, &(uint32_t){1}, error);
     if (status) return status;
-    if (got < RUN_PAGE_SIZE) return damaged(c, number, "the file ends inside it", error);
     if (load_u32(to) != (uint32_t)xxh3_64(to + 4, RUN_PAGE_SIZE - 4, r->info.salt + number))
         return damaged(c, number, "its checksum is wrong", error);
     bool is_node = load_u32(to + 8) && load_u32(to + 12) <= RUN_PAGE_SIZE;

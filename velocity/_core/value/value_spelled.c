@@ -63,14 +63,13 @@ static bool add_items(const copy *c, const uint8_t *p, const uint8_t *end, int d
     return p == end;
 }
 
-/* Add a list or an object, whose inside is [p, end). */
-static bool add_container(const copy *c, bool list, const uint8_t *p, const uint8_t *end,
-                          int depth) {
-    vel_buffer *out = c->out;
-    size_t at = out->size;
+bool container_begin(vel_buffer *out) {
     if (buffer_reserve(out, HEAD_WIDE)) return false;
     out->size += HEAD_WIDE;
-    if (!(list ? add_items : add_fields)(c, p, end, depth)) return false;
+    return true;
+}
+
+bool container_end(bool list, size_t at, vel_buffer *out) {
     uint8_t *head = out->data + at;
     size_t size = out->size - at - HEAD_WIDE;
     if (size > UINT8_MAX) {
@@ -83,6 +82,14 @@ static bool add_container(const copy *c, bool list, const uint8_t *p, const uint
     memmove(head + HEAD_NARROW, head + HEAD_WIDE, size);
     out->size -= HEAD_WIDE - HEAD_NARROW;
     return true;
+}
+
+/* Add a list or an object, whose inside is [p, end). */
+static bool add_container(const copy *c, bool list, const uint8_t *p, const uint8_t *end,
+                          int depth) {
+    size_t at = c->out->size;
+    return container_begin(c->out) && (list ? add_items : add_fields)(c, p, end, depth) &&
+           container_end(list, at, c->out);
 }
 
 /* Requires: [p, end) is one value, as value_skip has it. */

@@ -6,6 +6,11 @@
 #include "value/names.h"
 #include "value/value.h"
 
+/* Append room for the head of a list or an object, and later write it at offset `at`. Between the
+ * two comes its count and what it holds. False: there is no memory, or it is too large. */
+bool container_begin(vel_buffer *out);
+bool container_end(bool list, size_t at, vel_buffer *out);
+
 /* Append the body that an object of a message is, with the numbers of its names. False: the value
  * is no such object, a name has no number yet, a field may be an operator or a marker
  * (message.pxi), or there is no memory; *out has its size of before. Decoding and encoding the

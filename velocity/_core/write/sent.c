@@ -2,29 +2,22 @@
 #include "write/sent.h"
 
 #include "value/record.h"
+#include "value/value_parts.h"
 #include "value/value_spelled.h"
 #include "value/value_write.h"
 
-#define LIST_HEAD 5u   /* bytes of a list's tag and size */
 #define VALUE_MAX 9u   /* bytes of a count, an int, or the head of a string */
 #define WRITE_VALUES 7u
 
 static bool list_begin(uint32_t count, size_t more, vel_buffer *out) {
-    if (buffer_reserve(out, LIST_HEAD + VALUE_MAX + more)) return false;
-    out->data[out->size] = TAG_LIST32;
-    out->size = (size_t)(varint_write(out->data + out->size + LIST_HEAD, count) - out->data);
+    if (!container_begin(out) || buffer_reserve(out, VALUE_MAX + more)) return false;
+    out->size = (size_t)(varint_write(out->data + out->size, count) - out->data);
     return true;
-}
-
-static bool list_end(size_t begin, vel_buffer *out) {
-    size_t size = out->size - begin - LIST_HEAD;
-    store_u32(out->data + begin + 1, (uint32_t)size);
-    return size <= UINT32_MAX;
 }
 
 bool sent_begin(uint32_t count, vel_buffer *out) { return list_begin(count, 0, out); }
 
-bool sent_end(vel_buffer *out) { return list_end(0, out); }
+bool sent_end(vel_buffer *out) { return container_end(true, 0, out); }
 
 bool sent_add(const uint8_t *record, const vel_names *names, const vel_buffer *node,
               vel_buffer *out) {
@@ -41,5 +34,30 @@ bool sent_add(const uint8_t *record, const vel_names *names, const vel_buffer *n
     to = int_write((uint8_t *)memcpy(to, node->data, node->size) + node->size, (int64_t)r.version);
     to = int_write(int_write(to, r.created), r.expiry);
     out->size = (size_t)(to - out->data);
-    return spelled_of_body(r.body, r.body_size, names, out) && list_end(begin, out);
+    return spelled_of_body(r.body, r.body_size, names, out) && container_end(true, begin, out);
+}
+
+/* Take the value at *at apart, and go behind it. False: there is none of that kind. */
+VEL_INLINE bool next_is(value_kind kind, const uint8_t **at, const uint8_t *end, value_parts *out) {
+    const uint8_t *next = value_skip(*at, end);
+    if (!next || (*out = parts_read(*at)).kind != kind) return false;
+    *at = next;
+    return true;
+}
+
+bool sent_read(const uint8_t *write, size_t size, vel_sent *out) {
+    const uint8_t *at = write, *end = write + size;
+    value_parts list, id, clock, node, version, created, expiry, fields;
+    uint32_t count;
+    if (!next_is(KIND_LIST, &at, end, &list) || at != end ||
+        !(at = varint_read(list.data, end, &count)) || count != WRITE_VALUES ||
+        !next_is(KIND_STRING, &at, end, &id) || !next_is(KIND_INT, &at, end, &clock) ||
+        !next_is(KIND_STRING, &at, end, &node) || !next_is(KIND_INT, &at, end, &version) ||
+        !next_is(KIND_INT, &at, end, &created) || !next_is(KIND_INT, &at, end, &expiry))
+        return false;
+    *out = (vel_sent){id.data, node.data, at, id.size, node.size, (size_t)(end - at),
+                      clock.number, version.number, created.number, expiry.number};
+    if (next_is(KIND_NULL, &at, end, &fields)) out->fields_size = 0;
+    else if (!next_is(KIND_OBJECT, &at, end, &fields)) return false;
+    return at == end;
 }

@@ -16,4 +16,14 @@ bool sent_add(const uint8_t *record, const vel_names *names, const vel_buffer *n
               vel_buffer *out);
 bool sent_end(vel_buffer *out);
 
+/* One write that has come. The pointers lead into its bytes. */
+typedef struct {
+    const uint8_t *id, *node, *fields;         /* two texts, which are not checked, and an object */
+    size_t id_size, node_size, fields_size;    /* the last is 0: the document is gone */
+    int64_t clock, version, created, expiry;
+} vel_sent;
+
+/* False: the bytes are no write. */
+bool sent_read(const uint8_t *write, size_t size, vel_sent *out);
+
 #endif

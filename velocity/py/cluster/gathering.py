@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from velocity._core.errors import VelocityError
+from velocity._core.waiting import steady_clock
 from velocity.py.client.hot import WRITES
-from velocity.py.clocks import steady_clock
 from velocity.py.cluster.calls import Call, answer_of
 from velocity.py.cluster.node import CALL_MAX, Node
 from velocity.py.cluster.readers import ServedRead

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from velocity._core.errors import ConfigError, QueryError, UnavailableError
+from velocity._core.waiting import steady_clock as clock
 from velocity.py.client.connect import connect
-from velocity.py.clocks import steady_clock as clock
 from velocity.py.cluster.config import ClusterConfig
 from velocity.py.cluster.node import Node
 

@@ -11,17 +11,16 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import islice
-from operator import itemgetter
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.engine import hold_clock
+from velocity._core.engine import Merge, hold_clock
 from velocity._core.errors import ConflictError, SchemaError
 from velocity.py.cluster.eventual import EventualDatabase, clock_of
 from velocity.py.cluster.members import Members
 from velocity.py.cluster.pieces import Pieces
 from velocity.py.collection import Collection
-from velocity.py.wire.values import Spelled
+from velocity.py.wire.values import spelled, unspelled
 
 AT = "at"  # the document that says up to where the log is merged
 MEMBERS = "members"  # the document with the cluster's members as of there
@@ -37,10 +36,10 @@ class Write(NamedTuple):
     version: int = 0
     created: int = 0  # ns since 1970
     expiry: int = 0  # the same; 0: never
-    fields: Spelled | dict[str, Any] | None = None
+    fields: dict[str, Any] | None = None
 
 
-Row = Sequence[Any]  # a Write, or its values as they come in a call
+Row = Sequence[Any]  # a Write, or its values
 
 
 class Merger:
@@ -64,12 +63,12 @@ class Merger:
 
     def merge(self, node: str, upto: int, groups: Sequence[Any]) -> None:
         """Take the writes that a node has sent. groups: of each collection its name, number and
-        rows."""
+        writes."""
         numbers = self.db.numbers
-        for name, number, rows in groups:
+        for name, number, writes in groups:
             if numbers.get(name) == number:  # else it was dropped
-                for start in range(0, len(rows), TOGETHER):
-                    self.take(name, rows[start : start + TOGETHER])
+                for start in range(0, len(writes), TOGETHER):
+                    self._take(name, writes[start : start + TOGETHER])
         self.sent[node] = max(upto, self.sent.get(node, 0))
         self.asked = self.asked or bool(groups)
 
@@ -93,42 +92,33 @@ class Merger:
 
     def take(self, name: str, writes: Sequence[Row]) -> None:
         """Store those that are newer than what is here."""
+        self._take(name, [spelled([*write]) for write in writes])
+
+    def _take(self, name: str, writes: list[bytes]) -> None:
         collection, notes = self.db.collection(name), self.db.notes(name)
         self.asked = True
         while True:
-            ops = list(self._ops(collection, notes, writes))
             try:
-                with self.above(max(map(itemgetter(1), writes))):
-                    self.batches.add(collection._engine.apply_sequenced(ops))
+                merge = Merge(collection, notes, writes, self._wins, unspelled)
+                with self.above(merge.newest):
+                    self.batches.add(merge.apply())
                 return
             except ConflictError:  # somebody here has written one of them meanwhile
                 if len(writes) > 1:
                     middle = len(writes) // 2
-                    self.take(name, writes[:middle])
+                    self._take(name, writes[:middle])
                     writes = writes[middle:]
             except SchemaError:  # an index does not take what another node has stored
                 if not collection.indexes:
                     raise
                 with self.db.reindexed(collection):
-                    self.take(name, writes)
+                    self._take(name, writes)
                 return
 
-    def _ops(
-        self, collection: Collection, notes: Collection, writes: Sequence[Row]
-    ) -> Iterator[tuple[Any, ...]]:
-        ids = [write[0] for write in writes]
-        for write, document, note in zip(writes, collection.get_many(ids), notes.get_many(ids)):
-            id, clock, node, version, created, expiry, fields = write
-            known = document is not None or note is not None
-            if known and (clock, node) <= clock_of(document, note, self.name):
-                continue
-            stamp = 0 if document is None else document._stamp
-            if fields is None:
-                yield "delete", collection, id, None, None, stamp
-            else:
-                yield "merge", collection, id, fields, (version, created, expiry), stamp
-            stamp = 0 if note is None else note._stamp
-            yield "put", notes, id, {"clock": clock, "node": node}, None, stamp
+    def _wins(
+        self, clock: int, node: str, document: Document | None, note: Document | None
+    ) -> bool:
+        return (clock, node) > clock_of(document, note, self.name)
 
     def forget(self, members: Sequence[str]) -> None:
         """Remove the notes that nothing to come can ask for."""

@@ -13,7 +13,7 @@ from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
 from velocity._core.waiting import Wait
-from velocity.py.clocks import steady_clock as clock
+from velocity._core.waiting import steady_clock as clock
 from velocity.py.cluster.calls import Call
 from velocity.py.cluster.config import ClusterConfig
 from velocity.py.cluster.consensus import ENTRY_MAX, Consensus

@@ -9,18 +9,17 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
 from itertools import islice
-from operator import attrgetter
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader, Engine, pack_writes
+from velocity._core.engine import ChangeReader, Engine, keep_last, pack_writes
 from velocity._core.errors import ConflictError, HistoryLostError
 from velocity.py.cluster.eventual import clock_of
 from velocity.py.cluster.merging import Merger, Row, Write, made
-from velocity.py.wire.values import Spelled, encoded
+from velocity.py.wire.values import Spelled, spelled
 
 MARK = "mark"  # the document whose stamp is what a node promises; it says what of the feed was sent
 BYTES = 1 << 20  # of documents that are sent together, unless one is larger
@@ -32,7 +31,6 @@ Parcel = tuple[int, list[Any]]  # as Merger.merge takes it, once it was encoded 
 Unsent = Document | Write  # a document stands for the write here that has made it
 
 _DELETED_HERE = {"clock": {"$exists": False}}  # of notes
-_stamp = attrgetter("_stamp")
 
 
 class _Room:
@@ -51,20 +49,14 @@ class _Room:
         self.bytes -= size
 
 
-def _size_of(documents: Iterable[Document]) -> int:
-    return sum(map(Document.__sizeof__, documents))
-
-
 def _read(reader: ChangeReader, promise: int, room: _Room) -> dict[str, Document]:
     """The last of each id, up to the promise or until there is no room. One that has expired since
     is sent with its expiry. Nothing stays in the reader: its sequence counts that as read."""
     found: dict[str, Document] = {}
     while reader.read():
-        came = {id: document for _, id, document, _, _, _ in reader if document is not None}
-        replaced = [found[id] for id in came.keys() & found.keys()]
-        room.take(len(came) - len(replaced), _size_of(came.values()) - _size_of(replaced))
-        found |= came
-        if not room.left or max(map(_stamp, came.values()), default=0) > promise:
+        count, size, stamp = keep_last(reader, found)
+        room.take(count, size)
+        if not room.left or stamp > promise:
             break
     return found
 
@@ -78,16 +70,12 @@ class Outbox:
         self._places: dict[str, int] = dict(mark["places"]) if mark else {}
         self._readers: dict[int, list[ChangeReader]] = {}  # by the collections' numbers
         self._unsent: dict[int, list[Unsent]] = {}  # found, and still to be sent; the next is last
+        self._before: int | None = None  # a sequence before all collections that have no readers
         self._quiet = clock()
 
     def pack(self) -> Parcel | None:
         """What is to be sent next; None: nothing."""
-        numbers = self._db.numbers
-        for number in set(self._readers) - set(numbers.values()):
-            del self._readers[number]
-        for name, number in numbers.items():
-            if number not in self._readers:
-                self._open(name, number)
+        numbers = self._follow_all()
         readers = [reader for both in self._readers.values() for reader in both]
         news = self.has_more() or any(reader.read() for reader in readers)
         self._forget_merged(min((reader.sequence for reader in readers), default=math.inf))
@@ -129,13 +117,24 @@ class Outbox:
         merged = self._merger.batches
         merged -= {sequence for sequence in merged.copy() if sequence <= passed}
 
+    def _follow_all(self) -> dict[str, int]:
+        """Have readers of the collections that there are. Returns their numbers."""
+        now, numbers = ChangeReader(self._db.own).sequence, self._db.numbers
+        for number in set(self._readers) - set(numbers.values()):
+            del self._readers[number]
+        for name, number in numbers.items():
+            if number not in self._readers:
+                self._open(name, number)
+        self._before = now
+        return numbers
+
     def _follow(self, name: str, place: int | None) -> list[ChangeReader]:
         merged = self._merger.batches
         notes = ChangeReader(self._db.notes(name), place, filter=_DELETED_HERE, passed=merged)
         return [ChangeReader(self._db.collection(name), place, passed=merged), notes]
 
     def _open(self, name: str, number: int) -> None:
-        place = self._places.get(str(number))
+        place = self._places.get(str(number), self._before)
         if place is not None:
             with suppress(HistoryLostError):
                 self._readers[number] = self._follow(name, place)
@@ -163,7 +162,7 @@ class Outbox:
         for write in islice(reversed(found), max(room.count, 0)):
             if size >= room.bytes:
                 break
-            size += len(encoded(write._asdict())) if type(write) is Write else write.__sizeof__()
+            size += len(spelled([*write])) if type(write) is Write else write.__sizeof__()
             taken.append(write)
         del found[len(found) - len(taken) :]
         room.take(len(taken), size)

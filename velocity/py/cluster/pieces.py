@@ -12,13 +12,13 @@ from velocity.py.collection import Collection
 from velocity.py.wire.values import decoded_down_to, encoded
 
 PIECE = 1 << 20  # bytes, so that no entry holds up the others for long
-FIELDS_DEPTH = 5  # arguments, groups, a group, its writes, a write
+WRITE_DEPTH = 4  # arguments, groups, a group, its writes
 PREFIX = "piece/"  # begins the ids of the documents that are pieces
 
 
 def arguments_of(call: bytes) -> list[Any]:
-    """Those of a merge. The fields of its writes stay as they came."""
-    arguments: list[Any] = decoded_down_to(FIELDS_DEPTH, call)["args"]
+    """Those of a merge. Its writes stay as they came."""
+    arguments: list[Any] = decoded_down_to(WRITE_DEPTH, call)["args"]
     return arguments
 
 

@@ -17,12 +17,12 @@ from velocity._core.errors import (
     UnavailableError,
 )
 from velocity._core.foreign import Default
+from velocity._core.waiting import steady_clock
 from velocity.py.batch import BatchOperation
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.database import RemoteDatabase
 from velocity.py.client.hot import WRITES, Documents, as_method
 from velocity.py.client.pool import Line, Pool
-from velocity.py.clocks import steady_clock
 from velocity.py.cluster.calls import Call
 from velocity.py.cluster.node import CALL_MAX, Node
 from velocity.py.cluster.replica import Failure
@@ -175,18 +175,18 @@ class ReplicatedDatabase(RemoteDatabase):
             return part(self._chosen(method, collection, args, rest))
         if method in CHOOSING or (method in LIMITED and (kwargs or {}).get("limit") is not None):
             return self._chosen(method, collection, args, kwargs or {})
-        call: dict[str, Any] = {"method": method}
+        head: dict[str, Any] = {"method": method}
         if collection is not None:
-            call["collection"] = [collection.name, collection._number]
-        call["kwargs"] = dict(kwargs or {})
-        call["args"] = list(args)
+            head["collection"] = [collection.name, collection._number]
+        kwargs = dict(kwargs or {})
         if method in READS or method in ("flush", "compact"):
-            weak = str(call["kwargs"].get("consistency")) in WEAK
+            weak = str(kwargs.get("consistency")) in WEAK
             lag = self._node.lag() if weak else 0.0
             if not weak and method != "_collection":
                 document = self._one_document(method, collection, args)
                 self._node.barrier(self.config.timeout, document)
             session = cast(Session, line) if line else Session()
+            call = {**head, "kwargs": kwargs, "args": list(args)}
             try:
                 found = execute(self._node.replica.db, call, session)
             except ReadOnlyError:
@@ -199,7 +199,7 @@ class ReplicatedDatabase(RemoteDatabase):
                 "a transaction on replicated collections reads documents by id: scans, finds and "
                 "counts are for local ones"
             )
-        return self._write(call)
+        return self._write(head, args, kwargs)
 
     def _one_document(self, method: str, collection: Any, args: Sequence[Any]) -> Any:
         """What a read of a quorum collection is about, if that is one document."""
@@ -231,20 +231,19 @@ class ReplicatedDatabase(RemoteDatabase):
                 return None if limit is None else 0
             these = {"$and": [filter or {}, {"_id": {"$in": ids}}]} if ids else filter
             named = [collection.name, collection._number]
-            call = {"method": method, "collection": named, "args": [these], "kwargs": rest}
-            taken = self._write(call)
+            taken = self._write({"method": method, "collection": named}, [these], rest)
             if taken or not ids:
                 return taken
             if time.monotonic() > end:
                 raise UnavailableError(f"{method}: others are quicker each time", "not-applied")
             few = min(2 * few, FEW_MAX)
 
-    def _write(self, call: dict[str, Any]) -> Any:
-        refuse_unknown(call["method"], call.get("collection"))
+    def _write(self, head: dict[str, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
+        """head: the call's method, and its collection if it has one."""
+        refuse_unknown(head["method"], head.get("collection"))
         end = steady_clock() + self._config.timeout
-        fields = {name: it for name, it in call.items() if name not in ("args", "kwargs")}
-        reply = self._write_message(self._encoder(fields).encode((*call["args"],), call["kwargs"]))
-        if self._config.quorum_size and any(map(self.wants_copies, _named_in(call))):
+        reply = self._write_message(self._encoder(head).encode((*args,), kwargs))
+        if self._config.quorum_size and any(map(self.wants_copies, _named_in(head, args, kwargs))):
             self._node.await_copies(self._config.quorum_size, max(0.0, end - steady_clock()))
         return reply
 
@@ -277,13 +276,13 @@ def collections_of(*given: Iterable[Any]) -> list[Any]:
     return named
 
 
-def _named_in(call: dict[str, Any]) -> list[Any]:
+def _named_in(head: dict[str, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> list[Any]:
     """The collections that a write is about."""
-    if "collection" in call:
-        return [call["collection"][0]]
-    if call["method"] == "_apply":
-        return [op[1][0] for op in call["args"][0]]
-    return collections_of(*call["args"], *call["kwargs"].values())
+    if "collection" in head:
+        return [head["collection"][0]]
+    if head["method"] == "_apply":
+        return [op[1][0] for op in args[0]]
+    return collections_of(*args, *kwargs.values())
 
 
 @functools.cache

@@ -21,12 +21,12 @@ from velocity.py.database import VelocityDB
 from velocity.py.server.calls import answer, answer_documents
 from velocity.py.server.extra import Session
 from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import PATIENCE, STOPS, ThreadServer, join_soon
+from velocity.py.server.threads import PATIENCE, ThreadServer, join_soon
 from velocity.py.tls import TLSConfig
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME
-from velocity.py.wire.greeting import check_hello, welcome
+from velocity.py.wire.greeting import STOPS, check_hello, welcome
 from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")

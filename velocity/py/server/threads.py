@@ -33,14 +33,13 @@ from velocity.py.wire.frames import (
     Channel,
     FrameError,
 )
-from velocity.py.wire.greeting import HELLO_MAX, check_hello, welcome
+from velocity.py.wire.greeting import HELLO_MAX, STOPS, check_hello, welcome
 from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
 PATIENCE = 60.0  # seconds that a client may stand still in the middle of something
 GRACE = 5.0  # the same, once the server stops
-STOPS = "the server stops: connect again, or to another"
 CONNECTIONS_MAX = 1000  # each has a thread
 
 

@@ -22,7 +22,6 @@ from velocity.py.client.database import RemoteDatabase
 from velocity.py.client.pool import BROKEN, Connection, Pool
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
-from velocity.py.server.threads import STOPS
 from velocity.py.shared.marks import Marks
 from velocity.py.shared.service import own, socket_of
 from velocity.py.wire.addresses import Address
@@ -57,12 +56,7 @@ class SharedPool(Pool):
         return connection
 
     def _open(self, address: Address, timeout: float) -> Connection:
-        try:
-            connection = super()._open(address, timeout)
-        except UnavailableError as refusal:
-            if str(refusal) == STOPS:  # the next owner may be this process
-                raise EOFError("the owner closes the database") from None
-            raise
+        connection = super()._open(address, timeout)
         # Without marks less is known, that is all. `velocity serve` keeps none.
         with contextlib.suppress(OSError, ValueError, KeyError):
             marks = Marks(self._directory, connection.about["instance"], connection.about["place"])

@@ -21,7 +21,7 @@ from velocity.py.levels import StorageMode
 from velocity.py.simulation.disks import BrokenPromise, Step
 from velocity.py.simulation.site import Site
 from velocity.py.simulation.world import World
-from velocity.py.wire.values import encoded
+from velocity.py.wire.values import encoded, unspelled
 
 NAME, IDS = "documents", 12
 LAYOUT = {NAME: (1, b"")}
@@ -265,8 +265,8 @@ class EventualWorld(World):
         self._list(members)
         node, (_, groups) = unpacked(data)
         for *_, rows in groups if node in members.all else ():
-            for id, clock, by, _, _, _, fields in rows:
-                value = None if fields is None else fields.read()["value"]
+            for id, clock, by, _, _, _, fields in map(unspelled, rows):
+                value = None if fields is None else fields["value"]
                 self.newest[id] = max((clock, by, value), self.newest.get(id, (0, "", None)))
 
     def _write(self, site: Site) -> None:

@@ -16,6 +16,7 @@ _HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest protocol, the cl
 _WELCOME = struct.Struct("<HH")  # protocol, zero
 
 HELLO_MAX = 4096  # bytes: who has not said HELLO yet is trusted with no more
+STOPS = "the server stops: connect again, or to another"
 
 _instances: weakref.WeakKeyDictionary[Any, bytes] = weakref.WeakKeyDictionary()  # by engine
 
@@ -55,8 +56,8 @@ def welcome(db: VelocityDB, **more: Any) -> bytes:
 
 
 def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
-    """What the server says of itself in its answer to HELLO. Raises its refusal, or FrameError for
-    one that cannot serve this client."""
+    """What the server says of itself in its answer to HELLO. Raises its refusal, EOFError for one
+    that stops, or FrameError for one that cannot serve this client."""
     refused = kind == ERROR
     stranger = FrameError("what answers there is no server of VelocityDB")
     if not refused and (kind != WELCOME or len(payload) < _WELCOME.size):
@@ -73,5 +74,6 @@ def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
     if not about.keys() >= ({"type"} if refused else {"instance", "calls_only", "storage_mode"}):
         raise stranger
     if refused:
-        raise error_of(about)
+        error = error_of(about)
+        raise EOFError("the server stops") if str(error) == STOPS else error
     return about

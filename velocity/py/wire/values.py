@@ -39,6 +39,7 @@ from velocity.py.watch import ChangeEvent
 from velocity.py.wire.frames import MESSAGE_MAX
 
 _NOTHING = {"NaTType", "NAType", "datetime64", "MaskedConstant"}  # what others have for no value
+_ONE_FIELD = b"\1\0\0"  # begins a message of one field without a name
 PIECE = 8 << 20  # bytes: what is longer than a document goes in pieces
 
 _RECORDS = {
@@ -68,9 +69,15 @@ class Spelled(bytes):
 
     __slots__ = ()
 
-    def read(self) -> Any:
-        """Raises ValueError when it is malformed."""
-        return decoded(b"\1\0\0" + self)[""]  # a message of one field without a name
+
+def spelled(value: Any) -> bytes:
+    """The bytes that a message has for a value."""
+    return encoded({"": value})[len(_ONE_FIELD) :]
+
+
+def unspelled(value: bytes) -> Any:
+    """The value again. Raises ValueError when it is malformed."""
+    return decoded(_ONE_FIELD + value)[""]
 
 
 def encoded(
@@ -98,8 +105,8 @@ def decoded(payload: bytes) -> dict[str, Any]:
 
 
 def decoded_down_to(depth: int, payload: bytes) -> dict[str, Any]:
-    """The same, but objects that lie in so many lists and objects of a field stay Spelled."""
-    return message_decode(payload, _unmark, depth, Spelled)
+    """The same, but lists that lie in so many lists and objects of a field stay bytes."""
+    return message_decode(payload, _unmark, depth)
 
 
 def _mark_with(default: Default | None) -> Callable[[Any], Any]:
