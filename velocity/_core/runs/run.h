@@ -131,13 +131,16 @@ typedef struct {
 } run_node;
 
 /* Inner pages and pages of filters that were read and checked, so that a seek reads one page of a
- * run at most. Zeroed: none. */
-#define RUN_PAGES_KEPT 1024u
+ * run at most. The oldest makes room. Zeroed: none. */
+#define RUN_PAGES_KEPT 1536u
+#define RUN_PAGE_HINTS 32768u  /* so many that the pages of two runs seldom share one */
 typedef struct {
     uint64_t seed;            /* of its checksum, which tells pages of all runs apart */
     uint32_t level;           /* 0: no page is there */
 } run_page_name;
 typedef struct {
+    uint16_t hints[RUN_PAGE_HINTS];  /* by seed: the place that a page was given last */
+    uint16_t oldest;                 /* place */
     run_page_name names[RUN_PAGES_KEPT];
     uint8_t bytes[RUN_PAGES_KEPT][RUN_PAGE_SIZE];
 } run_pages;

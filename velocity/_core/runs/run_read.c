@@ -60,12 +60,17 @@ static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number
 /* The same among the pages that are kept. *out holds until the next one is asked for. */
 static vel_status page_keep(const run_cursor *c, uint32_t level, uint32_t number,
                             const uint8_t **out, vel_error *error) {
-    uint64_t seed = c->run->info.salt + number, place = seed % RUN_PAGES_KEPT;
-    run_page_name *name = &c->kept->names[place];
-    *out = c->kept->bytes[place];
-    if (name->seed == seed && name->level == level) return VEL_OK;
-    vel_status status = page_read(c, level, number, c->kept->bytes[place], error);
-    *name = (run_page_name){seed, status ? 0 : level};
+    run_pages *kept = c->kept;
+    uint64_t seed = c->run->info.salt + number;
+    uint16_t *place = &kept->hints[seed % RUN_PAGE_HINTS];
+    vel_status status = VEL_OK;
+    if (kept->names[*place].seed != seed || kept->names[*place].level != level) {
+        *place = kept->oldest;
+        kept->oldest = (uint16_t)((*place + 1u) % RUN_PAGES_KEPT);
+        status = page_read(c, level, number, kept->bytes[*place], error);
+        kept->names[*place] = (run_page_name){seed, status ? 0 : level};
+    }
+    *out = kept->bytes[*place];
     return status;
 }
 
