@@ -12,7 +12,7 @@ from velocity.py.cluster.journal import Members  # noqa: E402
 from velocity.py.cluster.merging import Merger  # noqa: E402
 from velocity.py.cluster.pieces import arguments_of  # noqa: E402
 from velocity.py.simulation.disks import BrokenPromise  # noqa: E402
-from velocity.py.simulation.eventual import NAME, Documents, EventualWorld, Merging  # noqa: E402
+from velocity.py.simulation.eventual import LAYOUT, NAME, Documents, EventualWorld, Merging  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
 
 
@@ -136,3 +136,13 @@ def test_a_second_snapshot_leaves_what_the_first_one_had_before_the_log():
         assert two.values() == three.values() == {"x": (1, 1)}
     finally:
         hold_clock(0)
+
+
+def test_the_first_writes_of_a_new_collection_need_no_look_at_all_documents(pair, monkeypatch):
+    one, two = pair.nodes
+    for node in pair.nodes:
+        node.db.arrange({**LAYOUT, "new": (2, b"")})
+    one.db.collection("new").put("x", {"n": 1})
+    monkeypatch.setattr(Merger, "writes", lambda *_: pytest.fail("the feed has them"))
+    pair.send(one, [one, two])
+    assert two.db.collection("new")["x"].fields == {"n": 1}

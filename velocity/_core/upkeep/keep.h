@@ -20,7 +20,7 @@
 #define LARGE_PLACES_FULL 80000u
 #define JOURNAL_ROOM (JOURNAL_FULL / 5 * 8)  /* in the bounded modes a writer makes the run */
 /* For a journal that fills, one that is written, sorting, filters, and the pages that are kept. */
-#define KEEP_MEMORY ((uint64_t)32 << 20)
+#define KEEP_MEMORY ((uint64_t)36 << 20)
 
 /* Whether the journal is worth a run, and whether the keeper has something to do. Take no lock. */
 bool keep_is_full(const vel_engine *e);
