@@ -96,7 +96,7 @@ void changes_stop(vel_changes *r) {
 }
 
 void changes_pass(vel_changes *r) {
-    if (r->left) r->at = r->frame_end;
+    if (r->left) r->at = r->next_frame;
     r->left = r->position = r->skip = 0;
     atomic_set_release(&r->seq, r->seq + 1);
 }
@@ -196,10 +196,10 @@ static vel_status frame_begin(change_scan *k) {
         r->at += length;
         return VEL_OK;
     }
-    r->frame_end = r->at + length;
+    r->next_frame = r->at + length;
     if (length <= there) {
         if (frame_read(p, length, 0, k->segment->salt, &frame, &why)) return scan_corrupt(k, why);
-        k->checked = r->frame_end;
+        k->checked = r->next_frame;
     }
     if (seq != r->seq + 1) return scan_corrupt(k, "its sequence does not follow");
     r->left = load_u32(p + 16);

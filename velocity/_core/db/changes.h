@@ -42,7 +42,7 @@ typedef struct vel_changes {
     uint32_t skip;                /* operations of frame seq + 1 that are not wanted */
     uint64_t segment;             /* id of the one that `at` lies in; 0: to be found */
     uint64_t at;                  /* log: offset of what is read next; ring: its place there */
-    uint64_t frame_end;           /* log: offset behind frame seq + 1, once it is begun */
+    uint64_t next_frame;          /* log: its offset, once frame seq + 1 is begun */
     uint32_t left;                /* operations of frame seq + 1 to be read; 0: none was begun */
     uint32_t stopped;             /* atomic */
     vel_buffer window;
