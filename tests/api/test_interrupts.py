@@ -10,6 +10,7 @@ import pytest
 
 import velocity
 from support.children import run_in_fork
+from support.waiting import eventually
 from velocity import DatabaseClosedError, FieldType, Schema, UniqueError
 from velocity._core import engine
 
@@ -111,12 +112,11 @@ def test_a_handler_may_close_the_database(db, handle):
 
 def test_a_handler_may_change_another_database(users, handle):
     other = velocity.open()
-    asked, made = [], []
+    once, made = threading.Lock(), []  # the nodes of a cluster store at the same time
     handle(lambda signum, frame: made.append(other.create_collection("more", NAMED)))
 
     def watch(point, path, to, done, error):
-        if is_stored(point, path, to) and done and not asked:
-            asked.append(to)
+        if is_stored(point, path, to) and done and once.acquire(blocking=False):
             signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
 
     engine.file_watch(watch)
@@ -133,15 +133,16 @@ def test_a_fork_during_a_change_has_databases_of_its_own(users):
         with velocity.open() as own:
             own.create_collection("mine", NAMED).evolve(None)
 
-    outcomes = []
+    once, outcomes = threading.Lock(), []
 
     def watch(point, path, to, done, error):
-        if is_stored(point, path, to) and done and not outcomes:
+        if is_stored(point, path, to) and done and once.acquire(blocking=False):
             outcomes.append(run_in_fork(work))
 
     engine.file_watch(watch)
     try:
         users.evolve(NAMED)
+        eventually(lambda: outcomes)  # another node may be the one that forks
     finally:
         engine.file_watch(None)
     assert outcomes == [""]

@@ -74,6 +74,7 @@ DISK = "a node whose disk fails stops"
 LOCAL = "is about a local collection"
 ONE = "is about one node; tests/cluster has the same of several"
 LOGGED = "the log does it in one step, which nothing comes between"
+OPEN = "a write that is interrupted while it waits for the log may take effect later"
 PAGE = "a scan reads documents ahead, and those that expire meanwhile are given"
 RECENT = "a node has the newest entries of the log in memory"
 SEQUENCE = "stats().sequence is of the local collections"
@@ -107,6 +108,9 @@ NEVER = {
     "test_schemas.py::test_reopening": DIRECTORY,
     "test_verify_changes_nothing": DIRECTORY,
     "test_a_handler_may_read_the_watch_that_it_interrupts": CORE,
+    "test_an_index_is_made_whole": OPEN,
+    "test_an_index_is_dropped_whole": OPEN,
+    "test_a_schema_comes_whole": OPEN,
     "test_what_expires_ahead_is_not_given": PAGE,
     "test_documents_give_their_memory_back": RECENT,
     "test_reads_and_writes_leave_nothing_behind": RECENT,
