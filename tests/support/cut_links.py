@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 import threading
 
 AT_ONCE = 1 << 16
@@ -19,7 +20,7 @@ class Links:
     def __init__(self, directory):
         self.directory = directory
         self._open = {}  # by who sends and who gets it: whether anything passes
-        self._servers = []
+        self._listeners = []
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever)
         self._thread.start()
@@ -31,8 +32,9 @@ class Links:
         self._loop.close()
 
     async def _end(self):
-        for server in self._servers:
-            server.close()
+        for listener in self._listeners:
+            self._loop.remove_reader(listener)
+            listener.close()
         tasks = asyncio.all_tasks() - {asyncio.current_task()}
         for task in tasks:
             task.cancel()
@@ -61,18 +63,29 @@ class Links:
         passes = self._open[sender, receiver] = asyncio.Event()
         passes.set()
 
-        async def pump(reader, writer):
-            with contextlib.suppress(OSError), contextlib.closing(writer):
-                while data := await reader.read(AT_ONCE):
+        def accept():
+            with contextlib.suppress(OSError):
+                here = listener.accept()[0]
+                task = self._loop.create_task(self._pass_on(here, self.directory / receiver / receiver, passes))
+                task.add_done_callback(lambda _: here.close())  # also if it is cancelled before it has begun
+
+        listener = socket.create_server(str(self.directory / sender / receiver), family=socket.AF_UNIX)
+        listener.setblocking(False)
+        self._listeners.append(listener)
+        self._loop.add_reader(listener, accept)
+
+    async def _pass_on(self, here, path, passes):
+        async def pump(source, sink):
+            with contextlib.suppress(OSError):
+                while data := await self._loop.sock_recv(source, AT_ONCE):
                     await passes.wait()
-                    writer.write(data)
-                    await writer.drain()
+                    await self._loop.sock_sendall(sink, data)
+            with contextlib.suppress(OSError):
+                sink.shutdown(socket.SHUT_RDWR)  # ends the other direction, too
 
-        async def connected(reader, writer):
-            with contextlib.suppress(OSError, asyncio.CancelledError), contextlib.closing(writer):
-                await passes.wait()
-                there = await asyncio.open_unix_connection(self.directory / receiver / receiver)
-                await asyncio.gather(pump(reader, there[1]), pump(there[0], writer))
-
-        path = self.directory / sender / receiver
-        self._servers.append(await asyncio.start_unix_server(connected, path))
+        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as there:
+            here.setblocking(False)
+            there.setblocking(False)
+            await passes.wait()
+            await self._loop.sock_connect(there, str(path))
+            await asyncio.gather(pump(here, there), pump(there, here), return_exceptions=True)
