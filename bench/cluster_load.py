@@ -54,7 +54,7 @@ def call_of(db: Any, act: str) -> Callable[[int], object]:
 
 def load(call: Callable[[int], object], flying: int, seconds: float) -> tuple[float, ...]:
     clock = time.perf_counter_ns
-    moments: list[list[int]] = []  # of each thread: when its calls began, and when the last one ended
+    moments: list[list[int]] = []
     ends: list[int] = []  # the first one counts: it takes time to start many threads
 
     def loop(at: int) -> None:
@@ -67,31 +67,33 @@ def load(call: Callable[[int], object], flying: int, seconds: float) -> tuple[fl
         mine.append(now)
         moments.append(mine)
 
-    took = together(loop, flying)
-    return figures(took, [after - before for mine in moments for before, after in pairwise(mine)])
+    return figures(together(loop, flying), moments)
 
 
 async def load_of_tasks(db: AsyncVelocityDB, act: str, flying: int, seconds: float) -> tuple[float, ...]:
     level, verb, _ = act.split(".")
     collection, clock = db[level], time.perf_counter_ns
-    times: list[int] = []
-    start = time.perf_counter()
+    start = clock()
+    end = start + int(seconds * 1e9)
 
-    async def loop(at: int) -> None:
-        while time.perf_counter() < start + seconds:
-            begun = clock()
+    async def loop(at: int) -> list[int]:
+        mine = []
+        while (now := clock()) < end:
+            mine.append(now)
             if verb == "get":
                 assert (await collection.get(IDS[at % COUNT]) or {})["age"]
             else:
                 await collection.put(IDS[at % COUNT], DOCUMENTS[at % COUNT])
-            times.append(clock() - begun)
             at += flying
+        return [*mine, now]
 
-    await asyncio.gather(*map(loop, range(flying)))
-    return figures(time.perf_counter() - start, times)
+    moments = await asyncio.gather(*map(loop, range(flying)))
+    return figures((clock() - start) / 1e9, moments)
 
 
-def figures(took: float, times: list[int]) -> tuple[float, ...]:
+def figures(took: float, moments: list[list[int]]) -> tuple[float, ...]:
+    """moments: of each thread or task, when its calls began, and when the last one ended."""
+    times = [after - before for mine in moments for before, after in pairwise(mine)]
     return len(times) / took, percentile(times, 0.5) / 1000, percentile(times, 0.99) / 1000
 
 

@@ -161,7 +161,7 @@ cdef int put_fields(writer *w, dict fields, mark, int depth) except -1:
 
 
 cdef int put_container(writer *w, value, mark, int depth) except -1:
-    cdef size_t begin = w.out.size, size
+    cdef size_t begin = w.out.size, size, n
     cdef uint8_t head[5]
     if w.cut or depth == MESSAGE_DEPTH_MAX - 1:
         w.cut = w.marked = True
@@ -178,7 +178,7 @@ cdef int put_container(writer *w, value, mark, int depth) except -1:
     if size > <size_t>0xFFFFFFFF:
         raise SchemaError("a message holds at most 4 GiB")
     for n in range(4):
-        w.out.data[begin + 1 + <size_t>n] = <uint8_t>(size >> (8 * n) & 0xFF)
+        w.out.data[begin + 1 + n] = <uint8_t>(size >> (8 * n) & 0xFF)
     return 0
 
 

@@ -1,8 +1,9 @@
-"""Threads that wait for what others do. Hundreds of them wake in a row, each on a cold processor,
-where a call of Python costs microseconds."""
+"""Threads and tasks that wait for what others do. Hundreds of them wake in a row, each on a cold
+processor, where a call of Python costs microseconds."""
 
 cimport cython
 from cpython.exc cimport PyErr_CheckSignals
+from libc.math cimport INFINITY
 from libc.stdint cimport int64_t
 
 from collections import deque
@@ -129,3 +130,109 @@ cdef class Line:
             if woken or wait.wait(0):
                 self.go_on()
         return woken
+
+
+@cython.final
+cdef class TaskWait:
+    """For what another thread does. One task of the event loop awaits it, once.
+
+    To the task it is a future (asyncio.isfuture). A future of asyncio would have the loop schedule
+    each task by itself, which takes as long as all else in a write.
+    """
+
+    cdef readonly object loop
+    cdef public bint _asyncio_future_blocking
+    cdef object wakeup, context  # of the task
+    cdef object cancellation     # what it raises there
+    cdef bint ended
+
+    def __cinit__(self, loop):
+        self.loop = loop
+
+    def __await__(self):
+        return self
+
+    def __next__(self):
+        if self.ended:
+            raise StopIteration
+        self._asyncio_future_blocking = True
+        return self
+
+    def get_loop(self):
+        return self.loop
+
+    def add_done_callback(self, wakeup, *, context):
+        self.wakeup, self.context = wakeup, context
+
+    def result(self):
+        if self.cancellation is not None:
+            raise self.cancellation
+
+    def cancel(self, msg=None):
+        from asyncio import CancelledError  # programs without tasks need not load it
+
+        if self.ended:
+            return False
+        self.ended = True
+        self.cancellation = CancelledError() if msg is None else CancelledError(msg)
+        self.loop.call_soon(self.wakeup, self, context=self.context)
+        return True
+
+
+def wake_tasks(loop, list waits not None):
+    """End waits of one event loop. Their tasks go on in one turn of it. Any thread."""
+    try:
+        loop.call_soon_threadsafe(_run_tasks, iter(waits))
+    except RuntimeError:  # the loop is closed
+        pass
+
+
+def _run_tasks(waits):
+    cdef TaskWait wait
+    for wait in waits:
+        if wait.ended:
+            continue
+        wait.ended = True
+        try:
+            wait.context.run(wait.wakeup, wait)
+        except BaseException:  # a task ends the loop's run, as by SystemExit: it may run again
+            wait.loop.call_soon(_run_tasks, waits)
+            raise
+
+
+cdef class Call:
+    """What a thread, a task or a client has asked of a node, until it has its reply."""
+
+    cdef readonly object what, place, request, reply
+    cdef readonly double until
+    cdef readonly bint answered
+
+    def __init__(self, what, place, request, double until=INFINITY):
+        self.what, self.place, self.request, self.until = what, place, request, until
+
+
+def take_calls(waiting, Py_ssize_t most):
+    """Calls from the front of a deque, until their bytes would be so many; one at least."""
+    cdef list calls = [waiting.popleft()]
+    cdef Py_ssize_t size = len((<Call?>calls[0]).what)
+    while waiting:
+        size += len((<Call?>waiting[0]).what)
+        if size >= most:
+            break
+        calls.append(waiting.popleft())
+    return calls
+
+
+def answer_calls(calls, replies):
+    """Give each call its reply, unless it has one. Returns those that had none, by their places."""
+    cdef dict places = {}
+    cdef list there = None
+    cdef Call call
+    for call, reply in zip(calls, replies):
+        if call.answered:
+            continue
+        call.reply, call.answered = reply, True
+        if there is None or call.place is not (<Call>there[0]).place:
+            there = places.setdefault(call.place, [])
+        there.append(call)
+    return places

@@ -16,7 +16,7 @@ from collections import defaultdict, deque
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import UnavailableError, VelocityError
-from velocity._core.waiting import Line, Wait
+from velocity._core.waiting import Line, TaskWait, Wait, wake_tasks
 from velocity.py.client.pool import (
     BROKEN,
     Connection,
@@ -24,7 +24,6 @@ from velocity.py.client.pool import (
     unanswered,
     unknown_outcome,
 )
-from velocity.py.futures import finish_futures
 from velocity.py.wire.frames import CALL, RESULT, Message, framed
 from velocity.py.wire.values import encoded
 
@@ -35,7 +34,7 @@ NUMBERS = 1 << 32  # a frame has room for these; 0 answers none, and who asks al
 
 
 class _Asked:
-    """A request, until it is answered. waiter: a thread's Wait, or a task's future."""
+    """A request, until it is answered. waiter: a thread's Wait, or a TaskWait."""
 
     __slots__ = ("frames", "reply", "sent", "waiter")
 
@@ -137,15 +136,15 @@ class _Shared:
 
     def _wake(self, answered: list[_Asked]) -> None:
         waits = []
-        futures: defaultdict[Any, list[tuple[Any, Any]]] = defaultdict(list)  # by their loops
+        of_tasks: defaultdict[Any, list[TaskWait]] = defaultdict(list)  # by their loops
         for asked in answered:
             if type(asked.waiter) is Wait:
                 waits.append(asked.waiter)
             else:
-                futures[asked.waiter.get_loop()].append((asked.waiter, None))
+                of_tasks[asked.waiter.loop].append(asked.waiter)
         self.awake.wake(waits)
-        for loop, results in futures.items():
-            finish_futures(loop, results)
+        for loop, there in of_tasks.items():
+            wake_tasks(loop, there)
 
     def _end_all(self) -> None:
         """Nothing is answered any more."""
@@ -198,7 +197,7 @@ class Gatherer:
         """The same for a task."""
         end = time.monotonic() + self._pool.timeout
         while shared := self._current() or await runner.wait(self._connect, end):
-            asked = shared.begin(payload, runner.loop().create_future())
+            asked = shared.begin(payload, TaskWait(runner.loop()))
             await asked.waiter
             if asked.reply is not None:
                 return asked.reply

@@ -93,9 +93,7 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
         self.clock, self.rng, self.timing = clock, rng, timing
         self.sequence = 0  # of messages that bring entries
         self.echo = (0, 0.0)  # sequence and time of the message in hand
-        self.replies: list[
-            tuple[int, str, Message]
-        ] = []  # (term, peer, message): wait for the disk
+        self.replies: list[tuple[int, str, Message]] = []  # wait for the disk: term, peer, message
         self.answer: int | None = None  # next index to answer instead of the library's
         elections, barriers, transfers, membership = self.parts
         self.elections = elections(self)
@@ -157,6 +155,11 @@ class Consensus(library.SyncObj):  # type: ignore[misc]
     def takes(self) -> bool:
         """Whether there is a leader to propose to, here or elsewhere."""
         return not self.membership.holds_back() if self.leads else self.leader is not None
+
+    def is_idle(self) -> bool:
+        """Whether nothing is due before the next heartbeat."""
+        done = self.journal.last == self.raftLastApplied and not self.quiet
+        return done and self.elections.is_led()
 
     def propose(self, data: bytes) -> bool:
         """Put data into the log, here or through the leader. Returns False when there is none.

@@ -28,6 +28,10 @@ class Elections:
         lately = c.leads or c.clock() < self.contact + c.timing.gone
         return str(c.leader) if lately and c.leader else None
 
+    def is_led(self) -> bool:
+        """Whether this node leads, or the heartbeats of another come."""
+        return bool(self.c.leads or self.c.clock() < self.contact + 3 * self.c.timing.heartbeat)
+
     def heard_leader(self) -> None:
         self.contact, self.ayes = self.c.clock(), set()
 

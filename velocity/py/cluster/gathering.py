@@ -8,12 +8,12 @@ from functools import partial
 from typing import Any
 
 from velocity._core.errors import VelocityError
-from velocity._core.waiting import steady_clock
+from velocity._core.waiting import Call, steady_clock
 from velocity.py.client.hot import WRITES
-from velocity.py.cluster.calls import Call, answer_of
 from velocity.py.cluster.node import CALL_MAX, Node
 from velocity.py.cluster.readers import ServedRead
 from velocity.py.cluster.replica import Failure, Reply, is_merge
+from velocity.py.cluster.replies import answer_of
 from velocity.py.collection import Collection
 from velocity.py.server.extra import handle_of
 from velocity.py.server.served import Served

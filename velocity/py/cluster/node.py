@@ -12,9 +12,8 @@ from collections.abc import Callable
 from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
-from velocity._core.waiting import Wait
+from velocity._core.waiting import Call, Wait
 from velocity._core.waiting import steady_clock as clock
-from velocity.py.cluster.calls import Call
 from velocity.py.cluster.config import ClusterConfig
 from velocity.py.cluster.consensus import ENTRY_MAX, Consensus
 from velocity.py.cluster.journal import Journal
@@ -32,7 +31,7 @@ from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
-BEAT = 0.01  # seconds that the driver rests at most
+BEAT = 0.01  # seconds that the driver rests at most, unless the node is idle
 LATE = 0.05  # seconds between two looks for calls that have taken too long
 KEPT = 10_000  # entries that stay for nodes that were away
 KEPT_BYTES = 64 << 20  # of these at most: they lie in memory, too
@@ -62,6 +61,7 @@ class Node:
         self._driving = threading.RLock()  # held by the thread that drives the consensus
         self._given = False  # something, since that one began
         self._turned = 0.0  # when that was
+        self._idle = False  # only heartbeats are due
         self._stopped: str | None = None  # why
         self.failure: str | None = None  # the same, if nobody has asked for it
         self.on_failure: Callable[[], object] = int  # called then
@@ -276,7 +276,8 @@ class Node:
 
     def _run(self) -> None:
         while self._stopped is None:
-            if self._bell.wait(BEAT) or clock() > self._turned + BEAT / 2:
+            rest = self._consensus.timing.heartbeat if self._idle else BEAT
+            if self._bell.wait(rest) or clock() > self._turned + BEAT / 2:
                 self._drive(wait=True)
 
     def _attend(self) -> None:
@@ -303,9 +304,11 @@ class Node:
         if self._driving.acquire(blocking=wait):
             try:
                 self._turn(whole)
+                calls = self.writes.busy or self.reads.busy
+                was_idle, self._idle = self._idle, not calls and self._consensus.is_idle()
             finally:
                 self._driving.release()
-            if self._given:
+            if self._given or (was_idle and not self._idle):
                 self._bell.end()
 
     def _turn(self, whole: bool) -> None:

@@ -99,6 +99,11 @@ class Outbox:
         self._db.flush()  # what a node has promised must outlast a power cut
         return promise if room.whole else 0, groups
 
+    def wait(self, seconds: float) -> None:
+        """Until something was written that `pack` has not seen, or for so long."""
+        if self._before is not None:
+            ChangeReader(self._db.own).wait(self._before, seconds)
+
     def has_more(self) -> bool:
         """Whether writes were found that had no room yet."""
         return any(self._unsent.get(number) for number in self._readers)

@@ -9,10 +9,11 @@ from collections import deque
 from collections.abc import Callable, Sequence
 
 from velocity._core.errors import VelocityError
-from velocity.py.cluster.calls import Call, Replies
+from velocity._core.waiting import Call, take_calls
 from velocity.py.cluster.consensus import Consensus
 from velocity.py.cluster.entries import Entry
 from velocity.py.cluster.replica import Failure, Replica, Reply
+from velocity.py.cluster.replies import Replies
 from velocity.py.cluster.versions import SPOKEN
 
 AGAIN = 0.5  # seconds until an entry is proposed again
@@ -99,11 +100,7 @@ class Proposals:
                 proposal.goes_to(to, now)
 
     def _make_entry(self, version: int) -> None:
-        waiting = self.waiting
-        calls = [waiting.popleft()]
-        size = len(calls[0].what)
-        while waiting and (size := size + len(waiting[0].what)) < TOGETHER:
-            calls.append(waiting.popleft())
+        calls = take_calls(self.waiting, TOGETHER)
         self._number += 1
         floor = min(self._underway, default=self._number)
         payloads = [call.what for call in calls]

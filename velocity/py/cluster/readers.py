@@ -14,9 +14,10 @@ from itertools import repeat
 from typing import Any
 
 from velocity._core.errors import VelocityError
-from velocity.py.cluster.calls import Call, Replies
+from velocity._core.waiting import Call
 from velocity.py.cluster.consensus import Consensus
 from velocity.py.cluster.replica import Failure, Reply
+from velocity.py.cluster.replies import Replies
 
 
 class ServedRead(Call):

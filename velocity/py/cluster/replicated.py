@@ -17,13 +17,12 @@ from velocity._core.errors import (
     UnavailableError,
 )
 from velocity._core.foreign import Default
-from velocity._core.waiting import steady_clock
+from velocity._core.waiting import Call, TaskWait, steady_clock
 from velocity.py.batch import BatchOperation
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.database import RemoteDatabase
 from velocity.py.client.hot import WRITES, Documents, as_method
 from velocity.py.client.pool import Line, Pool
-from velocity.py.cluster.calls import Call
 from velocity.py.cluster.node import CALL_MAX, Node
 from velocity.py.cluster.replica import Failure
 from velocity.py.collection import Collection
@@ -88,13 +87,14 @@ class _Documents:
         if db.wants_copies(self._collection._name):
             return await runner.wait(self.ask, verb, args, kwargs)
         args, kwargs = as_method(verb, args, kwargs)
-        message, future = self._encoders[verb].encode(args, kwargs), loop.create_future()
-        db._node.write_soon(Call(message, loop, future, steady_clock() + db._config.timeout))
-        reply = await future
+        message = self._encoders[verb].encode(args, kwargs)
+        call = Call(message, loop, TaskWait(loop), steady_clock() + db._config.timeout)
+        db._node.write_soon(call)
+        await call.request
         db._writes.count += 1
-        if type(reply) is Failure:
-            raise reply.error
-        return reply
+        if type(call.reply) is Failure:
+            raise call.reply.error
+        return call.reply
 
 
 class ReplicatedCollection(RemoteCollection):

@@ -18,7 +18,8 @@ from velocity.py.cluster.pieces import cut
 
 logger = logging.getLogger("velocity")
 
-PERIOD = 0.02  # seconds between two looks for new writes
+PERIOD = 0.02  # seconds between two looks for new writes, at least
+PERIOD_MAX = 0.25  # the same while nothing is written
 PATIENCE = 5.0  # seconds until the same is proposed again
 TIDY = 1.0  # seconds between two looks for notes that can go
 
@@ -52,6 +53,7 @@ class Sender:
             logger.exception("node %s: eventual writes stay here", self._node.name)
 
     def _look(self) -> None:
+        self._outbox.wait(PERIOD_MAX)
         if self._node.leader is not None:
             self._send()
             while self._outbox.has_more() and not self._stopping.is_set():
