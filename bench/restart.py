@@ -1,10 +1,11 @@
 """What a filled database takes to answer again: CPU time of a new process, and its private memory.
 
-    python -m bench.restart [--count N] [--stores STORE ...] [--dir DIRECTORY]
+    python -m bench.restart [--count N] [--stores STORE ...] [--kills N] [--dir DIRECTORY]
 
 Documents of five fields have three indexes: `age`, (`state`, newest `priority` first) and `email`. Each
 store is closed and opened by a new process, and then killed while it writes and opened by another.
 That one then reads documents at random, and replaces one for each two that it reads.
+The time of opening depends on the moment of the kill: with --kills there are further ones.
 The CPU time is that of all threads of the process, in the order of the columns.
 """
 
@@ -14,6 +15,7 @@ import json
 import os
 import random
 import signal
+import statistics
 import subprocess
 import sys
 import time
@@ -259,6 +261,14 @@ def work(store: Store, count: int) -> dict[str, Any]:
     return {"cold": 1e6 * cold, "worked": private}
 
 
+def time_to_open(open_store: Callable[[], Store]) -> dict[str, Any]:
+    start = time.process_time()
+    store = open_store()
+    taken = time.process_time() - start
+    store.close()
+    return {"open": 1e3 * taken}
+
+
 def child(action: str, name: str, directory: Path, count: int) -> dict[str, Any]:
     command = [sys.executable, "-m", "bench.restart", "--child", action, name, str(directory)]
     ended = subprocess.run(
@@ -277,16 +287,19 @@ def read_all(folder: Path) -> None:
                 pass
 
 
-def measure(name: str, count: int, parent: Path | None) -> dict[str, Any]:
+def measure(name: str, count: int, kills: int, parent: Path | None) -> dict[str, Any]:
     with data_folder(parent) as folder:
         say(f"restart: {name} is filled")
         results = {"fill": child("fill", name, folder, count), "bytes": disk_bytes(folder)}
         read_all(folder)
         results["close"] = child("answer", name, folder, count)
-        say(f"restart: {name} is killed")
-        child("kill", name, folder, count)
-        read_all(folder)
-        results["kill"] = child("answer", name, folder, count)
+        results["kills"] = []
+        for action in ["answer", *["open"] * (kills - 1)]:
+            say(f"restart: {name} is killed")
+            child("kill", name, folder, count)
+            read_all(folder)
+            results["kills"].append(child(action, name, folder, count))
+        results["kill"] = results["kills"][0]
     return results
 
 
@@ -298,6 +311,9 @@ def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
         for end in ("close", "kill"):
             steps = [f"{all[end][step]:,.1f}" for step in STEPS]
             rows.append([f"{name}, after `{end}`", *steps, f"{all[end]['private'] / 2**20:,.0f}"])
+        if len(times := [each["open"] for each in all["kills"]]) > 1:
+            both = f"{statistics.median(times):,.1f}; {max(times):,.1f}"
+            rows.append([f"{name}, median; longest of {len(times)} kills", both, *[""] * len(STEPS)])
     head = ["", "open, ms", "first get", "first find", "first scan of 10", "private MB"]
     rates = [
         [
@@ -318,6 +334,7 @@ def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
 def main(arguments: list[str] | None = None) -> None:
     parser: argparse.ArgumentParser = parser_for("restart", __doc__)
     parser.add_argument("--stores", nargs="+", default=list(STORES), choices=STORES)
+    parser.add_argument("--kills", type=int, default=1)
     parser.add_argument("--child", nargs=3, help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
     if options.child:
@@ -326,12 +343,15 @@ def main(arguments: list[str] | None = None) -> None:
         if action == "answer":
             print(json.dumps(answer(lambda: STORES[name](Path(directory)), options.count)))
             return
+        if action == "open":
+            print(json.dumps(time_to_open(lambda: STORES[name](Path(directory)))))
+            return
         store = STORES[name](Path(directory))
         if action == "kill":
             write_until_killed(store, options.count)
         print(json.dumps(fill(store, options.count)))
         return
-    results = {name: measure(name, options.count, options.dir) for name in options.stores}
+    results = {name: measure(name, options.count, options.kills, options.dir) for name in options.stores}
     print(restart_table(results, options.count))
 
 

@@ -22,6 +22,17 @@ def cluster(tmp_path):
         yield cluster
 
 
+def test_nodes_rest_while_they_are_led_and_have_applied_all(tmp_path):
+    with Cluster(tmp_path, 2, timeout=60) as cluster:
+        leader = until(cluster.nodes["n1"].cluster.leader)
+        (follower,) = [db._node for name, db in cluster.nodes.items() if name != leader]
+        cluster.nodes[leader].create_collection("jobs", consistency="strong").put("a", {})
+        until(lambda: "jobs" in follower.replica.db and "a" in follower.replica.db["jobs"])
+        until(lambda: follower._idle and cluster.nodes[leader]._node._idle)
+        cluster.stop(leader)
+        until(lambda: not follower._idle)
+
+
 def test_all_nodes_have_one_state(cluster):
     one, two, three = cluster.nodes.values()
     schema = velocity.Schema("jobs").add_field("n", velocity.FieldType.INT, unique=True)

@@ -1,11 +1,13 @@
-"""Threads that got their replies together wake one after the other."""
+"""Threads and tasks that got their replies together wake one after the other."""
 
+import asyncio
+import contextvars
 import signal
 import threading
 
 import pytest
 
-from velocity._core.waiting import Line, Wait
+from velocity._core.waiting import Line, TaskWait, Wait, wake_tasks
 
 
 def test_a_thread_that_gave_up_does_not_end_the_line():
@@ -66,3 +68,66 @@ def test_a_signal_ends_a_wait_only_if_its_handler_raises():
         done.set()
         sender.join()
         signal.signal(signal.SIGUSR1, before)
+
+
+@pytest.fixture(params=[asyncio.Task, asyncio.tasks._PyTask], ids=["c", "python"])
+def waiting(request):
+    """Begins a task for each coroutine function, which is given its wait. Gives the loop, the waits and the tasks."""
+    loop = asyncio.new_event_loop()
+
+    def begin(*works):
+        waits = [TaskWait(loop) for _ in works]
+        tasks = [request.param(work(wait), loop=loop) for work, wait in zip(works, waits)]
+        loop.run_until_complete(asyncio.sleep(0))
+        return loop, waits, tasks
+
+    yield begin
+    loop.close()
+
+
+async def wait_for(wait):
+    await wait
+
+
+def test_each_task_goes_on_as_itself(waiting):
+    own = contextvars.ContextVar("own")
+
+    async def work(wait):
+        own.set(wait)
+        await wait
+        return own.get(), asyncio.current_task()
+
+    loop, waits, tasks = waiting(work, work, work)
+    assert not any(task.done() for task in tasks)
+    threading.Thread(target=wake_tasks, args=(loop, waits)).start()
+    assert loop.run_until_complete(asyncio.gather(*tasks)) == list(zip(waits, tasks))
+
+
+def test_a_task_is_cancelled_before_its_wait_ends_or_beside_that(waiting):
+    async def cancel_the_next(wait):
+        await wait
+        tasks[2].cancel()
+
+    async def tell_why(wait):
+        with pytest.raises(asyncio.CancelledError, match="too late"):
+            await wait
+
+    loop, waits, tasks = waiting(tell_why, cancel_the_next, wait_for, wait_for)
+    tasks[0].cancel("too late")
+    loop.run_until_complete(tasks[0])
+    wake_tasks(loop, waits)
+    loop.run_until_complete(asyncio.wait(tasks))
+    assert [task.cancelled() for task in tasks] == [False, False, True, False]
+
+
+def test_a_task_that_ends_the_loop_leaves_the_others_for_its_next_run(waiting):
+    async def leave(wait):
+        await wait
+        raise SystemExit
+
+    loop, waits, (leaving, other) = waiting(leave, wait_for)
+    wake_tasks(loop, waits)
+    with pytest.raises(SystemExit):
+        loop.run_forever()
+    assert leaving.exception() and not other.done()
+    loop.run_until_complete(other)

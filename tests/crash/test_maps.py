@@ -66,6 +66,16 @@ def test_opening_reads_little_however_much_there_is(durable):
     opened[0].close()
 
 
+def test_packed_documents_that_are_read_in_their_order_share_reads(persistent):
+    closed(persistent)
+    with persistent.open() as db:
+        db.compact()
+    with persistent.open() as db:
+        users = db["users"]
+        reads = reads_of(lambda: [users[f"u{n}"] for n in range(MANY) if n % 5 and n % 7])
+        assert 0 < sum(name.endswith(".seg") for name in reads) < MANY / 10
+
+
 def test_counts_are_as_without_them(durable):
     """Compaction decides by them."""
     closed(durable)
@@ -129,6 +139,42 @@ def test_a_crash_brings_in_what_was_changed_alone(tmp_path):
         few = db.stats().extra["table_memory"]
         assert everything(db) == expected
         assert db.stats().extra["table_memory"] > 10 * few
+
+
+def test_a_crash_in_a_compaction_leaves_a_list_that_fits(durable, small_segments):
+    """Also if a writer begins a segment meanwhile, which stores a manifest."""
+    closed(durable)
+    images, begun, removed = [], [], []
+
+    def copy(point, path, to, done, error):
+        if done and point == "sync" and path.endswith("RUNS.tmp") and len(begun) < 2:
+            begun.append(db["one"].put("a", {"data": bytes(300_000)}))
+            db.flush()
+        if done and point == "rename":
+            images.append(image(durable.path, durable.path.parent / f"crashed{threading.get_ident()}-{len(images)}"))
+
+    with durable.open() as db:
+        expected = contents(db["users"])
+        engine.file_watch(copy)
+        db["one"].put("a", {})  # garbage, whatever was compacted by now
+        db.compact()
+        engine.file_watch(lambda point, path, *_: point == "remove" and path.endswith("RUNS") and removed.append(path))
+    assert begun and any((crashed / "RUNS.tmp").exists() for crashed in images)
+    for crashed in images:
+        with Store(durable.mode, crashed).open() as db:
+            assert contents(db["users"]) == expected
+    assert not removed, "all was built from the log"
+
+
+def test_packed_documents_that_are_replaced_are_listed_sooner(persistent):
+    """Opening after a kill would unpack a block for each. So few fill no journal, and start no compaction."""
+    with persistent.open() as db:
+        db.create_collection("users").put_many((f"u{n}", {}) for n in [*range(150_000), *range(100)])
+        db.compact()
+    before = (persistent.path / "RUNS").read_bytes()
+    with persistent.open() as db:
+        db["users"].put_many((f"u{n}", {}) for n in range(30_000))
+        eventually(lambda: (persistent.path / "RUNS").read_bytes() != before)
 
 
 def test_a_crash_after_a_drop(durable):

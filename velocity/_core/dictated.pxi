@@ -116,7 +116,9 @@ cdef class QuickApply:
         cdef _Batch batch = _Batch.__new__(_Batch, self.marker.engine)
         cdef vel_plain_call plain
         cdef vel_write *w
-        cdef CollectionBase collection
+        cdef CollectionBase collection = None
+        cdef const uint8_t *named = NULL  # where the call before has its name and number
+        cdef size_t named_size = 0
         cdef vel_names *any_names = self.marker.collection.c.names  # strings and ints have none
         cdef bytes call
         cdef Py_ssize_t at
@@ -124,8 +126,11 @@ cdef class QuickApply:
             call = calls[at]
             if not plain_call_read(call, len(call), &plain):
                 break
-            collection = self._find(value_decode(plain.name, plain.number, any_names),
-                                    value_decode(plain.number, plain.named_end, any_names))
+            if (<size_t>(plain.named_end - plain.name) != named_size
+                    or memcmp(plain.name, named, named_size)):
+                named, named_size = plain.name, <size_t>(plain.named_end - plain.name)
+                collection = self._find(value_decode(plain.name, plain.number, any_names),
+                                        value_decode(plain.number, plain.named_end, any_names))
             if collection is None:
                 break
             try:

@@ -15,6 +15,7 @@
 
 #define MAP_KEY_SIZE 12u
 #define MAP_LARGE (1u << 21)  /* documents: of more, each that changes is in another leaf */
+#define MAP_UNPACKING 3u      /* reads of a leaf take as long as one of a packed document */
 #define EXPIRIES_KEY_SIZE 28u
 #define EXPIRIES_SLICE 4096u  /* come into the heap together */
 
@@ -26,8 +27,10 @@ VEL_INLINE void map_note(vel_engine *e, const vel_collection *c, uint64_t hash, 
     if (!c->notes_map) return;
     uint8_t *key = journal_begin(&e->spaces.journal, c->map, MAP_KEY_SIZE, comes);
     if (!key) return;
-    if (vel_unlikely(c->documents > MAP_LARGE))
-        atomic_set_relaxed(&e->spaces.large_places, e->spaces.large_places + 1);
+    uint64_t reads = c->documents > MAP_LARGE;
+    if (!comes && (header & BLOCK_LOCATION) < e->log.packed_end) reads += MAP_UNPACKING;
+    if (vel_unlikely(reads))
+        atomic_set_relaxed(&e->spaces.tail_reads, e->spaces.tail_reads + reads);
     store_u32(key, __builtin_bswap32((uint32_t)table_tag(hash)));
     store_u64(key + 4, __builtin_bswap64(header & BLOCK_PLACE));
 }

@@ -46,7 +46,7 @@ typedef struct {
     uint64_t next_run;        /* id; who writes runs */
     uint64_t shed_at;         /* bytes in the slab at which shed looks next; UINT64_MAX: never */
     uint64_t stay_seq;        /* no document leaves a table until the log is on disk up to here */
-    uint64_t large_places;    /* entries of the journal for large maps (map.h); read relaxed */
+    uint64_t tail_reads;      /* that opening would make for the journal (map.h); read relaxed */
     uint64_t room;            /* bytes that the journal may take; UINT64_MAX: any */
     void (*make_room)(struct vel_engine *e);  /* keep_make_room in upkeep/keep.h */
     void (*give_back)(struct vel_engine *e);  /* keep_give_back, likewise */

@@ -384,22 +384,42 @@ bool file_passes(int sys_errno) {
            sys_errno == ENFILE || sys_errno == ENOMEM;
 }
 
+static vel_status name_staged(char out[VEL_PATH_MAX], const char *path, vel_error *error) {
+    int n = snprintf(out, VEL_PATH_MAX, "%s" FILE_STAGED, path);
+    if (n > 0 && n < VEL_PATH_MAX) return VEL_OK;
+    return vel_fail(error, VEL_E_INVALID, 0, path, 0, "the path is too long");
+}
+
+static vel_status full_if_it_passes(vel_status status, vel_error *error) {
+    return status && error && file_passes(error->sys_errno) ? error->status = VEL_E_FULL : status;
+}
+
+vel_status file_stage(const vel_directory *in, const char *path, const void *from, size_t size,
+                      vel_error *error) {
+    char staged[VEL_PATH_MAX];
+    int fd;
+    vel_status status = name_staged(staged, path, error);
+    if (!status) status = file_open(in, staged, O_WRONLY | O_CREAT | O_TRUNC, &fd, error);
+    if (!status) {
+        status = file_write(fd, staged, 0, from, size, error);
+        if (!status) status = file_sync(fd, staged, error);
+        file_close(fd);
+        if (status) file_discard(in, staged);
+    }
+    return full_if_it_passes(status, error);
+}
+
+vel_status file_take_staged(const vel_directory *in, const char *path, vel_error *error) {
+    char staged[VEL_PATH_MAX];
+    vel_status status = name_staged(staged, path, error);
+    if (!status && (status = file_rename(in, staged, path, error))) file_discard(in, staged);
+    return full_if_it_passes(status, error);
+}
+
 vel_status file_exchange(const vel_directory *in, const char *path, const void *from, size_t size,
                          vel_error *error) {
-    char temporary[VEL_PATH_MAX];
-    int n = snprintf(temporary, sizeof temporary, "%s.tmp", path);
-    if (n < 0 || (size_t)n >= sizeof temporary)
-        return vel_fail(error, VEL_E_INVALID, 0, path, 0, "the path is too long");
-    int fd;
-    vel_status status = file_open(in, temporary, O_WRONLY | O_CREAT | O_TRUNC, &fd, error);
-    if (!status) {
-        status = file_write(fd, temporary, 0, from, size, error);
-        if (status == VEL_OK) status = file_sync(fd, temporary, error);
-        file_close(fd);
-        if (status == VEL_OK) status = file_rename(in, temporary, path, error);
-        if (status) file_discard(in, temporary);
-    }
-    return status && error && file_passes(error->sys_errno) ? error->status = VEL_E_FULL : status;
+    vel_status status = file_stage(in, path, from, size, error);
+    return status ? status : file_take_staged(in, path, error);
 }
 
 vel_status file_replace(const vel_directory *in, const char *path, const void *from, size_t size,

@@ -78,6 +78,11 @@ vel_status file_replace(const vel_directory *in, const char *path, const void *f
 /* The same without the directory's sync: after a power cut either file may be there. */
 vel_status file_exchange(const vel_directory *in, const char *path, const void *from, size_t size,
                          vel_error *error);
+/* Its two halves: write and sync the file with this ending, and rename it. */
+#define FILE_STAGED ".tmp"
+vel_status file_stage(const vel_directory *in, const char *path, const void *from, size_t size,
+                      vel_error *error);
+vel_status file_take_staged(const vel_directory *in, const char *path, vel_error *error);
 /* Append a whole file to *out. VEL_E_TOO_LARGE: it has more than size_max bytes. VEL_NOT_FOUND:
  * there is none. */
 vel_status file_load(const vel_directory *in, const char *path, uint64_t size_max, vel_buffer *out,

@@ -65,10 +65,14 @@ static vel_log_map *map_new(vel_log *log, uint32_t count) {
     return map;
 }
 
+static void map_segment(vel_log *log, vel_log_map *map, uint32_t i) {
+    map->items[i] = (log_item){log->list[i]->first, log->list[i]};
+    if (i && segment_kind_packed(log->list[i - 1]->kind)) log->packed_end = log->list[i]->first;
+}
+
 /* Have a map of the list. */
 static void map_list(vel_log *log, vel_log_map *map) {
-    for (uint32_t i = 0; i < log->count; i++)
-        map->items[i] = (log_item){log->list[i]->first, log->list[i]};
+    for (uint32_t i = 0; i < log->count; i++) map_segment(log, map, i);
     map->count = log->count;
     atomic_set_release(&log->map, map);
 }
@@ -97,7 +101,7 @@ vel_status log_add_segment(vel_log *log, vel_segment *s) {
     if (!map) return VEL_E_NOMEM;
     log->list[log->count++] = s;
     if (map == log->map) {
-        map->items[log->count - 1] = (log_item){s->first, s};
+        map_segment(log, map, log->count - 1);
         atomic_set_release(&map->count, log->count);
     } else {
         map_list(log, map);

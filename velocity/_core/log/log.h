@@ -60,6 +60,11 @@ typedef struct vel_log {
     vel_segment *replaced;    /* not in the list any more; their files are removed after a manifest
                                * without them was stored. catalog_lock */
     uint64_t replaced_bytes;  /* of their files; commit_lock */
+    /* Manifests go on to list those, and not `replacement`, until the runs are listed for the new
+     * segments (upkeep/keep.h). commit_lock. */
+    bool withholds;
+    const vel_segment *replacement;
+    uint64_t packed_end;      /* no address from here on is in a packed segment; commit_lock */
     vel_sync_queue syncs;     /* decides which thread syncs or seals */
     vel_times sync_times;     /* of syncs */
     /* Atomic: an I/O failure that may have lost acknowledged data: read-only until reopened. Or
@@ -107,6 +112,13 @@ VEL_INLINE vel_segment *log_segment(const vel_log *log, uint64_t location) {
 VEL_INLINE uint64_t log_end_address(const vel_log *log) {
     log_requires_lock(log);
     return log->active ? log_location(log->active, log->active->tail) : log->next_address;
+}
+
+VEL_INLINE void log_end_withholding(vel_log *log, pthread_mutex_t *commit_lock) {
+    pthread_mutex_lock(commit_lock);
+    log->withholds = false;
+    log->replacement = NULL;
+    pthread_mutex_unlock(commit_lock);
 }
 
 /* NULL directory: no files, only numbers. `directory` stays the caller's. VEL_OK or VEL_E_NOMEM. */

@@ -239,18 +239,25 @@ static uint64_t find_op(const packed_block *b, const uint8_t *plain, uint64_t fr
     return here == address && at >= from && at < end ? at : 0;
 }
 
-vel_status packed_read_op(const vel_packed *x, int fd, const char *path, uint64_t address,
+vel_status packed_read_op(vel_packed *x, int fd, const char *path, uint64_t address,
                           uint8_t *to, size_t size, size_t *got, uint64_t *offset,
                           vel_error *error) {
-    uint8_t plain[PACKED_BLOCK];
+    bool keeps = !atomic_exchange_acq_rel(&x->taken, true);
+    uint8_t own[PACKED_BLOCK], *plain = keeps ? x->plain : own;
     uint32_t i = block_of(x, address);
     uint64_t from = block_from(i), end = from + block_size(x->size, i);
-    vel_status status = packed_read(x, fd, path, from, plain, end - from, got, error);
+    size_t here = 0, more = 0;
+    vel_status status = VEL_OK;
+    if (!keeps || x->kept != i + 1)
+        status = packed_read(x, fd, path, from, plain, end - from, got, error);
+    if (keeps) x->kept = status ? 0 : i + 1;
+    if (!status && (*offset = find_op(&x->blocks[i], plain, from, end, address))) {
+        here = end - *offset < size ? end - *offset : size;
+        memcpy(to, plain + (*offset - from), here);
+    }
+    if (keeps) atomic_set_release(&x->taken, false);
     if (status) return status;
-    *offset = find_op(&x->blocks[i], plain, from, end, address);
     if (!*offset) return damaged(path, x->blocks[i].at, "an operation is missing", error);
-    size_t here = end - *offset < size ? end - *offset : size, more = 0;
-    memcpy(to, plain + (*offset - from), here);
     if (here < size) status = packed_read(x, fd, path, end, to + here, size - here, &more, error);
     *got = here + more;
     return status;

@@ -19,7 +19,7 @@
  * In a file of kind SEGMENT_PACKED an item of the table has only the offset and the checksum: there
  * an operation's offset follows from its address.
  *
- * Thread-safe: an open file does not change.
+ * Thread-safe: an open file does not change. One thread at a time has the block that is kept.
  */
 #ifndef VEL_PACKED_H
 #define VEL_PACKED_H
@@ -39,6 +39,11 @@ typedef struct vel_packed {
     uint64_t salt;
     uint64_t size;            /* of the segment; bytes */
     uint32_t count;
+    /* The block that an operation was read of last: who reads in the order of writing unpacks each
+     * once, and not for each of its thirty documents. */
+    bool taken;               /* atomic */
+    uint32_t kept;            /* its number + 1; 0: none */
+    uint8_t plain[PACKED_BLOCK];
     packed_block blocks[];    /* [count + 1] */
 } vel_packed;
 
@@ -57,7 +62,7 @@ vel_status packed_open(int fd, const char *path, uint64_t file_size, uint32_t ki
 vel_status packed_read(const vel_packed *x, int fd, const char *path, uint64_t offset, uint8_t *to,
                        size_t size, size_t *got, vel_error *error);
 /* The same for the operation at an address of a SEGMENT_SPARSE. *offset gets its offset there. */
-vel_status packed_read_op(const vel_packed *x, int fd, const char *path, uint64_t address,
+vel_status packed_read_op(vel_packed *x, int fd, const char *path, uint64_t address,
                           uint8_t *to, size_t size, size_t *got, uint64_t *offset,
                           vel_error *error);
 

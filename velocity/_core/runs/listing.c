@@ -63,10 +63,9 @@ uint32_t listing_most_runs(const runs_listing *l) {
     return maps > l->run_count - maps ? maps : l->run_count - maps;
 }
 
-vel_status listing_load(const vel_directory *in, runs_listing *out, vel_error *error) {
-    char path[VEL_PATH_MAX];
+static vel_status load(const vel_directory *in, const char *path, runs_listing *out,
+                       vel_error *error) {
     *out = (runs_listing){0};
-    listing_path(path, sizeof path, in);
     vel_status status = file_load(in, path, SIZE_MAX_LISTING, &out->data, error);
     if (status) return status == VEL_E_TOO_LARGE ? VEL_E_CORRUPT : status;
     const uint8_t *p = out->data.data;
@@ -77,7 +76,28 @@ vel_status listing_load(const vel_directory *in, runs_listing *out, vel_error *e
     return vel_fail(error, VEL_E_CORRUPT, 0, path, 0, "the list of runs is damaged: %s", why);
 }
 
-vel_status listing_store(const vel_directory *in, const runs_listing *l, vel_error *error) {
+vel_status listing_load(const vel_directory *in, runs_listing *out, vel_error *error) {
+    char path[VEL_PATH_MAX];
+    listing_path(path, sizeof path, in);
+    return load(in, path, out, error);
+}
+
+bool listing_load_staged(const vel_directory *in, runs_listing *out) {
+    char path[VEL_PATH_MAX];
+    listing_path(path, sizeof path, in);
+    strcat(path, FILE_STAGED);
+    *out = (runs_listing){0};
+    return file_exists(in, path) && !load(in, path, out, NULL);
+}
+
+vel_status listing_take_staged(const vel_directory *in, vel_error *error) {
+    char path[VEL_PATH_MAX];
+    listing_path(path, sizeof path, in);
+    vel_status status = file_take_staged(in, path, error);
+    return status ? status : directory_sync(in, error);
+}
+
+vel_status listing_stage(const vel_directory *in, const runs_listing *l, vel_error *error) {
     char path[VEL_PATH_MAX];
     vel_buffer there = {0}, data = {0};
     size_t runs = l->run_count * sizeof(run_info), trees = l->tree_count * sizeof(listed_tree);
@@ -105,7 +125,7 @@ vel_status listing_store(const vel_directory *in, const runs_listing *l, vel_err
     data.size += CHECKSUM_SIZE;
     bool same = !file_load(in, path, SIZE_MAX_LISTING, &there, NULL) && there.size == data.size &&
                 !memcmp(there.data, data.data, data.size);
-    if (!same) status = file_replace(in, path, data.data, data.size, NULL, error);
+    status = same ? VEL_END : file_stage(in, path, data.data, data.size, error);
     buffer_free(&there);
     buffer_free(&data);
     return status;

@@ -72,8 +72,13 @@ typedef struct {
 vel_status listing_load(const vel_directory *in, runs_listing *out, vel_error *error);
 /* The count of runs in the family that has most. */
 uint32_t listing_most_runs(const runs_listing *l);
-/* Replace the file, unless it has the same contents already. The runs must be synced before. */
-vel_status listing_store(const vel_directory *in, const runs_listing *l, vel_error *error);
+/* Write the next list beside the file. VEL_END: that has the same contents already. The runs must
+ * be synced before. */
+vel_status listing_stage(const vel_directory *in, const runs_listing *l, vel_error *error);
+/* Put that list in the file's place. */
+vel_status listing_take_staged(const vel_directory *in, vel_error *error);
+/* As listing_load, of a staged list. False: there is none, or it is not whole. */
+bool listing_load_staged(const vel_directory *in, runs_listing *out);
 void listing_remove(const vel_directory *in);
 
 #endif

@@ -25,6 +25,18 @@ static vel_status describe_collection(const vel_collection *c, manifest_collecti
     return status;
 }
 
+static void describe_segment(const vel_segment *s, int64_t cleaned_stamp, vel_manifest *m) {
+    m->segments[m->segment_count++] = (manifest_segment){
+        .id = s->id, .salt = s->salt, .base_seq = s->base_seq, .last_seq = s->last_seq,
+        .kind = s->kind, .size = s->sealed ? s->tail : 0, .cleaned_stamp = cleaned_stamp,
+        .first = s->first};
+}
+
+static int compare_addresses(const void *a, const void *b) {
+    const manifest_segment *x = a, *y = b;
+    return (x->first > y->first) - (x->first < y->first);
+}
+
 /* The engine's state as a manifest. Requires commit_lock.
  * Owns: manifest_free, also after failure. */
 static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
@@ -41,7 +53,10 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
     m->last_stamp = e->stamps.last;
     m->next_address = e->log.next_address;
     m->collections = calloc(e->alive_count + 1, sizeof *m->collections);
-    m->segments = calloc(e->log.count + 1, sizeof *m->segments);
+    const vel_segment *withheld = e->log.withholds ? e->log.replaced : NULL;
+    size_t count = e->log.count;
+    for (const vel_segment *s = withheld; s; s = s->next_replaced) count++;
+    m->segments = calloc(count + 1, sizeof *m->segments);
     if (!m->collections || !m->segments) return VEL_E_NOMEM;
     for (uint32_t i = 0; i < e->alive_count; i++) {
         if (!e->alive[i]->listed) continue;
@@ -57,11 +72,11 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
             if (s->id < m->next_segment_id) m->next_segment_id = s->id;
             continue;
         }
-        m->segments[m->segment_count++] = (manifest_segment){
-            .id = s->id, .salt = s->salt, .base_seq = s->base_seq, .last_seq = s->last_seq,
-            .kind = s->kind, .size = s->sealed ? s->tail : 0, .cleaned_stamp = s->cleaned_stamp,
-            .first = s->first};
+        if (s != e->log.replacement) describe_segment(s, s->cleaned_stamp, m);
     }
+    /* A clock that goes back makes void the cleaned stamps of the log's list, but not these. */
+    for (const vel_segment *s = withheld; s; s = s->next_replaced) describe_segment(s, 0, m);
+    if (withheld) qsort(m->segments, m->segment_count, sizeof *m->segments, compare_addresses);
     return VEL_OK;
 }
 

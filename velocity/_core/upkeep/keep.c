@@ -7,7 +7,7 @@
 #include "index/index.h"
 #include "upkeep/heat.h"
 
-#define LIST_WAIT ((int64_t)1000000000)  /* ns */
+#define LIST_WAIT ((int64_t)5000000000)  /* ns */
 
 static uint64_t journal_full = JOURNAL_FULL;
 
@@ -15,7 +15,7 @@ void journal_full_set(uint64_t bytes) { journal_full = bytes ? bytes : JOURNAL_F
 
 bool keep_is_full(const vel_engine *e) {
     return atomic_get_relaxed(&e->spaces.journal.bytes) >= journal_full ||
-           atomic_get_relaxed(&e->spaces.large_places) >= LARGE_PLACES_FULL ||
+           atomic_get_relaxed(&e->spaces.tail_reads) >= TAIL_READS_FULL ||
            spaces_room_is_short(&e->spaces);
 }
 
@@ -75,7 +75,7 @@ static void flush_begin(vel_engine *e, flush *f) {
     if (s->lost) s->read = false;
     j->first = j->last = NULL;
     j->lost = s->keeper_told = false;
-    atomic_set_relaxed(&s->large_places, 0);
+    atomic_set_relaxed(&s->tail_reads, 0);
     atomic_set_relaxed(&j->count, 0);
     atomic_set_relaxed(&j->bytes, 0);
 }

@@ -16,8 +16,8 @@
 #include "upkeep/tail.h"
 
 #define JOURNAL_FULL ((uint64_t)4 << 20)  /* bytes that are worth a run */
-/* So many places of large maps are worth a run, too: after a kill, opening looks up each. */
-#define LARGE_PLACES_FULL 80000u
+/* So many reads that opening would make after a kill are worth a run, too. */
+#define TAIL_READS_FULL 80000u
 #define JOURNAL_ROOM (JOURNAL_FULL / 5 * 8)  /* in the bounded modes a writer makes the run */
 /* For a journal that fills, one that is written, sorting, filters, and the pages that are kept. */
 #define KEEP_MEMORY ((uint64_t)36 << 20)
@@ -31,9 +31,8 @@ void journal_full_set(uint64_t bytes);
 /* The same when very much is noted at once: runs get larger, so that there are not too many.
  * Requires: commit_lock. */
 void keep_flush_full(vel_engine *e);
-/* Wait until RUNS fits the log, a second at most. Called after segments were replaced and before
- * the manifest says so: a process that is killed between the two leaves runs that the next opening
- * cannot use. Requires: not commit_lock. */
+/* Wait until RUNS fits the log, five seconds at most. Called after segments were replaced and
+ * before the manifest says so. Requires: not commit_lock. */
 void keep_await_list(vel_engine *e);
 /* Called by a writer when the journal has used up its room. Requires: commit_lock. */
 void keep_make_room(vel_engine *e);
@@ -56,6 +55,7 @@ void keep_give_back(vel_engine *e);
 typedef struct {
     runs_listing l;
     uint64_t seq;             /* up to where the log must be on disk */
+    bool withheld;            /* the manifest has other segments yet (log.h) */
     uint32_t count;
     vel_run *runs[RUN_FAMILIES * RUNS_MAX];  /* held */
     vel_buffer trees, totals;

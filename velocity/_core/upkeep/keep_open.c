@@ -200,6 +200,16 @@ static vel_status take_maps(vel_engine *e) {
     return status;
 }
 
+/* A staged list is the newer one. It does not fit until the manifest has followed. */
+static vel_status load_list(vel_engine *e, vel_error *error) {
+    runs_listing *l = &e->spaces.listed;
+    uint32_t position;
+    if (listing_load_staged(e->directory, l) && find_place(e, l, &position))
+        return e->options.read_only ? VEL_OK : listing_take_staged(e->directory, error);
+    buffer_free(&l->data);
+    return listing_load(e->directory, l, error);
+}
+
 vel_status keep_open(vel_engine *e) {
     vel_spaces *s = &e->spaces;
     const vel_log *log = &e->log;
@@ -210,7 +220,7 @@ vel_status keep_open(vel_engine *e) {
         forget(e, NULL);
         return VEL_NOT_FOUND;
     }
-    vel_status status = listing_load(e->directory, &s->listed, &error);
+    vel_status status = load_list(e, &error);
     if (!status && (!find_place(e, l, &position) || listing_most_runs(l) > RUNS_MAX * 3 / 4 ||
                     l->segment_count != (l->segment ? position + 1 : 0) || !has_collections(e, l)))
         status = VEL_NOT_FOUND;

@@ -1,6 +1,7 @@
 /* keep_store.c: see keep.h. Listing the runs, also when the database is closed. */
 #include "index/index.h"
 #include "log/segment.h"
+#include "upkeep/catalog_change.h"
 #include "upkeep/keep.h"
 #include "write/ids.h"
 
@@ -50,6 +51,7 @@ vel_status keep_describe(vel_engine *e, keep_moment *m) {
     vel_spaces *s = &e->spaces;
     memset(m, 0, sizeof *m);
     m->seq = e->log.seq;
+    m->withheld = e->log.withholds;
     m->l.next_space = s->next;
     uint64_t hash = 0;
     for (uint32_t i = 0; i < e->log.count; i++) {
@@ -79,6 +81,18 @@ static void sweep_runs(vel_engine *e) {
         runs_sweep(&e->spaces.runs[family], e->directory);
 }
 
+/* A list fits only the segments that it was made for. So a manifest with others is stored between
+ * the list's two steps: whenever the process ends, the old list or the staged one fits. */
+static vel_status store(vel_engine *e, const keep_moment *m, vel_error *error) {
+    vel_status status = listing_stage(e->directory, &m->l, error);
+    if (status) return status == VEL_END ? VEL_OK : status;
+    if (m->withheld) {
+        log_end_withholding(&e->log, &e->commit_lock);
+        (void)catalog_store(e, error);  /* compaction stores one, too, and tells of a failure */
+    }
+    return listing_take_staged(e->directory, error);
+}
+
 vel_status keep_list(vel_engine *e, keep_moment *m, vel_status status, vel_error *error) {
     run_info infos[RUN_FAMILIES * RUNS_MAX];
     bool named = true;
@@ -96,7 +110,7 @@ vel_status keep_list(vel_engine *e, keep_moment *m, vel_status status, vel_error
     m->l.tree_count = (uint32_t)(m->trees.size / sizeof(listed_tree));
     m->l.trees = (const listed_tree *)(const void *)m->trees.data;
     m->l.totals = (const listed_segment *)(const void *)m->totals.data;
-    if (!status) status = listing_store(e->directory, &m->l, error);
+    if (!status) status = store(e, m, error);
     if (!status) sweep_runs(e);
     for (uint32_t i = 0; i < m->count; i++) run_release(m->runs[i]);
     buffer_free(&m->trees);

@@ -22,6 +22,8 @@ vel_status replaced_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
     if (status) return status;
     log->replaced = first;
     log->replaced_bytes += bytes;
+    log->withholds = true;
+    log->replacement = with;
     if (with) {
         with->live_bytes = live_bytes;
         with->live_count = live_count;
@@ -32,6 +34,7 @@ vel_status replaced_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
 
 vel_status replaced_remove(vel_engine *e, uint64_t *given_back, vel_error *error) {
     keep_await_list(e);
+    log_end_withholding(&e->log, &e->commit_lock);
     vel_status status = catalog_sync_and_store(e, false, error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
@@ -70,5 +73,6 @@ vel_status replaced_remove_dead(const compaction_choice *c, uint64_t *given_back
     for (uint32_t i = e->log.count; !status && i-- > 0;)
         if (e->log.list[i]->dead) status = replaced_add(e, i, i + 1, NULL);
     pthread_mutex_unlock(&e->commit_lock);
-    return status ? status : replaced_remove(e, given_back, error);
+    vel_status removed = replaced_remove(e, given_back, error);  /* also if not all were added */
+    return removed ? removed : status;
 }

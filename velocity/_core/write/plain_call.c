@@ -1,7 +1,7 @@
 /* plain_call.c: see plain_call.h. */
 #include "write/plain_call.h"
 
-#include "value/value.h"
+#include "value/value_parts.h"
 
 static const struct {
     const char *name;
@@ -21,19 +21,14 @@ static bool next_is(vel_fields *it, const char *name, vel_field *f) {
     return fields_next(it, f) == VEL_OK && !f->number && is_text(f->name, f->name_size, name);
 }
 
-static bool is_string(uint8_t tag) {
-    return (tag >= TAG_SHORT && tag < TAG_FIXINT) || (tag >= TAG_ASCII8 && tag <= TAG_UTF8_32);
-}
-
-static bool is_int(uint8_t tag) { return tag >= TAG_FIXINT || (tag >= TAG_I8 && tag <= TAG_I64); }
-
 /* The items of a field that is a list of a string and one more value. */
 static bool read_pair(const vel_field *f, const uint8_t **first, const uint8_t **second) {
     uint32_t count;
-    if (*f->value != TAG_LIST8 && *f->value != TAG_LIST32) return false;
-    *first = varint_read(f->value + (*f->value == TAG_LIST8 ? 2 : 5), f->next, &count);
-    return *first && count == 2 && (*second = value_skip(*first, f->next)) && is_string(**first) &&
-           value_skip(*second, f->next) == f->next;
+    value_parts list = parts_read(f->value);
+    if (list.kind != KIND_LIST) return false;
+    *first = varint_read(list.data, f->next, &count);
+    return *first && count == 2 && (*second = value_skip(*first, f->next)) &&
+           value_skip(*second, f->next) == f->next && parts_read(*first).kind == KIND_STRING;
 }
 
 static bool read_method(const vel_field *f, vel_plain_call *out) {
@@ -53,7 +48,7 @@ bool plain_call_read(const uint8_t *call, size_t size, vel_plain_call *out) {
     vel_field f;
     if (fields_begin(&it, call, size) || !next_is(&it, "method", &f) || !read_method(&f, out) ||
         !next_is(&it, "collection", &f) || !read_pair(&f, &out->name, &out->number) ||
-        !is_int(*out->number))
+        parts_read(out->number).kind != KIND_INT)
         return false;
     out->named_end = f.next;
     out->end = call + size;
