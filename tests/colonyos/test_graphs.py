@@ -185,12 +185,11 @@ class Memory:
 def shaped(edges, states, roots=None):
     """A graph over a Memory. edges: "ab ac": a is the parent of b and c."""
     names = sorted({name for edge in edges for name in edge} | set(states))
-    made = {
-        name: Process(processid=name, state=states.get(name, WAITING),
-                      parents=[p for p, c in edges if c == name], children=[c for p, c in edges if p == name],
-                      waitforparents=any(c == name for _, c in edges))
-        for name in names
-    }  # fmt: skip
+    made = {name: Process(processid=name, state=states.get(name, WAITING), parents=[], children=[]) for name in names}
+    for parent, child in edges:
+        made[parent].children.append(child)
+        made[child].parents.append(parent)
+        made[child].waitforparents = True
     made_graph = ProcessGraph.create("c")
     made_graph.rootprocessids = [n for n in names if not made[n].parents] if roots is None else roots
     storage = Memory(*made.values())

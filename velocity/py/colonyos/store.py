@@ -35,6 +35,7 @@ from velocity.py.colonyos.sequence import sequence_of
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.levels import Consistency
+from velocity.py.steps import uninterrupted
 from velocity.py.transaction import Transaction
 
 T = TypeVar("T")
@@ -185,6 +186,7 @@ class Store:
             raise DatabaseClosedError("the adapter is closed")
         return data
 
+    @uninterrupted  # else each of its seventy steps would start a thread
     def _make_collections(self) -> None:
         with _making:
             for name, layout in LAYOUTS.items():
