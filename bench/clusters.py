@@ -30,6 +30,7 @@ from bench.timing import percentile
 
 ROOT = Path(__file__).parents[1]
 FLYING = 256
+TURN = 0.02  # seconds
 RATE, MEDIAN, P99 = range(3)  # places in the answer of a process
 
 # What it is, the act, calls in flight, and which figure of the answer.
@@ -167,23 +168,25 @@ def beside_local(nodes: Nodes, alone: Process, rounds: int, seconds: float) -> I
     name = nodes.leader()
     node = nodes.processes[name]
 
-    def rate_of(process: Process, act: str, length: float) -> float:
-        time.sleep(seconds / 2)  # compaction goes on for a while after the writes before
-        return process.figure(RATE, act, 1, length)
+    def in_turns(act: str) -> str:
+        """Short ones, so that both get the same machine."""
+        turns = [[each.figure(RATE, act, 1, TURN) for each in (alone, node)] for _ in range(int(2 * rounds * seconds / TURN))]
+        there, here = (statistics.mean(each) for each in zip(*turns))
+        return f"{here:,.0f}/s, {here / there:.2f} times as many as there"
 
-    def compare(act: str, other: Process, than: str, length: float) -> str:
-        pairs = []
-        for _ in range(rounds if length >= seconds else 3 * rounds):  # short ones differ more
-            pairs.append((rate_of(other, than, length), rate_of(node, act, length)))
-            if act == "eventual.put":
-                until_sent(nodes, name)
-        rate, share = (statistics.median(each) for each in zip(*((b, b / a) for a, b in pairs)))
-        return f"{rate:,.0f}/s, {share:.2f} times as many as there"
+    def burst(act: str) -> float:
+        time.sleep(seconds / 2)  # compaction goes on for a while after the writes before
+        return node.figure(RATE, act, 1, 0.2)
 
     say("local and eventual collections")
-    yield "local writes, beside a process without a cluster", compare("local.put", alone, "local.put", seconds)
-    yield "local reads, likewise", compare("local.get", alone, "local.get", seconds)
-    yield "eventual writes in a burst, beside local ones", compare("eventual.put", node, "local.put", 0.2)
+    yield "local writes, beside a process without a cluster", in_turns("local.put")
+    yield "local reads, likewise", in_turns("local.get")
+    pairs = []
+    for _ in range(3 * rounds):
+        pairs.append((burst("local.put"), burst("eventual.put")))
+        until_sent(nodes, name)
+    rate, share = (statistics.median(each) for each in zip(*((b, b / a) for a, b in pairs)))
+    yield "eventual writes in a burst, beside local ones", f"{rate:,.0f}/s, {share:.2f} times as many as there"
     for act, length, what in (("put", 10 * seconds, f"the same {len(IDS):,}"), ("insert", 2 * seconds, "new")):
         count = length * node.figure(RATE, f"eventual.{act}", 1, length)
         late = until_sent(nodes, name)
