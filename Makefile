@@ -6,12 +6,16 @@ VENV := .venv
 PY := $(VENV)/bin/python
 PIP := $(PY) -m pip --disable-pip-version-check -q
 JOBS := $(shell getconf _NPROCESSORS_ONLN 2>/dev/null || echo 1)
+# Some tests wait for processes most of the time: there is one worker more than processors.
+export PYTEST_XDIST_AUTO_NUM_WORKERS ?= $(shell expr $(JOBS) + 1)
 PYTEST := $(PY) -m pytest -n auto --dist worksteal
 # By hand, since editable installs that compile do so from scratch every time.
 INSTALL := VELOCITY_EXTENSIONS= $(PIP) install --no-build-isolation -e
 SOURCES := setup.py $(filter-out $(wildcard velocity/_core/*.html), \
 	$(wildcard $(foreach at,* */*,$(addprefix velocity/_core/$(at).,c h pyx pxd pxi))))
 BUILT := build/.built
+# Container images often set it. Tests start a thousand interpreters: each would compile the package.
+unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: build demo cluster-demo test handles crash debug asan tsan freethreaded fuzz soak replacing simulate bench lint docs wheel sdist clean
 
@@ -59,10 +63,9 @@ demo: build
 cluster-demo: build $(VENV)/.cluster
 	$(PY) -m examples.cluster $(ARGS)
 
-# Each test in half of the storage modes that it is for, and not the longest; `make debug` takes all.
-# Some tests wait for processes most of the time: there is one worker more than processors.
+# Each test in half of its storage modes and cases, and not the longest; `make debug` takes all.
 test: build $(VENV)/.test
-	$(PYTEST) -n $(shell expr $(JOBS) + 1) --modes=some $(ARGS)
+	$(PYTEST) --modes=some $(ARGS)
 
 # The tests of the API on databases that are served, on shared ones and on clusters: docs/testing.md.
 TESTS ?= tests/api

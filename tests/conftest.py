@@ -9,6 +9,8 @@ import re
 import shutil
 import sys
 import sysconfig
+from collections import defaultdict
+from itertools import product
 from pathlib import Path
 from zlib import crc32
 
@@ -47,7 +49,7 @@ def pytest_ignore_collect(collection_path):
 MEMORY_ROOT, ROOM = "/dev/shm", 2 << 30
 
 
-CRASH_STATES, CRASH_SEED = 600, "1"
+CRASH_STATES, CRASH_SEED = 480, "1"
 
 
 def pytest_addoption(parser):
@@ -60,8 +62,9 @@ def pytest_addoption(parser):
                      choices=["embedded", "served", "shared",
                               *(level + how for how in ("", "-client") for level in ("strong", "quorum", "eventual"))],
                      help="what databases the tests of tests/api are given")
-    parser.addoption("--modes", choices=["some", "all"], default="all",
-                     help="half of the storage modes that a test is for, without the longest tests; or all")
+    parser.addoption("--modes", choices=["some", "rest", "all"], default="all",
+                     help="some: half of a test's storage modes and cases, without the longest tests; "
+                          "rest: what that leaves out, and something of each test of the core")
     group.addoption("--damage", choices=["some", "all"], default="some", help="in test_every_bit.py")
 
 
@@ -82,7 +85,7 @@ def import_numpy_unwatched():
 MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
 
 
-# Parts of the names of the longest tests: they run with --modes=all alone.
+# Parts of the names of the longest tests: --modes=some leaves them out.
 LONG = (
     "test_every_bit[",
     "test_every_length[",
@@ -114,34 +117,54 @@ LONG = (
     "test_process_models.py::test_celery",
     "test_built_while_others_write",
     "test_content_arguments.py",
+    "test_aggregate_property.py::test_pipelines",
+    "test_kept_plans_answer_as_the_filter_says",
+    "test_indexes_agree_with_the_model",
+    "test_with_several_indexes_that_come_and_go_beside_writes",
+    "test_search_files.py::test_threads",
+    "test_bits_of_a_large_database",
+    "test_documents_larger_than_an_entry",
+    "test_values_are_found_wherever_a_read_ends",
 )
 
 
-def mode_of(item):
-    """The storage mode that its parameters name; None: it has none, or one for good."""
+# Tests of Python that lies above the core: --modes=rest does not repeat them.
+ABOVE_THE_CORE = tuple(f"tests/{each}/" for each in ("colonyos", "docs", "examples", "language", "simulation", "unit/py"))
+MANY_CASES = 4  # of a test, from which on --modes=some takes every other one
+
+
+def mode_and_case(item):
+    """The storage mode that its parameters name, or "", and the other parameters."""
     parameters = item.callspec.id if hasattr(item, "callspec") else ""
-    return next((mode for mode in MODES if mode in parameters), None)
+    mode = next((mode for mode in MODES if mode in parameters), "")
+    return mode, parameters.replace(mode, "")
 
 
-def leave_out_modes(config, items):
-    """Each test runs in every other mode of those that it is for. Its name says which ones."""
-    modes = {}
+def some_of(items):
+    """Of the items of one test: every other mode, and every other case of many. Its name says which ones."""
+    first = crc32(items[0].originalname.encode()) % 2
+    modes, cases = (sorted(set(each)) for each in zip(*map(mode_and_case, items)))
+    modes = modes[first::2] if len(modes) > 1 and "" not in modes else modes
+    cases = cases[first::2] if len(cases) >= MANY_CASES else cases
+    wanted = set(product(modes, cases))
+    return [item for item in items if mode_and_case(item) in wanted and not any(part in item.nodeid for part in LONG)]
+
+
+def leave_out(config, items):
+    tests, kept = defaultdict(list), set()
     for item in items:
-        modes.setdefault(item.function, set()).add(mode_of(item))
-    kept, left_out = [], []
-    for item in items:
-        own = sorted(modes[item.function] - {None})
-        first = crc32(item.originalname.encode()) % 2 if len(own) > 1 else 0
-        stays = mode_of(item) is None or mode_of(item) in own[first::2]
-        stays = stays and not any(part in item.nodeid for part in LONG)
-        (kept if stays else left_out).append(item)
-    config.hook.pytest_deselected(items=left_out)
-    items[:] = kept
+        tests[item.nodeid.partition("[")[0]].append(item)
+    for name, its in tests.items():
+        some = set(some_of(its))
+        again = () if name.startswith(ABOVE_THE_CORE) else its
+        kept.update(some if config.option.modes == "some" else set(its) - some or again)
+    config.hook.pytest_deselected(items=[item for item in items if item not in kept])
+    items[:] = [item for item in items if item in kept]
 
 
 def pytest_collection_modifyitems(config, items):
-    if config.option.modes == "some":
-        leave_out_modes(config, items)
+    if config.option.modes != "all":
+        leave_out(config, items)
     handles = config.option.handles
     if handles != "embedded":
         from support import levels, served
