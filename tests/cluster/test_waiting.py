@@ -99,7 +99,8 @@ def test_each_task_goes_on_as_itself(waiting):
 
     loop, waits, tasks = waiting(work, work, work)
     assert not any(task.done() for task in tasks)
-    threading.Thread(target=wake_tasks, args=(loop, waits)).start()
+    loop.set_exception_handler(lambda *_: loop.stop())
+    threading.Thread(target=wake_tasks, args=(loop, [TaskWait(loop), *waits])).start()  # nobody awaits the first
     assert loop.run_until_complete(asyncio.gather(*tasks)) == list(zip(waits, tasks))
 
 

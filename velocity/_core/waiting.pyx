@@ -137,7 +137,7 @@ cdef class TaskWait:
     """For what another thread does. One task of the event loop awaits it, once.
 
     To the task it is a future (asyncio.isfuture). A future of asyncio would have the loop schedule
-    each task by itself, which takes as long as all else in a write.
+    each task by itself, in Python.
     """
 
     cdef readonly object loop
@@ -190,7 +190,7 @@ def wake_tasks(loop, list waits not None):
 def _run_tasks(waits):
     cdef TaskWait wait
     for wait in waits:
-        if wait.ended:
+        if wait.ended or wait.wakeup is None:  # its task was cancelled, or interrupted before
             continue
         wait.ended = True
         try:
