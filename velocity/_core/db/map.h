@@ -14,7 +14,7 @@
 #include "db/block.h"
 
 #define MAP_KEY_SIZE 12u
-#define MAP_LARGE (1u << 21)  /* documents: of more, each that changes is in another leaf */
+#define MAP_LARGE (1u << 18)  /* documents: of more, few are changed twice in one journal */
 #define MAP_UNPACKING 3u      /* reads of a leaf take as long as one of a packed document */
 #define EXPIRIES_KEY_SIZE 28u
 #define EXPIRIES_SLICE 4096u  /* come into the heap together */
