@@ -184,7 +184,7 @@ static vel_status bring(vel_engine *e, vel_btree *t, vel_latch *latch, const btr
         if (latch) latch_open(latch);
     }
     if (!e->options.bounded && !s->wants_all) {
-        s->wants_all = true;
+        atomic_set_relaxed(&s->wants_all, true);
         background_wake_keeper(e);
     }
     buffer_free(&part.keys);

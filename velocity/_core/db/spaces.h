@@ -66,7 +66,7 @@ typedef struct {
     bool stale;               /* the file RUNS does not fit the log, or hardly; read relaxed */
     bool listing;             /* atomic: it is being written */
     bool keeper_told;         /* that the journal is short of room */
-    bool wants_all;           /* the keeper was told that a tree with gaps is in use */
+    bool wants_all;           /* the keeper was told that gaps are in use; read relaxed */
 } vel_spaces;
 
 /* The reader of a key space. */
