@@ -139,7 +139,7 @@ vel_status keep_anew(vel_engine *e, vel_error *error) {
             if (c->indexes->at[n]->tree.space < first_space)
                 write_anew(e, &c->indexes->at[n]->tree);
     }
-    s->waiting = 0;
+    atomic_set_release(&s->waiting, 0);
     spaces_close_readers(s);
     for (vel_runs *runs = s->runs; runs < s->runs + RUN_FAMILIES; runs++) {
         if (e->options.read_only) runs_forget(runs);
