@@ -14,6 +14,9 @@ INSTALL := VELOCITY_EXTENSIONS= $(PIP) install --no-build-isolation -e
 SOURCES := setup.py $(filter-out $(wildcard velocity/_core/*.html), \
 	$(wildcard $(foreach at,* */*,$(addprefix velocity/_core/$(at).,c h pyx pxd pxi))))
 BUILT := build/.built
+comma := ,
+# Runs a command, and shows its output only if it fails.
+quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set it. Tests start a thousand interpreters: each would compile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -22,24 +25,24 @@ unexport PYTHONDONTWRITEBYTECODE
 build: $(BUILT)
 
 $(VENV)/.base: pyproject.toml
-	$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 10) and "Python 3.10 or newer is needed")'
-	$(PYTHON) -m venv $(VENV)
-	$(PIP) install --upgrade pip "setuptools>=77" "cython>=3.1" "cyclonedx-python-lib>=11" wheel
-	$(INSTALL) .
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 10) and "Python 3.10 or newer is required")'
+	@$(call quietly,$(PYTHON) -m venv $(VENV))
+	@$(call quietly,$(PIP) install --upgrade pip "setuptools>=77" "cython>=3.1" "cyclonedx-python-lib>=11" wheel)
+	@$(call quietly,$(INSTALL) .)
 	@touch $@
 
 $(VENV)/.test: $(VENV)/.base
-	$(INSTALL) ".[test]"
+	@$(call quietly,$(INSTALL) ".[test]")
 	@$(PY) -c 'import sys, sysconfig; sys.exit(sysconfig.get_config_var("Py_GIL_DISABLED") == 1)' || exit 0; \
-		$(INSTALL) ".[search,libraries]"
+		$(call quietly,$(INSTALL) ".[search$(comma)libraries]")
 	@touch $@
 
 $(VENV)/.cluster: $(VENV)/.base
-	$(INSTALL) ".[cluster]"
+	@$(call quietly,$(INSTALL) ".[cluster]")
 	@touch $@
 
 $(VENV)/.dev: $(VENV)/.test
-	$(INSTALL) ".[dev]"
+	@$(call quietly,$(INSTALL) ".[dev]")
 	@touch $@
 
 # The stores that `make bench` compares with; whatever is not to be had is left out.
@@ -48,20 +51,21 @@ $(VENV)/.peers: $(VENV)/.dev
 	@touch $@
 
 $(VENV)/.docs: $(VENV)/.base
-	$(INSTALL) ".[docs]"
+	@$(call quietly,$(INSTALL) ".[docs]")
 	@touch $@
 
 # As old as the beginning of the build: what is changed during it is built the next time.
 $(BUILT): $(SOURCES) | $(VENV)/.base
 	@mkdir -p build && touch $@.begun
-	$(PY) setup.py -q build_ext --inplace -j $(JOBS)
+	@echo "Compiling the core; this takes a few minutes."
+	@$(call quietly,$(PY) setup.py -q build_ext --inplace -j $(JOBS))
 	@mv $@.begun $@
 
 demo: build
-	$(PY) -m velocity demo $(ARGS)
+	@$(PY) -m velocity demo $(ARGS)
 
 cluster-demo: build $(VENV)/.cluster
-	$(PY) -m examples.cluster $(ARGS)
+	@$(PY) -m examples.cluster $(ARGS)
 
 # Each test in half of its storage modes and cases, and not the longest; `make debug` takes all.
 test: build $(VENV)/.test

@@ -66,7 +66,7 @@ def test_a_closed_or_forgotten_database_gives_nothing(registry):
 
 def test_without_the_library(monkeypatch):
     monkeypatch.setitem(sys.modules, "prometheus_client", None)
-    with velocity.open() as db, pytest.raises(ConfigError, match=r'pip install "velocitydb\[metrics\]"'):
+    with velocity.open() as db, pytest.raises(ConfigError, match=r'pip install "\.\[metrics\]"'):
         db.metrics()
 
 

@@ -19,7 +19,7 @@ import pytest
 
 import velocity
 from support.owner import Owner
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually
 
 WSGI = """
 import json, os
@@ -100,21 +100,23 @@ def serving(tmp_path, *command):
     """A server in a process group of its own; gives a function that asks it."""
     port = free_port()
     paths = os.pathsep.join([*sys.path, str(tmp_path)])
-    server = subprocess.Popen(
-        [sys.executable, "-m", *(part.replace("PORT", str(port)) for part in command)],
-        cwd=tmp_path,
-        env={**os.environ, "PYTHONPATH": paths},
-        start_new_session=True,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-    )
+    log = tmp_path / "server.log"
+    with open(log, "wb") as output:
+        server = subprocess.Popen(
+            [sys.executable, "-m", *(part.replace("PORT", str(port)) for part in command)],
+            cwd=tmp_path,
+            env={**os.environ, "PYTHONPATH": paths},
+            start_new_session=True,
+            stdout=output,
+            stderr=subprocess.STDOUT,
+        )
 
     def ask():
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30) as answer:
                 return json.load(answer)
         except (OSError, http.client.HTTPException):  # a reloader may end it within an answer
-            assert server.poll() is None, server.stdout.read().decode()
+            assert server.poll() is None, log.read_text()
             return None
 
     try:
@@ -122,7 +124,23 @@ def serving(tmp_path, *command):
         yield ask
     finally:
         os.killpg(server.pid, signal.SIGTERM)
-        server.communicate()
+        server.wait(DEADLINE)
+
+
+def wait_for_reload(tmp_path, ask):
+    """Change the application until another process answers. A reloader misses changes that are
+    made before its first scan, and that scan may come after the first request."""
+    first, n = ask()
+    assert n == 5
+
+    def reloaded():
+        if (ask() or [first])[0] != first:
+            return True
+        with open(tmp_path / "web.py", "a") as file:
+            file.write("# changed\n")
+        return False
+
+    eventually(reloaded, every=2)
 
 
 with_and_without_preload = pytest.mark.parametrize("preload", [[], ["--preload"]], ids=["", "preload"])
@@ -171,10 +189,7 @@ def test_uvicorn_that_reloads(tmp_path):
     fill(tmp_path)
     write_application(tmp_path, ASGI, share=True)
     with serving(tmp_path, "uvicorn", "--reload", "--port", "PORT", "web:application") as ask:
-        first, n = ask()
-        assert n == 5
-        write_application(tmp_path, ASGI + "# changed\n", share=True)
-        eventually(lambda: (ask() or [first])[0] != first)
+        wait_for_reload(tmp_path, ask)
 
 
 def test_flask_that_reloads(tmp_path):
@@ -190,11 +205,7 @@ def index():
     return [os.getpid(), db["users"]["a"]["n"]]
 """)
     with serving(tmp_path, "flask", "--app", "web", "--debug", "run", "--port", "PORT") as ask:
-        first, n = ask()
-        assert n == 5
-        with open(tmp_path / "web.py", "a") as file:
-            file.write("# changed\n")
-        eventually(lambda: (ask() or [first])[0] != first)
+        wait_for_reload(tmp_path, ask)
 
 
 def test_celery(tmp_path):

@@ -288,7 +288,7 @@ def test_without_the_package_the_error_says_what_to_install():
         check=True,
         env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)},
     ).stdout
-    assert "pip install velocitydb[search]" in out
+    assert 'pip install ".[search]"' in out
     assert issubclass(ConfigError, ValueError)
 
 

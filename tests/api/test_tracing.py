@@ -72,5 +72,5 @@ def test_every_name_is_a_method():
 
 def test_without_the_library(monkeypatch):
     monkeypatch.setitem(sys.modules, "opentelemetry.trace", None)
-    with pytest.raises(ConfigError, match=r'pip install "velocitydb\[tracing\]"'):
+    with pytest.raises(ConfigError, match=r'pip install "\.\[tracing\]"'):
         velocity.open(tracing=True)

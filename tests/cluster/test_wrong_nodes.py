@@ -90,5 +90,5 @@ def test_a_majority_that_is_too_large(tmp_path):
 
 def test_without_the_extra(monkeypatch):
     monkeypatch.setitem(sys.modules, "pysyncobj", None)  # which Python takes for one that is not installed
-    with pytest.raises(velocity.ConfigError, match=r"pip install 'velocitydb\[cluster\]'"):
+    with pytest.raises(velocity.ConfigError, match=r'pip install "\.\[cluster\]"'):
         ClusterConfig("n1", "127.0.0.1:9")

@@ -1,21 +1,31 @@
-"""Waiting for what happens in the background: poll the condition itself.
-
-There is no deadline here, nor elsewhere in the tests: how long a busy machine takes is not the engine's. What
-never comes is ended by the one of the whole test (`timeout` in pyproject.toml), which shows all threads.
-"""
+"""Waiting for background work: poll the condition itself, until a generous deadline."""
 
 from __future__ import annotations
 
+import inspect
 import time
 from collections.abc import Callable
 from datetime import datetime, timezone
 
+# Seconds. It catches what hangs, and is far above what a loaded machine or a sanitizer needs.
+DEADLINE = 180
+
 
 def eventually(condition: Callable[[], object], every: float = 0.005):
-    """Poll until condition() is true, and return what it returned."""
+    """Poll until condition() is true, and return its result. Fails after DEADLINE seconds."""
+    end = time.monotonic() + DEADLINE
     while not (result := condition()):
+        if time.monotonic() > end:
+            raise AssertionError(f"still {result!r} after {DEADLINE} s: {_source(condition)}")
         time.sleep(every)
     return result
+
+
+def _source(condition: Callable[[], object]) -> str:
+    try:
+        return inspect.getsource(condition).strip()
+    except (OSError, TypeError):
+        return repr(condition)
 
 
 def after_expiry(expires: datetime, call: Callable[[], object]):

@@ -16,6 +16,7 @@ from velocity._core.engine import ColumnData, ColumnsBase, Engine, put_rows
 from velocity._core.errors import QueryError, SchemaError
 from velocity.py.by_id import ID, answer_by_id, names_id
 from velocity.py.expressions.time_zones import UTC, offset_of
+from velocity.py.extras import missing_extra
 
 NULL, BOOL, INT, FLOAT, STRING, BYTES, TIME = (1 << bit for bit in range(7))
 WIDTH_MAX = 64  # characters of a fixed-width string: a column takes no more than 256 B per row
@@ -160,10 +161,7 @@ def needed(module: str, extra: str) -> Any:
     try:
         return importlib.import_module(module)
     except ImportError as error:
-        raise ImportError(
-            f"this needs {module}, which cannot be imported ({error}): "
-            f"pip install 'velocitydb[{extra}]'"
-        ) from error
+        raise ImportError(f"{error}: {missing_extra('this call', module, extra)}") from error
 
 
 def checked_paths(what: str, paths: Iterable[str]) -> list[str | None]:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import TIME_BOUNDS
 from velocity._core.errors import ConfigError, VelocityError
+from velocity.py.extras import missing_extra
 from velocity.py.results import Level, level_of
 
 if TYPE_CHECKING:
@@ -52,9 +53,7 @@ class Metrics:
         try:
             from prometheus_client import core
         except ImportError:
-            raise ConfigError(
-                'metrics need prometheus-client: pip install "velocitydb[metrics]"'
-            ) from None
+            raise ConfigError(missing_extra("metrics()", "prometheus-client", "metrics")) from None
         self._db: weakref.ref[Any] = weakref.ref(db)
         self._families = core
         with suppress(VelocityError):  # who serves it may be away now, or older

@@ -1,4 +1,4 @@
-"""Full-text search of a collection, through tantivy (pip install velocitydb[search]).
+"""Full-text search of a collection, through tantivy (the extra `search`).
 
 The first search makes an index. Before each search the index reads the change feed and adds what
 was acknowledged since the last one. It holds words; documents come from the collection. Any thread
@@ -23,6 +23,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import plain
+from velocity.py.extras import missing_extra
 from velocity.py.highlight import highlight
 from velocity.py.metadata import read_metadata
 from velocity.py.search_files import IndexFiles, field_texts
@@ -356,9 +357,7 @@ def _tantivy() -> Any:
     try:
         import tantivy
     except ImportError:
-        raise ConfigError(
-            "full-text search needs the package tantivy: pip install velocitydb[search]"
-        ) from None
+        raise ConfigError(missing_extra("full-text search", "tantivy", "search")) from None
     return tantivy
 
 

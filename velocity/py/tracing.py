@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError
 from velocity.py.collection import Collection
+from velocity.py.extras import missing_extra
 
 if TYPE_CHECKING:
     from velocity.py.database import VelocityDB
@@ -32,9 +33,7 @@ def trace(db: VelocityDB) -> None:
     try:
         library = import_module("opentelemetry.trace")
     except ImportError:
-        raise ConfigError(
-            'tracing needs opentelemetry-api: pip install "velocitydb[tracing]"'
-        ) from None
+        raise ConfigError(missing_extra("tracing", "opentelemetry-api", "tracing")) from None
     spans = library.get_tracer("velocity").start_as_current_span
     own = {name: _traced(getattr(Collection, name), name, spans) for name in COLLECTION_CALLS}
     own |= {name: _traced(getattr(Collection, name), of, spans) for name, of in ITEM_CALLS.items()}

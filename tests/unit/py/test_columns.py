@@ -21,7 +21,7 @@ def test_without_the_package_the_error_says_how_to_get_it(monkeypatch, module):
     monkeypatch.setitem(sys.modules, module, None)
     with velocity.open() as db:
         users = db.create_collection("users")
-        with pytest.raises(ImportError, match=rf"{module}.*pip install 'velocitydb\[{extra}\]'"):
+        with pytest.raises(ImportError, match=rf'{module}.*pip install "\.\[{extra}\]"'):
             call(users)
 
 

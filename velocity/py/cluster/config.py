@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from velocity._core.errors import ConfigError
+from velocity.py.extras import missing_extra
 from velocity.py.tls import TLSConfig, tls_setting
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.values import encoded
@@ -38,7 +39,7 @@ class ClusterConfig:
 
     def __post_init__(self) -> None:
         if importlib.util.find_spec("pysyncobj") is None:
-            raise ConfigError("a cluster needs pysyncobj: pip install 'velocitydb[cluster]'")
+            raise ConfigError(missing_extra("a cluster", "pysyncobj", "cluster"))
         if not isinstance(self.peers, Mapping):
             raise ConfigError(f"cluster: peers: names and addresses are wanted, not {self.peers!r}")
         for name in (self.node_id, *self.peers):

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from typing import Any
 
 from velocity._core.errors import ConfigError
+from velocity.py.extras import missing_extra
 
 VERSION = "0.3.17"
 SOURCE = "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"  # SHA-256 of syncobj.py
@@ -28,7 +29,7 @@ def _private_copy() -> Any:
     except ModuleNotFoundError:
         found = None
     if found is None or found.origin is None:
-        raise ConfigError("a cluster needs pysyncobj: pip install 'velocitydb[cluster]'")
+        raise ConfigError(missing_extra("a cluster", "pysyncobj", "cluster"))
     with open(found.origin, "rb") as source:
         if hashlib.sha256(source.read()).hexdigest() != SOURCE:
             raise ConfigError(

@@ -13,6 +13,7 @@ from contextlib import ExitStack
 from typing import IO, cast
 
 from velocity.py.cli.common import InputError
+from velocity.py.extras import missing_extra
 
 CHUNK = 1 << 16  # bytes read at a time
 FENCED_MAX = 1 << 26  # bytes of what is copied from a chat
@@ -22,7 +23,7 @@ _DAMAGE: tuple[type[Exception], ...] = (EOFError, OSError, zlib.error, lzma.LZMA
 
 def needs(option: str, package: str, extra: str = "files") -> InputError:
     """What to say where a library is not installed."""
-    return InputError(f"{option} needs the package {package}: pip install 'velocitydb[{extra}]'")
+    return InputError(missing_extra(option, package, extra))
 
 
 def start_of(file: io.BufferedReader, size: int) -> bytes:
