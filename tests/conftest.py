@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import faulthandler
 import gc
 import os
 import re
@@ -18,6 +19,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import velocity
+from support.waiting import DEADLINE
 
 settings.register_profile(
     "velocity",
@@ -203,6 +205,12 @@ def pytest_configure(config):
         root = MEMORY_ROOT if shutil.disk_usage(MEMORY_ROOT).free >= ROOM else None
     if root is not None:
         os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", root)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_unconfigure():
+    """A thread that a failed test left running must not block the exit: show its stack and exit."""
+    faulthandler.dump_traceback_later(DEADLINE, exit=True, file=sys.__stderr__)
 
 
 @pytest.fixture(params=MODES)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 import struct
 from datetime import datetime, timedelta, timezone
@@ -11,7 +10,7 @@ import pytest
 
 import velocity
 import velocity.aio
-from support.waiting import eventually
+from support.waiting import eventually, run_async
 from velocity import DatabaseClosedError, NotFoundError, QueryError
 
 WHEN = datetime(2026, 3, 5, 13, 45, 30, 250000, tzinfo=timezone.utc)
@@ -368,7 +367,7 @@ def test_asyncio():
             await some.put("a", {"n": 1})
             return await some.aggregate([{"$count": "n"}]), await db.aggregate("some", [])
 
-    assert asyncio.run(run()) == ([{"n": 1}], [{"_id": "a", "n": 1}])
+    assert run_async(run()) == ([{"n": 1}], [{"_id": "a", "n": 1}])
 
 
 def test_a_part_of_the_id_is_projected(users):

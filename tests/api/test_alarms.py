@@ -13,6 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 from velocity import TLSConfig
 from velocity._core import engine
 from velocity.py import alarms
@@ -84,7 +85,7 @@ def test_clocks_of_nodes():
 def make_certificate(directory, days):
     command = ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=n1", "-days", str(days)]
     paths = directory / "n1.pem", directory / "n1.key"
-    subprocess.run([*command, "-out", paths[0], "-keyout", paths[1]], check=True, capture_output=True)
+    subprocess.run([*command, "-out", paths[0], "-keyout", paths[1]], check=True, capture_output=True, timeout=DEADLINE)
     return paths
 
 

@@ -11,6 +11,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.store import contents
+from support.waiting import run_async
 from velocity import (
     BatchOperation,
     CASRequest,
@@ -29,10 +30,6 @@ def settings(store):
     return settings
 
 
-def run(coroutine):
-    return asyncio.run(coroutine)
-
-
 def test_open_by_await_and_by_async_with(settings):
     async def main():
         db = await velocity.aio.open(**settings)
@@ -43,7 +40,7 @@ def test_open_by_await_and_by_async_with(settings):
         async with velocity.aio.open(**settings) as db:
             return await db.list_collections()
 
-    assert run(main()) == ([] if settings["data_dir"] is None else ["users"])
+    assert run_async(main()) == ([] if settings["data_dir"] is None else ["users"])
 
 
 def test_every_document_verb(settings):
@@ -77,7 +74,7 @@ def test_every_document_verb(settings):
             await users.clear()
             assert await users.count() == 0
 
-    run(main())
+    run_async(main())
 
 
 def test_every_database_method(settings):
@@ -110,7 +107,7 @@ def test_every_database_method(settings):
             assert (await db.stats()).documents == 3
             assert (await db.health()).ok
 
-    run(main())
+    run_async(main())
 
 
 def test_transactions(settings):
@@ -135,7 +132,7 @@ def test_transactions(settings):
                     raise ZeroDivisionError
             assert (await users.get("b"))["n"] == 11
 
-    run(main())
+    run_async(main())
 
 
 def test_after_close(settings):
@@ -159,7 +156,7 @@ def test_after_close(settings):
             with pytest.raises(DatabaseClosedError):
                 await call()
 
-    run(main())
+    run_async(main())
 
 
 def test_refusals_of_open(settings, store):
@@ -172,7 +169,7 @@ def test_refusals_of_open(settings, store):
                 with pytest.raises(velocity.ConfigError, match="sync_writes"):
                     await velocity.aio.open(**settings, sync_writes=True)
 
-    run(main())
+    run_async(main())
 
 
 def test_every_method_is_mirrored():
@@ -213,7 +210,7 @@ def test_many_tasks_at_once(settings):
             assert (await users.get("counter"))["n"] == 200
             assert await users.count() == 201
 
-    run(main())
+    run_async(main())
 
 
 def test_the_loop_is_not_blocked_by_what_waits_for_the_disk(durable):
@@ -237,7 +234,7 @@ def test_the_loop_is_not_blocked_by_what_waits_for_the_disk(durable):
             assert loop_thread not in threads
             return await users.count()
 
-    assert run(main()) == 2
+    assert run_async(main()) == 2
     with durable.open() as db:
         assert contents(db["users"]) == {"b": (1, {}), "c": (1, {})}
 
@@ -274,7 +271,7 @@ def test_the_loop_turns_while_the_disk_is_awaited(durable):
                 assert ticks > before
             ticker.cancel()
 
-    run(main())
+    run_async(main())
 
 
 def test_closing_with_calls_under_way(settings):
@@ -298,5 +295,5 @@ def test_closing_with_calls_under_way(settings):
         await db.close()
         return await asyncio.gather(*tasks)
 
-    counts = run(main())
+    counts = run_async(main())
     assert all(count > 0 for count in counts)

@@ -8,6 +8,7 @@ import threading
 import pytest
 
 from support.store import contents
+from support.waiting import join
 from velocity._core.engine import hash_mask_set
 
 COUNT, SIZE = 16_000, 1000
@@ -192,6 +193,6 @@ def test_a_collection_that_fills_the_cache_is_dropped(bounded):
         dropping.start()
         fill_again = {f"u{k:06}": fields(k + n) for k in range(COUNT // 2)}
         users.put_many(fill_again.items())
-        dropping.join()
+        join(dropping)
         assert db.stats().extra["cache_memory"] <= 4 * MEGABYTE
     assert {id: doc.fields for id, doc in users.items()} == fill_again

@@ -8,6 +8,7 @@ from datetime import datetime, timezone
 import pytest
 
 import velocity
+from support.waiting import repeat_until
 from velocity import MemoryLimitError
 
 COUNT = 2000
@@ -62,7 +63,7 @@ def test_an_expired_document_has_no_row():
             users.insert(f"short{turn}", {"n": -1}, ttl=0.01)
             doc = users.get(f"short{turn}")
             # Not asleep: what removes it wakes at that instant, too.
-            while doc is not None and datetime.now(timezone.utc) <= doc.expires:
+            for _ in repeat_until(lambda doc=doc: doc is None or datetime.now(timezone.utc) > doc.expires):
                 pass
             assert users._columns(["n"])[0].count == COUNT
         assert cached(db) > COUNT * 9

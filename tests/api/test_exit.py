@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+from support.programs import Program
+from support.waiting import DEADLINE
 from velocity import connect
 
 START = """
@@ -165,11 +167,11 @@ work(False, goes_on)
 """
     command = [sys.executable, "-c", START + program, str(tmp_path / "d")]
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    with subprocess.Popen(command, text=True, **pipes) as owner:
+    with Program(command, text=True, **pipes) as owner:
         with connect(owner.stdout.readline().strip()) as db, db["users"].watch() as changes:
             assert changes.next(timeout=0) is None
             db["users"].put("late", {})
-            assert changes.next().id == "late"
+            assert changes.next(DEADLINE).id == "late"
         owner.communicate()
     assert owner.returncode == 1
 

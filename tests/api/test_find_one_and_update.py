@@ -7,6 +7,7 @@ import threading
 import pytest
 
 import velocity
+from support.waiting import DEADLINE, join
 from velocity import FieldType, QueryError, Schema, SchemaError, UniqueError
 
 WAITING = {"state": "waiting"}
@@ -208,7 +209,7 @@ def test_threads_claim_each_document_once_after_a_reopen(durable):
     jobs, claimed, start = durable.reopen()["jobs"], [], threading.Barrier(4)
 
     def claim():
-        start.wait()
+        start.wait(DEADLINE)
         while job := jobs.find_one_and_update({"state": "waiting"}, {"state": "running"}, sort="n"):
             claimed.append(job.id)
 
@@ -216,5 +217,5 @@ def test_threads_claim_each_document_once_after_a_reopen(durable):
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     assert sorted(claimed) == sorted(f"j{n}" for n in range(2000))

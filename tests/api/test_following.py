@@ -13,7 +13,7 @@ from support.children import run_in_fork
 from support.files import state
 from support.owner import Owner
 from support.store import DURABLE, contents
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually
 from velocity import ReadOnlyError
 from velocity._core import engine
 
@@ -151,9 +151,9 @@ def test_watch_and_columns(owner, reader):
     users = reader["users"]
     watch = users.watch()
     owner.do('users.put("new", {"n": 5}); users.delete("new")')
-    assert [next(watch).kind, next(watch).kind] == ["insert", "delete"]
+    assert [watch.next(DEADLINE).kind, watch.next(DEADLINE).kind] == ["insert", "delete"]
     owner.do('db.create_collection("other").put("a", {}); users.put("u0000", {"n": -7})')
-    event = next(watch)
+    event = watch.next(DEADLINE)
     assert (event.kind, event.id, event.document["n"]) == ("update", "u0000", -7)
     watch.close()
     reader.refresh()

@@ -10,7 +10,7 @@ from support.held import Held
 from support.index_model import expected, held
 from support.served import opened
 from support.store import contents
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually, join
 from velocity import DatabaseClosedError, NotFoundError, SchemaError, UniqueError
 from velocity._core import engine
 
@@ -88,7 +88,7 @@ def test_of_several_that_build_one_name_the_others_wait(jobs):
 
     def create(field):
         def fields():
-            asked.wait()
+            asked.wait(DEADLINE)
             yield field
 
         try:
@@ -99,13 +99,13 @@ def test_of_several_that_build_one_name_the_others_wait(jobs):
     others = [threading.Thread(target=create, args=(field,)) for field in ("n", "-n")]
     for other in others:
         other.start()
-    asked.wait()
+    asked.wait(DEADLINE)
     with pytest.raises(NotFoundError):
         jobs.drop_index("n_1")  # it is not there yet
     assert jobs.create_index("-n", name="other") == "other"  # built meanwhile, all of it
     assert build.end() == "n_1"
     for other in others:
-        other.join()
+        join(other)
     assert outcomes["n"] == "n_1" and "another definition" in outcomes["-n"]
     assert jobs.create_index("n") == "n_1"
     assert [index.name for index in jobs.indexes] == ["other", "n_1"]
@@ -128,7 +128,7 @@ def test_its_collection_is_dropped(db, jobs):
     dropping.start()
     eventually(lambda: "jobs" not in db.list_collections())
     assert isinstance(build.end(), NotFoundError)
-    dropping.join()
+    join(dropping)
     assert len(db.create_collection("jobs")) == 0
     assert db["jobs"].indexes == []
 
@@ -148,6 +148,6 @@ def test_the_database_is_closed(persistent, db, jobs):
     eventually(closed)
     assert closing.is_alive()  # it waits for the builder
     assert isinstance(build.end(), DatabaseClosedError)
-    closing.join()
+    join(closing)
     jobs = persistent.open()["jobs"]
     assert jobs.indexes == [] and len(jobs) == COUNT

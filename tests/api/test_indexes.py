@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import threading
 from datetime import datetime, timezone
 
@@ -14,7 +13,7 @@ from support.index_model import AFTER, expected, held
 from support.served import opened
 from support.store import contents
 from support.threads import run_threads
-from support.waiting import eventually
+from support.waiting import eventually, run_async
 from velocity import (
     BatchOperation,
     NotFoundError,
@@ -443,7 +442,7 @@ def test_from_asyncio(store):
             await db.drop_index("jobs", "n_1")
             assert await jobs.indexes() == []
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_a_list_at_a_position_counts_as_a_whole(users):

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 import velocity
-from support.waiting import eventually
+from support.waiting import eventually, join
 
 SIZES = (70_000, 300_000, 530_000, 1_000_000, 9_000_000)
 
@@ -81,5 +81,5 @@ def test_readers_beside_a_writer_see_whole_documents(users):
         users.put("a", large(turn % 250, 600_000))
     stop.set()
     for reader in readers:
-        reader.join()
+        join(reader)
     assert not wrong

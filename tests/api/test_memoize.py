@@ -16,7 +16,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.threads import run_threads
-from support.waiting import eventually
+from support.waiting import eventually, run_async, wait_until_set
 from velocity import ConfigError, SchemaError
 
 
@@ -170,7 +170,7 @@ def test_who_waits_for_a_failure_computes_itself(db):
         if next(calls):
             return "done"
         started.set()
-        go.wait()
+        wait_until_set(go)
         raise OSError("the first one fails")
 
     def call(number):
@@ -178,7 +178,7 @@ def test_who_waits_for_a_failure_computes_itself(db):
             with pytest.raises(OSError, match="first"):
                 work()
             return None
-        started.wait()
+        wait_until_set(started)
         go.set()
         return work()
 
@@ -225,7 +225,7 @@ def test_coroutines(tmp_path, opened):
         else:
             db.close()
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_a_cancelled_coroutine_leaves_its_turn(db):
@@ -250,7 +250,7 @@ def test_a_cancelled_coroutine_leaves_its_turn(db):
         assert await asyncio.gather(*waiting[1:]) == ["done", "done"]
         assert len(calls) == 2
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_named_results_outlive_the_program(tmp_path):

@@ -13,6 +13,8 @@ import textwrap
 import pytest
 
 import velocity
+from support.programs import Program
+from support.waiting import DEADLINE
 from velocity import StorageError
 
 FILL = [(str(n), {"n": n}) for n in range(1000)]
@@ -101,7 +103,7 @@ OLD = """
 @pytest.mark.parametrize("end", ["close", "exit"])
 def test_the_old_owner_is_another_process(durable, end):
     arguments = [sys.executable, "-c", textwrap.dedent(OLD), str(durable.path), durable.mode, end]
-    old = subprocess.Popen(
+    old = Program(
         arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
         text=True,
     )
@@ -175,7 +177,7 @@ def test_a_removed_lock_lets_nobody_in(durable):
     (durable.path / "LOCK").unlink()
     code = f"import velocity; velocity.open({str(durable.path)!r})"
     for _ in range(2):  # the first finds no LOCK, the second the one that the first has made
-        done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True)
+        done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=DEADLINE)
         assert "DatabaseLockedError" in done.stderr
         assert f"process {os.getpid()}" in done.stderr
     db.close()

@@ -14,6 +14,7 @@ import pytest
 import velocity
 from support.calls import DATABASE_CALLS, DOCUMENT_CALLS
 from support.children import run_in_fork
+from support.waiting import DEADLINE, join, run_async
 from velocity import ConfigError, DatabaseClosedError, DatabaseLockedError, ReadOnlyError
 
 READS = {"get", "get_many", "[]", "in", "len", "iter", "scan", "count", "count filter"}
@@ -154,7 +155,7 @@ def test_threads_that_open_at_once(tmp_path):
         def work(number):
             try:
                 for n in range(rounds):
-                    start.wait()
+                    start.wait(DEADLINE)
                     with velocity.open(tmp_path / f"d{n % 3}") as db:
                         db.create_collection("users", if_not_exists=True).put(f"{number}.{n}", {})
             except BaseException as error:
@@ -165,7 +166,7 @@ def test_threads_that_open_at_once(tmp_path):
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join()
+            join(thread)
         assert not errors, errors
 
     run(6, 30)
@@ -183,7 +184,7 @@ def test_asyncio(tmp_path):
                 await reader.put("users", "a", {})
         await two.close()
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_a_fork_gets_nothing_of_what_is_open(persistent):

@@ -11,6 +11,7 @@ import pytest
 import velocity
 from support.children import run_in_fork
 from support.store import contents
+from support.waiting import DEADLINE
 from velocity import StorageError
 
 COUNT = 6000
@@ -52,7 +53,7 @@ print("served", end="")
 def test_few_files_are_enough_for_many_segments(tmp_path, mode, files):
     command = f'ulimit -n {files}; exec "$0" -c "$@"'
     arguments = [sys.executable, SERVE, str(tmp_path / "data"), mode, str(COUNT)]
-    done = subprocess.run(["bash", "-c", command, *arguments], capture_output=True, text=True)
+    done = subprocess.run(["bash", "-c", command, *arguments], capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0, done.stderr
     assert done.stdout == "served"
     assert velocity.verify(tmp_path / "data").ok

@@ -12,6 +12,7 @@ import pytest
 from support.faults import fault
 from support.store import Store, contents
 from support.threads import run_threads
+from support.waiting import join
 from velocity import BatchOperation, MemoryLimitError, StorageError
 from velocity._core import engine
 
@@ -225,7 +226,7 @@ def test_what_is_deleted_while_the_builder_reads_the_disk_stays_deleted(bounded)
             reads += 1
             thread = threading.Thread(target=users.delete_many, args=[ids])
             thread.start()
-            thread.join()
+            join(thread)
 
     engine.file_watch(watch)
     try:

@@ -13,6 +13,7 @@ import pytest
 
 import velocity
 from support.children import run_in_fork, spawn
+from support.waiting import DEADLINE, join
 from velocity import ConfigError, CorruptionError, DatabaseLockedError, StorageError
 from velocity._core import engine
 
@@ -21,7 +22,7 @@ def test_second_opener_in_another_process_names_the_holder(durable):
     durable.open()
     code = f"import velocity\ntry: velocity.open({str(durable.path)!r})\nexcept velocity.DatabaseLockedError as e: print(e.pid, e)"
     done = subprocess.run(
-        [sys.executable, "-c", code], capture_output=True, text=True, check=True
+        [sys.executable, "-c", code], capture_output=True, text=True, check=True, timeout=DEADLINE
     )
     assert done.stdout.split()[0] == str(os.getpid())
     assert done.stdout.count(str(os.getpid())) >= 2
@@ -226,7 +227,7 @@ def test_import_says_nothing_and_warns_of_nothing():
     done = subprocess.run(
         [sys.executable, "-W", "error", "-c", "import velocity, velocity.aio"],
         capture_output=True,
-        check=False,
+        check=False, timeout=DEADLINE,
     )
     assert (done.returncode, done.stdout, done.stderr) == (0, b"", b"")
 
@@ -257,7 +258,7 @@ def test_verify_of_a_database_that_is_written_to(durable):
             assert report.ok and report.records >= 100, report
     finally:
         stop.set()
-        writer.join()
+        join(writer)
 
 
 def test_verify_of_a_damaged_database_that_is_open(durable):
@@ -321,7 +322,7 @@ def test_who_closes_second_waits_for_the_first(durable):
             db.close()
         finally:
             engine.file_watch(None)
-        others[0].join()
+        join(others[0])
     assert not outcomes
 
 
@@ -335,5 +336,5 @@ def test_a_subinterpreter_is_refused():
         inside = "try:\\n import velocity\\nexcept ImportError as error:\\n print(error, flush=True)"
         interpreters.run_string(interpreters.create(), inside)
     """
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=DEADLINE)
     assert "interpreter" in done.stdout, done  # newer versions of Python refuse by themselves

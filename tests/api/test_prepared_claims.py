@@ -7,6 +7,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
+from support.waiting import join
 from velocity import FieldType, QueryError, Schema, SchemaError
 from velocity._core.engine import PreparedClaim
 
@@ -75,7 +76,7 @@ def test_many_workers_never_get_the_same(jobs):
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     assert sorted(taken) == sorted((each.id, each["worker"]) for each in jobs.scan())
     assert len(taken) == 60
 

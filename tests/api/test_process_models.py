@@ -19,7 +19,8 @@ import pytest
 
 import velocity
 from support.owner import Owner
-from support.waiting import DEADLINE, eventually
+from support.programs import Program
+from support.waiting import DEADLINE, eventually, repeat_until
 
 WSGI = """
 import json, os
@@ -102,7 +103,7 @@ def serving(tmp_path, *command):
     paths = os.pathsep.join([*sys.path, str(tmp_path)])
     log = tmp_path / "server.log"
     with open(log, "wb") as output:
-        server = subprocess.Popen(
+        server = Program(
             [sys.executable, "-m", *(part.replace("PORT", str(port)) for part in command)],
             cwd=tmp_path,
             env={**os.environ, "PYTHONPATH": paths},
@@ -154,7 +155,7 @@ def test_gunicorn_whose_workers_share(tmp_path, preload):
     with serving(tmp_path, "gunicorn", "-w", "2", *preload, "-b", "127.0.0.1:PORT", "web:application") as ask:
         _, begun = ask()
         workers = {ask()[0] for _ in range(50)}
-        while len(workers) < 2:
+        for _ in repeat_until(lambda: len(workers) >= 2):
             workers.add(ask()[0])
             begun += 1
         assert ask()[1] == begun + 51
@@ -168,7 +169,7 @@ def test_gunicorn_whose_workers_read(owner, tmp_path, preload):
         for n in range(3):
             owner.do(f'users.put("a", {{"n": {n}}})')
             workers = set()
-            while len(workers) < 2:
+            for _ in repeat_until(lambda workers=workers: len(workers) >= 2):
                 workers.add(ask()[0])
             eventually(lambda n=n: ask()[1] == n)
 
@@ -234,13 +235,13 @@ def count():
     (tmp_path / "queue").mkdir()
     (tmp_path / "results").mkdir()
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join([*sys.path, str(tmp_path)])}
-    worker = subprocess.Popen(
+    worker = Program(
         [sys.executable, "-m", "celery", "-A", "jobs", "worker", "-c", "2", "--without-gossip", "--without-mingle"],
         cwd=tmp_path, env=environment, start_new_session=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
     )  # fmt: skip
     try:
         program = "import jobs; assert {each.get(60) for each in [jobs.count.delay(), jobs.count.delay()]} >= {7}"
-        subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=environment, check=True)
+        subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=environment, check=True, timeout=DEADLINE)
     finally:
         worker.terminate()  # it alone, for it ends its pool
         worker.communicate()
@@ -262,8 +263,8 @@ def test_multiprocessing(method, tmp_path):
     with velocity.open(tmp_path / "data", share=True) as db:
         db.create_collection("users").put_many((str(n), {}) for n in range(100))
         with multiprocessing.get_context(method).Pool(2) as pool:
-            assert pool.map(count_users, [tmp_path / "data"] * 4) == [100] * 4
-            pool.starmap(add_user, [(tmp_path / "data", id) for id in "abcd"])
+            assert pool.map_async(count_users, [tmp_path / "data"] * 4).get(DEADLINE) == [100] * 4
+            pool.starmap_async(add_user, [(tmp_path / "data", id) for id in "abcd"]).get(DEADLINE)
         db["users"].put("new", {})
         assert len(db["users"]) == 105
 
@@ -312,10 +313,10 @@ with velocity.open("data", {setting}) as db:
     line = f"PYTHONPATH={shlex.quote(os.pathsep.join(sys.path))} {shlex.quote(sys.executable)} job.py"
     environment = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)}
     jobs = [
-        subprocess.Popen(line, shell=True, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, start_new_session=True)
+        Program(line, shell=True, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, start_new_session=True)
         for _ in range(3)
     ]
-    assert [job.wait() for job in jobs] == [0, 0, 0]
+    assert [job.wait(DEADLINE) for job in jobs] == [0, 0, 0]
     with velocity.open(tmp_path / "data", read_only=True) as db:
         assert db["users"]["a"]["n"] == 8
 
@@ -334,14 +335,14 @@ def test_containers_that_share_a_volume(tmp_path):
     fill(tmp_path)
     inside = ["unshare", "--user", "--map-root-user", "--pid", "--mount", "--net", "--ipc", "--kill-child"]
     inside += ["sh", "-c", 'mount --bind "$0" /mnt && exec "$@"', str(tmp_path / "data")]
-    if not shutil.which("unshare") or subprocess.run([*inside, "true"], capture_output=True).returncode:
+    if not shutil.which("unshare") or subprocess.run([*inside, "true"], capture_output=True, timeout=DEADLINE).returncode:
         pytest.skip("this machine lets nobody make a container")
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     with ExitStack() as ending:
         containers = []
         for _ in range(2):
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-            containers.append(subprocess.Popen([*inside, sys.executable, "-c", CONTAINED], env=environment, **pipes))
+            containers.append(Program([*inside, sys.executable, "-c", CONTAINED], env=environment, **pipes))
             assert ending.enter_context(containers[-1]).stdout.readline() == b"written\n"
         with velocity.open(tmp_path / "data", read_only=True) as reader:
             assert reader["users"]["a"]["n"] == 7

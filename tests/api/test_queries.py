@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections import Counter
 from datetime import datetime, timezone
@@ -11,6 +10,7 @@ import pytest
 
 import velocity
 import velocity.aio
+from support.waiting import run_async
 from velocity import NotFoundError, Query, QueryError, QueryResult
 from velocity.py.collection import Collection
 from velocity.py.plan import Planner
@@ -363,7 +363,7 @@ def test_the_same_on_the_database_and_in_asyncio(db, jobs):
             assert await c.update_where({"n": 2}, {"n": 3}) == 1
             assert await c.delete_where({"n": 3}) == 1
 
-    asyncio.run(run())
+    run_async(run())
 
 
 # --- ids

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import dataclass
 
 import pytest
 
 import velocity
 import velocity.aio
+from support.waiting import run_async
 
 ANN = {"name": "Ann", "age": 30, "tags": ["a", "b"]}
 
@@ -73,4 +73,4 @@ def test_with_coroutines():
             await people.put("ann", ANN)
             return [await people.find_one_and_update({"name": "Ann"}, {"age": age}, fields=["age"]) for age in range(3)]
 
-    assert [each.to_dict() for each in asyncio.run(claims())] == [{"age": age} for age in range(3)]
+    assert [each.to_dict() for each in run_async(claims())] == [{"age": age} for age in range(3)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import threading
 
 import pytest
@@ -10,7 +9,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.threads import run_threads
-from support.waiting import eventually
+from support.waiting import eventually, run_async
 from velocity import DatabaseClosedError, NotFoundError
 
 COUNT = 600
@@ -160,4 +159,4 @@ def test_asyncio(kind, store):
                     await jobs.update(f"j{int(id[1:5]) + 3:04}", {"n": -1})
             assert seen == await jobs.keys()
 
-    asyncio.run(main())
+    run_async(main())

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import resource
 import signal
@@ -15,7 +14,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.searching import declare, found
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually, run_async
 from velocity import ConfigError, NotFoundError, QueryError
 
 ARTICLES = {
@@ -270,7 +269,7 @@ def test_asyncio(store):
             (hit,) = await articles.search("lazy")
             return hit.id
 
-    assert asyncio.run(main()) == "fox"
+    assert run_async(main()) == "fox"
 
 
 def test_without_the_package_the_error_says_what_to_install():
@@ -286,7 +285,7 @@ def test_without_the_package_the_error_says_what_to_install():
         capture_output=True,
         text=True,
         check=True,
-        env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)},
+        env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}, timeout=DEADLINE,
     ).stdout
     assert 'pip install ".[search]"' in out
     assert issubclass(ConfigError, ValueError)

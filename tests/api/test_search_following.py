@@ -11,6 +11,7 @@ import pytest
 import velocity
 from support.owner import Owner
 from support.searching import found
+from support.waiting import waitpid
 from velocity.py import search_followed
 from velocity.py.search import SearchIndex
 
@@ -98,5 +99,5 @@ def test_what_a_killed_process_has_left_goes(owner, left, tmp_path):
         if not pid:
             reader.close()
             os._exit(0)
-        os.waitpid(pid, 0)
+        waitpid(pid)
         assert Path(own).exists()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import enum
 from dataclasses import dataclass, field
 from datetime import date, datetime, timezone
@@ -14,6 +13,7 @@ import pytest
 
 import velocity
 import velocity.aio
+from support.waiting import run_async
 
 AT = datetime(2024, 2, 29, 12, tzinfo=timezone.utc)
 
@@ -181,7 +181,7 @@ async def typed_by_coroutines():
 
 
 def test_coroutines():
-    asyncio.run(typed_by_coroutines())
+    run_async(typed_by_coroutines())
 
 
 def test_a_class_given_as_a_schema_names_the_call_that_makes_one():

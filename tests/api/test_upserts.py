@@ -8,6 +8,7 @@ import threading
 import pytest
 
 from support.threads import run_threads
+from support.waiting import join
 from velocity import DuplicateKeyError, QueryError, UniqueError
 
 
@@ -79,7 +80,7 @@ def test_writers_that_never_rest_do_not_keep_it_from_its_end(users):
         assert users.find_one_and_update({"name": "new"}, {"n": 1}, upsert=True)["n"] == 1
     finally:
         stop.set()
-        writer.join()
+        join(writer)
 
 
 def test_equalities_that_look_like_conditions(users):

@@ -15,8 +15,9 @@ import pytest
 import velocity
 import velocity.aio
 from support.children import run_in_fork
+from support.programs import Program
 from support.store import contents
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually, join, run_async
 from support.watching import drain, places, plain, replay, take
 from velocity import BatchOperation, ChangeEvent, DatabaseClosedError, NotFoundError, QueryError
 
@@ -134,10 +135,10 @@ def test_next_waits_and_gives_up(users):
     assert watch.next(0) is None
     assert watch.next(0.02) is None
     heard = []
-    thread = threading.Thread(target=lambda: heard.append(watch.next()))
+    thread = threading.Thread(target=lambda: heard.append(watch.next()))  # no deadline: joined with one
     thread.start()
     users.put("a", {})
-    thread.join()
+    join(thread)
     assert [event.id for event in heard] == ["a"]
 
 
@@ -147,11 +148,11 @@ def test_close_ends_the_wait_of_another_thread(users):
     thread = threading.Thread(target=lambda: ended.append(list(watch)))
     thread.start()
     watch.close()
-    thread.join()
+    join(thread)
     watch.close()
     assert ended == [[]] and watch.closed
     users.put("a", {})
-    assert watch.next() is None and list(watch) == []
+    assert watch.next(DEADLINE) is None and list(watch) == []
 
 
 @pytest.mark.parametrize("waiting", [False, True])
@@ -162,7 +163,7 @@ def test_closing_the_database_is_said(waiting, store):
 
     def wait():
         try:
-            watch.next()
+            watch.next()  # no deadline: joined with one
         except DatabaseClosedError as error:
             errors.append(error)
 
@@ -172,7 +173,7 @@ def test_closing_the_database_is_said(waiting, store):
     db.close()
     if not waiting:
         thread.start()
-    thread.join()
+    join(thread)
     assert len(errors) == 1
     watch.close()
 
@@ -183,14 +184,14 @@ def test_dropping_the_collection_is_said(db, users):
 
     def wait():
         try:
-            watch.next()
+            watch.next()  # no deadline: joined with one
         except NotFoundError as error:
             errors.append(error)
 
     thread = threading.Thread(target=wait)
     thread.start()
     db.drop_collection("users")
-    thread.join()
+    join(thread)
     assert len(errors) == 1
     again = db.create_collection("users")
     assert drain(again.watch()) == []
@@ -239,7 +240,7 @@ def test_an_interrupt_ends_the_wait():
         "try: print('waits', flush=True); watch.next()\n"
         "except KeyboardInterrupt: print('interrupted')"
     )
-    child = subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True)
+    child = Program([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True)
     assert child.stdout.readline() == "waits\n"
     child.send_signal(signal.SIGINT)
     out, _ = child.communicate()
@@ -255,7 +256,7 @@ def test_a_process_ends_while_a_thread_waits(store):
     arguments = [sys.executable, "-c", code, json.dumps(store.settings())]
     # What the interpreter keeps of a daemon thread is its own to leak.
     env = {**os.environ, "ASAN_OPTIONS": "detect_leaks=0"}
-    subprocess.run(arguments, check=True, env=env)
+    subprocess.run(arguments, check=True, env=env, timeout=DEADLINE)
 
 
 # --- filters ----------------------------------------------------------------------------------
@@ -337,10 +338,6 @@ def test_what_a_filter_cannot_decide_is_said_and_nothing_is_skipped(also, persis
 # --- asyncio ----------------------------------------------------------------------------------
 
 
-def run(coroutine):
-    return asyncio.run(coroutine)
-
-
 @pytest.fixture
 def settings(store):
     return {"data_dir": None} | store.settings()
@@ -368,7 +365,7 @@ def test_async_for(settings):
             assert [event async for event in watch] == []
             return events
 
-    events = run(main())
+    events = run_async(main())
     assert [event.document["n"] for event in events] == list(range(500))
     places(events)
 
@@ -392,7 +389,7 @@ def test_a_cancelled_wait_loses_nothing(settings):
                     heard.append(event)
             return [event.document["n"] for event in heard]
 
-    assert run(main()) == list(range(50))
+    assert run_async(main()) == list(range(50))
 
 
 def test_close_ends_the_wait_of_another_task(settings):
@@ -412,4 +409,4 @@ def test_close_ends_the_wait_of_another_task(settings):
         with pytest.raises(DatabaseClosedError):
             await waiting
 
-    run(main())
+    run_async(main())

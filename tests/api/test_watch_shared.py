@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 
-from support.waiting import eventually
+from support.waiting import eventually, join, run_async
 from velocity.aio import AsyncWatch
 
 
@@ -18,7 +18,7 @@ def test_a_timeout_holds_while_another_thread_waits(users):
     eventually(lambda: heard)
     assert watch.next(timeout=0.001) is None
     watch.close()
-    thread.join()
+    join(thread)
     assert heard == ["a"]
 
 
@@ -47,7 +47,7 @@ def test_a_task_gets_what_another_has_read(users):
             run.let_go.set()
             assert (await late).id == "b"
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_close_ends_a_task_that_is_about_to_wait(users):
@@ -60,4 +60,4 @@ def test_close_ends_a_task_that_is_about_to_wait(users):
         run.let_go.set()
         assert await late is None
 
-    asyncio.run(main())
+    run_async(main())

@@ -13,7 +13,11 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.clusters import ROOT, free_ports  # noqa: E402
-from support.waiting import eventually  # noqa: E402
+from support.programs import Program  # noqa: E402
+from support.waiting import (
+    DEADLINE,  # noqa: E402
+    eventually,  # noqa: E402
+)
 from velocity import ClusterConfig, Config, TLSConfig, VelocityDB  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
 
@@ -38,7 +42,7 @@ def options_of(made, name):
 def test_nodes_and_commands(tmp_path, certificates, capsys):
     one, two = (f"127.0.0.1:{port}" for port in free_ports(2))
     arguments = ["serve", "--node-id", "n1", "-d", str(tmp_path / "n1"), "--listen", one, "--metadata", "rack=1"]
-    process = subprocess.Popen(
+    process = Program(
         [sys.executable, "-m", "velocity", *arguments, *options_of(certificates, "n1")],
         cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
     )
@@ -71,7 +75,7 @@ def test_nodes_and_commands(tmp_path, certificates, capsys):
             assert main(["cluster", "remove", "n9", *asked]) == 1
         finally:
             process.send_signal(signal.SIGTERM)
-        assert process.wait() == 0
+        assert process.wait(DEADLINE) == 0
 
 
 def test_certificates_are_never_replaced(certificates, capsys):

@@ -13,6 +13,8 @@ pytest.importorskip("pysyncobj")
 
 from support.clusters import ROOT, Cluster, until  # noqa: E402
 from support.colony_node import COLONY, TYPE, claims  # noqa: E402
+from support.programs import Program  # noqa: E402
+from support.waiting import join  # noqa: E402
 from velocity.py.colonyos import (  # noqa: E402
     Colony,
     ColonyOSAdapter,
@@ -32,7 +34,7 @@ def new_process():
 def test_no_process_is_given_out_twice(tmp_path):
     cluster = Cluster(tmp_path)
     about = json.dumps([str(tmp_path), cluster.addresses, "n3"])
-    child = subprocess.Popen(
+    child = Program(
         [sys.executable, "-m", "support.colony_node", about],
         cwd=ROOT / "tests", stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
     )  # fmt: skip
@@ -64,7 +66,7 @@ def test_no_process_is_given_out_twice(tmp_path):
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join()
+            join(thread)
         here = given["n1"] + given["n2"]
         assert len({*taken, *here}) == len(taken) + len(here)
         # One that the dead node took may not have been said.

@@ -13,6 +13,10 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
 from support.nodes import Nodes  # noqa: E402
+from support.waiting import (
+    DEADLINE,  # noqa: E402
+    join,  # noqa: E402
+)
 from velocity import BatchOperation, ConsistencyError  # noqa: E402
 from velocity.py.cluster import entries, node  # noqa: E402
 from velocity.py.cluster.members import Members  # noqa: E402
@@ -214,7 +218,7 @@ def test_an_index_that_cannot_take_a_document_stops_no_node(cluster):
         two["logs"].create_index("s")
     logs.create_index("s")
     logs.create_index("n")
-    two._sender.join()
+    join(two._sender)
     two._sender = Sender(two._node)
     logs.put("a", {"n": 1})
     converged(cluster, {"long": {"s": "x" * 2000}, "a": {"n": 1}})
@@ -271,7 +275,7 @@ def test_sync_writes_holds(tmp_path):
         with disk_stands_still("n1/eventual") as waits:
             put = threads.submit(logs.put, "b", {})
             assert waits.wait(30) and not put.done()
-        assert put.result() == 1
+        assert put.result(DEADLINE) == 1
         converged(cluster, {"a": {}, "b": {}})
 
 

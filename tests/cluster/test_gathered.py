@@ -12,6 +12,11 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
+from support.waiting import (
+    DEADLINE,  # noqa: E402
+    join,  # noqa: E402
+    waitpid,  # noqa: E402
+)
 from velocity.py.server import threads as server_threads  # noqa: E402
 from velocity.py.wire.frames import CALL, ERROR  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
@@ -30,7 +35,7 @@ def together(work):
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
 
 
 def test_each_thread_gets_its_own_answers(cluster):
@@ -93,7 +98,7 @@ def test_a_fork_has_a_connection_of_its_own(cluster):
             together(lambda n: jobs.put(f"child{n}", {}))
             os._exit(0)
         together(lambda n: jobs.put(f"parent{n}", {}))
-        assert os.waitpid(child, 0)[1] == 0
+        assert waitpid(child)[1] == 0
         assert len(jobs) == 3 * THREADS
 
 
@@ -108,9 +113,9 @@ def test_a_node_that_stops_still_hears_the_others(tmp_path, monkeypatch):
                 written = threads.submit(jobs.put, "a", {})
                 until(one._node.writes.calls)
                 stopped = threads.submit(cluster.stop, "n1")
-                one._server._thread.join()
-            assert written.result() == 1
-            stopped.result()
+                join(one._server._thread)
+            assert written.result(DEADLINE) == 1
+            stopped.result(DEADLINE)
 
 
 def test_a_server_that_stops_answers_what_it_has_begun(cluster):
@@ -122,17 +127,17 @@ def test_a_server_that_stops_answers_what_it_has_begun(cluster):
 
         def work(n):
             jobs.put(f"{n}", {})
-            begun.wait()
+            begun.wait(DEADLINE)
             for _ in range(10 * WRITES):
                 made[n] = jobs.put(f"{n}", {})
 
         threads = [threading.Thread(target=work, args=(n,)) for n in range(THREADS)]
         for thread in threads:
             thread.start()
-        begun.wait()
+        begun.wait(DEADLINE)
         cluster.stop("n1")
         cluster.start("n1")
         for thread in threads:
-            thread.join()
+            join(thread)
         assert made == [10 * WRITES + 1] * THREADS
         assert [jobs[f"{n}"].version for n in range(THREADS)] == made

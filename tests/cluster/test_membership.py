@@ -11,7 +11,11 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.clusters import Cluster, free_ports  # noqa: E402
-from support.waiting import eventually  # noqa: E402
+from support.waiting import (
+    eventually,  # noqa: E402
+    join,  # noqa: E402
+    run_async,  # noqa: E402
+)
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 
 
@@ -54,7 +58,7 @@ def test_nodes_come_and_go_under_load(tmp_path):
             cluster.nodes[leader].cluster.leave()
             assert leader not in roles(two)
         stop.set()
-        thread.join()
+        join(thread)
         assert two["counts"]["c"]["n"] == len(steps)
         left = leaves if leader == "n2" else leader
         cluster.stop(left)
@@ -118,7 +122,7 @@ def test_with_asyncio(tmp_path):
             assert await db.cluster.leader() == "n1"
 
     with Cluster(tmp_path, 1) as cluster:
-        asyncio.run(main(cluster.addresses["n1"]))
+        run_async(main(cluster.addresses["n1"]))
 
 
 def test_a_plain_database_has_no_cluster(tmp_path):

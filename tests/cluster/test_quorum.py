@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,6 +11,10 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
+from support.waiting import (
+    DEADLINE,  # noqa: E402
+    run_async,  # noqa: E402
+)
 from velocity import BatchOperation  # noqa: E402
 from velocity.py.aio import AsyncVelocityDB  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
@@ -76,7 +79,7 @@ def ways_to_write(db, client):
         lambda id: client["stock"].put(id, {}),
         lambda id: db["stock"].update_where({"_id": id}, {"$set": {"n": 1}}, upsert=True),
         lambda id: client.batch([BatchOperation("put", name, id=id, fields={}) for name in ("jobs", "stock")]),
-        lambda id: asyncio.run(AsyncVelocityDB(db, Runner())["stock"].put(id, {})),
+        lambda id: run_async(AsyncVelocityDB(db, Runner())["stock"].put(id, {})),
         in_transaction,
     ]
 
@@ -97,7 +100,7 @@ def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
                 jobs.put("a", {})
                 assert not any(write.done() for write in writes)
             for write in writes:
-                write.result()
+                write.result(DEADLINE)
         assert stock.update("w0", {"n": 1}) == 2
         cluster.stop(slow)
         jobs.put("b", {})

@@ -14,6 +14,12 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.clusters import free_ports, until  # noqa: E402
+from support.waiting import (
+    DEADLINE,  # noqa: E402
+    accept,  # noqa: E402
+    receive,  # noqa: E402
+    wait_until_closed,
+)
 from velocity import ClusterConfig, TLSConfig  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
 
@@ -23,8 +29,8 @@ HOST = "127.0.0.1"
 def relay(listener, port):
     """Pass one connection on; all that its client has sent."""
     sent = b""
-    with listener.accept()[0] as client, socket.create_connection((HOST, port)) as server:
-        while data := (source := select.select([client, server], [], [])[0][0]).recv(1 << 16):
+    with accept(listener) as client, socket.create_connection((HOST, port), timeout=DEADLINE) as server:
+        while data := receive(source := select.select([client, server], [], [], DEADLINE)[0][0]):
             sent += data if source is client else b""
             (server if source is client else client).sendall(data)
     return sent
@@ -32,11 +38,10 @@ def relay(listener, port):
 
 def say(port, data, context=None):
     """Until the node ends the connection."""
-    with contextlib.suppress(OSError), socket.create_connection((HOST, port)) as plain:
+    with contextlib.suppress(OSError), socket.create_connection((HOST, port), timeout=DEADLINE) as plain:
         with context.wrap_socket(plain, server_hostname=HOST) if context else plain as connected:
             connected.sendall(data)
-            while connected.recv(1 << 16):
-                pass
+            wait_until_closed(connected)
 
 
 def test_strangers_are_refused(tmp_path, caplog):
@@ -55,7 +60,7 @@ def test_strangers_are_refused(tmp_path, caplog):
             with velocity.connect(f"{HOST}:{listener.getsockname()[1]}", tls=tls("n2"), timeout=60) as client:
                 client["jobs"].put("a", {})
         strangers = {
-            "replayed frames": (recorded.result(), None),
+            "replayed frames": (recorded.result(DEADLINE), None),
             "no certificate": (b"x", ssl.create_default_context(cafile=tmp_path / "ours/ca.pem")),
             "another authority": (b"x", tls("n2", "theirs").for_client()),
             "garbage": (b"\xff" * 100, tls("n2").for_client()),

@@ -11,6 +11,11 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.clusters import Cluster, free_ports, until  # noqa: E402
 from support.replacing import check, counted  # noqa: E402
+from support.waiting import (
+    DEADLINE,  # noqa: E402
+    join,  # noqa: E402
+    wait_until_closed,
+)
 from velocity import ClusterConfig  # noqa: E402
 from velocity.py.cluster import node  # noqa: E402
 from velocity.py.server import threads  # noqa: E402
@@ -111,7 +116,7 @@ def test_claims_are_given_out_once(cluster):
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     assert sorted(taken) == sorted(f"j{n}" for n in range(60))
 
 
@@ -146,7 +151,7 @@ def test_all_nodes_create_a_collection_at_once(cluster):
     for thread in started:
         thread.start()
     for thread in started:
-        thread.join()
+        join(thread)
     assert len(made) == 36
 
 
@@ -214,7 +219,7 @@ def test_calls_that_wait_do_not_keep_a_node(tmp_path, monkeypatch):
             thread.start()
             until(one._node.writes.calls)
             cluster.stop("n1")
-            thread.join()
+            join(thread)
             assert errors == ["unknown"]
 
 
@@ -238,11 +243,10 @@ def test_garbage_is_refused_and_the_node_goes_on(cluster):
 
     host, port = cluster.addresses["n1"].split(":")
     for data in (b"GET / HTTP/1.1\r\n\r\n", b"\xff" * 100, b"\x0c\0\0\0" + bytes(12)):
-        with socket.create_connection((host, int(port))) as connected:
+        with socket.create_connection((host, int(port)), timeout=DEADLINE) as connected:
             connected.sendall(data)
             connected.shutdown(socket.SHUT_WR)
-            while connected.recv(1000):
-                pass
+            wait_until_closed(connected)
     assert cluster.nodes["n1"].create_collection("c", consistency="strong").put("a", {}) == 1
 
 

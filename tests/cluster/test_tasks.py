@@ -11,6 +11,7 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
+from support.waiting import run_async  # noqa: E402
 from velocity import aio  # noqa: E402
 from velocity.py.aio import AsyncVelocityDB  # noqa: E402
 from velocity.py.mirror import Runner  # noqa: E402
@@ -59,7 +60,7 @@ def test_many_are_in_flight_and_each_gets_its_own_answer(tmp_path, client):
             await asyncio.gather(first, *tasks)
             assert await jobs.keys() == ["a", "j0"]
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_without_a_majority_they_end_in_time(tmp_path):
@@ -80,7 +81,7 @@ def test_without_a_majority_they_end_in_time(tmp_path):
             await jobs.put("a", {})
 
     for client in (False, True):
-        asyncio.run(main(client))
+        run_async(main(client))
 
 
 def test_the_writes_of_one_turn_share_an_entry(tmp_path):
@@ -98,6 +99,6 @@ def test_the_writes_of_one_turn_share_an_entry(tmp_path):
     with Cluster(tmp_path, 1) as cluster:
         db = cluster.nodes["n1"]
         jobs = db.create_collection("jobs", consistency="strong")
-        asyncio.run(write(db))
+        run_async(write(db))
         stamps = sorted(each._stamp for each in jobs.scan())
         assert stamps == list(range(stamps[0], stamps[0] + 20))

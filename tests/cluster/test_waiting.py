@@ -7,6 +7,7 @@ import threading
 
 import pytest
 
+from support.waiting import DEADLINE, join
 from velocity._core.waiting import Line, TaskWait, Wait, wake_tasks
 
 
@@ -66,7 +67,7 @@ def test_a_signal_ends_a_wait_only_if_its_handler_raises():
             line.wait(wait, 60)
     finally:
         done.set()
-        sender.join()
+        join(sender)
         signal.signal(signal.SIGUSR1, before)
 
 
@@ -95,7 +96,7 @@ def test_each_task_goes_on_as_itself(waiting):
     async def work(wait):
         own.set(wait)
         await wait
-        return own.get(), asyncio.current_task()
+        return own.get(None), asyncio.current_task()
 
     loop, waits, tasks = waiting(work, work, work)
     assert not any(task.done() for task in tasks)
@@ -130,5 +131,5 @@ def test_a_task_that_ends_the_loop_leaves_the_others_for_its_next_run(waiting):
     wake_tasks(loop, waits)
     with pytest.raises(SystemExit):
         loop.run_forever()
-    assert leaving.exception() and not other.done()
+    assert leaving.exception(DEADLINE) and not other.done()
     loop.run_until_complete(other)

@@ -13,6 +13,7 @@ import time
 
 from support.processes import add, claim
 from support.threads import run_threads
+from support.waiting import repeat_until
 from velocity.py.colonyos import RUNNING
 
 PROCESSES, THREADS = 100_000, 64
@@ -83,7 +84,7 @@ def test_claims_beside_writers(adapter):
                 added[thread].append(add(adapter, priority=number % 5).processid)
             return
         chance = random.Random(thread)
-        while sum(map(len, done)) < 1200:
+        for _ in repeat_until(lambda: sum(map(len, done)) >= 1200):
             process = claim(adapter, f"e{thread}")
             if process is None:
                 continue

@@ -10,6 +10,7 @@ import pytest
 from support.one_step import changes_of_one_step
 from support.processes import add, spec, stored
 from support.threads import run_threads
+from support.waiting import repeat_until
 from velocity import NotFoundError, SchemaError
 from velocity.py.colonyos import (
     CANCELLED,
@@ -266,7 +267,7 @@ def test_many_workers_finish_many_workflows(adapter):
     runs = []
 
     def work(_):
-        while left[0] > 0:
+        for _ in repeat_until(lambda: left[0] <= 0):
             process = adapter.assign_process("c", "e")
             if process is None:
                 continue

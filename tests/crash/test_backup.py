@@ -15,7 +15,8 @@ import threading
 import pytest
 
 import velocity
-from support.waiting import eventually
+from support.programs import Program
+from support.waiting import DEADLINE, eventually, join
 from velocity import CorruptionError, StorageError
 
 DOCUMENTS = 400
@@ -72,7 +73,7 @@ def test_a_backup_beside_writers_is_one_moment(mode, sync, tmp_path):
                 db.backup(chain[-1], since=chain[-2] if n else None)
         finally:
             stop.set()
-            writer.join()
+            join(writer)
     for n in range(1, 5):
         velocity.restore(chain[:n], tmp_path / f"new{n}")
         with velocity.open(tmp_path / f"new{n}") as db:
@@ -132,7 +133,7 @@ print("done", flush=True)
 
 def run_and_kill(code, *arguments, after):
     """Whether it was killed before it was done."""
-    process = subprocess.Popen([sys.executable, "-c", code, *arguments], stdout=subprocess.PIPE)
+    process = Program([sys.executable, "-c", code, *arguments], stdout=subprocess.PIPE)
     process.stdout.readline()
     try:
         process.wait(after)
@@ -140,7 +141,7 @@ def run_and_kill(code, *arguments, after):
         process.send_signal(signal.SIGKILL)
     rest = process.stdout.read()
     process.stdout.close()
-    process.wait()
+    process.wait(DEADLINE)
     return not rest
 
 

@@ -9,6 +9,7 @@ import pytest
 
 import velocity
 from support.owner import Owner
+from support.waiting import repeat_until
 
 DOCUMENTS = 50
 
@@ -64,7 +65,7 @@ def test_overwrites_compaction_and_kills(mode, tmp_path):
             owner.do("import time\nwhile not users.count() == 50: time.sleep(0.01)")
             reader.refresh(timeout=60)
             begun = reader.stats().sequence
-            while reader.stats().sequence < begun + 10_000:
+            for _ in repeat_until(lambda reader=reader, goal=begun + 10_000: reader.stats().sequence >= goal):
                 newest = look(reader, newest)
     reader.refresh()
     with velocity.open(tmp_path / "data") as db:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 from velocity._core import engine
 
 FULL = Path(__file__).with_name("full_disk.py")
@@ -88,7 +89,7 @@ def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
     path = {"PYTHONPATH": os.pathsep.join(sys.path), "IMAGE": str(tmp_path / "image")}
     environment = {**os.environ, **path}
     if not sys.platform.startswith("linux") or subprocess.run(
-        [*inside, "true"], env=environment, capture_output=True
+        [*inside, "true"], env=environment, capture_output=True, timeout=DEADLINE
     ).returncode:
         pytest.skip("this machine lets nobody mount a small file system")
-    subprocess.run([*inside, sys.executable, FULL, "/mnt/data", mode], check=True, env=environment)
+    subprocess.run([*inside, sys.executable, FULL, "/mnt/data", mode], check=True, env=environment, timeout=DEADLINE)

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from support.waiting import DEADLINE
 from velocity import StorageError
 
 
@@ -95,14 +96,14 @@ def mounted(tmp_path, kind):
     with image.open("wb") as file:
         file.truncate(320 << 20)
     make = shutil.which(f"mkfs.{kind}", path=f"{os.environ['PATH']}:/usr/sbin:/sbin")
-    done = make and not subprocess.run([make, "-q", "-f", image], capture_output=True).returncode
-    if not done or subprocess.run(["mount", "-o", "loop", image, place], capture_output=True).returncode:
+    done = make and not subprocess.run([make, "-q", "-f", image], capture_output=True, timeout=DEADLINE).returncode
+    if not done or subprocess.run(["mount", "-o", "loop", image, place], capture_output=True, timeout=DEADLINE).returncode:
         yield None
         return
     try:
         yield place
     finally:
-        subprocess.run(["umount", place], check=True)
+        subprocess.run(["umount", place], check=True, timeout=DEADLINE)
 
 
 @pytest.mark.parametrize("kind", ["btrfs", "xfs"])
@@ -111,5 +112,5 @@ def test_a_full_disk_that_copies_on_write(tmp_path, durable_mode, kind):
         if place is None:
             pytest.skip(f"needs root, loop devices and mkfs.{kind}")
         command = [sys.executable, "-c", textwrap.dedent(FILL), str(place), durable_mode]
-        done = subprocess.run(command, capture_output=True, text=True)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE)
         assert done.returncode == 0, done.stderr[-2000:]

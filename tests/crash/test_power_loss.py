@@ -13,6 +13,7 @@ import pytest
 from support.run import Run
 from support.store import DURABLE
 from support.survival import check_points, crash_and_check
+from support.waiting import join, wait_until_set
 
 SETUPS = [(mode, sync) for mode in DURABLE for sync in (False, True)]
 STATES_OF_A_RUN = 80
@@ -56,7 +57,7 @@ class LateRun(Run):
     def _called(self, point, name, done):
         if point == "open" and name.endswith(".seg") and threading.get_ident() != self._thread:
             self.begun.set()
-            self.go.wait()
+            wait_until_set(self.go)
         super()._called(point, name, done)
 
 
@@ -71,13 +72,13 @@ def test_a_killed_engine_goes_on_unseen(small_segments, tmp_path):
         def close(self):
             killed.flush()
             run.go.set()
-            compact.join()
+            join(compact)
             killed.close()
 
     for _ in range(20):
         run.step_write() if run.states[-1] else run.step_create()
     compact.start()
-    run.begun.wait()
+    wait_until_set(run.begun)
     run.step_write()
     run.db = Killed()
     run.step_kill()

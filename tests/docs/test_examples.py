@@ -13,6 +13,7 @@ from types import ModuleType
 
 import pytest
 
+from support.waiting import DEADLINE
 from velocity import Config
 from velocity.py.operators import _OPERATORS
 
@@ -56,7 +57,7 @@ def test_the_commands_of_the_tutorial_run_after_its_examples(tmp_path, monkeypat
     said = [
         subprocess.run(
             [sys.executable, "-m", "velocity", *shlex.split(command)],
-            check=True, stdout=subprocess.PIPE, text=True, cwd=tmp_path, env=environment,
+            check=True, stdout=subprocess.PIPE, text=True, cwd=tmp_path, env=environment, timeout=DEADLINE,
         ).stdout
         for command in commands
     ]
@@ -68,7 +69,7 @@ def test_the_readme_can_be_pasted_into_an_interpreter(tmp_path):
     text = "\n".join(source for _, source in examples("README.md"))
     environment = os.environ | {"PYTHONPATH": str(ROOT), "PYTHONWARNINGS": ""}
     done = subprocess.run(
-        [sys.executable, "-i", "-q"], input=text, capture_output=True, text=True, cwd=tmp_path, env=environment
+        [sys.executable, "-i", "-q"], input=text, capture_output=True, text=True, cwd=tmp_path, env=environment, timeout=DEADLINE
     )
     assert "Error" not in done.stderr, done.stderr
     assert "Ada 1\n" in done.stdout and "\nJohn Doe 1 " in done.stdout

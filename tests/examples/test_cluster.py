@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from support.waiting import DEADLINE
+
 pytest.importorskip("pysyncobj")
 
 ROOT = Path(__file__).parents[2]
@@ -15,6 +17,6 @@ ROOT = Path(__file__).parents[2]
 
 def test_each_job_is_done_once():
     command = [sys.executable, "-m", "examples.cluster", "--jobs", "40", "--workers", "2"]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "the leader (SIGKILL)" in done.stdout and done.stdout.count("proved: ") == 4

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from examples import colonyos_demo
+from support.waiting import DEADLINE
 from velocity import Config
 from velocity.py.colonyos import SUCCESS, ColonyOSAdapter
 
@@ -28,7 +29,7 @@ colonies: 1, processes: 5, executors: 1
 
 def test_it_runs_as_a_script():
     command = [sys.executable, "examples/colonyos_demo.py"]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0, done.stderr
     assert re.sub("[0-9a-f]{64}", "ID", done.stdout) == SHOWN
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from examples.scheduler import __main__ as scheduler
 from examples.scheduler.progress import Counts, line
+from support.waiting import DEADLINE
 from velocity import Config
 from velocity.py.colonyos import ColonyOSAdapter, Process
 
@@ -16,7 +17,7 @@ ROOT = Path(__file__).parents[2]
 
 def test_it_does_everything(tmp_path):
     command = [sys.executable, "-m", "examples.scheduler", "--jobs", "60", "--dir", tmp_path / "db"]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
     assert (done.returncode, done.stdout) == (0, "everything was done\n"), done.stderr
     assert "0 running, 0 waiting, 2 failed" in done.stderr
 

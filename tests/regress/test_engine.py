@@ -20,7 +20,7 @@ import velocity
 from support.children import run_in_fork
 from support.faults import fault
 from support.files import segments
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually, join
 from velocity import BatchOperation, MemoryLimitError, StorageError
 from velocity._core.engine import fault_clear, fault_set, file_watch
 from velocity._core.storage import manifest_load
@@ -274,7 +274,7 @@ def test_a_collection_dropped_while_documents_expire(tmp_path):
             for n, (name, fields) in enumerate(documents)
         )
         eventually(lambda: db.stats().documents == 0)
-        drop.join()
+        join(drop)
         db.close()
 
     assert run_in_fork(run) == ""
@@ -298,7 +298,7 @@ db.close()
 del users, db
 gc.collect()
 """
-    subprocess.run([sys.executable, "-c", code], check=True)
+    subprocess.run([sys.executable, "-c", code], check=True, timeout=DEADLINE)
 
 
 def test_two_columns_of_one_field():

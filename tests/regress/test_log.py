@@ -13,6 +13,7 @@ import pytest
 import velocity
 from support.faults import fault
 from support.files import cut, image, segments
+from support.waiting import DEADLINE, wait_until_set
 from velocity import StorageError
 from velocity._core import engine
 
@@ -33,10 +34,10 @@ def test_a_write_is_not_taken_back_while_it_is_synced(persistent):
             return
         if path.endswith(".seg"):
             begun.set()
-            go_on.wait()
+            wait_until_set(go_on)
         else:  # the manifest of the new collection
             puts.append(pool.submit(users.put, "a", {"n": 1}))
-            begun.wait()
+            wait_until_set(begun)
             engine.file_watch(None)
             engine.fault_set("write", 0, errno.EIO)  # what says that the entry is on disk
 
@@ -48,9 +49,9 @@ def test_a_write_is_not_taken_back_while_it_is_synced(persistent):
         wait([told], timeout=0.2)  # it must wait for the sync, and no call on files shows that
         go_on.set()
     engine.fault_clear()
-    assert puts[0].result() == 1
-    assert isinstance(failed.exception(), StorageError)
-    assert isinstance(told.exception(), StorageError)
+    assert puts[0].result(DEADLINE) == 1
+    assert isinstance(failed.exception(DEADLINE), StorageError)
+    assert isinstance(told.exception(DEADLINE), StorageError)
     assert set(users) == {"first", "a"}
     with pytest.raises(StorageError):
         db.close()

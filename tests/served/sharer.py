@@ -18,7 +18,7 @@ import velocity
 
 def work(db, name: str, say) -> None:
     counters, jobs, own, n = db["counters"], db["jobs"], db["own"], 0
-    while True:
+    while True:  # no deadline: the test stops or kills this process
         n += 1
         try:
             counters.update("all", {"$inc": {"n": 1}})

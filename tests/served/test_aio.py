@@ -8,6 +8,7 @@ import pytest
 
 import velocity
 import velocity.aio
+from support.waiting import run_async
 
 
 def test_the_methods_are_coroutines(served):
@@ -28,7 +29,7 @@ def test_the_methods_are_coroutines(served):
             assert await users.count() == 52
             assert (await users.find({"n": 2})).documents[0].id == "b"
 
-    asyncio.run(main())
+    run_async(main())
     assert len(db["users"]) == 52
 
 
@@ -46,7 +47,7 @@ def test_a_watch_waits_without_stopping_the_loop(served):
             event = await waiting
             assert (event.kind, event.id, event.document.fields) == ("insert", "a", {"n": 1})
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_nobody_is_there(tmp_path):
@@ -54,4 +55,4 @@ def test_nobody_is_there(tmp_path):
         await velocity.aio.connect(f"unix:{tmp_path}/none", timeout=0)
 
     with pytest.raises(velocity.UnavailableError):
-        asyncio.run(main())
+        run_async(main())

@@ -7,6 +7,7 @@ import threading
 import pytest
 
 import velocity
+from support.waiting import join
 from velocity import BackupError
 
 
@@ -53,4 +54,4 @@ def test_a_client_that_stops_leaves_nothing_behind(users, tmp_path):
     assert remote["users"].count() == 20_000
     writers = [each for each in threading.enumerate() if each.name == "velocity-backup"]
     for each in writers:
-        each.join()
+        join(each)

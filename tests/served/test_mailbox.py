@@ -15,9 +15,10 @@ import pytest
 
 import velocity
 from support.children import run_in_fork
+from support.programs import Program
 from support.serving import MailCaller, Raw
 from support.threads import running
-from support.waiting import eventually
+from support.waiting import eventually, join, waitpid
 from velocity._core.engine import WAITING
 from velocity.py.client.pool import Connection
 from velocity.py.wire.frames import APPLY, MAILBOX, READ, Channel
@@ -82,7 +83,7 @@ def test_a_fork_has_one_of_its_own(db, server):
         thread = threading.Thread(target=count, args=("parent",))
         thread.start()
         run_in_fork(lambda: count("child"))
-        thread.join()
+        join(thread)
     assert db["users"]["child"]["n"] == db["users"]["parent"]["n"] == 299
 
 
@@ -120,7 +121,7 @@ sys.stdin.read()
 
 def test_a_server_that_is_killed_before_it_looks(db, tmp_path):
     """Nobody has taken the write: it goes to the next server."""
-    first = subprocess.Popen(
+    first = Program(
         [sys.executable, "-c", SERVE, f"unix:{tmp_path}/a"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
     )
     assert first.stdout.readline()
@@ -131,12 +132,12 @@ def test_a_server_that_is_killed_before_it_looks(db, tmp_path):
             mailbox = mailbox_of(remote)
             asked = mailbox.count
             os.kill(first.pid, signal.SIGSTOP)
-            os.waitpid(first.pid, os.WUNTRACED)
+            waitpid(first.pid, os.WUNTRACED)
             thread = threading.Thread(target=users.put, args=("a", {"n": 2}))
             thread.start()
             eventually(lambda: mailbox.count > asked)
             first.kill()
-            thread.join()
+            join(thread)
             assert users["a"]["n"] == 2
     first.communicate()
     assert db["users"]["a"]["n"] == 2

@@ -13,6 +13,7 @@ import pytest
 
 import velocity
 from support.browser import CHROMIUM, Browser
+from support.waiting import DEADLINE, join, repeat_until
 from velocity.py.cli import main
 from velocity.py.cli.page.server import CONNECTIONS_MAX, PageServer
 from velocity.py.wire.addresses import address_of
@@ -41,7 +42,7 @@ def page(db):
 def ask(page, path, method="GET", **headers):
     """Status, headers and body of an answer."""
     at = urlsplit(page.url)
-    connection = http.client.HTTPConnection(at.hostname, at.port)
+    connection = http.client.HTTPConnection(at.hostname, at.port, timeout=DEADLINE)
     try:
         connection.request(method, path, headers={name.replace("_", "-"): text for name, text in headers.items()})
         reply = connection.getresponse()
@@ -135,8 +136,8 @@ def test_a_token(db):
 
 def test_silent_and_strange_clients_hold_nobody_up(page):
     at = urlsplit(page.url)
-    held = [socket.create_connection((at.hostname, at.port)) for _ in range(CONNECTIONS_MAX - 8)]
-    strange = socket.create_connection((at.hostname, at.port))
+    held = [socket.create_connection((at.hostname, at.port), timeout=DEADLINE) for _ in range(CONNECTIONS_MAX - 8)]
+    strange = socket.create_connection((at.hostname, at.port), timeout=DEADLINE)
     strange.sendall(b"\x16\x03\x01" + bytes(range(256)) * 300 + b"\r\n\r\n")
     try:
         assert data(page, "/health")[0] == 200
@@ -176,7 +177,7 @@ def busy(db):
     thread.start()
     yield
     rest.set()
-    thread.join()
+    join(thread)
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
@@ -186,7 +187,7 @@ def test_the_page_in_a_browser(page, busy, tmp_path):
         browser.call("Page.navigate", url=page.url)
         browser.until("document.querySelector('main')?.hidden === false")
         browser.until("look().then(() => parseInt(document.querySelector('#tiles strong').textContent) > 0)")
-        while browser.ask("document.activeElement.textContent") != "users":
+        for _ in repeat_until(lambda: browser.ask("document.activeElement.textContent") == "users"):
             browser.press("Tab")
         browser.press("Enter")
         browser.until("document.querySelector('#documents strong')?.textContent === 'u000'")

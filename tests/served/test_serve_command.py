@@ -13,6 +13,8 @@ from urllib.request import urlopen
 import pytest
 
 import velocity
+from support.programs import Program
+from support.waiting import DEADLINE
 
 
 @contextmanager
@@ -21,7 +23,7 @@ def serving(*arguments, cwd):
     command = [sys.executable, "-m", "velocity", "serve", *map(str, arguments)]
     environment = {**os.environ, "PYTHONPATH": os.path.dirname(os.path.dirname(velocity.__file__))}
     environment.pop("VELOCITY_DATA_DIR", None)
-    with subprocess.Popen(
+    with Program(
         command, cwd=cwd, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as process:
         try:
@@ -85,7 +87,7 @@ def test_settings_of_a_file_and_instead_of_them(tmp_path):
 
 def test_the_page_is_named_last(tmp_path):
     with serving("-d", "data", "--http", "127.0.0.1:0", cwd=tmp_path) as (process, (ready, _, url)):
-        with urlopen(f"{url}health") as answer:
+        with urlopen(f"{url}health", timeout=DEADLINE) as answer:
             assert answer.status == 200
         assert ended(process) == (0, "", "")
 
@@ -115,7 +117,7 @@ def test_bad_input_is_one_line(arguments, text, tmp_path):
     with serving(*arguments, cwd=tmp_path) as (process, said):
         assert said == []
         err = process.stderr.read()
-        assert process.wait() == 2
+        assert process.wait(DEADLINE) == 2
         assert text in err and err.count("\n") == 1
 
 
@@ -123,7 +125,7 @@ def test_a_directory_that_is_open_elsewhere(tmp_path):
     with velocity.open(tmp_path / "data"), serving("-d", "data", cwd=tmp_path) as (process, said):
         assert said == []
         err = process.stderr.read()
-        assert process.wait() == 2 and str(os.getpid()) in err and err.count("\n") == 1
+        assert process.wait(DEADLINE) == 2 and str(os.getpid()) in err and err.count("\n") == 1
 
 
 def test_who_shares_its_directory_is_served(tmp_path):
@@ -143,7 +145,7 @@ sys.exit(main(sys.argv[1:]))
 """
     command = [sys.executable, "-c", program, "serve", "-d", tmp_path / "data", "--listen", f"unix:{tmp_path}/s"]
     root = os.path.dirname(os.path.dirname(velocity.__file__))
-    with subprocess.Popen(command, cwd=root, stdout=subprocess.PIPE, text=True) as process:
+    with Program(command, cwd=root, stdout=subprocess.PIPE, text=True) as process:
         with velocity.connect(process.stdout.readline().split()[1]) as db:
             assert db.list_collections() == []
         process.terminate()

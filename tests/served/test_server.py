@@ -14,7 +14,7 @@ import pytest
 import velocity
 from support.held import Held
 from support.serving import Caller, MailCaller, Raw, core_server, count_while_busy
-from support.waiting import eventually
+from support.waiting import eventually, join, waitpid
 from velocity._core.engine import fault_clear, fault_set
 
 
@@ -196,7 +196,7 @@ def test_synced_writes(mode, tmp_path):
             for thread in threads:
                 thread.start()
             for thread in threads:
-                thread.join()
+                join(thread)
             assert len(users) == 180
     with velocity.open(tmp_path / "data", storage_mode=mode) as db:
         assert len(db["users"]) == 180
@@ -379,7 +379,7 @@ def test_a_fork_does_not_keep_connections_open(db, server):
             assert b"the server stops" in raw.read_all()
         finally:
             os.close(writer)
-            os.waitpid(child, 0)
+            waitpid(child)
 
 
 def test_a_call_that_takes_long_holds_up_no_other(tmp_path):

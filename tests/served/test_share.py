@@ -16,6 +16,8 @@ import pytest
 import velocity
 from support.children import run_in_fork
 from support.owner import Owner
+from support.programs import Program
+from support.waiting import DEADLINE, run_async, waitpid
 
 SHARER = Path(__file__).with_name("sharer.py")
 OPEN_ALONE = """
@@ -36,7 +38,7 @@ sys.stdin.read()
 def start(code, *arguments, stderr=None):
     """A process that runs code, or a file."""
     run = [code] if isinstance(code, Path) else ["-c", code]
-    return subprocess.Popen(
+    return Program(
         [sys.executable, *run, *map(str, arguments)],
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, text=True,
     )  # fmt: skip
@@ -45,7 +47,7 @@ def start(code, *arguments, stderr=None):
 def end(process):
     """Kill it, if it is not dead, and forget it."""
     process.kill()
-    process.wait()
+    process.wait(DEADLINE)
     process.stdin.close()
     process.stdout.close()
 
@@ -75,16 +77,16 @@ def test_another_takes_over(owner, tmp_path, ends):
         users = db.create_collection("users")
         watch = users.watch()
         users.put("a", {"n": 1})
-        assert next(watch).id == "a"
+        assert watch.next(DEADLINE).id == "a"
         if ends == "kill":
             owner.kill()
         else:
             owner.stdin.close()
-        owner.wait()
+        owner.wait(DEADLINE)
         users.put("b", {"n": 2})
         assert db.owner == os.getpid()
         assert users["a"]["n"] == 1
-        assert next(watch).id == "b"
+        assert watch.next(DEADLINE).id == "b"
         watch.close()
         third = start(HOLD, tmp_path / "data")
         assert int(third.stdout.readline()) == os.getpid()
@@ -229,7 +231,7 @@ def test_processes_that_die_at_random_lose_and_repeat_nothing(tmp_path, mode):
                     end(process)
                     running.remove(process)
         (tmp_path / "stop").touch()
-        assert [process.wait() for process in running] == [0] * len(running)
+        assert [process.wait(DEADLINE) for process in running] == [0] * len(running)
     finally:
         for process in running:
             end(process)
@@ -257,7 +259,6 @@ class Named(velocity.VelocityDB):
 
 
 def test_subclasses_and_asyncio_share_too(tmp_path, owner):
-    import asyncio
 
     config = velocity.Config(tmp_path / "data", share=True)
     with Named(config) as db:
@@ -269,12 +270,12 @@ def test_subclasses_and_asyncio_share_too(tmp_path, owner):
         async with await velocity.aio.open(tmp_path / "data", share=True) as db:
             return (await db["users"].get("a"))["n"]
 
-    assert asyncio.run(read()) == 1
+    assert run_async(read()) == 1
     end(owner)
     with Named(config) as db:
         assert db.owner == os.getpid()
         assert db.first() == "users"
-        assert asyncio.run(read()) == 1
+        assert run_async(read()) == 1
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # its connections
@@ -305,7 +306,7 @@ def test_a_write_may_yet_happen_where_the_owner_stands_still(owner, tmp_path):
         users = db.create_collection("users")
         users.put("a", {})
         owner.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, owner.pid, os.WSTOPPED)
+        waitpid(owner.pid, os.WUNTRACED)
         try:
             with pytest.raises(velocity.UnavailableError) as caught:
                 users.put("b", {})

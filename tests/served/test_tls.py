@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.waiting import wait_until_closed
 from velocity import ConfigError, TLSConfig, UnavailableError
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
@@ -74,8 +75,7 @@ def test_who_speaks_no_tls_is_dropped():
         with socket.create_connection((host, int(port)), 10) as plain:
             plain.sendall(b"GET / HTTP/1.1\r\n\r\n")
             with contextlib.suppress(ConnectionError):
-                while plain.recv(4096):
-                    pass
+                wait_until_closed(plain)
         with velocity.connect(address, tls=certificates("node")) as remote:
             assert "users" in remote
 

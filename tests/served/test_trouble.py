@@ -15,7 +15,16 @@ import velocity
 from support.cut_links import Links
 from support.serving import Raw
 from support.threads import running
-from support.waiting import eventually
+from support.waiting import (
+    DEADLINE,
+    accept,
+    eventually,
+    join,
+    receive,
+    wait_until_closed,
+    wait_until_set,
+    waitpid,
+)
 from velocity import UnavailableError
 from velocity._core.engine import Answers
 from velocity.py.client import pool
@@ -77,12 +86,12 @@ def test_a_client_without_pauses_does_not_keep_a_server(tcp):
             while True:
                 raw.send(1, CALL, encoded({"method": "list_collections"}))
 
-    def receive():
+    def receive_all():
         with contextlib.suppress(OSError, EOFError):
             while True:
                 answers.append(raw.channel.receive())
 
-    with running(send, receive):
+    with running(send, receive_all):
         eventually(lambda: len(answers) > 10)
         server.close()
 
@@ -105,7 +114,7 @@ def test_a_call_that_takes_long_does_not_keep_a_server(db, tmp_path, monkeypatch
 
     def count(users):
         begun.set()
-        ended.wait()
+        wait_until_set(ended)
         return len(users)
 
     monkeypatch.setitem(COLLECTION_CALLS, "count", count)
@@ -113,10 +122,10 @@ def test_a_call_that_takes_long_does_not_keep_a_server(db, tmp_path, monkeypatch
         asking = threading.Thread(target=lambda: pytest.raises(UnavailableError, remote["users"].count))
         remote._pool.timeout = 0
         asking.start()
-        begun.wait()
+        wait_until_set(begun)
         server.close()
         ended.set()
-        asking.join()
+        join(asking)
 
 
 def test_what_can_be_read_once_reaches_the_next_server(db, tmp_path):
@@ -154,7 +163,7 @@ def test_the_next_address_is_taken(db, tmp_path):
 
 def test_a_server_that_stops_while_a_client_greets_it_is_passed_over(db, tmp_path):
     def refuse(listener):
-        with listener.accept()[0] as connected:
+        with accept(listener) as connected:
             channel = Channel(connected)
             channel.receive()
             channel.send(0, *threads._refusal())
@@ -166,7 +175,7 @@ def test_a_server_that_stops_while_a_client_greets_it_is_passed_over(db, tmp_pat
         stopping.start()
         with velocity.connect(f"unix:{tmp_path}/a", f"unix:{tmp_path}/b") as remote:
             assert remote["users"].put("b", {}) == 1
-        stopping.join()
+        join(stopping)
 
 
 class Unreliable:
@@ -182,7 +191,7 @@ class Unreliable:
         answers = Answers(self.db._engine)
         while True:
             try:
-                connection, _ = self.listener.accept()
+                connection = accept(self.listener)
             except OSError:
                 return
             with contextlib.closing(Channel(connection)) as channel, contextlib.suppress(EOFError, OSError):
@@ -203,7 +212,7 @@ class Unreliable:
 
     def close(self):
         self.listener.shutdown(socket.SHUT_RD)
-        self.thread.join()
+        join(self.thread)
         self.listener.close()
 
 
@@ -255,7 +264,7 @@ def test_a_fork_has_its_own_connection(db, tmp_path):
             os._exit(len(users) < 101)
         for n in range(100):
             users.put(f"parent{n}", {})
-        assert os.waitpid(pid, 0)[1] == 0
+        assert waitpid(pid)[1] == 0
         assert len(users) == 201
     server.close()
 
@@ -268,7 +277,7 @@ def test_a_client_that_dies_leaves_nothing(db, tmp_path):
         tx = remote.transaction()
         tx.put("users", "never", {})
         os.kill(os.getpid(), 9)
-    os.waitpid(pid, 0)
+    waitpid(pid)
     eventually(lambda: not server._connections)
     assert len(db["users"]) == 1
     server.close()
@@ -307,11 +316,9 @@ def test_garbage_is_refused_and_serving_goes_on(what, db, tmp_path, caplog):
     server = serve(db, tmp_path / "s")
     with socket.socket(socket.AF_UNIX) as client:
         client.connect(str(tmp_path / "s"))
-        client.settimeout(30)
         with contextlib.suppress(ConnectionError):
             client.sendall(GARBAGE[what])
-            while client.recv(65536):
-                pass
+            wait_until_closed(client)
     assert "a connection was refused" in caplog.text
     with velocity.connect(f"unix:{tmp_path}/s") as remote:
         assert len(remote["users"]) == 1
@@ -335,8 +342,8 @@ def test_a_server_that_cannot_be_understood_is_named(what, tmp_path):
     def greet():
         with contextlib.suppress(OSError):
             while True:
-                with listener.accept()[0] as client, contextlib.suppress(ConnectionError):
-                    client.recv(4096)
+                with accept(listener) as client, contextlib.suppress(ConnectionError):
+                    receive(client)
                     client.sendall(reply)
 
     with socket.socket(socket.AF_UNIX) as listener:
@@ -348,7 +355,7 @@ def test_a_server_that_cannot_be_understood_is_named(what, tmp_path):
             eventually(lambda: said in refusal_of(f"unix:{tmp_path}/s"))
         finally:
             listener.shutdown(socket.SHUT_RDWR)
-            thread.join()
+            join(thread)
 
 
 def refusal_of(address):
@@ -377,6 +384,7 @@ CALLS = {
 def test_a_bad_call_gets_an_error_and_the_connection_stays(what, db, tmp_path):
     server = serve(db, tmp_path / "s")
     connection = socket.socket(socket.AF_UNIX)
+    connection.settimeout(DEADLINE)
     connection.connect(str(tmp_path / "s"))
     with contextlib.closing(Channel(connection)) as channel:
         channel.send(0, HELLO, hello(bytes(16)))
@@ -396,9 +404,7 @@ def test_a_silent_client_is_left_and_others_are_served(db, tmp_path):
                 client.connect(str(tmp_path / "s"))
                 client.sendall(begun)
                 assert len(remote["users"]) == 1
-                client.settimeout(30)
-                while client.recv(65536):
-                    pass
+                wait_until_closed(client)
         assert len(remote["users"]) == 1  # one that rests between two calls is kept
         eventually(lambda: len(server._connections) == 1)
     server.close()

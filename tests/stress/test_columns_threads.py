@@ -7,6 +7,7 @@ import random
 import threading
 
 from support.threads import run_threads
+from support.waiting import DEADLINE
 
 WRITERS, READERS, FIXED, LOOSE = 3, 2, 3000, 500
 READS = 25
@@ -57,7 +58,7 @@ def test_rows_are_documents(store):
             left.release()
             if number == WRITERS:
                 for _ in range(READERS):
-                    left.acquire()
+                    assert left.acquire(timeout=DEADLINE), "a reader is still running"
                 ended.set()
 
     run_threads(work, WRITERS + READERS)

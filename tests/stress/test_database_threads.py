@@ -14,6 +14,7 @@ import pytest
 import velocity
 from support.store import contents
 from support.threads import run_threads
+from support.waiting import DEADLINE
 from velocity import BatchOperation, DatabaseClosedError, DuplicateKeyError, NotFoundError
 
 THREADS = 4
@@ -245,7 +246,7 @@ def test_close_under_use(turn, store):
             lambda: users.count({"n": 7}),
         ]
         calls[thread]()
-        started.wait()
+        started.wait(DEADLINE)
         while True:
             try:
                 chance.choice(calls)()
@@ -253,7 +254,7 @@ def test_close_under_use(turn, store):
                 return True
 
     def close(_):
-        started.wait()
+        started.wait(DEADLINE)
         db.close()
         return True
 

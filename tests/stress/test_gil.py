@@ -6,6 +6,7 @@ import threading
 import pytest
 
 import velocity
+from support.waiting import join, repeat_until, wait_until_set
 
 CALLS = {
     "get": lambda users: users.get("a"),
@@ -30,7 +31,7 @@ def test_a_writer_that_waits_for_the_disk_comes_back_beside_a_loop(call, tmp_pat
             users = other.create_collection("users")
             users.create_index("n")
             users.put("a", {"n": 1})
-            begin.wait()
+            wait_until_set(begin)
             while not done:
                 CALLS[call](users)
                 made += 1
@@ -43,11 +44,11 @@ def test_a_writer_that_waits_for_the_disk_comes_back_beside_a_loop(call, tmp_pat
         sys.setswitchinterval(60)
         try:
             begin.set()
-            while not made:
+            for _ in repeat_until(lambda: made):
                 jobs.put("a", {})
             for n in range(5):
                 jobs.put(f"b{n}", {})
         finally:
             done = True
             sys.setswitchinterval(interval)
-            thread.join()
+            join(thread)

@@ -8,6 +8,7 @@ import pytest
 
 import velocity
 from support.threads import run_threads
+from support.waiting import DEADLINE
 
 THREADS = 64
 WAITING = {"state": "waiting"}
@@ -96,7 +97,7 @@ def test_what_always_matches_is_always_found(tmp_path, storage_mode):
 
         def stop(number):
             for _ in range(2):
-                readers.acquire()
+                assert readers.acquire(timeout=DEADLINE), "a reader is still running"
             done.set()
 
         def read(number):

@@ -15,6 +15,7 @@ import threading
 
 import pytest
 
+from support.waiting import DEADLINE, join
 from velocity._core.memory import Table
 
 STAY = 500
@@ -66,7 +67,7 @@ class Scene:
         guarded(self.write)
         self.stop.set()
         for thread in threads:
-            thread.join()
+            join(thread)
         if self.errors:
             raise self.errors[0]
         self.table.check()
@@ -135,7 +136,7 @@ def test_writers_exclude_one_another():
     start = threading.Barrier(len(parts))
 
     def work(part):
-        start.wait()
+        start.wait(DEADLINE)
         for n, hash_ in enumerate(part):
             table.insert(hash_, n)
         for hash_ in part[::2]:
@@ -145,7 +146,7 @@ def test_writers_exclude_one_another():
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     table.check()
     assert len(table) == 6000
     for part in parts:

@@ -8,7 +8,7 @@ import threading
 
 from support.store import contents
 from support.threads import run_threads
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually, repeat_until
 from support.watching import drain, places, plain, replay
 
 WRITERS, WATCHES, TURNS = 4, 3, 600
@@ -54,10 +54,10 @@ def check_watches(db):
         elif number < WRITERS + WATCHES:
             events, watch = seen[number - WRITERS], watches[number - WRITERS]
             while not (events and events[-1].id == "end"):
-                events.append(watch.next())
+                events.append(watch.next(DEADLINE))
         else:
             for _ in range(WRITERS):
-                while not left.acquire(timeout=0.01):
+                for _ in repeat_until(lambda: left.acquire(timeout=0.01)):
                     db.compact()
             # Counting removes what has expired.
             eventually(lambda: len(users) == sum(id[0] == "u" for id in users))
@@ -82,7 +82,7 @@ def test_threads_that_share_a_watch(store):
             return []
         events = []
         while not (events and events[-1].id.startswith("end")):
-            events.append(shared.next())
+            events.append(shared.next(DEADLINE))
         places(events)
         return events
 

@@ -6,7 +6,9 @@ import json
 import os
 import shutil
 import subprocess
-import time
+
+from support.programs import Program
+from support.waiting import DEADLINE, attempts, read_some
 
 CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
 QUIET = (
@@ -24,10 +26,10 @@ class Browser:
         reads, self._to = os.pipe()
         self._from, writes = os.pipe()
         command = ["bash", "-c", f'exec "$@" 3<&{reads} 4>&{writes}', "bash", CHROMIUM, *QUIET, *ROOT, f"--user-data-dir={directory}"]
-        self._process = subprocess.Popen(command, pass_fds=(reads, writes), stderr=subprocess.DEVNULL)
+        self._process = Program(command, pass_fds=(reads, writes), stderr=subprocess.DEVNULL)
         os.close(reads)
         os.close(writes)
-        self._answers = os.fdopen(self._from, "rb")
+        self._unread = b""
         self._number, self._window = 0, {}
         target = self.call("Target.createTarget", url="about:blank")["targetId"]
         self._window = {"sessionId": self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]}
@@ -37,21 +39,26 @@ class Browser:
 
     def __exit__(self, *error):
         self._process.kill()
-        self._process.wait()
-        self._answers.close()
+        self._process.wait(DEADLINE)
+        os.close(self._from)
         os.close(self._to)
 
     def call(self, method, **params):
         self._number += 1
         asked = {"id": self._number, "method": method, "params": params, **self._window}
         os.write(self._to, json.dumps(asked).encode() + b"\0")
-        while True:
-            said = b""
-            while not said.endswith(b"\0"):
-                said += self._answers.read(1)
-            answer = json.loads(said[:-1])
+        for _ in attempts(lambda: f"Chromium has not answered {method}"):
+            answer = self._next_message()
             if answer.get("id") == self._number:
                 return answer["result"]
+
+    def _next_message(self):
+        while b"\0" not in self._unread:
+            more = read_some(self._from)
+            assert more, "Chromium has exited"
+            self._unread += more
+        message, _, self._unread = self._unread.partition(b"\0")
+        return json.loads(message)
 
     def ask(self, script):
         """What an expression gives in the page."""
@@ -59,10 +66,9 @@ class Browser:
         return self.call("Runtime.evaluate", **asked)["result"].get("value")
 
     def until(self, script):
-        end = time.monotonic() + 60
-        while not (found := self.ask(script)):
-            assert time.monotonic() < end, script
-        return found
+        for _ in attempts(lambda: f"still false: {script}"):
+            if found := self.ask(script):
+                return found
 
     def press(self, key):
         about = {"key": key, "code": key, "windowsVirtualKeyCode": CODES[key]}

@@ -14,6 +14,9 @@ import warnings
 from collections.abc import Callable
 from pathlib import Path
 
+from support.programs import Program
+from support.waiting import read_some, waitpid
+
 TESTS = Path(__file__).resolve().parent.parent
 ACK = struct.Struct("<I")
 
@@ -23,23 +26,23 @@ class Child:
 
     def __init__(self, arguments: list[str]) -> None:
         path = os.pathsep.join([str(TESTS), str(TESTS.parent), os.environ.get("PYTHONPATH", "")])
-        self._process = subprocess.Popen(
+        self._acks, write_end = os.pipe()  # a pipe: the worker gets only so far ahead of the test
+        self._process = Program(
             [sys.executable, "-m", "support.worker", *arguments],
             stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
+            stdout=write_end,
             stderr=subprocess.PIPE,
             env={**os.environ, "PYTHONPATH": path},
         )
+        os.close(write_end)
         self.pid = self._process.pid
         self._rest = b""
 
     def read_ack(self) -> int:
         """The next acknowledgement, waiting for it."""
         while len(self._rest) < ACK.size:
-            more = os.read(self._process.stdout.fileno(), 65536)
-            if not more:
-                self._process.wait()
-                raise AssertionError(f"the worker ended: {self._process.stderr.read().decode()}")
+            more = read_some(self._acks)
+            assert more, f"the worker exited: {self._process.stderr.read().decode()}"
             self._rest += more
         (number,) = ACK.unpack_from(self._rest)
         self._rest = self._rest[ACK.size :]
@@ -53,20 +56,23 @@ class Child:
         """SIGKILL now; returns the acknowledgements that were still on the way."""
         with contextlib.suppress(ProcessLookupError):
             os.kill(self.pid, signal.SIGKILL)
-        rest = self._rest + self._process.stdout.read()
-        errors = self._process.stderr.read().decode()
-        code = self._process.wait()
-        self._process.stdout.close()
-        self._process.stderr.close()
-        assert code in (0, -signal.SIGKILL), errors
-        return [number for (number,) in ACK.iter_unpack(rest[: len(rest) // ACK.size * ACK.size])]
+        return self._finish(0, -signal.SIGKILL)
 
     def wait(self) -> list[int]:
         """Let it end by itself."""
-        out, errors = self._process.communicate()
-        assert self._process.returncode == 0, errors.decode()
-        out = self._rest + out
-        return [number for (number,) in ACK.iter_unpack(out)]
+        return self._finish(0)
+
+    def _finish(self, *expected_codes: int) -> list[int]:
+        with self._process:
+            rest = self._rest + read_to_end(self._acks)
+        assert self._process.returncode in expected_codes, self._process.stderr.read().decode()
+        return [number for (number,) in ACK.iter_unpack(rest[: len(rest) // ACK.size * ACK.size])]
+
+
+def read_to_end(descriptor: int) -> bytes:
+    """Read a pipe until its writers have closed it, and close it."""
+    with open(descriptor, "rb"):
+        return b"".join(iter(lambda: read_some(descriptor), b""))
 
 
 def spawn(job: str, *arguments: object) -> Child:
@@ -90,12 +96,11 @@ def run_in_fork(call: Callable[[], object]) -> str:
                 text = traceback.format_exc()
             except BaseException as error:
                 text = type(error).__name__
-            os.write(writer, text.encode()[:60000])
+            os.write(writer, text.encode()[-4096:])
         finally:
             os._exit(0)
     os.close(writer)
-    with os.fdopen(reader, "rb") as pipe:
-        text = pipe.read().decode()
-    _, status = os.waitpid(pid, 0)
+    _, status = waitpid(pid)
+    text = read_to_end(reader).decode()
     assert status == 0, f"the fork ended with status {status}"
     return text

@@ -7,6 +7,7 @@ import time
 
 import velocity
 from support.clusters import until
+from support.waiting import join
 
 CLIENTS = 3
 
@@ -36,7 +37,7 @@ class Clients:
     def end(self):
         self.ended.set()
         for thread in self.threads:
-            thread.join()
+            join(thread)
 
 
 class Counting(Clients):

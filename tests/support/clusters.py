@@ -5,9 +5,9 @@ from __future__ import annotations
 import contextlib
 import socket
 import threading
-import time
 from pathlib import Path
 
+from support.waiting import DEADLINE, accept, eventually, wait_until_set
 from velocity import ClusterConfig, Config, VelocityDB
 from velocity._core import engine
 
@@ -18,18 +18,14 @@ def free_ports(count):
     """A connection has just ended on each. For a minute the system gives them only to who names them, not to other tests."""
     ports = []
     for _ in range(count):
-        with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()):
-            listener.accept()[0].close()
+        with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname(), timeout=DEADLINE):
+            accept(listener).close()
             ports.append(listener.getsockname()[1])
     return ports
 
 
 def until(what, seconds=30):
-    end = time.monotonic() + seconds
-    while not (found := what()):
-        assert time.monotonic() < end, "it takes too long"
-        time.sleep(0.01)
-    return found
+    return eventually(what, every=0.01)
 
 
 @contextlib.contextmanager
@@ -40,7 +36,7 @@ def disk_stands_still(part):
     def watch(point, path, to, done, error):
         if point == "sync" and part in path:
             waits.set()
-            go.wait()
+            wait_until_set(go)
 
     engine.file_watch(watch)
     try:

@@ -11,6 +11,8 @@ import contextlib
 import socket
 import threading
 
+from support.waiting import DEADLINE, join
+
 AT_ONCE = 1 << 16
 
 
@@ -26,9 +28,9 @@ class Links:
         self._thread.start()
 
     def close(self):
-        asyncio.run_coroutine_threadsafe(self._end(), self._loop).result()
+        asyncio.run_coroutine_threadsafe(self._end(), self._loop).result(DEADLINE)
         self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join()
+        join(self._thread)
         self._loop.close()
 
     async def _end(self):
@@ -45,7 +47,7 @@ class Links:
         (self.directory / name).mkdir()
         for other in self.directory.iterdir():
             for pair in ((name, other.name), (other.name, name)) if other.name != name else ():
-                asyncio.run_coroutine_threadsafe(self._serve(*pair), self._loop).result()
+                asyncio.run_coroutine_threadsafe(self._serve(*pair), self._loop).result(DEADLINE)
 
     def cut(self, *pairs):
         """Hold back what goes from the first to the second of each."""
@@ -65,7 +67,7 @@ class Links:
 
         def accept():
             with contextlib.suppress(OSError):
-                here = listener.accept()[0]
+                here = listener.accept()[0]  # no deadline: the listener does not block
                 task = self._loop.create_task(self._pass_on(here, self.directory / receiver / receiver, passes))
                 task.add_done_callback(lambda _: here.close())  # also if it is cancelled before it has begun
 

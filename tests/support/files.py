@@ -5,13 +5,15 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+from support.waiting import attempts
+
 
 def image(source: Path, target: Path) -> Path:
     """Copy a data directory that may be open: what the operating system has is what kill -9 would leave.
 
     Copied again when the background changed the directory meanwhile: a kill leaves one moment, not two.
     """
-    while True:
+    for _ in attempts(lambda: f"{source} keeps changing"):
         before = _state(source)
         shutil.rmtree(target, ignore_errors=True)
         target.mkdir(parents=True)

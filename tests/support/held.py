@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from support.store import Store
+from support.waiting import join, wait_until_set
 from velocity._core import engine
 from velocity.py.server.calls import answer
 
@@ -29,7 +30,7 @@ class Held:
         self._thread = threading.Thread(target=self._run, daemon=True)
         engine.file_watch(self._watch)
         self._thread.start()
-        self._begun.wait()
+        wait_until_set(self._begun)
 
     def _run(self) -> None:
         try:
@@ -44,9 +45,9 @@ class Held:
         called = self._anywhere or serves or threading.get_ident() == self._thread.ident
         if called and self._when():
             self._begun.set()
-            self._go.wait()
+            wait_until_set(self._go)
 
     def end(self) -> Any:
         self._go.set()
-        self._thread.join()
+        join(self._thread)
         return self._result

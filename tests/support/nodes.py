@@ -12,6 +12,8 @@ from pathlib import Path
 import velocity
 from support.clusters import ROOT, until
 from support.cut_links import Links
+from support.programs import Program
+from support.waiting import DEADLINE
 
 
 class Nodes:
@@ -39,7 +41,7 @@ class Nodes:
         arguments = ["serve", "--node-id", name, "-d", "data", "--listen", f"unix:{name}"]
         arguments += ["--join", f"unix:{join}"] if join else []
         program = ["support.other_release", *map(str, speaks)] if speaks else ["support.node_disk"]
-        process = subprocess.Popen(
+        process = Program(
             [sys.executable, "-m", *program, *arguments],
             cwd=self.directory / name, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
             env=os.environ | {"PYTHONPATH": f"{ROOT}:{ROOT}/tests", "PYTHONFAULTHANDLER": "1"},
@@ -63,7 +65,7 @@ class Nodes:
         process = self.processes.pop(name)
         process.terminate()
         try:
-            assert process.wait(120) == 0
+            assert process.wait(DEADLINE / 2) == 0
         except subprocess.TimeoutExpired:
             process.send_signal(signal.SIGABRT)  # it says where its threads are
             raise

@@ -8,13 +8,14 @@ import subprocess
 import sys
 
 import velocity
+from support.programs import Program
 
 
 class Owner:
     """`do` runs Python there, with `db`, `velocity`, and all that was defined before."""
 
     def __init__(self, directory, **settings) -> None:
-        self._process = subprocess.Popen(
+        self._process = Program(
             [sys.executable, "-c", "from support.owner import serve; serve()"],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

@@ -10,6 +10,8 @@ import re
 import shutil
 import subprocess
 
+from support.waiting import DEADLINE
+
 RELATION = re.compile(r"(?P<name>[^\s:(]+)(?::\S+)?\s*(?:\((?P<op><<|<=|=|>=|>>)\s*(?P<version>\S+)\))?")
 SECTIONS = {"libs": 9, "libdevel": 7, "python": 6, "devel": 5, "utils": 4, "games": 3, "science": 3,
             "net": 3, "doc": 3, "fonts": 2, "contrib/games": 1, "non-free/libs": 1}
@@ -106,11 +108,11 @@ def made_index(count, seed):
 def system_has_index():
     if shutil.which("apt-cache") is None:
         return False
-    return bool(subprocess.run(["apt-cache", "pkgnames"], capture_output=True).stdout)
+    return bool(subprocess.run(["apt-cache", "pkgnames"], capture_output=True, timeout=DEADLINE).stdout)
 
 
 def system_index():
-    return subprocess.run(["apt-cache", "dumpavail"], capture_output=True, check=True).stdout.decode()
+    return subprocess.run(["apt-cache", "dumpavail"], capture_output=True, check=True, timeout=DEADLINE).stdout.decode()
 
 
 # A machine without Debian's index asks the questions of the made one only.

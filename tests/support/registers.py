@@ -13,6 +13,7 @@ import time
 import velocity
 from support.clients import CLIENTS, Clients
 from support.clusters import ROOT
+from support.waiting import DEADLINE
 
 CHECKER = ROOT / "build" / "porcupine"
 LEVELS = "quorum", "strong"
@@ -73,7 +74,7 @@ def judge(history):
     # A write that may have failed, and whose value nobody saw, may as well not have been.
     known = [each for each in history if "unknown" not in each or each["value"] in found]
     lines = "\n".join(map(json.dumps, known))
-    done = subprocess.run([CHECKER, ROOT / "build" / "porcupine.html"], input=lines, text=True)
+    done = subprocess.run([CHECKER, ROOT / "build" / "porcupine.html"], input=lines, text=True, timeout=DEADLINE)
     assert done.returncode in (0, 1)
     return done.returncode == 0
 

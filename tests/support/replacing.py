@@ -18,6 +18,7 @@ from support.clients import Counting
 from support.clusters import until
 from support.nodes import Nodes
 from support.registers import Registers, judge, stale_read
+from support.waiting import attempts
 
 
 def all_seats_are_taken(nodes):
@@ -26,7 +27,7 @@ def all_seats_are_taken(nodes):
 
 
 def remove(nodes, name):
-    while True:
+    for _ in attempts(lambda: f"{name} could not be removed"):
         try:
             with nodes.connect() as db:
                 return db.cluster.remove_node(name)

@@ -12,6 +12,8 @@ from contextlib import contextmanager
 from typing import Any
 
 from support.children import TESTS
+from support.programs import Program
+from support.waiting import DEADLINE, receive
 from velocity._core.engine import AGAIN, MAIL_MOST, WAITING, HotCall, RemoteNames
 from velocity.py.client.pool import Connection
 from velocity.py.collection import Collection
@@ -33,6 +35,7 @@ class Raw:
     def __init__(self, address: str) -> None:
         where = address_of(address)
         self.socket = socket.socket(where.family, socket.SOCK_STREAM)
+        self.socket.settimeout(DEADLINE)
         if where.path is None:
             self.socket.connect((where.host, where.port))
         else:
@@ -57,7 +60,7 @@ class Raw:
         """What comes until the server ends the connection."""
         come = b""
         try:
-            while more := self.socket.recv(65536):
+            while more := receive(self.socket):
                 come += more
         except ConnectionResetError:
             pass
@@ -128,7 +131,7 @@ def count_while_busy(address: str, collection: Collection) -> tuple[float, float
     from before the first of them."""
     code = f"from support.serving import call_when_told; call_when_told({address!r}, {collection._number})"
     path = os.pathsep.join([str(TESTS), str(TESTS.parent)])
-    with subprocess.Popen(
+    with Program(
         [sys.executable, "-c", code],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,

@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from support.waiting import DEADLINE, join
+
 
 def run_threads(work: Callable[[int], Any], count: int) -> list[Any]:
     """Run work(0), work(1), … at once; their results in order. The first exception is raised."""
@@ -17,7 +19,7 @@ def run_threads(work: Callable[[int], Any], count: int) -> list[Any]:
 
     def run(number: int) -> None:
         try:
-            start.wait()
+            start.wait(DEADLINE)
             results[number] = work(number)
         except BaseException as error:
             errors.append(error)
@@ -31,7 +33,7 @@ def run_threads(work: Callable[[int], Any], count: int) -> list[Any]:
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join()
+            join(thread)
     finally:
         sys.setswitchinterval(interval)
     if errors:
@@ -47,4 +49,4 @@ def running(*works: Callable[[], Any]) -> Iterator[None]:
         thread.start()
     yield
     for thread in threads:
-        thread.join()
+        join(thread)

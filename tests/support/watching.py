@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from support.waiting import DEADLINE
 from velocity import ChangeEvent, Watch
 
 
 def take(watch: Watch, count: int) -> list[ChangeEvent]:
     """The next `count` events, waiting for them."""
-    return [watch.next() for _ in range(count)]
+    return [watch.next(DEADLINE) for _ in range(count)]
 
 
 def drain(watch: Watch) -> list[ChangeEvent]:

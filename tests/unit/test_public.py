@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 
 PACKAGE = Path(velocity.__file__).parent
 EXTENSIONS = ("codec", "document", "engine", "memory", "storage")
@@ -113,7 +114,7 @@ def test_version_and_typing_marker():
 
 def test_aio_is_importable_and_not_loaded_before():
     code = "import sys, velocity; assert 'asyncio' not in sys.modules; velocity.aio.open; assert 'asyncio' in sys.modules"
-    subprocess.run([sys.executable, "-c", code], check=True, cwd=PACKAGE.parent)
+    subprocess.run([sys.executable, "-c", code], check=True, cwd=PACKAGE.parent, timeout=DEADLINE)
     import velocity.aio
 
     assert all(hasattr(velocity.aio, name) for name in velocity.aio.__all__)

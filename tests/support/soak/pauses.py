@@ -21,6 +21,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+from support.waiting import join
+
 TICK = 0.005  # seconds the witness sleeps
 LATE = 0.001  # seconds; less is not worth keeping
 SLOW = 0.005  # seconds; a quicker call has no pause to explain
@@ -97,7 +99,7 @@ class Witness:
 
     def __exit__(self, *exception: object) -> None:
         self._stopping.set()
-        self._thread.join()
+        join(self._thread)
 
     def late_within(self, start: float, end: float) -> float:
         """Seconds of this time in which the witness was late, also if it still is."""

@@ -18,6 +18,7 @@ from support.soak.pauses import Pause, Stopwatch, Witness
 from support.soak.workers import SESSIONS, USERS, Reader, Writer, check
 from support.store import Store, contents
 from support.threads import run_threads
+from support.waiting import attempts
 
 DOCUMENT_BYTES = 100  # of a document beside its data: id, names of fields, numbers, header
 # In every so many rounds: one from each other, so that all combinations come.
@@ -185,7 +186,7 @@ class Soak:
         """A copy of the directory, made by copying its files, is the database."""
         self.database.flush()
         manifest = self._store.path / "MANIFEST"
-        while True:  # compaction and expiry go on: with the same manifest after, its files were there
+        for _ in attempts():  # compaction and expiry go on: with the same manifest after, its files were there
             before = manifest.read_bytes()
             with contextlib.suppress(shutil.Error):
                 shutil.copytree(self._store.path, self._copy.path)

@@ -5,6 +5,7 @@ import threading
 
 import pytest
 
+from support.waiting import eventually, join, waitpid
 from velocity._core import memory
 from velocity._core.memory import Pin, Slab
 
@@ -131,19 +132,18 @@ def test_wait_lasts_until_older_pins_are_gone():
     order = []
 
     def waiter():
-        memory.wait()
+        memory.wait()  # no deadline: the thread is joined with one
         order.append("waited")
 
     thread = threading.Thread(target=waiter)
     thread.start()
-    while memory.epoch() == before:
-        os.sched_yield()
+    eventually(lambda: memory.epoch() != before)
     for _ in range(200):
         os.sched_yield()
     younger = Pin()
     order.append("closing")
     pin.close()
-    thread.join()
+    join(thread)
     younger.close()
     assert order == ["closing", "waited"]
 
@@ -157,7 +157,7 @@ def _status_of(child):
             code = 0 if child() else 2
         finally:
             os._exit(code)
-    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    return os.waitstatus_to_exitcode(waitpid(pid)[1])
 
 
 def test_a_fork_bumps_the_generation_in_the_child_alone():

@@ -11,6 +11,8 @@ import textwrap
 
 import pytest
 
+from support.programs import Program
+from support.waiting import DEADLINE, waitpid
 from velocity._core import storage
 from velocity._core.errors import DatabaseLockedError, StorageError
 from velocity._core.storage import MappedFile, fault_clear, fault_set
@@ -288,7 +290,7 @@ def test_replace_is_whole_or_not_at_all(tmp_path, point, short):
 def run_child(code, *arguments):
     done = subprocess.run(
         [sys.executable, "-c", textwrap.dedent(code), *map(str, arguments)],
-        capture_output=True, text=True, env=child_environment(),
+        capture_output=True, text=True, env=child_environment(), timeout=DEADLINE,
     )
     assert done.returncode == 0, done.stderr
     return done.stdout
@@ -308,7 +310,7 @@ def in_fork(call):
             status = 0
         finally:
             os._exit(status)
-    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    return os.waitstatus_to_exitcode(waitpid(pid)[1])
 
 
 def locked(directory, pid):
@@ -333,7 +335,7 @@ HOLDER = """
 
 
 def holder(directory, *arguments):
-    child = subprocess.Popen(
+    child = Program(
         [sys.executable, "-c", textwrap.dedent(HOLDER), str(directory), *arguments],
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment(),
     )
@@ -344,7 +346,7 @@ def holder(directory, *arguments):
 def finish(child):
     child.stdin.close()
     child.stdout.close()
-    child.wait()
+    child.wait(DEADLINE)
 
 
 def test_one_taker_at_a_time(tmp_path):
@@ -388,7 +390,7 @@ def test_an_orphaned_fork_does_not_keep_the_lock(tmp_path):
     child = holder(tmp_path, "fork")
     locked(tmp_path, child.pid)
     os.kill(child.pid, signal.SIGKILL)
-    child.wait()  # its fork lives on: it reads from the same pipe
+    child.wait(DEADLINE)  # its fork lives on: it reads from the same pipe
     storage.lock_release(storage.lock_take(tmp_path))
     finish(child)
 

@@ -8,6 +8,7 @@ import threading
 import pytest
 
 import velocity
+from support.waiting import join
 from velocity import QueryError
 from velocity._core import filter_arguments
 from velocity._core.filter import Filter
@@ -191,7 +192,7 @@ def test_scans_beside_writers():
                 assert {d.id for d in found} == {f"d{n}" for n in range(0, 5000, 2)}
         finally:
             stop.set()
-            writer.join()
+            join(writer)
 
 
 @pytest.mark.parametrize("pattern", ["a{200000}", "(a{1000}){1000}", "((a|b){99,}){99999}", "[x]{9999999999}"])

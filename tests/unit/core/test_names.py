@@ -5,6 +5,7 @@ import threading
 
 import pytest
 
+from support.waiting import DEADLINE, join
 from velocity._core.codec import Codec
 
 CAP = 65_535
@@ -120,7 +121,7 @@ def test_threads_share_numbers():
 
     def work(mine):
         try:
-            start.wait()
+            start.wait(DEADLINE)
             for i in range(300):
                 # Fresh str objects; half of the names are everyone's, the rest each thread's own.
                 fields = {f"shared{(i + n) % 700}": n for n in range(5)} | {f"own{mine}-{i}": i}
@@ -133,7 +134,7 @@ def test_threads_share_numbers():
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     assert not failures
     names = codec.names()
     assert len(names) == len(set(names)) == 304 + 4 * 300

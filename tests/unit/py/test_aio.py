@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import threading
 
 import pytest
 
 import velocity
 import velocity.aio
+from support.waiting import run_async
 from velocity.py.collection import CHUNK
 
 
@@ -19,7 +19,7 @@ def test_a_scan_over_several_chunks_loses_nothing():
             await users.put_many((f"u{n:05}", {"n": n}) for n in range(3 * CHUNK + 1))
             return [doc["n"] async for doc in users.scan()]
 
-    assert asyncio.run(main()) == list(range(3 * CHUNK + 1))
+    assert run_async(main()) == list(range(3 * CHUNK + 1))
 
 
 @pytest.mark.parametrize("reads,writes", [(False, False), (True, True), (False, True)])
@@ -49,7 +49,7 @@ def test_where_calls_run(reads, writes):
             await db.count(here("wait"))
             assert await users.count() == 1
 
-    asyncio.run(main())
+    run_async(main())
     own = threading.get_ident()
     assert set(seen) == {"read", "write", "wait"}
     assert (seen["read"] != own, seen["write"] != own, seen["wait"] != own) == (reads, writes, True)
@@ -99,7 +99,7 @@ def test_calls_of_any_length_leave_the_loop_also_in_memory():
             assert not await is_here(claim(state="new", last=True))
             assert await db.count("jobs", {"state": "run"}) == 3
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_open_can_be_awaited_and_closed_twice():
@@ -114,7 +114,7 @@ def test_open_can_be_awaited_and_closed_twice():
             await db.__aenter__()
         assert "closed" in repr(db)
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_verify(tmp_path):
@@ -123,4 +123,4 @@ def test_verify(tmp_path):
             await db.create_collection("users")
         return await velocity.aio.verify(tmp_path / "d")
 
-    assert asyncio.run(main()).ok
+    assert run_async(main()).ok

@@ -9,6 +9,7 @@ import pytest
 import velocity
 import velocity.py.batch
 import velocity.py.transact
+from support.waiting import join
 from velocity import (
     BatchOperation,
     Compare,
@@ -110,7 +111,7 @@ def test_rivals_retry_until_all_are_counted(reading, db):
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     assert db["users"]["a"]["n"] == 401
 
 
@@ -123,7 +124,7 @@ def test_operators_of_rival_batches_add_up(db):
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     assert db["users"]["a"]["n"] == 401
 
 

@@ -14,7 +14,8 @@ import pytest
 
 import velocity
 from support.children import spawn
-from support.waiting import eventually
+from support.programs import Program
+from support.waiting import DEADLINE, eventually, read_some
 from velocity.py.cli import exporting, main
 from velocity.py.cli.program import make_parser
 
@@ -301,7 +302,7 @@ def test_put_reads_what_windows_pipes(run, monkeypatch, tmp_path):
 def test_a_command_that_is_ended_takes_its_directory_away(command, tmp_path):
     arguments = [sys.executable, "-m", "velocity", command]
     environment = os.environ | {"TMPDIR": str(tmp_path)}
-    with subprocess.Popen(
+    with Program(
         arguments, cwd=ROOT, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE
     ) as process:
         eventually(lambda: list(tmp_path.glob(f"velocity-{command}-*/MANIFEST")))
@@ -352,7 +353,7 @@ def test_every_command_has_help_and_is_in_the_docs(command, run):
 def test_as_a_program(tmp_path):
     def call(*arguments):
         command = [sys.executable, "-m", "velocity", *arguments]
-        return subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+        return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
 
     directory = str(tmp_path / "data")
     assert call("put", "-d", directory, "c", "x", '{"a": 1}').stdout == "1\n"
@@ -367,11 +368,11 @@ def test_a_reader_that_goes_away(filled, tmp_path):
     with velocity.open(tmp_path / "data") as db:
         db["users"].put_many((f"w{n}", {"text": "x" * 1000}) for n in range(500))
     command = [sys.executable, "-m", "velocity", "scan", "-d", str(tmp_path / "data"), "users"]
-    with subprocess.Popen(
-        command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE
-    ) as process:
-        process.stdout.readline()
-        process.stdout.close()
+    ours, theirs = os.pipe()
+    with Program(command, cwd=ROOT, stdout=theirs, stderr=subprocess.PIPE) as process:
+        os.close(theirs)
+        assert read_some(ours)
+        os.close(ours)
         assert process.stderr.read() == b""
     assert process.returncode == 0
 
@@ -385,7 +386,7 @@ def test_streams_that_are_full_or_closed_or_ascii(filled, tmp_path):
             cwd=ROOT,
             capture_output=True,
             text=True,
-            env=os.environ | {"PYTHONIOENCODING": encoding},
+            env=os.environ | {"PYTHONIOENCODING": encoding}, timeout=DEADLINE,
         )
 
     for stdout, says in ((">&-", "standard output is closed"), (">/dev/full", "No space left")):

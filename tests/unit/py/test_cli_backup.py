@@ -9,6 +9,7 @@ import sys
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 from velocity.py.cli import main
 
 
@@ -66,7 +67,7 @@ def test_commands_write_through_a_program_that_shares(filled, tmp_path):
     command = [sys.executable, "-m", "velocity", "put", "users", "a", '{"n": 1}', "-d", "data"]
     for share, code in ((False, 2), (True, 0)):
         with velocity.open(tmp_path / "data", share=share) as db:
-            done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+            done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE)
             assert done.returncode == code, done.stderr
             assert ("is open in process" in done.stderr) != share
             assert ("a" in db["users"]) == share

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from support.waiting import DEADLINE
 from velocity.py.cli import main
 
 
@@ -20,7 +21,7 @@ def script(capsys):
 
 
 def offers(shell, script, text):
-    return subprocess.run([shell, "-c", script + text], stdout=subprocess.PIPE, text=True, check=True).stdout.split()
+    return subprocess.run([shell, "-c", script + text], stdout=subprocess.PIPE, text=True, check=True, timeout=DEADLINE).stdout.split()
 
 
 def test_bash(script):

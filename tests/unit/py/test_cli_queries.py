@@ -7,13 +7,14 @@ import json
 import os
 import pty
 import struct
-import subprocess
 import sys
 import termios
 
 import pytest
 
 import velocity
+from support.programs import Program
+from support.waiting import DEADLINE, read_some
 from velocity.py.cli import main
 from velocity.py.cli.table import one_line, print_table, width_of
 
@@ -39,18 +40,18 @@ def on_terminal(*arguments, columns=80, answer=b""):
     ours, theirs = pty.openpty()
     fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
     os.write(ours, answer)
-    process = subprocess.Popen(
+    process = Program(
         [sys.executable, "-m", "velocity", *arguments], stdin=theirs, stdout=theirs, stderr=theirs
     )
     os.close(theirs)
     text = b""
     try:
-        while piece := os.read(ours, 65536):
+        while piece := read_some(ours):
             text += piece
     except OSError:  # the terminal's end, on Linux
         pass
     os.close(ours)
-    return process.wait(), text.decode().replace("\r\n", "\n")
+    return process.wait(DEADLINE), text.decode().replace("\r\n", "\n")
 
 
 def test_a_backup_shows_its_progress(data, tmp_path):

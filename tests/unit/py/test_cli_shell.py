@@ -5,12 +5,13 @@ from __future__ import annotations
 import io
 import os
 import pty
-import subprocess
 import sys
 
 import pytest
 
 import velocity
+from support.programs import Program
+from support.waiting import DEADLINE, read_some
 from velocity.py.cli import main
 from velocity.py.cli.common import InputError
 from velocity.py.cli.shell import split
@@ -60,14 +61,14 @@ def test_a_file_of_commands(data, monkeypatch, capsys):
 def test_a_prompt_with_tab_and_history(data, tmp_path):
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "velocity", "shell"]
-    with subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=theirs) as shell:
+    with Program(command, stdin=theirs, stdout=theirs, stderr=theirs) as shell:
         os.close(theirs)
         seen = b""
 
         def until(text):
             nonlocal seen
             while text not in seen:
-                seen += os.read(ours, 4096)
+                seen += read_some(ours)
             seen = seen.partition(text)[2]
 
         until(b"velocity> ")
@@ -76,6 +77,6 @@ def test_a_prompt_with_tab_and_history(data, tmp_path):
         until(b"velocity> ")
         os.write(ours, b"exit\n")
         until(b"exit")
-        shell.wait()
+        shell.wait(DEADLINE)
     os.close(ours)
     assert "count users" in (tmp_path / "state" / "velocity" / "history").read_text()

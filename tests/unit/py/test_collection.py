@@ -7,6 +7,7 @@ import threading
 import pytest
 
 import velocity
+from support.waiting import join
 from velocity import Collection, ConsistencyError, NotFoundError, QueryError
 from velocity.py.collection import CHUNK
 
@@ -92,7 +93,7 @@ def test_one_thread_gets_each_document(users):
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     assert sorted(id for own in taken for id in own) == sorted(f"u{n}" for n in range(300))
 
 

@@ -7,6 +7,7 @@ import sys
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 
 CALLS = {
     "numpy": (lambda users: users.column("x"), "numpy"),
@@ -29,4 +30,4 @@ def test_no_package_is_imported_before_it_is_needed():
     import subprocess
 
     code = "import sys, velocity; assert not {'numpy', 'pyarrow', 'pandas'} & set(sys.modules)"
-    subprocess.run([sys.executable, "-c", code], check=True)
+    subprocess.run([sys.executable, "-c", code], check=True, timeout=DEADLINE)

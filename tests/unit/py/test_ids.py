@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 import time
 
+from support.waiting import join
 from velocity.py import ids
 
 DIGITS = set("0123456789ABCDEFGHJKMNPQRSTVWXYZ")
@@ -48,7 +49,7 @@ def test_threads_make_different_ids():
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        join(thread)
     assert len({id for own in made for id in own}) == 8000
     assert all(own == sorted(own) for own in made)
 

@@ -16,6 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import velocity
+from support.waiting import DEADLINE
 from velocity.py.cli import main
 from velocity.py.cli.formats import json_values
 from velocity.py.cli.formats.opened import Text
@@ -258,7 +259,7 @@ def run_and_end(tmp_path, signal, *arguments):
         "sys.exit(main(sys.argv[1:]))\n"
     )
     command = [sys.executable, "-c", code, *map(str, arguments), "-d", str(tmp_path / "data")]
-    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
 
 
 def test_a_killed_import_can_be_repeated(tmp_path, load, stored, capsys):

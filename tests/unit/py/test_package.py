@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 from velocity._core import errors, storage
 
 ROOT = Path(velocity.__file__).parent
@@ -34,7 +35,7 @@ def test_an_unbuilt_source_tree_says_what_to_do(tmp_path):
     for name in ("__init__.py", "_core/__init__.py"):
         (package / name).write_text((ROOT / name).read_text(encoding="utf-8"), encoding="utf-8")
     done = subprocess.run(
-        [sys.executable, "-c", "import velocity"], cwd=tmp_path, capture_output=True, text=True
+        [sys.executable, "-c", "import velocity"], cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE
     )
     assert done.returncode == 1
     assert "make build" in done.stderr
@@ -49,7 +50,7 @@ def test_what_is_open_at_exit_is_closed(tmp_path):
         "ctypes.pythonapi.Py_IncRef(ctypes.py_object(db))\n"
     )
     path = str(tmp_path / "data")
-    subprocess.run([sys.executable, "-c", code, path], check=True, cwd=ROOT.parent)
+    subprocess.run([sys.executable, "-c", code, path], check=True, cwd=ROOT.parent, timeout=DEADLINE)
     assert storage.manifest_load(path)["clean"]
     with velocity.open(path) as db:
         assert db["users"]["a"]["n"] == 1
@@ -69,7 +70,7 @@ def test_the_extensions_leave_the_gil_as_it_is():
     )
     environment = {name: value for name, value in os.environ.items() if name != "PYTHON_GIL"}
     command = [sys.executable, "-W", "error", "-c", code]
-    subprocess.run(command, check=True, cwd=ROOT.parent, env=environment)
+    subprocess.run(command, check=True, cwd=ROOT.parent, env=environment, timeout=DEADLINE)
 
 
 def test_a_document_is_a_mapping_for_type_checkers_too():
@@ -80,5 +81,5 @@ def test_a_document_is_a_mapping_for_type_checkers_too():
         "users['b'] = users['a']\n"
     )
     command = [sys.executable, "-m", "mypy", "--config-file=", "--strict", "-c", code]
-    done = subprocess.run(command, cwd=ROOT.parent, capture_output=True, text=True)
+    done = subprocess.run(command, cwd=ROOT.parent, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0, done.stdout

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 
 PROGRAM = """
 from __future__ import annotations
@@ -91,7 +92,7 @@ def test_typed_handles(checker, tmp_path):
         (tmp_path / "program.py").write_text(program, encoding="utf-8")
         command = [sys.executable, "-m", checker, *CHECKERS[checker], str(tmp_path / "program.py")]
         root = Path(velocity.__file__).parents[1]
-        return subprocess.run(command, cwd=root, capture_output=True, text=True)
+        return subprocess.run(command, cwd=root, capture_output=True, text=True, timeout=DEADLINE)
 
     done = check(PROGRAM)
     assert done.returncode == 0, done.stdout
