@@ -123,7 +123,7 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
     cdef const char *where = name
     engine._check()
     if follows and before["database"] != <bytes>engine.e.uuid[:16]:
-        raise BackupError("since: is a backup of another database; make a whole one")
+        raise BackupError("since is a backup of another database. Make a full backup")
     memset(&error, 0, sizeof(error))
     memset(&base, 0, sizeof(base))
     memset(&end, 0, sizeof(end))

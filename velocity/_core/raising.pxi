@@ -31,6 +31,9 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
     if status == VEL_E_CORRUPT:
         path = text_of(error.path)
         place = f"{path} offset {error.offset}: " if path else ""
+        if not path and e != NULL and e.options.data_dir != NULL:  # no single file is at fault
+            path = text_of(e.options.data_dir)
+            place = f"{path}: "
         raise CorruptionError(place + text_of(error.what), path, error.offset)
     if status == VEL_E_LOCKED:
         pid = error.offset or None

@@ -10,13 +10,14 @@ import fcntl
 import os
 import shutil
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import IO, Any
 
 from velocity._core.engine import BackupReader, Engine, write_backup
 from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
 from velocity.py.config import path_setting
+from velocity.py.files import retry_interrupted, sync_directory, sync_file
 
 ATTEMPTS_MAX = 5  # at a database whose writers are quicker than the disk
 
@@ -63,14 +64,19 @@ def make_backup(
         if before is not None and _is_backup(path, before["id"]):
             raise BackupError(f"{path}: a backup cannot take the place of the one it goes on from")
         for _ in range(ATTEMPTS_MAX):
-            summary = write(out, path, before)
+            try:
+                summary = write(out, path, before)
+            except BackupError as error:  # the engine has the earlier backup's header, not its path
+                if since is None:
+                    raise
+                raise BackupError(f"{os.fsdecode(since)}: {error}") from None
             if summary is not None:
                 size = os.fstat(out.fileno()).st_size
                 return BackupReport(
                     summary["documents"], summary["records"], summary["whole"], size
                 )
             out.seek(0)
-            out.truncate()
+            os.ftruncate(out.fileno(), 0)
         raise UnavailableError(
             f"{path}: the database changes faster than it can be written there", "not-applied"
         )
@@ -86,42 +92,34 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
     if os.path.exists(target) and not os.path.isfile(target):
         raise BackupError(f"{path}: is a device or a pipe; name a file")
     partial = f"{target}.partial"
-    with _reporting(path), open(partial, "ab", buffering=0) as out:
+    with reporting_write_errors(path), open(partial, "ab", buffering=0) as out:
         try:
             fcntl.flock(out, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise BackupError(f"{path}: is being written by another process") from None
         try:
-            out.truncate(0)
+            os.ftruncate(out.fileno(), 0)
             yield out
-            os.fsync(out.fileno())
-            if os.path.exists(target):
-                shutil.copymode(target, partial)
-            os.replace(partial, target)
+            sync_file(out.fileno(), partial)
+            with suppress(FileNotFoundError):
+                retry_interrupted(shutil.copymode, target, partial)
+            retry_interrupted(os.replace, partial, target)
         except BaseException:
-            os.unlink(partial)
+            retry_interrupted(os.unlink, partial)
             raise
         sync_directory(os.path.dirname(target))
 
 
 @contextmanager
-def _reporting(path: str) -> Iterator[None]:
-    """Errors of the disk as those of the database."""
+def reporting_write_errors(path: str) -> Iterator[None]:
+    """Raise errors of the operating system as a StorageError that includes the path."""
     try:
         yield
-    except StorageError:
-        raise
     except OSError as error:
+        # One without an errno comes from a signal handler or the progress callback.
+        if isinstance(error, StorageError) or error.errno is None:
+            raise
         raise StorageError(error.errno, f"{path}: cannot be written: {error.strerror}") from None
-
-
-def sync_directory(path: str) -> None:
-    """Make the names of its files durable."""
-    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
 
 
 @contextmanager

@@ -11,6 +11,7 @@ import fcntl
 import json
 import os
 import shutil
+import stat
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
@@ -21,9 +22,10 @@ from velocity._core.errors import (
     CorruptionError,
     DatabaseLockedError,
 )
-from velocity.py.backup import Progress, open_backup, sync_directory
+from velocity.py.backup import Progress, open_backup, reporting_write_errors
 from velocity.py.collection import Collection
 from velocity.py.config import path_setting
+from velocity.py.files import retry_interrupted, sync_directory, sync_file
 from velocity.py.verify import verify
 
 WORK = "restore.tmp"  # in the new directory: where the database is made
@@ -91,13 +93,14 @@ def new_directory(target: str) -> Iterator[None]:
     directory = os.open(target, os.O_RDONLY | os.O_DIRECTORY)
     try:
         fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        yield
+        with reporting_write_errors(target):
+            yield
     except BlockingIOError:
         raise DatabaseLockedError(f"{target}: is in use by another process") from None
     except BaseException:
         _remove(target, WORK)
-        if not existed and not os.listdir(target):
-            os.rmdir(target)
+        if not existed and not retry_interrupted(os.listdir, target):
+            retry_interrupted(os.rmdir, target)
         raise
     finally:
         os.close(directory)
@@ -106,17 +109,15 @@ def new_directory(target: str) -> Iterator[None]:
 def _remove(directory: str, name: str) -> None:
     """Remove a file, or a directory with what is in it, if it is there."""
     path = os.path.join(directory, name)
-    if os.path.isdir(path):
-        shutil.rmtree(path)
-    else:
-        with suppress(FileNotFoundError):
-            os.unlink(path)
+    with suppress(FileNotFoundError):
+        is_directory = stat.S_ISDIR(retry_interrupted(os.lstat, path).st_mode)
+        retry_interrupted(shutil.rmtree if is_directory else os.unlink, path)
 
 
 def is_done(target: str, id: bytes) -> bool:
     """Whether a restore of the same backup was killed when all was in its place. Else remove what a
     killed one has left. BackupError when the directory holds anything else."""
-    there = set(os.listdir(target)) - {WORK, STATE, f"{STATE}.tmp"}
+    there = set(retry_interrupted(os.listdir, target)) - {WORK, STATE, f"{STATE}.tmp"}
     state: dict[str, Any] = {"id": "", "files": []}
     with suppress(FileNotFoundError), open(os.path.join(target, STATE), encoding="utf-8") as file:
         state = json.load(file)
@@ -164,15 +165,15 @@ def _from(done: int, progress: Progress | None) -> Progress | None:
 def _move_up(target: str, id: bytes) -> None:
     """Move the files of the database to their place, the manifest last."""
     work, state = os.path.join(target, WORK), os.path.join(target, STATE)
-    names = sorted(os.listdir(work), key=lambda name: name == "MANIFEST")
+    names = sorted(retry_interrupted(os.listdir, work), key=lambda name: name == "MANIFEST")
     with open(f"{state}.tmp", "w", encoding="utf-8") as file:
         json.dump({"id": id.hex(), "files": names}, file)
         file.flush()
-        os.fsync(file.fileno())
-    os.replace(f"{state}.tmp", state)
+        sync_file(file.fileno(), file.name)
+    retry_interrupted(os.replace, f"{state}.tmp", state)
     sync_directory(target)
     for name in names:
         if name == "MANIFEST":
             sync_directory(target)
-        os.rename(os.path.join(work, name), os.path.join(target, name))
+        retry_interrupted(os.rename, os.path.join(work, name), os.path.join(target, name))
     sync_directory(target)

@@ -20,6 +20,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from velocity.py.files import retry_interrupted, sync_file
+
 FORMAT = 2  # another one, as after a change to how words are found: the index is made anew
 STATE = "STATE"
 LIST = "meta.json"  # the list of segments; the index's other files never change
@@ -61,7 +63,7 @@ class IndexFiles:
         """Take over what is there of the collection."""
         for entry in directories_of(self._all, self._number):
             self._name = self._new_name()
-            entry.rename(self.path)
+            retry_interrupted(entry.rename, self.path)
             return
 
     def load(self, fields: list[str]) -> int | None:
@@ -78,7 +80,7 @@ class IndexFiles:
         """Note what is there now."""
         names = [
             entry.name
-            for entry in os.scandir(self.path)
+            for entry in retry_interrupted(os.scandir, self.path)
             if not entry.name.startswith((".", STATE)) and entry.is_file()
         ]
         sums = {}
@@ -94,19 +96,19 @@ class IndexFiles:
         with open(half, "w", encoding="utf-8") as file:
             json.dump(state, file)
             file.flush()
-            os.fsync(file.fileno())
-        os.replace(half, self.path / STATE)
+            sync_file(file.fileno(), half)
+        retry_interrupted(os.replace, half, self.path / STATE)
         self._give_to_owner()
 
     def forget(self) -> None:
         """Have the next opening ignore the files."""
-        (self.path / STATE).unlink(missing_ok=True)
+        retry_interrupted((self.path / STATE).unlink, missing_ok=True)
 
     def clear(self) -> None:
         """Begin with an empty directory."""
         self.remove()
         self._name = self._new_name()
-        self.path.mkdir(parents=True)
+        retry_interrupted(self.path.mkdir, parents=True)
         self._give_to_owner()
         self.sums = {}
 

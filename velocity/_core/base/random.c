@@ -7,7 +7,10 @@
 
 vel_status random_bytes(void *to, size_t size, vel_error *error) {
 #ifdef __linux__
-    if (getrandom(to, size, 0) == (ssize_t)size) return VEL_OK;
+    ssize_t got;
+    do got = getrandom(to, size, 0);
+    while (got < 0 && errno == EINTR);
+    if (got == (ssize_t)size) return VEL_OK;
     return vel_fail(error, VEL_E_IO, errno, NULL, 0, "the system gives no random bytes");
 #else
     (void)error;

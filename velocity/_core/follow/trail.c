@@ -90,7 +90,7 @@ static vel_status list_new(const vel_trail *t, vel_buffer *ids, vel_error *error
     vel_status status = directory_list(t->log->directory, &d, error);
     if (status) return status;
     struct dirent *entry;
-    while (!status && (entry = readdir(d))) {
+    while (!status && (entry = directory_next(d))) {
         uint64_t id;
         if (!segment_name_read(entry->d_name, "seg", &id) || id <= t->known_id) continue;
         status = buffer_reserve(ids, sizeof id);

@@ -24,11 +24,19 @@ void directory_close(vel_directory *d) {
 
 vel_status directory_list(const vel_directory *d, DIR **out, vel_error *error) {
     int fd = file_open_at(d->fd, ".", O_RDONLY | O_DIRECTORY); /* a place in it of its own */
-    *out = fd < 0 ? NULL : fdopendir(fd);
+    do *out = fd < 0 ? NULL : fdopendir(fd);
+    while (!*out && fd >= 0 && errno == EINTR);
     if (*out) return VEL_OK;
     int e = errno;
     file_close(fd);
     return file_fail(error, e, d->path, "list the directory");
+}
+
+struct dirent *directory_next(DIR *d) {
+    struct dirent *entry;
+    do errno = 0;
+    while (!(entry = readdir(d)) && errno == EINTR);
+    return entry;
 }
 
 /* ---- syncing ---- */
@@ -98,11 +106,11 @@ vel_status directory_make(const char *path, vel_error *error) {
     if (strlen(path) >= sizeof parent)
         return vel_fail(error, VEL_E_INVALID, 0, path, 0, "the path is too long");
     parent_of(path, parent);
-    int made = mkdir(path, 0777);
+    int made = RETRY_INTERRUPTED(mkdir(path, 0777));
     if (made < 0 && errno == ENOENT && strcmp(parent, path) != 0) {
         vel_status status = directory_make(parent, error);
         if (status) return status;
-        made = mkdir(path, 0777);
+        made = RETRY_INTERRUPTED(mkdir(path, 0777));
     }
     if (made == 0) {
         adopt(path, parent);
@@ -110,7 +118,7 @@ vel_status directory_make(const char *path, vel_error *error) {
     }
     int e = errno;
     struct stat st;
-    if (stat(path, &st) == 0) {
+    if (RETRY_INTERRUPTED(stat(path, &st)) == 0) {
         if (S_ISDIR(st.st_mode)) return VEL_OK;
         return vel_fail(error, VEL_E_IO, ENOTDIR, path, 0, "is a file and no directory");
     }

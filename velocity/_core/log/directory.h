@@ -31,5 +31,7 @@ vel_status directory_sync(const vel_directory *d, vel_error *error);
 vel_status directory_sync_name(const vel_directory *d, vel_error *error);
 /* List the directory from its first entry. The caller calls closedir. */
 vel_status directory_list(const vel_directory *d, DIR **out, vel_error *error);
+/* readdir, repeated when a signal interrupts it. */
+struct dirent *directory_next(DIR *d);
 
 #endif

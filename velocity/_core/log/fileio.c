@@ -84,14 +84,17 @@ static const char *name_of(const char *path) {
  * group may make files, it may also use those of its directory's owner. */
 static void give_to_owner(const vel_directory *in, int fd) {
     struct stat directory, file;
-    if (fstat(in->fd, &directory) < 0 || fstat(fd, &file) < 0) return;
+    if (RETRY_INTERRUPTED(fstat(in->fd, &directory)) < 0 ||
+        RETRY_INTERRUPTED(fstat(fd, &file)) < 0)
+        return;
     if (file.st_uid == directory.st_uid && file.st_gid == directory.st_gid) {
-        if (directory.st_mode & S_IWGRP) fchmod(fd, (file.st_mode & 0777) | 0060);
+        if (directory.st_mode & S_IWGRP)
+            RETRY_INTERRUPTED(fchmod(fd, (file.st_mode & 0777) | 0060));
         return;
     }
-    if (fchmod(fd, (directory.st_mode & 0664) | 0600) < 0) return;
-    if (fchown(fd, directory.st_uid, directory.st_gid) < 0 &&
-        fchown(fd, (uid_t)-1, directory.st_gid) < 0)
+    if (RETRY_INTERRUPTED(fchmod(fd, (directory.st_mode & 0664) | 0600)) < 0) return;
+    if (RETRY_INTERRUPTED(fchown(fd, directory.st_uid, directory.st_gid)) < 0 &&
+        RETRY_INTERRUPTED(fchown(fd, (uid_t)-1, directory.st_gid)) < 0)
         return;
 }
 
@@ -197,7 +200,7 @@ vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t siz
 #ifdef __APPLE__
     /* There F_FULLFSYNC takes only what calls have written: pages of mappings are handed on before.
      * Linux has one cache for both. */
-    if (map && msync(map, (size_t)size, MS_SYNC) < 0)
+    if (map && RETRY_INTERRUPTED(msync(map, (size_t)size, MS_SYNC)) < 0)
         return file_fail(error, errno, path, "hand on what was written to the mapped file");
 #endif
     return file_sync(fd, path, error);
@@ -245,7 +248,7 @@ vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t siz
     /* Part of it may have been reserved: give that back, the disk is probably full. */
     uint64_t new_size;
     if (file_size(fd, path, &new_size, NULL) == VEL_OK && new_size > old_size &&
-        ftruncate(fd, (off_t)old_size) < 0) {
+        RETRY_INTERRUPTED(ftruncate(fd, (off_t)old_size)) < 0) {
         /* What counts is the first failure; the rest of the file reads as zeros. */
     }
     call_end(&call, e);
@@ -283,7 +286,7 @@ static uint64_t blocks_miscounted(int fd) {
 
 uint64_t file_system_room(int fd) {
     struct statvfs fs;
-    if (fstatvfs(fd, &fs) < 0 || !fs.f_blocks) return UINT64_MAX;
+    if (RETRY_INTERRUPTED(fstatvfs(fd, &fs)) < 0 || !fs.f_blocks) return UINT64_MAX;
     uint64_t blocks = fs.f_bavail, root = geteuid() ? 0 : blocks_for_root(fd);
     if (root > blocks) blocks = root;
     uint64_t miscounted = blocks_miscounted(fd);
@@ -301,7 +304,8 @@ vel_status file_truncate(int fd, const char *path, uint64_t size, vel_error *err
 
 vel_status file_size(int fd, const char *path, uint64_t *size, vel_error *error) {
     struct stat st;
-    if (fstat(fd, &st) < 0) return file_fail(error, errno, path, "learn the file's size");
+    if (RETRY_INTERRUPTED(fstat(fd, &st)) < 0)
+        return file_fail(error, errno, path, "learn the file's size");
     *size = (uint64_t)st.st_size;
     return VEL_OK;
 }
@@ -310,7 +314,8 @@ vel_status file_rename(const vel_directory *in, const char *from, const char *to
                        vel_error *error) {
     file_call call;
     int e = call_begin(&call, FAULT_RENAME, from, to);
-    if (!e && renameat(in->fd, name_of(from), in->fd, name_of(to)) < 0) e = errno;
+    if (!e && RETRY_INTERRUPTED(renameat(in->fd, name_of(from), in->fd, name_of(to))) < 0)
+        e = errno;
     if (!call_end(&call, e)) return VEL_OK;
     return file_fail(error, e, to, "rename a new file into place");
 }
@@ -318,7 +323,8 @@ vel_status file_rename(const vel_directory *in, const char *from, const char *to
 vel_status file_remove(const vel_directory *in, const char *path, vel_error *error) {
     file_call call;
     int e = call_begin(&call, FAULT_REMOVE, path, NULL);
-    if (!e && unlinkat(in->fd, name_of(path), 0) < 0 && errno != ENOENT) e = errno;
+    if (!e && RETRY_INTERRUPTED(unlinkat(in->fd, name_of(path), 0)) < 0 && errno != ENOENT)
+        e = errno;
     if (!call_end(&call, e)) return VEL_OK;
     return file_fail(error, e, path, "remove the file");
 }
@@ -326,7 +332,7 @@ vel_status file_remove(const vel_directory *in, const char *path, vel_error *err
 void file_discard(const vel_directory *in, const char *path) { (void)file_remove(in, path, NULL); }
 
 bool file_exists(const vel_directory *in, const char *path) {
-    return faccessat(in->fd, name_of(path), F_OK, 0) == 0 || errno != ENOENT;
+    return RETRY_INTERRUPTED(faccessat(in->fd, name_of(path), F_OK, 0)) == 0 || errno != ENOENT;
 }
 
 /* Returns 0 or an errno. at: where, or NULL: anywhere. */

@@ -16,6 +16,15 @@
 #include "base/base.h"
 #include "log/directory.h"
 
+/* Repeat a system call while a signal interrupts it. NFS and FUSE can interrupt any call. */
+#define RETRY_INTERRUPTED(call)                                                                    \
+    __extension__({                                                                                \
+        __typeof__(call) result_;                                                                  \
+        do result_ = (call);                                                                       \
+        while (result_ < 0 && errno == EINTR);                                                     \
+        result_;                                                                                   \
+    })
+
 /* Fill *error (may be NULL): "cannot " and the format, then why, and what to do. e: an errno.
  * Returns VEL_E_IO. */
 vel_status file_fail(vel_error *error, int e, const char *path, const char *format, ...)

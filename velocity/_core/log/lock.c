@@ -93,7 +93,7 @@ static vel_status fail_open(const char *path, int64_t pid, const char *host, vel
 static vel_status fail_locked(int fd, const char *path, int64_t *holder_pid, vel_error *error) {
     char text[OWNER_MAX], host[HOST_MAX + 1] = "", own[HOST_MAX + 1] = "";
     long long pid = 0;
-    ssize_t n = pread(fd, text, sizeof text - 1, 0);
+    ssize_t n = RETRY_INTERRUPTED(pread(fd, text, sizeof text - 1, 0));
     text[n > 0 ? n : 0] = 0;
     sscanf(text, "%lld %64s", &pid, host);
     if (gethostname(own, HOST_MAX) < 0) *own = 0;
@@ -120,7 +120,7 @@ static vel_status lock_file(int fd, const char *path, int64_t *holder_pid, vel_e
 /* Put in who we are. */
 static vel_status owner_note(int fd, const char *path, bool synced, vel_error *error) {
     char text[OWNER_MAX];
-    ssize_t left = pread(fd, text, sizeof text - 1, 0);
+    ssize_t left = RETRY_INTERRUPTED(pread(fd, text, sizeof text - 1, 0));
     if (left > 1) {  /* who closes leaves nothing */
         text[left - 1] = 0;
         char *rest = strstr(text, SYNCED);
@@ -170,7 +170,7 @@ static vel_status lock_directory(const vel_directory *in, int how, const char *p
 static void unlock(int fd) {
     lock_node *node = lock_find(fd);
     /* Closing alone does not unlock while a child that was just started still shares the file. */
-    if (node) flock(fd, LOCK_UN);
+    if (node) RETRY_INTERRUPTED(flock(fd, LOCK_UN));
     if (node) node->fd = -1;
 }
 
@@ -211,14 +211,14 @@ vel_status lock_probe(const vel_directory *in, int64_t *holder_pid, vel_error *e
     pthread_once(&locks_once, locks_begin);
     pthread_mutex_lock(&locks_mutex); /* a fork would share the lock and keep it */
     int fd = file_open_at(in->fd, "LOCK", O_RDONLY);
-    if (fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) == 0) {
-        flock(fd, LOCK_UN);
+    if (fd >= 0 && RETRY_INTERRUPTED(flock(fd, LOCK_SH | LOCK_NB)) == 0) {
+        RETRY_INTERRUPTED(flock(fd, LOCK_UN));
     } else if (fd >= 0 && errno == EWOULDBLOCK) {
         status = fail_locked(fd, path, holder_pid, error);
     }
     file_close(fd);
     if (!status) status = lock_directory(in, LOCK_SH, path, holder_pid, error);
-    if (!status) flock(in->fd, LOCK_UN);
+    if (!status) RETRY_INTERRUPTED(flock(in->fd, LOCK_UN));
     pthread_mutex_unlock(&locks_mutex);
     return status;
 }
@@ -227,7 +227,7 @@ bool lock_says_synced(const vel_directory *in) {
     char text[OWNER_MAX];
     int64_t pid;
     int fd = file_open_at(in->fd, "LOCK", O_RDONLY);
-    ssize_t n = fd < 0 ? 0 : pread(fd, text, sizeof text - 1, 0);
+    ssize_t n = fd < 0 ? 0 : RETRY_INTERRUPTED(pread(fd, text, sizeof text - 1, 0));
     file_close(fd);
     text[n > 0 ? n : 0] = 0;
     return strstr(text, SYNCED) && lock_probe(in, &pid, NULL) == VEL_E_LOCKED;
@@ -237,7 +237,7 @@ void lock_release(const vel_directory *in, int fd) {
     if (fd < 0) return;
     pthread_mutex_lock(&locks_mutex);
     /* Leave no pid that is not the owner's; a stale one does no harm, so a failure is ignored. */
-    if (lock_find(fd) && ftruncate(fd, 0) < 0) errno = 0;
+    if (lock_find(fd) && RETRY_INTERRUPTED(ftruncate(fd, 0)) < 0) errno = 0;
     unlock(in->fd);
     unlock(fd);
     close(fd);

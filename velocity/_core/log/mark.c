@@ -4,6 +4,8 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "log/fileio.h"
+
 #define TICK ((int64_t)20000000)  /* ns: two ticks of the slowest kernel */
 
 static int64_t time_changed(const struct stat *st) {
@@ -16,7 +18,7 @@ static int64_t time_changed(const struct stat *st) {
 
 bool mark_moved(vel_mark *m, const vel_directory *in, const char *name) {
     struct stat st;
-    if (name ? fstatat(in->fd, name, &st, 0) : fstat(in->fd, &st)) {
+    if (RETRY_INTERRUPTED(name ? fstatat(in->fd, name, &st, 0) : fstat(in->fd, &st))) {
         *m = (vel_mark){0};
         return true;
     }

@@ -21,7 +21,7 @@ static void clear(const vel_engine *e, const runs_listing *l, uint64_t below) {
     uint64_t id;
     DIR *d;
     if (e->options.read_only || directory_list(e->directory, &d, NULL)) return;
-    while ((entry = readdir(d))) {
+    while ((entry = directory_next(d))) {
         if (!segment_name_read(entry->d_name, "run", &id) || id >= below || is_listed(l, id))
             continue;
         segment_name(path, sizeof path, e->directory, id, "run");
@@ -42,7 +42,7 @@ static uint64_t free_run(const vel_engine *e) {
     uint64_t id, next = 1;
     DIR *d;
     if (directory_list(e->directory, &d, NULL)) return next;
-    while ((entry = readdir(d)))
+    while ((entry = directory_next(d)))
         if (segment_name_read(entry->d_name, "run", &id) && id >= next) next = id + 1;
     closedir(d);
     return next;

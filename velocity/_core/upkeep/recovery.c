@@ -33,7 +33,7 @@ static vel_status list_files(recovery *r, bool *foreign) {
     if (status) return status;
     struct dirent *entry;
     *foreign = false;
-    while (!status && (entry = readdir(d))) {
+    while (!status && (entry = directory_next(d))) {
         const char *name = entry->d_name;
         uint64_t id;
         if (segment_name_read(name, "seg", &id)) status = remember_file(r, id);
@@ -322,7 +322,7 @@ static void clear_older(const recovery *r) {
     uint64_t id;
     DIR *d;
     if (directory_list(r->e->directory, &d, NULL)) return;
-    while ((entry = readdir(d))) {
+    while ((entry = directory_next(d))) {
         const char *name = entry->d_name;
         if (strcmp(name, "CHECKPOINT") && !segment_name_read(name, "hint", &id) &&
             !segment_name_read(name, "hint.tmp", &id))

@@ -112,7 +112,7 @@ static vel_status find_files(salvager *s) {
     DIR *d;
     vel_status status = directory_list(&s->directory, &d, s->out->error);
     if (status) return status;
-    while (!status && (entry = readdir(d))) {
+    while (!status && (entry = directory_next(d))) {
         salvage_file f;
         if (!segment_name_read(entry->d_name, "seg", &id)) continue;
         status = describe_file(s, id, &f);

@@ -215,7 +215,8 @@ static vel_status find_segments(const vel_directory *in, bool *found, vel_error 
     *found = false;
     vel_status status = directory_list(in, &d, error);
     if (status) return status;
-    while (!*found && (entry = readdir(d))) *found = segment_name_read(entry->d_name, "seg", &id);
+    while (!*found && (entry = directory_next(d)))
+        *found = segment_name_read(entry->d_name, "seg", &id);
     closedir(d);
     return VEL_OK;
 }

@@ -31,6 +31,7 @@ from velocity.py.cli.formats.names import format_of
 from velocity.py.cli.formats.written import ONE_EACH, schema_line, write
 from velocity.py.cli.text import to_plain
 from velocity.py.collection import Collection
+from velocity.py.files import retry_interrupted, sync_file
 
 
 def add_commands(commands: Any) -> None:
@@ -110,10 +111,10 @@ def _output(path: str) -> Iterator[IO[bytes]]:
         with open_stream(temporary, "xb", named=path) as file:
             yield file
             file.flush()
-            os.fsync(file.fileno())
+            sync_file(file.fileno(), path)
         if os.path.exists(target):
-            shutil.copymode(target, temporary)
-        os.replace(temporary, target)
+            retry_interrupted(shutil.copymode, target, temporary)
+        retry_interrupted(os.replace, temporary, target)
     except BaseException:
         with suppress(OSError):
             os.unlink(temporary)

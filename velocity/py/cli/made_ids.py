@@ -16,6 +16,7 @@ from contextlib import suppress
 from hashlib import blake2b
 from typing import IO
 
+from velocity.py.files import retry_interrupted, sync_directory, sync_file
 from velocity.py.ids import encode
 
 _RANDOM_BITS = 80
@@ -45,7 +46,7 @@ class MadeIds:
         again."""
         if self._kept:
             with suppress(FileNotFoundError):
-                os.unlink(self._kept)
+                retry_interrupted(os.unlink, self._kept)
 
     def _keep(self, directory: str) -> None:
         """Take the number that is there, or keep this one, on disk before the first document."""
@@ -57,12 +58,8 @@ class MadeIds:
         with open(self._kept, "w", encoding="ascii") as file:
             file.write(f"{self._first:032x}\n")
             file.flush()
-            os.fsync(file.fileno())
-        owner = os.stat(directory)
+            sync_file(file.fileno(), self._kept)
+        owner = retry_interrupted(os.stat, directory)
         with suppress(PermissionError):  # who repeats the import may be another user
-            os.chown(self._kept, owner.st_uid, owner.st_gid)
-        beside = os.open(directory, os.O_RDONLY)
-        try:
-            os.fsync(beside)
-        finally:
-            os.close(beside)
+            retry_interrupted(os.chown, self._kept, owner.st_uid, owner.st_gid)
+        sync_directory(directory)

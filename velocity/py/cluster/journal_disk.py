@@ -72,7 +72,8 @@ class JournalDisk:
         for document in self._log.scan(start="e"):
             rows.append(Row(document["data"], int(document.id[1:], 16), document["term"]))
             if rows[-1].at != rows[-2].at + 1:
-                raise CorruptionError(f"entry {rows[-2].at + 1} of the replicated log is missing")
+                path, missing = self._db.config.data_dir, rows[-2].at + 1
+                raise CorruptionError(f"{path}: entry {missing} of the replicated log is missing")
         self._first, self._last = rows[0].at, rows[-1].at
         return Kept(base["term"], base["vote"], rows, Members.of(base["members"]))
 

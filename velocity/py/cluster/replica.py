@@ -28,6 +28,7 @@ from velocity.py.cluster.members import OWN, Members
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.dictated import dictate
+from velocity.py.files import retry_interrupted, sync_directory
 from velocity.py.levels import Consistency
 from velocity.py.restore import restore
 from velocity.py.server.calls import execute, refuse_unknown
@@ -110,7 +111,8 @@ class Replica:
 
     def _open(self) -> None:
         if not os.path.exists(self._directory) and os.path.exists(f"{self._directory}.old"):
-            os.rename(f"{self._directory}.old", self._directory)  # install was ended half way
+            # install was interrupted between its two renames
+            retry_interrupted(os.rename, f"{self._directory}.old", self._directory)
         with dictate(1):  # what a crash left to be done is done
             self.db = VelocityDB(ReplicaConfig(self._directory, **self._settings))
             self._own = self.db.create_collection(OWN, if_not_exists=True)
@@ -262,9 +264,10 @@ class Replica:
         restore(backup, fresh)
         self.close()
         old = f"{self._directory}.old"
-        os.rename(self._directory, old)
-        os.rename(fresh, self._directory)
-        shutil.rmtree(old)
+        retry_interrupted(os.rename, self._directory, old)
+        retry_interrupted(os.rename, fresh, self._directory)
+        sync_directory(os.path.dirname(self._directory))
+        retry_interrupted(shutil.rmtree, old)
         self._session = Session()
         self._open()
         self._load()

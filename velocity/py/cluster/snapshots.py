@@ -13,6 +13,7 @@ from typing import Any
 
 from velocity.py.backup import open_backup
 from velocity.py.database import VelocityDB
+from velocity.py.files import retry_interrupted
 
 logger = logging.getLogger("velocity")
 
@@ -59,7 +60,7 @@ class Snapshot(Sequence[bytes]):
                 file.write(_SIZE.pack(os.path.getsize(part)))
                 with open(part, "rb") as backup:
                     shutil.copyfileobj(backup, file)
-                os.unlink(part)
+                retry_interrupted(os.unlink, part)
             self._size = file.tell()
         self.at = min(places)  # what a part has beyond it is not applied again
 
@@ -79,7 +80,7 @@ class Inbox:
         self.path = path
         self._count = 0
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(path)
+            retry_interrupted(os.unlink, path)
 
     def __len__(self) -> int:
         return self._count

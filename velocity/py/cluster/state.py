@@ -25,6 +25,7 @@ from velocity.py.cluster.outbox import Parcel
 from velocity.py.cluster.pieces import arguments_of
 from velocity.py.cluster.replica import AT, MERGE, Replica, Reply, is_merge
 from velocity.py.cluster.snapshots import Inbox, Snapshot
+from velocity.py.files import retry_interrupted
 from velocity.py.levels import Consistency
 from velocity.py.restore import restore
 from velocity.py.wire.values import encoded
@@ -199,7 +200,7 @@ class State:
             self._snapshot = made  # it is being made, for the next one
             return
         for path in glob(f"{glob_escape(self._directory)}.[sc]*"):
-            os.unlink(path)
+            retry_interrupted(os.unlink, path)
 
     def inbox(self) -> Inbox:
         return Inbox(f"{self._directory}.coming")

@@ -16,6 +16,7 @@ from velocity.py.cluster.members import OWN, Members
 from velocity.py.cluster.replica import AT, MEMBERS
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
+from velocity.py.files import retry_interrupted, sync_directory
 from velocity.py.levels import Consistency
 from velocity.py.restore import restore
 from velocity.py.search import drop_index
@@ -66,7 +67,7 @@ def _copy(db: VelocityDB, target: str, local: list[str], members: Members) -> No
         restore(copy, begun)
     finally:
         if os.path.exists(copy):
-            os.unlink(copy)
+            retry_interrupted(os.unlink, copy)
     with VelocityDB(Config(begun, storage_mode=db.config.storage_mode)) as made:
         for name in local:
             made.drop_collection(name)
@@ -75,13 +76,5 @@ def _copy(db: VelocityDB, target: str, local: list[str], members: Members) -> No
         clock = own[MEMBERS]._stamp  # above those of all documents
         own.put(AT, {"index": BEGIN, "term": 0, "clock": clock, "calls": 0})
         made.flush()
-    os.rename(begun, target)
-    _sync(os.path.dirname(target))
-
-
-def _sync(directory: str) -> None:
-    held = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(held)
-    finally:
-        os.close(held)
+    retry_interrupted(os.rename, begun, target)
+    sync_directory(os.path.dirname(target))

@@ -20,6 +20,7 @@ from velocity.py.cluster.members import is_own
 from velocity.py.collection import Collection
 from velocity.py.config import Config, path_setting
 from velocity.py.database import VelocityDB
+from velocity.py.files import retry_interrupted
 from velocity.py.levels import StorageMode
 
 PREFIX = ".backup-"  # begins the names of directories that are there while one is made
@@ -69,4 +70,4 @@ def _add(db: VelocityDB, engine: Engine, part: str) -> None:
                 db._engine.create_collection(name, level, metadata)
                 collections[number] = Collection(db._engine, name)
         reader.load(db._engine, collections)
-    os.unlink(part)
+    retry_interrupted(os.unlink, part)
