@@ -1,16 +1,13 @@
 """db.memoize: keeps the results of a function in a collection, under its arguments.
 
-An id is the arguments' text when all are plain values, else a digest of them pickled: only written,
-never read. So 1, 1.0 and True differ, as do a list and a tuple. A caller that finds no result takes
-the turn for its id. Others that want the same result wait until that turn ends.
+A caller that finds no result takes the turn for its id. Others that want the same result wait until
+that turn ends.
 """
 
 from __future__ import annotations
 
 import functools
-import hashlib
 import inspect
-import io
 import pickle
 import threading
 import weakref
@@ -28,6 +25,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import TimeToLive, plain
+from velocity.py.memoize_ids import ids_of
 
 if TYPE_CHECKING:
     from velocity.py.aio import AsyncVelocityDB
@@ -37,8 +35,6 @@ P = ParamSpec("P")
 T = TypeVar("T")
 R = TypeVar("R", covariant=True)
 
-_PLAIN = frozenset({str, int, float, bool, bytes, type(None)})  # whose text tells them apart
-_TEXT_MAX = 200  # characters of arguments that are an id as they are
 _RESULT = "result"  # the field
 _OVER: Future[None] = Future()
 _OVER.set_result(None)
@@ -91,34 +87,26 @@ class _Memory:
         self.lock = threading.Lock()  # of all that follows and the counts
         self.turns: dict[str, _Turn] = {}
 
-    def id_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
+    def ids_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
         if self.key is not None:
             args, kwargs = (self.key(*args, **kwargs),), {}
-        named = sorted(kwargs.items())
-        if _PLAIN.issuperset(map(type, args)) and _PLAIN.issuperset(map(type, kwargs.values())):
-            text = repr((args, named) if named else args)
-            if len(text) <= _TEXT_MAX:
-                return text
-        file = io.BytesIO()
-        pickler = pickle.Pickler(file, 5)
-        pickler.fast = True  # equal values are written alike, whether or not they are one object
         try:
-            pickler.dump((args, named))
-        except (pickle.PicklingError, TypeError, AttributeError, ValueError) as error:
+            return ids_of(args, kwargs)
+        except (pickle.PickleError, TypeError, AttributeError, ValueError, RecursionError) as error:
             raise TypeError(
                 f"{self.name}: its arguments cannot be told apart ({error}); give memoize a "
                 "function that makes a key of them: key=lambda ...: ..."
             ) from error
-        return hashlib.blake2b(file.getbuffer(), digest_size=32).hexdigest()
 
-    def found(self, id: str) -> list[Any]:
+    def found(self, ids: list[str]) -> list[Any]:
         """The result, in a list; an empty one: there is none."""
-        document = self.results.get(id)
-        if document is None:
-            return []
-        with self.lock:
-            self.hits += 1
-        return [document[_RESULT]]
+        for id in ids:
+            document = self.results.get(id)
+            if document is not None:
+                with self.lock:
+                    self.hits += 1
+                return [document[_RESULT]]
+        return []
 
     def take_turn(self, id: str, ended: int, owner: object) -> Future[None] | None:
         """None: the owner is to compute the result and end the turn. Else look for it again when
@@ -182,10 +170,11 @@ def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
 def _call(memory: _Memory, function: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
-        id = memory.id_of(args, kwargs)
+        ids = memory.ids_of(args, kwargs)
+        id = ids[0]
         while True:
             ended = memory.ended
-            if found := memory.found(id):
+            if found := memory.found(ids):
                 return found[0]
             over = memory.take_turn(id, ended, threading.get_ident())
             if over is None:
@@ -209,10 +198,11 @@ def _coroutine(
 
     @functools.wraps(function)
     async def call(*args: Any, **kwargs: Any) -> Any:
-        id = memory.id_of(args, kwargs)
+        ids = memory.ids_of(args, kwargs)
+        id = ids[0]
         while True:
             ended = memory.ended
-            if found := await run(memory.found, id):
+            if found := await run(memory.found, ids):
                 return found[0]
             over = memory.take_turn(id, ended, asyncio.current_task())
             if over is None:
