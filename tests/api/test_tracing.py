@@ -58,6 +58,30 @@ def test_an_error_is_on_its_span(spans):
         assert not spans()[-1].status.is_ok and spans()[-1].events[0].name == "exception"
 
 
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda db: db["users"].insert("other", {"email": "secret"}),
+        lambda db: db["users"].insert("secret", {}),
+        lambda db: db["users"]["secret 2"],
+        lambda db: db["users"].find({"secret": {"$secret": 1}}),
+        lambda db: db["users"].put_many(int("secret") for _ in range(1)),
+        lambda db: db.batch([BatchOperation("insert", "users", id="secret", fields={})]),
+    ],
+)
+def test_a_failed_call_records_only_the_type_of_its_error(spans, call):
+    with velocity.open(tracing=True) as db:
+        db.create_collection("users").create_index("email", unique=True)
+        db["users"].insert("secret", {"email": "secret"})
+        with pytest.raises(Exception, match="secret") as caught:
+            call(db)
+    assert not [span for span in spans() if "secret" in span.to_json()]
+    assert "error.type" not in spans()[0].attributes
+    module = "" if caught.type.__module__ == "builtins" else f"{caught.type.__module__}."
+    assert spans()[-1].attributes["error.type"] == module + caught.type.__name__
+    assert not spans()[-1].status.is_ok
+
+
 def test_others_make_none_and_have_the_plain_type(spans):
     with velocity.open() as db:
         assert type(db.create_collection("users")) is Collection

@@ -6,7 +6,8 @@ Collections then have a type of their own, so that others pay nothing.
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -34,7 +35,7 @@ def trace(db: VelocityDB) -> None:
         library = import_module("opentelemetry.trace")
     except ImportError:
         raise ConfigError(missing_extra("tracing", "opentelemetry-api", "tracing")) from None
-    spans = library.get_tracer("velocity").start_as_current_span
+    spans = functools.partial(_span, library.get_tracer("velocity"), library.StatusCode.ERROR)
     own = {name: _traced(getattr(Collection, name), name, spans) for name in COLLECTION_CALLS}
     own |= {name: _traced(getattr(Collection, name), of, spans) for name, of in ITEM_CALLS.items()}
     kind = type(db)
@@ -42,6 +43,23 @@ def trace(db: VelocityDB) -> None:
     methods |= {name: _named_first(getattr(kind, name)) for name in COLLECTION_CALLS}
     collections = type("Collection", (Collection,), {"__slots__": (), **own})
     db.__class__ = type(kind.__name__, (kind,), {**methods, "_collection_type": collections})
+
+
+@contextmanager
+def _span(tracer: Any, error_status: Any, name: str, attributes: dict[str, str]) -> Iterator[None]:
+    """A span that records only the type of an exception. Messages and stack traces can contain
+    field values, ids and filters."""
+    with tracer.start_as_current_span(
+        name, attributes=attributes, record_exception=False, set_status_on_exception=False
+    ) as span:
+        try:
+            yield
+        except Exception as error:
+            kind = f"{type(error).__module__}.{type(error).__qualname__}".removeprefix("builtins.")
+            span.set_attribute("error.type", kind)
+            span.add_event("exception", {"exception.type": kind})
+            span.set_status(error_status)
+            raise
 
 
 def _named_first(method: Callable[..., Any]) -> Callable[..., Any]:
