@@ -6,7 +6,9 @@ import http.client
 import json
 import os
 import socket
+import ssl
 import threading
+from contextlib import ExitStack
 from urllib.parse import urlencode, urlsplit
 
 import pytest
@@ -15,7 +17,8 @@ import velocity
 from support.browser import CHROMIUM, Browser
 from support.waiting import DEADLINE, join, repeat_until
 from velocity.py.cli import main
-from velocity.py.cli.page.server import CONNECTIONS_MAX, PageServer
+from velocity.py.cli.page.connections import CONNECTIONS_MAX
+from velocity.py.cli.page.server import PageServer
 from velocity.py.wire.addresses import address_of
 
 HOSTILE = "<img src=x onerror=\"document.title='caught'\">"
@@ -132,6 +135,41 @@ def test_a_token(db):
         assert ask(page, "/stats", Authorization="Bearer other")[0] == 401
         shown = "Bearer gehëim".encode().decode("latin-1")
         assert ask(page, "/stats", Authorization=shown)[0] == 200
+
+
+HEALTH = b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"
+
+
+def is_answered(client, request):
+    try:
+        client.sendall(request)
+        with http.client.HTTPResponse(client) as response:
+            response.begin()
+            return json.load(response)["ok"]
+    except (ConnectionError, ssl.SSLError):
+        return False
+
+
+@pytest.mark.parametrize(("secure", "sent"), [(False, b""), (False, HEALTH[:25]), (False, HEALTH), (True, HEALTH)])
+def test_a_new_connection_replaces_an_idle_one(db, secure, sent):
+    certificate = (f"{CERTIFICATES}/node.pem", f"{CERTIFICATES}/node.key") if secure else None
+    context = ssl.create_default_context(cafile=f"{CERTIFICATES}/ca.pem")
+    with PageServer(db, address_of("127.0.0.1:0"), None, certificate) as page, ExitStack() as opened:
+        at = urlsplit(page.url)
+
+        def connect():
+            client = socket.create_connection((at.hostname, at.port), DEADLINE)
+            return opened.enter_context(context.wrap_socket(client, server_hostname=at.hostname) if secure else client)
+
+        clients = [connect() for _ in range(CONNECTIONS_MAX)]
+        for client in clients:
+            if sent == HEALTH:
+                assert is_answered(client, HEALTH)
+            else:
+                client.sendall(sent)
+        assert is_answered(connect(), HEALTH)
+        rest = HEALTH.removeprefix(sent) or HEALTH
+        assert sum(is_answered(client, rest) for client in clients) == CONNECTIONS_MAX - 1
 
 
 def test_silent_and_strange_clients_hold_nobody_up(page):

@@ -20,12 +20,12 @@ from urllib.parse import parse_qsl, urlsplit
 
 from velocity._core.errors import ConfigError, StorageError, VelocityError
 from velocity.py.cli.page.answers import ANSWERS, Answer, answer, refusal
+from velocity.py.cli.page.connections import Connections
 from velocity.py.database import VelocityDB
 from velocity.py.wire.addresses import Address
 
 logger = logging.getLogger("velocity")
 
-CONNECTIONS_MAX = 32
 PATIENCE = 20.0  # seconds for a request to come, and for an answer to be taken
 FILES = {
     "/": ("page.html", "text/html; charset=utf-8"),
@@ -87,6 +87,7 @@ class PageServer:
         self.close()
 
     def close(self) -> None:
+        self._server.connections.close()
         self._server.shutdown()
         self._server.server_close()
         self._thread.join()
@@ -95,6 +96,7 @@ class PageServer:
 class _Server(ThreadingHTTPServer):
     daemon_threads = True
     block_on_close = False  # a browser keeps connections that it does not use
+    request_queue_size = 128  # clients that wait for a slot
 
     def __init__(
         self, db: VelocityDB, address: Address, token: str | None, context: ssl.SSLContext | None
@@ -102,7 +104,7 @@ class _Server(ThreadingHTTPServer):
         self.db, self.token, self.context = db, token, context
         self.host = address.host
         self.address_family = address.family
-        self._free = threading.BoundedSemaphore(CONNECTIONS_MAX)
+        self.connections = Connections()
         super().__init__((address.host, address.port), _Handler)
 
     def server_bind(self) -> None:
@@ -112,23 +114,20 @@ class _Server(ThreadingHTTPServer):
         self.server_address = self.socket.getsockname()
         self.server_name, self.server_port = self.host, self.server_address[1]
 
-    def process_request(self, request: Any, client_address: Any) -> None:
-        if self._free.acquire(blocking=False):
-            super().process_request(request, client_address)
-        else:
-            self.shutdown_request(request)
+    def get_request(self) -> tuple[socket.socket, Any]:
+        request, client_address = super().get_request()
+        if self.context is not None:  # the first read, in the connection's thread, shakes hands
+            request = self.context.wrap_socket(
+                request, server_side=True, do_handshake_on_connect=False
+            )
+        return request, client_address
 
-    def process_request_thread(self, request: Any, client_address: Any) -> None:
-        try:
-            super().process_request_thread(request, client_address)
-        finally:
-            self._free.release()
+    def verify_request(self, request: Any, client_address: Any) -> bool:
+        return self.connections.admit(request)
 
-    def finish_request(self, request: Any, client_address: Any) -> None:
-        request.settimeout(PATIENCE)
-        if self.context is not None:
-            request = self.context.wrap_socket(request, server_side=True)
-        super().finish_request(request, client_address)
+    def shutdown_request(self, request: Any) -> None:
+        self.connections.remove(request)
+        super().shutdown_request(request)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         logger.debug("the page: a connection of %s ended", client_address, exc_info=True)
@@ -138,13 +137,14 @@ class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     server_version, sys_version = "velocity", ""
     timeout = PATIENCE
+    disable_nagle_algorithm = True  # headers and body are separate writes
     server: _Server
 
     def do_GET(self) -> None:
-        self._send(self._answer(), body=True)
+        with self.server.connections.busy(self.connection):
+            self._send(self._answer(), body=self.command == "GET")
 
-    def do_HEAD(self) -> None:
-        self._send(self._answer(), body=False)
+    do_HEAD = do_GET
 
     def _answer(self) -> Answer:
         if not self._is_for_us():
@@ -194,6 +194,8 @@ class _Handler(BaseHTTPRequestHandler):
         headers = {"Content-Type": answer.kind, "Content-Length": str(len(answer.body)), **HEADERS}
         if answer.status == 401:
             headers["WWW-Authenticate"] = "Bearer"
+        if self.server.connections.contended:
+            headers["Connection"] = "close"
         for name, value in headers.items():
             self.send_header(name, value)
         self.end_headers()
