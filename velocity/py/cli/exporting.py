@@ -28,7 +28,8 @@ from velocity.py.cli.formats import FORMATS
 from velocity.py.cli.formats.compressions import compressed
 from velocity.py.cli.formats.json_values import msgpack
 from velocity.py.cli.formats.names import format_of
-from velocity.py.cli.formats.written import ONE_EACH, schema_line, write
+from velocity.py.cli.formats.written import ONE_EACH, write
+from velocity.py.cli.schema_lines import schema_line
 from velocity.py.cli.text import to_plain
 from velocity.py.collection import Collection
 from velocity.py.files import retry_interrupted, sync_file
@@ -68,7 +69,7 @@ def _export(collections: list[Collection], options: argparse.Namespace, binary: 
     count = 0
     with _output(options.output) as whole, compressed(whole, options.output) as file:
         for collection in collections if options.schemas else ():
-            file.write(pack(schema_line(collection)))
+            file.write(pack(schema_line(collection, binary)))
         for document in _exported(collections, binary):
             file.write(pack(document))
             count += 1

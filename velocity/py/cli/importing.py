@@ -32,6 +32,7 @@ from velocity.py.cli.formats import FORMATS, Source, Wanted, read
 from velocity.py.cli.formats.cells import DATE_ORDERS, Choices
 from velocity.py.cli.formats.listed import lists_in
 from velocity.py.cli.made_ids import MadeIds
+from velocity.py.cli.schema_lines import create_collection, is_schema_line
 from velocity.py.cli.spelling import Spelling
 from velocity.py.cli.tally import FAULTS_SHOWN, Incoming, Place, Tally
 from velocity.py.cli.text import WRAPPERS, Wrappers, from_plain, parse_time, print_result
@@ -40,7 +41,6 @@ from velocity.py.database import VelocityDB
 
 BATCH = 1000  # documents that are stored together
 LINE = {"collection", "id", "fields", "expires", "version", "created", "modified"}  # its fields
-SCHEMA_LINE = {"collection", "consistency", "schema", "indexes"}
 
 _OBJECT_ID = re.compile("[0-9a-f]{24}")  # of MongoDB, which has other ids beside them
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
@@ -177,8 +177,8 @@ class _Importer:
                 continue
             place = Place(number, source.unit, line, nth)
             try:
-                if not self._plain and _is_schema(value):
-                    self._make(db, value)
+                if not self._plain and is_schema_line(value):
+                    create_collection(db, self._target(value["collection"]), value)
                     continue
                 batch.append(self._document(place, value, source.wrappers))
             except (InputError, VelocityError, RecursionError) as error:
@@ -191,18 +191,6 @@ class _Importer:
                 batch.clear()
                 self._progress.show(self._tally.documents)
         self._store(db, batch)
-
-    def _make(self, db: VelocityDB, line: dict[str, Any]) -> None:
-        """Make a collection as a line of `export --schemas` says."""
-        name = self._target(line["collection"])
-        schema, level = line.get("schema"), line.get("consistency")
-        if schema and name != line["collection"]:
-            schema = {**schema, "name": name}
-        collection = db.create_collection(name, schema, consistency=level, if_not_exists=True)
-        there = {index.name for index in collection.indexes}
-        for index in line["indexes"]:
-            if index["name"] not in there:
-                collection.create_index(**{**index, "where": from_plain(index["where"])})
 
     def _refuse(self, place: Place, error: Exception) -> None:
         """Stop at a document that cannot be taken, or leave it out, as the user wants."""
@@ -360,10 +348,6 @@ def _rehearsal(there: VelocityDB | None) -> Iterator[VelocityDB]:
         for like in map(there.collection, there) if there else ():
             db.create_collection(like.name, like.schema, consistency=like.consistency)
         yield db
-
-
-def _is_schema(value: Any) -> bool:
-    return isinstance(value, dict) and value.keys() == SCHEMA_LINE
 
 
 def _expiry(expires: Any) -> int:

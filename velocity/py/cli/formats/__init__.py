@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import io
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from typing import IO, Any, NamedTuple
 
-from velocity.py.cli.common import InputError
+from velocity.py.cli.common import DamageError, InputError
 from velocity.py.cli.formats import columnar, delimited, dump, json_values, markup, sheet, tables
 from velocity.py.cli.formats.cells import Choices
 from velocity.py.cli.formats.compressions import decompressed
@@ -16,12 +16,19 @@ from velocity.py.cli.formats.extended_json import EXTENDED
 from velocity.py.cli.formats.foreign import refuse_foreign
 from velocity.py.cli.formats.listed import listed
 from velocity.py.cli.formats.names import format_of
-from velocity.py.cli.formats.opened import Text, copied, seekable, start_of, unfenced
+from velocity.py.cli.formats.opened import (
+    START,
+    Text,
+    buffered,
+    chunks_of,
+    copied,
+    seekable,
+    unfenced,
+)
 from velocity.py.cli.text import Wrappers
 
 FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
 
-_START = 4096  # bytes that show a format
 _PACKED_OBJECTS = (*range(0x80, 0x90), 0xDE, 0xDF)
 _MAGIC = {
     b"PAR1": "parquet",
@@ -29,6 +36,8 @@ _MAGIC = {
     b"\xff\xff\xff\xff": "arrow",  # a stream of it
     b"SQLite format 3\0": "sqlite",
 }
+_ZIP = b"PK\x03\x04"
+_CONTAINERS = ("parquet", "arrow", "sqlite", "xlsx")  # never empty, even without rows
 _NAMED = ("yaml", "csv", "tsv", "bson")  # formats that a name tells better than the first bytes
 
 
@@ -55,9 +64,9 @@ class Source(NamedTuple):
 
 def read(file: io.BufferedReader, path: str, wanted: Wanted, opened: ExitStack) -> Source:
     """path: its name, "-" for standard input. opened: closes what is opened on the way."""
-    content, packed = decompressed(file)
-    content = unfenced(content, start_of(content, _START))
-    start = start_of(content, _START)
+    content = decompressed(file if file.seekable() else buffered(chunks_of(file)), path)
+    content = unfenced(content, content.peek(START)[:START])
+    start = content.peek(START)[:START]
     refuse_foreign(start, not wanted.format and not wanted.encoding)
     format = wanted.format or _format(start, path)
     if format == "json" and not wanted.format and wanted.separator:  # only tables have one
@@ -66,7 +75,7 @@ def read(file: io.BufferedReader, path: str, wanted: Wanted, opened: ExitStack) 
         text = Text(content, start, wanted.encoding)
         return Source(listed(json_values.values(text), wanted.table))
     if format == "msgpack":
-        return Source(listed(json_values.packed(content), wanted.table))
+        return Source(listed(_until_damage(json_values.packed(content)), wanted.table))
     if format in ("csv", "tsv"):
         if format == "tsv" and wanted.separator is None and (wanted.format or b"\t" in start):
             wanted = wanted._replace(separator="\t")
@@ -75,16 +84,27 @@ def read(file: io.BufferedReader, path: str, wanted: Wanted, opened: ExitStack) 
         text = Text(content, start, wanted.encoding)
         return Source(markup.documents(text, wanted.table), "document", {})
     if format == "bson":
-        return Source(dump.documents(content), "document", {})
+        return Source(_until_damage(dump.documents(content)), "document", {})
     if format == "sqlite":
-        if path == "-" or packed:
+        if path == "-" or content is not file:
             path = copied(content, opened).name
         return Source(tables.rows(path, wanted.table), "row", {})
     whole = seekable(content, opened)
     notes: list[str] = []
     if format == "xlsx":
-        return Source(sheet.rows(whole, wanted.table, wanted.header, notes), "row", {}, notes)
+        rows = sheet.rows(whole, wanted.table, wanted.header, notes)
+        return Source(_until_damage(rows), "row", {}, notes)
     return Source(columnar.rows(whole, format, notes), "row", {}, notes)
+
+
+def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
+    """Yield a DamageError as the last value, so that the documents before it are stored."""
+    number = 0
+    try:
+        for number, value in values:
+            yield number, value
+    except DamageError as error:
+        yield number + 1, error
 
 
 def _delimited(whole: IO[bytes], start: bytes, wanted: Wanted) -> Source:
@@ -103,11 +123,13 @@ def _format(start: bytes, path: str) -> str:
     for magic, format in _MAGIC.items():
         if start.startswith(magic):
             return format
-    if start.startswith(b"PK\x03\x04"):
+    if start.startswith(_ZIP):
         if b"xl/" in start or b"[Content_Types].xml" in start or path.lower().endswith("xlsx"):
             return "xlsx"
         raise InputError("the file is compressed with zip: decompress it first")
     named = format_of(path)
+    if named in _CONTAINERS and any(magic.startswith(start) for magic in (*_MAGIC, _ZIP)):
+        raise InputError(f"the {named} file is truncated: it has {len(start)} bytes")
     if named in _NAMED:
         return named
     if start[:1] and start[0] in _PACKED_OBJECTS:

@@ -61,7 +61,9 @@ _SERIAL = re.compile(r"([1-7]\d{4})(?:[.,]\d+)?", re.ASCII)  # a spreadsheet's d
 _CUT = re.compile(r"-?\d[.,]\d{1,5}E\+1[1-9]", re.ASCII)  # a long number in a usual cell
 _DAY = re.compile(r"(\d+)[./-](\d+)[./-](\d+)(.*)", re.ASCII | re.DOTALL)
 _NAMED = re.compile(r"(?:(\d+)\.?[ -])?([A-Za-z]+)\.?,?[ -](?:(\d+),?[ ])?(\d{4})(.*)", re.DOTALL)
-_FORMULA = re.compile(r"'*(?:[=@\t\r]|[-+](?![\d ().-]*$))")
+# Spreadsheets may skip leading white space, and some accept full-width operators. A sign followed
+# only by digits and their punctuation, as in a phone number, cannot call or refer to anything.
+_FORMULA = re.compile(r"'*(?:[\t\r\n]|[\s\0]*(?:[=@＝＠]|[-+－＋](?![\d ().-]*$)))")
 
 Convert = Callable[[str], Any]
 

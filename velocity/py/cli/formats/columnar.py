@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from typing import IO, Any
 
@@ -12,6 +13,7 @@ from velocity.py.cli.formats.typed import stored
 BATCH = 10_000  # rows that are in memory at once
 
 _EXTENSION = b"ARROW:extension:name"  # names a type that pyarrow does not know
+_END_OF_STREAM = (b"\xff\xff\xff\xff\0\0\0\0", b"\0\0\0\0")  # the second: before Arrow 0.15
 
 
 def rows(file: IO[bytes], format: str, notes: list[str]) -> Iterator[tuple[int, Any]]:
@@ -26,7 +28,7 @@ def rows(file: IO[bytes], format: str, notes: list[str]) -> Iterator[tuple[int, 
             for document in _documents(pyarrow.record_batch(columns, batch.schema.names)):
                 number += 1
                 yield number, document
-    except (pyarrow.ArrowInvalid, OSError) as error:
+    except (pyarrow.ArrowInvalid, OSError, EOFError) as error:
         yield number + 1, DamageError(f"the {format} file is damaged: {error}")
 
 
@@ -70,7 +72,8 @@ def _batches(file: IO[bytes], format: str) -> Iterator[Any]:
     if format == "parquet":
         import pyarrow.parquet
 
-        yield from pyarrow.parquet.ParquetFile(file).iter_batches(BATCH)
+        table = pyarrow.parquet.ParquetFile(file, page_checksum_verification=True)
+        yield from table.iter_batches(BATCH)
         return
     start = file.read(6)
     file.seek(0)
@@ -79,8 +82,28 @@ def _batches(file: IO[bytes], format: str) -> Iterator[Any]:
         for number in range(reader.num_record_batches):
             yield from _parts(reader.get_batch(number))
     else:
-        for batch in pyarrow.ipc.open_stream(file):
+        yield from _streams(file)
+
+
+def _streams(file: IO[bytes]) -> Iterator[Any]:
+    """The batches of concatenated Arrow streams. Raises EOFError if one has no end marker: pyarrow
+    accepts a stream that is truncated between two batches."""
+    import pyarrow
+
+    size = file.seek(0, os.SEEK_END)
+    file.seek(0)
+    while True:
+        reader = pyarrow.ipc.open_stream(file)
+        end = file.tell()
+        for batch in reader:
+            end = file.tell()
             yield from _parts(batch)
+        marker_size = file.tell() - end
+        file.seek(end)
+        if file.read(marker_size) not in _END_OF_STREAM:
+            raise EOFError("it ends before the end-of-stream marker")
+        if file.tell() == size:
+            return
 
 
 def _parts(batch: Any) -> Iterator[Any]:

@@ -7,36 +7,111 @@ import gzip
 import io
 import lzma
 import sys
-from collections.abc import Iterator
+import zlib
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import IO, Any, cast
+from typing import IO, Any
 
-from velocity.py.cli.formats.opened import needs
+from velocity.py.cli.common import DamageError
+from velocity.py.cli.formats.opened import CHUNK, START, buffered, chunks_of, needs
 
-ENDINGS = ("gz", "bz2", "xz", "zst")
+_ZSTD_SKIPPABLE = (bytes([first]) + b"*M\x18" for first in range(0x50, 0x60))  # pzstd starts so
+_MAGIC = {
+    "gz": (b"\x1f\x8b",),
+    "bz2": (b"BZh",),
+    "xz": (b"\xfd7zXZ",),
+    "zst": (b"(\xb5/\xfd", *_ZSTD_SKIPPABLE),
+}
+ENDINGS = tuple(_MAGIC)
 
-
-def decompressed(file: io.BufferedReader) -> tuple[io.BufferedReader, str]:
-    """The content of a file that may be compressed, and by what ("" for not)."""
-    start = file.peek(6)
-    if start.startswith(b"\x1f\x8b"):
-        return io.BufferedReader(gzip.GzipFile(fileobj=file)), "gzip"
-    if start.startswith(b"BZh"):
-        return io.BufferedReader(cast(io.RawIOBase, bz2.BZ2File(file))), "bzip2"
-    if start.startswith(b"\xfd7zXZ"):
-        return io.BufferedReader(cast(io.RawIOBase, lzma.LZMAFile(file))), "xz"
-    if start.startswith(b"(\xb5/\xfd"):
-        return _zstd(file), "zstd"
-    return file, ""
+_ZSTD_STEP = 1 << 10  # bytes of input, which expand to at most 32 MiB
+_TRUNCATED = "it ends before the end-of-stream marker"
 
 
-def _zstd(file: io.BufferedReader) -> io.BufferedReader:
+def decompressed(file: io.BufferedReader, path: str) -> io.BufferedReader:
+    """Return the content of a file that may be compressed, or `file` itself if it is not.
+
+    Reading raises DamageError at the point where the compressed data is truncated or corrupt.
+    """
+    start = file.peek(START)
+    for ending, magics in _MAGIC.items():
+        if start.startswith(magics):
+            return buffered(_gzip(file) if ending == "gz" else _streams(file, *_codec(ending)))
+        if _ending(path) == ending and any(magic.startswith(start) for magic in magics):
+            raise _damaged(_TRUNCATED)
+    return file
+
+
+def _ending(path: str) -> str:
+    return path.lower().rpartition(".")[2]
+
+
+def _damaged(reason: object) -> DamageError:
+    return DamageError(f"the compressed file is damaged: {reason}")
+
+
+def _gzip(file: io.BufferedReader) -> Iterator[bytes]:
+    try:
+        yield from chunks_of(gzip.GzipFile(fileobj=file))
+    except (EOFError, gzip.BadGzipFile, zlib.error) as error:
+        raise _damaged(error) from None
+
+
+def _codec(ending: str) -> tuple[Callable[[], Any], type[Exception]]:
+    """A factory of decompressors for one stream each, and the error that they raise."""
+    if ending == "bz2":
+        return bz2.BZ2Decompressor, OSError
+    if ending == "xz":
+        return lambda: lzma.LZMADecompressor(lzma.FORMAT_XZ), lzma.LZMAError
     if sys.version_info >= (3, 14):
         from compression import zstd
 
-        return io.BufferedReader(cast(io.RawIOBase, zstd.ZstdFile(file)))
-    whole = _zstandard().ZstdDecompressor().stream_reader(file, read_across_frames=True)
-    return io.BufferedReader(cast(io.RawIOBase, _Whole(whole)))
+        return zstd.ZstdDecompressor, zstd.ZstdError
+    context = _zstandard().ZstdDecompressor()
+    return lambda: _ZstdFrame(context.decompressobj()), _zstandard().ZstdError
+
+
+def _streams(
+    file: io.BufferedReader, new_decompressor: Callable[[], Any], corrupt: type[Exception]
+) -> Iterator[bytes]:
+    """Decompress concatenated streams. Only zero padding may come between and after them.
+
+    The libraries' file objects are not strict enough: those of bz2 and lzma treat a corrupt later
+    stream as the end of the file, and that of zstandard does so with a truncated frame.
+    """
+    data = b""
+    while data or (data := file.read1(CHUNK)):
+        if not (data := data.lstrip(b"\0")):
+            continue
+        stream = new_decompressor()
+        while not stream.eof:
+            if stream.needs_input and not data and not (data := file.read1(CHUNK)):
+                raise _damaged(_TRUNCATED)
+            try:
+                content, data = stream.decompress(data, CHUNK), b""
+            except corrupt as error:
+                raise _damaged(error) from None
+            yield content
+        data = stream.unused_data
+
+
+class _ZstdFrame:
+    """Gives a decompressor of the zstandard package the interface of those in the standard library.
+    It has no output limit, so its input is limited instead."""
+
+    def __init__(self, frame: Any) -> None:
+        self._frame = frame
+        self._input = bytearray()
+        self.eof, self.needs_input, self.unused_data = False, True, b""
+
+    def decompress(self, data: bytes, max_length: int) -> bytes:
+        self._input += data
+        content: bytes = self._frame.decompress(self._input[:_ZSTD_STEP])
+        del self._input[:_ZSTD_STEP]
+        self.eof, self.needs_input = self._frame.eof, not self._input
+        if self.eof:
+            self.unused_data = self._frame.unused_data + self._input
+        return content
 
 
 def _zstandard() -> Any:
@@ -48,28 +123,10 @@ def _zstandard() -> Any:
     return zstandard
 
 
-class _Whole(io.RawIOBase):
-    """A zstd stream that says when it ends inside a frame, as gzip's does."""
-
-    def __init__(self, stream: Any) -> None:
-        self._stream = stream
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        import zstandard
-
-        try:
-            return int(self._stream.readinto(buffer))
-        except zstandard.ZstdError as error:
-            raise EOFError(str(error)) from None
-
-
 @contextmanager
 def compressed(file: IO[bytes], path: str) -> Iterator[IO[bytes]]:
     """Where to write what comes into the file, compressed if its name ends so."""
-    ending = path.lower().rpartition(".")[2]
+    ending = _ending(path)
     if ending not in ENDINGS:
         yield file
         return
@@ -87,8 +144,8 @@ def _packer(file: IO[bytes], ending: str) -> Any:
     if sys.version_info >= (3, 14):
         from compression import zstd
 
-        return zstd.ZstdFile(file, "wb")
-    return _zstandard().ZstdCompressor().stream_writer(file, closefd=False)
+        return zstd.ZstdFile(file, "wb", options={zstd.CompressionParameter.checksum_flag: 1})
+    return _zstandard().ZstdCompressor(write_checksum=True).stream_writer(file, closefd=False)
 
 
 class _Stream(io.RawIOBase):

@@ -83,7 +83,8 @@ class Delimited:
         if not first:
             return 0, Names([])
         at, last = header_row([cells for _, cells in first], self.notes)
-        return first[last][0], column_names(first[at][1], first[at][0])
+        line, names = first[at]
+        return first[last][0], column_names(list(map(unguarded, names)), line)
 
     def _kinds(self, choices: Choices) -> list[Convert]:
         columns = [Column(name) for name in self._names]

@@ -5,13 +5,14 @@ JSON values stand a line each, over several lines or in an array.
 
 from __future__ import annotations
 
+import io
 import json
 import re
 from collections.abc import Iterator
-from typing import IO, Any
+from typing import Any
 
 from velocity.py.cli.common import DamageError, InputError
-from velocity.py.cli.formats.opened import CHUNK, Text, needs
+from velocity.py.cli.formats.opened import Text, chunks_of, needs
 from velocity.py.cli.text import DECODER
 
 VALUE_MAX = 1 << 28  # characters of one value: a document of 16 MiB, however it is written
@@ -56,6 +57,8 @@ class _Json:
                     return
                 yield self._line, error
             if not self._next_object():
+                if self._source.broken:
+                    yield self._line, DamageError(self._source.broken)
                 return
 
     def _next_object(self) -> bool:
@@ -156,14 +159,14 @@ def msgpack() -> Any:
     return msgpack
 
 
-def packed(file: IO[bytes]) -> Iterator[tuple[int, Any]]:
+def packed(file: io.BufferedReader) -> Iterator[tuple[int, Any]]:
     """Each object of a msgpack file with its number."""
     unknown: list[int] = []  # types of extensions in an object
     objects = msgpack().Unpacker(
         raw=False, ext_hook=lambda code, _: unknown.append(code), timestamp=3
     )
     number, size, whole = 0, 0, 0
-    while chunk := file.read(CHUNK):
+    for chunk in chunks_of(file):
         if not size and chunk.startswith((b"{", b"[")):
             yield 1, DamageError("not msgpack but JSON: leave out --format msgpack")
             return

@@ -5,20 +5,18 @@ from __future__ import annotations
 import codecs
 import io
 import json
-import lzma
 import shutil
 import tempfile
-import zlib
+from collections.abc import Iterator
 from contextlib import ExitStack
-from typing import IO, cast
+from typing import IO, Any, cast
 
-from velocity.py.cli.common import InputError
+from velocity.py.cli.common import DamageError, InputError
 from velocity.py.extras import missing_extra
 
 CHUNK = 1 << 16  # bytes read at a time
+START = 4096  # bytes that identify a format
 FENCED_MAX = 1 << 26  # bytes of what is copied from a chat
-
-_DAMAGE: tuple[type[Exception], ...] = (EOFError, OSError, zlib.error, lzma.LZMAError)
 
 
 def needs(option: str, package: str, extra: str = "files") -> InputError:
@@ -26,12 +24,43 @@ def needs(option: str, package: str, extra: str = "files") -> InputError:
     return InputError(missing_extra(option, package, extra))
 
 
-def start_of(file: io.BufferedReader, size: int) -> bytes:
-    """The first bytes, without reading past them. Raises InputError if they are damaged."""
-    try:
-        return file.peek(size)[:size]
-    except _DAMAGE as error:
-        raise damaged(error) from None
+def chunks_of(file: io.BufferedIOBase) -> Iterator[bytes]:
+    while chunk := file.read1(CHUNK):
+        yield chunk
+
+
+def buffered(chunks: Iterator[bytes]) -> io.BufferedReader:
+    """A file of the chunks. Its first peek() returns START bytes, however small the chunks are."""
+    return io.BufferedReader(_Chunks(chunks))
+
+
+class _Chunks(io.RawIOBase):
+    """Delivers all data that precedes a DamageError, then raises it on every read."""
+
+    def __init__(self, chunks: Iterator[bytes]) -> None:
+        self._chunks = chunks
+        self._held = bytearray()
+        self._minimum = START
+        self._damage: DamageError | None = None
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        try:
+            while len(self._held) < self._minimum:
+                self._held += next(self._chunks)
+        except StopIteration:
+            pass
+        except DamageError as error:
+            self._damage = error
+        if self._damage and not self._held:
+            raise self._damage
+        self._minimum = 1
+        size = min(len(buffer), len(self._held))
+        buffer[:size] = self._held[:size]
+        del self._held[:size]
+        return size
 
 
 def unfenced(file: io.BufferedReader, start: bytes) -> io.BufferedReader:
@@ -48,12 +77,6 @@ def unfenced(file: io.BufferedReader, start: bytes) -> io.BufferedReader:
     return io.BufferedReader(cast(io.RawIOBase, io.BytesIO(lines + (inside if closing else rest))))
 
 
-def damaged(error: Exception) -> InputError:
-    if isinstance(error, OSError) and error.errno is not None:
-        raise error  # the disk, not the file
-    return InputError(f"the compressed file is damaged: {error}")
-
-
 def seekable(file: io.BufferedReader, opened: ExitStack) -> IO[bytes]:
     """The same content in a file that can be read from any place, as some formats need. opened:
     closes it."""
@@ -65,10 +88,7 @@ def seekable(file: io.BufferedReader, opened: ExitStack) -> IO[bytes]:
 def copied(file: io.BufferedReader, opened: ExitStack) -> IO[bytes]:
     """The same content in a file of its own, which has a name. opened: closes and removes it."""
     copy = opened.enter_context(tempfile.NamedTemporaryFile())
-    try:
-        shutil.copyfileobj(file, copy, 1 << 20)
-    except _DAMAGE as error:
-        raise damaged(error) from None
+    shutil.copyfileobj(file, copy, 1 << 20)
     copy.seek(0)
     return copy
 
@@ -105,7 +125,7 @@ class Text:
             if not self._is_told and error.encoding == "utf-8" and b"\0" in error.object:
                 self.broken = "the file is not text, nor of a kind that import reads"
             return bytes(error.object[: error.start]).decode(error.encoding)
-        except _DAMAGE as error:
+        except DamageError as error:
             self._more = False
-            self.broken = str(damaged(error))
+            self.broken = str(error)
             return ""

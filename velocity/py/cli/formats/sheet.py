@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Iterator
 from datetime import datetime, time
 from itertools import islice
 from typing import IO, Any
+from zipfile import BadZipFile
 
-from velocity.py.cli.common import InputError
+from velocity.py.cli.common import DamageError, InputError
 from velocity.py.cli.formats.cells import Column
 from velocity.py.cli.formats.header import (
     SAMPLE_ROWS,
@@ -24,7 +26,16 @@ from velocity.py.cli.formats.typed import stored
 def rows(
     file: IO[bytes], table: str | None, header: list[str] | None, notes: list[str]
 ) -> Iterator[tuple[int, Any]]:
-    """The rows of a sheet as documents, each with its number in the sheet."""
+    """The rows of a sheet as documents, each with its number in the sheet. Raises DamageError."""
+    try:
+        yield from _rows(file, table, header, notes)
+    except (BadZipFile, EOFError, zlib.error, SyntaxError) as error:  # SyntaxError: of XML parsers
+        raise DamageError(f"the xlsx file is damaged: {error}") from None
+
+
+def _rows(
+    file: IO[bytes], table: str | None, header: list[str] | None, notes: list[str]
+) -> Iterator[tuple[int, Any]]:
     try:
         import openpyxl
     except ImportError:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sqlite3
 from collections.abc import Iterator
 from typing import Any
@@ -16,7 +17,10 @@ def rows(path: str, table: str | None) -> Iterator[tuple[int, Any]]:
     base.text_factory = _text
     number = 0
     try:
+        (page_size,) = base.execute("PRAGMA page_size").fetchone()
         name = quoted(_table(base, table))
+        if os.path.getsize(path) % page_size:  # SQLite would read the missing bytes as zeros
+            raise sqlite3.DatabaseError("the file is truncated: its last page is incomplete")
         cursor = base.execute(f"SELECT * FROM {name}")
         names = [column[0] for column in cursor.description]
         for number, row in enumerate(cursor, 1):

@@ -128,7 +128,7 @@ def _delimited(file: IO[bytes], collection: Collection, id_field: str, separator
     names = _names(collection, id_field)
     text = io.TextIOWrapper(file, "utf-8-sig", newline="")
     rows = writer(text, delimiter=separator)
-    rows.writerow(names)
+    rows.writerow(map(guarded, names))
     for _, document in _documents(collection, id_field):
         rows.writerow([_cell(document.get(name)) for name in names])
     text.detach()
@@ -278,22 +278,3 @@ def _with_texts(collection: Collection, id_field: str, format: str) -> Any:
 def _as_text(value: Any) -> str:
     text = _text(value)
     return text if isinstance(text, str) else dump_json(text)
-
-
-def schema_line(collection: Collection) -> dict[str, Any]:
-    """A line from which import makes a collection with its schema, level and indexes."""
-    schema = collection.schema
-    return {
-        "collection": collection.name,
-        "consistency": collection.consistency.value,
-        "schema": schema and schema.to_dict(),
-        "indexes": [
-            {
-                "fields": list(each.fields),
-                "unique": each.unique,
-                "where": to_plain(each.where),
-                "name": each.name,
-            }
-            for each in collection.indexes
-        ],
-    }
