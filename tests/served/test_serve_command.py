@@ -18,11 +18,11 @@ from support.waiting import DEADLINE
 
 
 @contextmanager
-def serving(*arguments, cwd):
+def serving(*arguments, cwd, data_dir_variable=""):
     """The process, and the addresses that it said."""
     command = [sys.executable, "-m", "velocity", "serve", *map(str, arguments)]
     environment = {**os.environ, "PYTHONPATH": os.path.dirname(os.path.dirname(velocity.__file__))}
-    environment.pop("VELOCITY_DATA_DIR", None)
+    environment["VELOCITY_DATA_DIR"] = data_dir_variable
     with Program(
         command, cwd=cwd, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as process:
@@ -39,6 +39,10 @@ def ended(process):
     return process.returncode, out, err
 
 
+def stored_in(directory, mode="persistent"):
+    return f"velocity serve: data is stored in {directory} ({mode} mode)\n"
+
+
 def test_serve_until_sigterm(tmp_path):
     with serving("--data-dir", "data", "--listen", "127.0.0.1:0", "--listen", f"unix:{tmp_path}/s", cwd=tmp_path) as (
         process, (ready, tcp, unix),
@@ -47,7 +51,7 @@ def test_serve_until_sigterm(tmp_path):
         with velocity.connect(tcp) as one, velocity.connect(unix) as other:
             one.create_collection("users").put("a", {"n": 1})
             assert other["users"]["a"].to_dict() == {"n": 1}
-            assert ended(process) == (0, "", "")
+            assert ended(process) == (0, "", stored_in(tmp_path / "data"))
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         assert db["users"]["a"]["n"] == 1
     assert not (tmp_path / "s").exists()
@@ -65,7 +69,10 @@ def test_it_is_ready_as_json(tmp_path):
     with serving("-d", tmp_path / "data", "--json", cwd=tmp_path) as (process, said):
         found = json.loads(" ".join(said))
         assert ended(process)[0] == 0
-    assert found == {"ready": True, "addresses": [f"unix:{tmp_path}/data/velocity.sock"], "page": None}
+    assert found == {
+        "ready": True, "addresses": [f"unix:{tmp_path}/data/velocity.sock"], "page": None,
+        "data_dir": str(tmp_path / "data"), "storage_mode": "persistent",
+    }  # fmt: skip
 
 
 def test_the_socket_is_in_the_directory_unless_said(tmp_path):
@@ -80,23 +87,34 @@ def test_settings_of_a_file_and_instead_of_them(tmp_path):
     (tmp_path / "node.toml").write_text('data_dir = "one"\nstorage_mode = "hybrid"\nsync_writes = true\n')
     with serving("--config", "node.toml", "-d", "two", cwd=tmp_path) as (process, said):
         assert said[0] == "ready"
-        assert ended(process) == (0, "", "")
+        assert ended(process)[2].endswith("is overridden by --data-dir\n" + stored_in(tmp_path / "two", "hybrid"))
     assert (tmp_path / "two" / "MANIFEST").exists()
     assert not (tmp_path / "one").exists()
+
+
+def test_the_variable_applies_with_a_config_file(tmp_path):
+    (tmp_path / "node.toml").write_text("slow_query = 0.5\n")
+    with serving("--config", "node.toml", "--listen", "127.0.0.1:0", cwd=tmp_path, data_dir_variable="data") as (process, said):
+        with velocity.connect(said[1]) as db:
+            db.create_collection("users").put("a", {})
+        assert ended(process) == (0, "", stored_in(tmp_path / "data"))
+    with velocity.open(tmp_path / "data") as db:
+        assert "a" in db["users"]
 
 
 def test_the_page_is_named_last(tmp_path):
     with serving("-d", "data", "--http", "127.0.0.1:0", cwd=tmp_path) as (process, (ready, _, url)):
         with urlopen(f"{url}health", timeout=DEADLINE) as answer:
             assert answer.status == 200
-        assert ended(process) == (0, "", "")
+        assert ended(process) == (0, "", stored_in(tmp_path / "data"))
 
 
 def test_memory_only(tmp_path):
     with serving("--storage-mode", "memory-only", "--listen", "127.0.0.1:0", cwd=tmp_path) as (process, said):
         with velocity.connect(said[1]) as db:
             db.create_collection("users").put("a", {})
-        assert ended(process)[0] == 0
+        code, _, err = ended(process)
+    assert code == 0 and "nothing is stored" in err
     assert os.listdir(tmp_path) == []
 
 

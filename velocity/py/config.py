@@ -6,6 +6,7 @@ can hold on to it.
 
 from __future__ import annotations
 
+import codecs
 import difflib
 import math
 import os
@@ -138,6 +139,19 @@ def _unknown(names: Mapping[str, object], known: list[str]) -> NoReturn:
 def consistency_setting(name: str, value: object) -> Consistency:
     """A level said as enum or string; ConfigError names the setting."""
     return _enum(Consistency, name, value)
+
+
+def read_settings(path: str) -> dict[str, Any]:
+    """Parse a TOML file without checking its settings. A byte order mark selects the encoding."""
+    try:
+        with open(path_setting("path", path), "rb") as file:
+            data = file.read()
+        is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        return dict(tomllib.loads(data.decode("utf-16" if is_utf16 else "utf-8-sig")))
+    except OSError as error:
+        raise ConfigError(f"{path}: cannot be read: {error.strerror}") from error
+    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+        raise ConfigError(f"{path}: is not TOML: {error}") from error
 
 
 class _ByDirectory:
@@ -314,13 +328,7 @@ class Config:
         instead: settings that go before the file's.
         """
         path = path_setting("path", path)
-        try:
-            with open(path, "rb") as file:
-                settings = tomllib.load(file)
-        except OSError as error:
-            raise ConfigError(f"{path}: cannot be read: {error.strerror}") from error
-        except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-            raise ConfigError(f"{path}: is not TOML: {error}") from error
+        settings = read_settings(path)
         try:
             return cls.from_dict({**settings, **instead})
         except ConfigError as error:

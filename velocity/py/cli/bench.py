@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from velocity.py.cli.common import InputError, add_command, add_json
+from velocity.py.cli.settings import Settings
 from velocity.py.cli.text import dump_json, load_fields
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
@@ -28,7 +29,8 @@ def add_commands(commands: Any) -> None:
     help = "measure puts, gets and compare-and-swaps in a directory of its own"
     parser = add_command(commands, "bench", run, help)
     parser.add_argument("--documents", type=int, default=100_000, metavar="N")
-    parser.add_argument("--mode", choices=[m.value for m in StorageMode], help="memory-first")
+    modes = [mode.value for mode in StorageMode]
+    parser.add_argument("--mode", dest="storage_mode", choices=modes, help="memory-first")
     parser.add_argument("--sync-writes", action="store_true", help="each write waits for the disk")
     parser.add_argument("--config", metavar="FILE", help="settings of Config, as TOML")
     parser.add_argument("--document", metavar="JSON", help="one like yours, with a field `state`")
@@ -65,16 +67,11 @@ def run(options: argparse.Namespace) -> int:
 
 def _config(options: argparse.Namespace, directory: str) -> Config:
     """The user's settings, but for the place."""
-    said: dict[str, Any] = {}
-    if options.mode is not None:
-        said["storage_mode"] = options.mode
-    if options.sync_writes:
-        said["sync_writes"] = True
-    if options.config is None:
-        said = {"storage_mode": StorageMode.MEMORY_FIRST.value, **said}
-        durable = StorageMode(said["storage_mode"]).durable
-        return Config(directory if durable else None, **said)
-    return Config.from_file(options.config, data_dir=directory, **said)
+    settings = Settings(options)
+    settings.add_flag("sync_writes", options.sync_writes or None, "--sync-writes")
+    settings.discard("data_dir", "a temporary directory (see --dir)")
+    mode = StorageMode.MEMORY_ONLY if settings.get("evict") else StorageMode.MEMORY_FIRST
+    return settings.config(storage_mode=mode, data_dir=directory)
 
 
 def _kept(path: str) -> Results:

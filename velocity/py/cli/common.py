@@ -10,10 +10,10 @@ from typing import IO, Any, TextIO
 from tqdm import tqdm
 
 from velocity._core.errors import DatabaseLockedError, NotFoundError
+from velocity.py.cli.settings import Settings, warn
 from velocity.py.client.connect import connect
 from velocity.py.client.pool import connected_to
 from velocity.py.collection import Collection
-from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.levels import StorageMode
 from velocity.py.shared.service import SOCKET
@@ -21,6 +21,7 @@ from velocity.py.tls import TLSConfig
 from velocity.py.wire.addresses import address_of
 
 MANIFEST = "MANIFEST"  # what makes a directory a data directory
+DEFAULT_MODE = StorageMode.PERSISTENT.value
 NAMES_SHOWN = 10
 PATIENCE = 10.0  # seconds that an owner has to answer
 
@@ -81,20 +82,26 @@ def add_mode(parser: argparse.ArgumentParser, option: str) -> None:
         dest="storage_mode",
         metavar="MODE",
         choices=modes,
-        default=StorageMode.PERSISTENT.value,
-        help=f"{', '.join(modes)} (default: persistent)",
+        help=f"{', '.join(modes)} (default: {DEFAULT_MODE})",
     )
 
 
 def data_dir(options: argparse.Namespace) -> str:
     if getattr(options, "connect", None) is not None:
         raise InputError("works on files: run it where they are, with --data-dir")
-    path = options.data_dir
-    if path is None:
-        path = os.environ.get("VELOCITY_DATA_DIR")
-    if not path:
-        raise InputError("no data directory given: use --data-dir or set VELOCITY_DATA_DIR")
-    return os.path.expanduser(str(path))  # shells leave --data-dir=~/data as it is
+    return str(Settings(options).data_dir())
+
+
+def warn_of_unused_flags(options: argparse.Namespace) -> None:
+    """Warn of the flags of add_database that do not apply to this invocation."""
+    if not options.on_database or "connect" not in options:
+        return
+    if options.connect is None and (options.tls_ca or options.tls_cert or options.tls_key):
+        warn(options, "--tls-ca, --tls-cert and --tls-key have no effect without --connect")
+    if options.storage_mode and options.connect is not None:
+        warn(options, "--storage-mode has no effect with --connect")
+    elif options.storage_mode and options.command in ("verify", "restore"):
+        warn(options, "--storage-mode has no effect on this command")
 
 
 def check_there(path: str, file: str = MANIFEST) -> None:
@@ -120,11 +127,13 @@ def open_database(
     if not make:
         check_there(path)
     try:
-        return VelocityDB(Config(path, storage_mode=options.storage_mode, read_only=reads))
+        return VelocityDB(Settings(options).config(storage_mode=DEFAULT_MODE, read_only=reads))
     except DatabaseLockedError:
         db = through_owner(path)
         if db is None:
             raise
+        if options.storage_mode not in (None, mode := db.config.storage_mode.value):
+            warn(options, f"--storage-mode has no effect: {path} is already open in {mode} mode")
         return db
 
 

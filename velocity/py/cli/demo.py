@@ -7,7 +7,7 @@ import sys
 from contextlib import redirect_stdout
 from typing import Any
 
-from velocity.py.cli.common import InputError, add_command, add_json, add_mode
+from velocity.py.cli.common import DEFAULT_MODE, InputError, add_command, add_json, add_mode
 from velocity.py.cli.text import dump_json
 from velocity.py.demo.jobs import TraceError
 from velocity.py.demo.scheduler import Demo
@@ -35,7 +35,7 @@ def run(options: argparse.Namespace) -> int:
         jobs=options.jobs if options.jobs or options.trace else JOBS,
         trace=options.trace,
         workers=options.workers,
-        mode=options.storage_mode,
+        mode=options.storage_mode or DEFAULT_MODE,
         keep=options.keep,
     )
     try:

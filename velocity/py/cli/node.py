@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Sequence
 
 from velocity.py.cli.common import InputError
-from velocity.py.cluster.config import ClusterConfig
+from velocity.py.cli.settings import Settings
 from velocity.py.tls import TLSConfig
 
 
@@ -30,18 +30,29 @@ def add_node(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def cluster_of(options: argparse.Namespace, tls: TLSConfig | None) -> ClusterConfig | None:
-    """None: the process is no node."""
-    if options.node_id is None:
+def apply_node_flags(
+    options: argparse.Namespace, tls: TLSConfig | None, settings: Settings
+) -> None:
+    """Apply the flags to the cluster settings, if --node-id or the config file makes a node."""
+    if options.node_id is None and not settings.has_table("cluster"):
         if options.peer or options.join or options.metadata:
             raise InputError("--peer, --join and --metadata are for nodes: give --node-id, too")
-        return None
-    if len(options.listen or ()) != 1:
+        return
+    listen = options.listen or [settings.get("cluster.listen")]
+    if len(listen) != 1 or listen[0] is None:
         raise InputError("a node has one address: give --listen HOST:PORT once")
-    return ClusterConfig(
-        options.node_id, options.listen[0], _pairs("--peer", options.peer), options.join,
-        _pairs("--metadata", options.metadata), tls, options.insecure,
-    )  # fmt: skip
+    for name, value, flag in (
+        ("node_id", options.node_id, "--node-id"),
+        ("listen", options.listen and listen[0], "--listen"),
+        ("peers", _pairs("--peer", options.peer) or None, "--peer"),
+        ("join", options.join, "--join"),
+        ("metadata", _pairs("--metadata", options.metadata) or None, "--metadata"),
+        ("insecure", options.insecure or None, "--insecure"),
+        ("tls.ca", tls and tls.ca, "--tls-ca"),
+        ("tls.cert", tls and tls.cert, "--tls-cert"),
+        ("tls.key", tls and tls.key, "--tls-key"),
+    ):
+        settings.add_flag(f"cluster.{name}", value, flag)
 
 
 def _pairs(option: str, given: Sequence[str]) -> dict[str, str]:

@@ -39,7 +39,8 @@ from velocity.py.cli import (
     top,
 )
 from velocity.py.cli.arguments import EXIT_INPUT, Parser
-from velocity.py.cli.common import MANIFEST, InputError, say
+from velocity.py.cli.common import MANIFEST, InputError, say, warn_of_unused_flags
+from velocity.py.cli.settings import warn_of_unread_variables
 
 EXIT_PROBLEM = 1
 # What errors advise to programs, and what does the same here.
@@ -80,6 +81,8 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         parser.error(f"{' '.join(rest)} is too much{hint}")
     if options.data_dir is not None and not options.on_database:
         parser.error("takes no data directory")
+    warn_of_unused_flags(options)
+    warn_of_unread_variables(options)
     return options
 
 

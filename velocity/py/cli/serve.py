@@ -13,10 +13,19 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
-from velocity.py.cli.common import InputError, add_command, add_json, add_tls, data_dir, tls_of
-from velocity.py.cli.node import add_node, cluster_of
+from velocity.py.cli.common import (
+    DEFAULT_MODE,
+    InputError,
+    add_command,
+    add_json,
+    add_tls,
+    say,
+    tls_of,
+)
+from velocity.py.cli.node import add_node, apply_node_flags
+from velocity.py.cli.settings import Settings, warn
 from velocity.py.cli.text import print_result
-from velocity.py.config import Config
+from velocity.py.config import IN_MEMORY, Config
 from velocity.py.database import VelocityDB
 from velocity.py.levels import StorageMode
 from velocity.py.serve import checked_addresses, serve
@@ -37,7 +46,8 @@ def add_commands(commands: Any) -> None:
         "--data-dir",
         metavar="DIR",
         default=argparse.SUPPRESS,  # it may stand before the command, too
-        help="the data directory, made if absent (default: the config's, $VELOCITY_DATA_DIR)",
+        help="the data directory, created if absent (default: $VELOCITY_DATA_DIR); "
+        "either overrides data_dir in --config",
     )
     parser.add_argument(
         "--listen",
@@ -45,13 +55,15 @@ def add_commands(commands: Any) -> None:
         action="append",
         help=f"HOST:PORT or unix:PATH; may be repeated (default: unix:DIR/{SOCKET})",
     )
-    parser.add_argument("--config", metavar="FILE", help="a TOML file with settings of Config")
+    parser.add_argument(
+        "--config", metavar="FILE", help="TOML settings, which flags and environment override"
+    )
     modes = [mode.value for mode in StorageMode]
     parser.add_argument(
         "--storage-mode",
         metavar="MODE",
         choices=modes,
-        help=f"{', '.join(modes)} (default: that of the config, else persistent)",
+        help=f"{', '.join(modes)} (default: that of the config, else {DEFAULT_MODE})",
     )
     parser.add_argument(
         "--slow-query",
@@ -88,19 +100,18 @@ def _seconds(text: str) -> float:
 
 
 def _config(options: argparse.Namespace) -> Config:
-    """The file's settings, and instead of them what the arguments say."""
-    said = {
-        "data_dir": options.data_dir, "storage_mode": options.storage_mode,
-        "cluster": cluster_of(options, _tls(options)), "slow_query": options.slow_query,
-    }  # fmt: skip
-    settings = {name: value for name, value in said.items() if value is not None}
-    if options.config:
-        return Config.from_file(options.config, **settings)
-    settings.setdefault("slow_query", SLOW_QUERY)
-    if settings.get("storage_mode") != StorageMode.MEMORY_ONLY.value:
-        settings = {"storage_mode": StorageMode.PERSISTENT.value, **settings}
-        settings["data_dir"] = data_dir(options)
-    return Config.from_dict(settings)
+    settings = Settings(options)
+    settings.add_flag("slow_query", options.slow_query, "--slow-query")
+    apply_node_flags(options, _tls(options), settings)
+    return settings.config(storage_mode=_default_mode(settings), slow_query=SLOW_QUERY)
+
+
+def _default_mode(settings: Settings) -> str:
+    """The default mode, unless a setting that was given requires another."""
+    in_memory = settings.get("data_dir") == IN_MEMORY and not os.path.lexists(IN_MEMORY)
+    if in_memory or settings.get("evict"):
+        return StorageMode.MEMORY_ONLY.value
+    return StorageMode.MEMORY_FIRST.value if settings.get("max_memory") else DEFAULT_MODE
 
 
 def _tls(options: argparse.Namespace) -> TLSConfig | None:
@@ -112,6 +123,8 @@ def _tls(options: argparse.Namespace) -> TLSConfig | None:
 def _page(options: argparse.Namespace, db: VelocityDB) -> AbstractContextManager[Any]:
     """The server of --http; its result has the address of the page, if there is one."""
     if options.http is None:
+        if options.http_token is not None:
+            warn(options, "--http-token has no effect without --http")
         return nullcontext()
     from velocity.py.cli.page.server import PageServer  # it needs much that others do without
 
@@ -140,7 +153,9 @@ def run_serve(options: argparse.Namespace) -> int:
             raise InputError("no address given: use --listen HOST:PORT or --listen unix:PATH")
         addresses = [f"unix:{os.path.join(config.data_dir, SOCKET)}"]
     tls = _tls(options)
-    checked_addresses(addresses, tls, options.insecure)  # before anything is made
+    checked = checked_addresses(addresses, tls, options.insecure)  # before anything is made
+    if tls and options.http is None and all(each.path is not None for each in checked):
+        warn(options, "--tls-ca, --tls-cert and --tls-key have no effect on unix sockets")
     with _until_ended() as ended, VelocityDB(config) as db:
         with serve(db, *addresses, tls=tls, insecure=options.insecure) as server:
             _wait(options, db, server.addresses, ended)
@@ -153,9 +168,18 @@ def _wait(
     """Say that the database can be used, until a signal comes."""
     with _page(options, db) as page:
         url = page.url if page else None
+        mode = db.config.storage_mode.value
+        directory = db.config.data_dir and os.path.abspath(db.config.data_dir)
+        if directory is None:
+            say("velocity serve: memory-only mode: nothing is stored, all data is lost on exit")
+        else:
+            say(f"velocity serve: data is stored in {directory} ({mode} mode)")
         print_result(
             options,
-            {"ready": True, "addresses": list(addresses), "page": url},
+            {
+                "ready": True, "addresses": list(addresses), "page": url,
+                "data_dir": directory, "storage_mode": mode,
+            },
             " ".join(["ready", *addresses, *([url] if url else [])]),
         )
         looked = time.monotonic()

@@ -68,10 +68,8 @@ def _run(
 
 def _place(options: argparse.Namespace) -> list[str]:
     """The arguments that name the database, for every command."""
-    place = ["--storage-mode", options.storage_mode]
-    if options.data_dir is not None:
-        place += ["--data-dir", options.data_dir]
-    for name in ("connect", "tls_ca", "tls_cert", "tls_key"):
+    place = []
+    for name in ("data_dir", "storage_mode", "connect", "tls_ca", "tls_cert", "tls_key"):
         if value := getattr(options, name):
             place += [f"--{name.replace('_', '-')}", value]
     return place

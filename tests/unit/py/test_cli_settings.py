@@ -1,0 +1,134 @@
+"""Flags override the environment, which overrides the config file, which overrides the defaults."""
+
+from __future__ import annotations
+
+import itertools
+from pathlib import Path
+
+import pytest
+
+import velocity
+from velocity import ConfigError
+from velocity.py.cli import main, serve
+from velocity.py.cli.program import make_parser
+
+NODE = """
+data_dir = "data"
+[cluster]
+node_id = "n1"
+listen = "127.0.0.1:7101"
+peers = {n2 = "127.0.0.1:7102"}
+tls = {ca = "ca.pem", cert = "n1.pem", key = "n1.key", check_hostname = false}
+"""
+
+
+@pytest.fixture(autouse=True)
+def workspace(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("VELOCITY_DATA_DIR", raising=False)
+
+
+def serve_config(toml, *flags):
+    """The Config that `serve` opens, with a config file unless toml is None."""
+    if toml is not None:
+        Path("f.toml").write_text(toml)
+        flags = ("--config", "f.toml", *flags)
+    return serve._config(make_parser().parse_args(["serve", *flags]))
+
+
+@pytest.mark.parametrize(("flag", "variable", "file"), list(itertools.product([True, False], repeat=3)))
+def test_precedence_of_the_data_directory(flag, variable, file, monkeypatch, capsys):
+    monkeypatch.setenv("VELOCITY_DATA_DIR", "variable" if variable else "")
+    arguments = ('data_dir = "file"' if file else "", *(["-d", "flag"] if flag else []))
+    if flag or variable or file:
+        assert serve_config(*arguments).data_dir == ("flag" if flag else "variable" if variable else "file")
+    else:
+        with pytest.raises(ConfigError, match="no data directory given"):
+            serve_config(*arguments)
+    assert ("'file' from f.toml is overridden" in capsys.readouterr().err) == (file and (flag or variable))
+
+
+def test_a_config_file_leaves_the_other_defaults():
+    assert serve_config("", "-d", "data") == serve_config(None, "-d", "data")
+    toml = 'storage_mode = "hybrid"\nslow_query = 2'
+    from_file = serve_config(toml, "-d", "data")
+    assert (from_file.storage_mode, from_file.slow_query) == ("hybrid", 2)
+    from_flags = serve_config(toml, "-d", "data", "--storage-mode", "persistent", "--slow-query", "0")
+    assert (from_flags.storage_mode, from_flags.slow_query) == ("persistent", 0)
+
+
+@pytest.mark.parametrize(
+    ("toml", "mode"),
+    {
+        'data_dir = "data"\nmax_memory = "8MB"': "memory-first",
+        'evict = true\nmax_memory = "8MB"': "memory-only",
+        'data_dir = ":memory:"': "memory-only",
+        'storage_mode = "memory-only"': "memory-only",
+    }.items(),
+)
+def test_settings_that_imply_a_mode(toml, mode):
+    assert serve_config(toml).storage_mode == mode
+
+
+def test_memory_only_never_drops_a_directory_silently(monkeypatch, capsys):
+    monkeypatch.setenv("VELOCITY_DATA_DIR", "data")
+    with pytest.raises(ConfigError, match="from VELOCITY_DATA_DIR conflicts with .* from f.toml"):
+        serve_config('storage_mode = "memory-only"')
+    assert serve_config(None, "--storage-mode", "memory-only").data_dir is None
+    assert "'data' from VELOCITY_DATA_DIR is overridden" in capsys.readouterr().err
+
+
+def test_node_flags_override_the_cluster_table_key_by_key():
+    pytest.importorskip("pysyncobj")
+    tls = velocity.TLSConfig("ca.pem", "n1.pem", "n1.key", check_hostname=False)
+    peers = {"n2": "127.0.0.1:7102"}
+    assert serve_config(NODE, "--node-id", "n3").cluster == velocity.ClusterConfig("n3", "127.0.0.1:7101", peers, tls=tls)
+    flags = ["--listen", "127.0.0.1:7103", "--metadata", "a=b", "--insecure", "--tls-ca", "a", "--tls-cert", "b", "--tls-key", "c"]
+    assert serve_config(NODE, *flags).cluster == velocity.ClusterConfig(
+        "n1", "127.0.0.1:7103", peers, None, {"a": "b"}, velocity.TLSConfig("a", "b", "c", False), True
+    )
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_config_file_with_a_byte_order_mark(encoding):
+    Path("f.toml").write_text('data_dir = "dätä"\r\n', encoding)
+    assert velocity.Config.from_file("f.toml").data_dir == "dätä"
+
+
+def test_an_error_names_the_file_only_if_the_setting_is_from_it():
+    with pytest.raises(ConfigError, match="^f.toml: colour: unknown setting"):
+        serve_config("colour = 1", "-d", "data")
+    with pytest.raises(ConfigError, match="^data_dir"):
+        serve_config("", "-d", "a\0")
+    with pytest.raises(ConfigError, match="not empty"):
+        serve_config(None, "-d", "data", "--config", "")
+
+
+@pytest.mark.parametrize("toml", ['storage_mode = "memory-only"', 'data_dir = "data"'])
+def test_bench_uses_its_own_directory(toml, monkeypatch, capsys):
+    monkeypatch.setenv("VELOCITY_DATA_DIR", "data")
+    Path("f.toml").write_text(toml)
+    assert main(["bench", "--documents", "5", "--config", "f.toml"]) == 0
+    assert ("is overridden" in capsys.readouterr().err) == ("data_dir" in toml)
+    assert not Path("data").exists()
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "collections -d data --tls-ca ca.pem",
+        "collections --connect unix:data/velocity.sock --storage-mode hybrid",
+        "put -d data users a {} --storage-mode hybrid",
+        "verify -d data --storage-mode hybrid",
+    ],
+)
+def test_a_flag_without_effect_is_reported(command, capsys):
+    with velocity.open("data", storage_mode="persistent") as db, velocity.serve(db, "unix:data/velocity.sock"):
+        assert main(command.split()) == 0
+    assert "no effect" in capsys.readouterr().err
+
+
+def test_a_variable_without_effect_is_reported(monkeypatch, capsys):
+    monkeypatch.setenv("VELOCITY_SYNC_WRITES", "1")
+    assert main(["put", "-d", "data", "users", "a", "{}"]) == 0
+    assert "VELOCITY_SYNC_WRITES has no effect" in capsys.readouterr().err

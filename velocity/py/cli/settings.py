@@ -1,0 +1,136 @@
+"""Combines the settings of a command: flags over environment over config file over defaults."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections.abc import Iterator, Mapping
+from dataclasses import fields
+from typing import Any, NamedTuple
+
+from velocity._core.errors import ConfigError
+from velocity.py.config import IN_MEMORY, Config, read_settings
+from velocity.py.levels import StorageMode
+
+DATA_DIR_VARIABLE = "VELOCITY_DATA_DIR"
+
+_FILE, _ENVIRONMENT, _FLAG = range(3)  # in order of precedence
+_TABLES = ("cluster", "cluster.tls")  # combined key by key, under names such as cluster.listen
+
+
+class _Given(NamedTuple):
+    value: Any
+    precedence: int
+    source: str
+
+
+def warn(options: argparse.Namespace, text: str) -> None:
+    print(f"velocity {options.command}: warning: {text}", file=sys.stderr)
+
+
+class Settings:
+    """The settings given to a command, each with its source. Overriding a setting of the config
+    file prints a warning."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        """Read --config, the environment, --data-dir and --storage-mode."""
+        self._options = options
+        self._given: dict[str, _Given] = {}
+        path = getattr(options, "config", None)
+        if path is not None:
+            for name, value in _flattened(read_settings(path)):
+                self._set(name, _Given(value, _FILE, path))
+        if options.on_database and (directory := os.environ.get(DATA_DIR_VARIABLE)):
+            self._set("data_dir", _Given(directory, _ENVIRONMENT, DATA_DIR_VARIABLE))
+        self.add_flag("data_dir", options.data_dir, "--data-dir")
+        self.add_flag("storage_mode", options.storage_mode, "the command line")
+
+    def add_flag(self, name: str, value: object, flag: str) -> None:
+        """Apply a flag. Its value is None if it was not given."""
+        if value is not None:
+            self._set(name, _Given(value, _FLAG, flag))
+
+    def discard(self, name: str, overridden_by: str) -> None:
+        """Drop a setting, with a warning if it was given."""
+        if name in self._given:
+            value, _, source = self._given.pop(name)
+            warn(self._options, f"{name} {value!r} from {source} is overridden by {overridden_by}")
+
+    def _set(self, name: str, given: _Given) -> None:
+        old = self._given.get(name)
+        if old and old.precedence == _FILE and old.value != given.value:
+            self.discard(name, given.source)
+        self._given[name] = given
+
+    def get(self, name: str) -> Any:
+        return self._given[name].value if name in self._given else None
+
+    def has_table(self, name: str) -> bool:
+        return any(each.partition(".")[0] == name for each in self._given)
+
+    def data_dir(self) -> Any:
+        """Return the data directory. Raises ConfigError if none was given."""
+        path = self.get("data_dir")
+        if path is None or path == "":
+            raise ConfigError(f"no data directory given: use --data-dir or set {DATA_DIR_VARIABLE}")
+        if self._given["data_dir"].precedence == _FILE:
+            return path
+        return os.path.expanduser(path)  # shells do not expand --data-dir=~/data
+
+    def config(self, **defaults: Any) -> Config:
+        """Build the Config. Raises ConfigError, which names the file if the setting is from it."""
+        settings = {**defaults, **_nested({name: self.get(name) for name in self._given})}
+        if settings["storage_mode"] == StorageMode.MEMORY_ONLY:
+            settings["data_dir"] = self._data_dir_in_memory()
+        elif "data_dir" not in defaults:
+            settings["data_dir"] = self.data_dir()
+        try:
+            return Config.from_dict(settings)
+        except ConfigError as error:
+            setting = str(error).partition(":")[0]
+            for name, given in self._given.items():
+                if given.precedence == _FILE and name.partition(".")[0] == setting:
+                    raise ConfigError(f"{given.source}: {error}") from None
+            raise
+
+    def _data_dir_in_memory(self) -> str | None:
+        """Reconcile memory-only mode with a data directory: the mode must take precedence."""
+        mode, directory = self._given.get("storage_mode"), self._given.get("data_dir")
+        if directory is None:
+            return None
+        if mode is None or directory.value == IN_MEMORY:
+            return str(directory.value)  # Config decides
+        if mode.precedence <= directory.precedence:
+            raise ConfigError(
+                f"data_dir {directory.value!r} from {directory.source} conflicts with "
+                f"storage_mode 'memory-only' from {mode.source}. Remove one of them"
+            )
+        self.discard("data_dir", "memory-only mode")
+        return None
+
+
+def warn_of_unread_variables(options: argparse.Namespace) -> None:
+    """Warn of environment variables that are named after a setting but do not set it."""
+    for name in (field.name for field in fields(Config)):
+        variable = f"VELOCITY_{name.upper()}"
+        if variable != DATA_DIR_VARIABLE and os.environ.get(variable):
+            warn(options, f"{variable} has no effect: only {DATA_DIR_VARIABLE} is read")
+
+
+def _flattened(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    for key, value in table.items():
+        if prefix + key in _TABLES and isinstance(value, dict) and value:
+            yield from _flattened(value, f"{prefix}{key}.")
+        else:
+            yield prefix + key, value
+
+
+def _nested(flat: Mapping[str, Any]) -> dict[str, Any]:
+    """The reverse of _flattened."""
+    settings = dict(flat)
+    for table in reversed(_TABLES):
+        names = [name for name in settings if name.startswith(f"{table}.")]
+        if names:
+            settings[table] = {name[len(table) + 1 :]: settings.pop(name) for name in names}
+    return settings
