@@ -187,11 +187,13 @@ cdef class Document:
         """The fields as a dict of this document's own, made once. Changing it changes nothing else,
         but a write that is given the document stores it."""
         with cython.critical_section(self):
-            if self._fields == NULL:
-                fields = self.to_dict()
-                if self._fields == NULL:  # a finalizer may have asked for them meanwhile
-                    Py_INCREF(fields)
-                    self._fields = <PyObject *>fields
+            if self._fields != NULL:
+                return <object>self._fields
+        fields = self.to_dict()
+        with cython.critical_section(self):
+            if self._fields == NULL:  # another thread or a finalizer may have been first
+                Py_INCREF(fields)
+                self._fields = <PyObject *>fields
             return <object>self._fields
 
     def to_dict(self):
