@@ -53,13 +53,19 @@ static int64_t clock_ns(clockid_t clock) {
 static int64_t wall_shift;
 
 void clock_wall_shift(int64_t ns) { atomic_set_relaxed(&wall_shift, ns); }
-/* 0: it goes on. */
-static __thread int64_t held_time __attribute__((tls_model("initial-exec")));
 
-void clock_hold(int64_t ns) { held_time = ns; }
-bool clock_is_held(void) { return held_time != 0; }
+/* Access to a thread-local variable of a shared library costs a call, and musl cannot load the
+ * cheaper initial-exec model. So `held_time` is read only in processes that hold the clock. */
+static __thread int64_t held_time;  /* 0: the clock runs */
+static bool ever_held;              /* atomic */
+
+void clock_hold(int64_t ns) {
+    if (!atomic_get_relaxed(&ever_held)) atomic_set_relaxed(&ever_held, true);
+    held_time = ns;
+}
+bool clock_is_held(void) { return vel_unlikely(atomic_get_relaxed(&ever_held)) && held_time; }
 int64_t clock_wall_ns(void) {
-    if (vel_unlikely(held_time)) return held_time;
+    if (clock_is_held()) return held_time;
     return clock_ns(CLOCK_REALTIME) + atomic_get_relaxed(&wall_shift);
 }
 int64_t clock_monotonic_ns(void) { return clock_ns(CLOCK_MONOTONIC); }

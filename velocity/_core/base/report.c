@@ -1,8 +1,9 @@
 /* report.c: see report.h. */
 #include "base/report.h"
 
-#include <signal.h>
 #include <stdarg.h>
+
+#include "base/thread.h"
 
 #define REPORTS_MAX 256  /* that wait; those beyond are dropped */
 
@@ -54,13 +55,9 @@ static void *deliver_main(void *unused) {
 /* Requires: lock. Where no thread can be started, the next report tries again. */
 static void deliver_soon(void) {
     pthread_t thread;
-    sigset_t all, before;
     if (delivering) return;
-    sigfillset(&all);  /* signals are the interpreter's */
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    delivering = !pthread_create(&thread, NULL, deliver_main, NULL);
+    delivering = !thread_start(&thread, deliver_main, NULL);
     if (delivering) pthread_detach(thread);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
 void vel_report(report_level level, const char *path, const char *format, ...) {

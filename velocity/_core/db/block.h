@@ -10,19 +10,19 @@
 #define BLOCK_COLD ((uint64_t)1 << 63)
 #define BLOCK_VISITED ((uint64_t)1 << 62)
 #define BLOCK_EXPIRES ((uint64_t)1 << 61)  /* it has an expiry; known also when it is on disk */
-#define BLOCK_LOCATION (((uint64_t)1 << ADDRESS_BITS) - 1)
+#define BLOCK_LOCATION (((uint64_t)1 << LOG_ADDRESS_BITS) - 1)
 /* The bits that a header has, whether the record is in memory or on disk: its location, the size of
  * the operation as size_class, and whether it expires. */
 #define BLOCK_PLACE (BLOCK_VISITED - 1)
-_Static_assert(ADDRESS_BITS + SIZE_CLASS_BITS == 61, "a header has 64 bits");
+_Static_assert(LOG_ADDRESS_BITS + SIZE_CLASS_BITS == 61, "a header has 64 bits");
 
 VEL_INLINE uint64_t block_header_make(uint64_t location, uint32_t record_size, bool expires) {
-    return location | (uint64_t)size_class(op_size(record_size)) << ADDRESS_BITS |
+    return location | (uint64_t)size_class(op_size(record_size)) << LOG_ADDRESS_BITS |
            (expires ? BLOCK_EXPIRES : 0);
 }
 /* Bytes of the operation, or some more (class_size). */
 VEL_INLINE uint32_t block_bytes(uint64_t header) {
-    return class_size((uint8_t)(header >> ADDRESS_BITS));
+    return class_size((uint8_t)(header >> LOG_ADDRESS_BITS));
 }
 
 VEL_INLINE const uint8_t *block_record(const vel_engine *e, const uint8_t *block) {

@@ -14,7 +14,6 @@
 #include <mach/vm_inherit.h>
 #endif
 #ifdef __linux__
-#include <linux/magic.h>
 #include <sys/syscall.h>
 #include <sys/vfs.h>
 #endif
@@ -256,6 +255,10 @@ vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t siz
 }
 
 #ifdef __linux__
+/* From linux/magic.h, which musl systems have only with the kernel's headers installed. */
+#define EXT4_SUPER_MAGIC 0xEF53
+#define BTRFS_SUPER_MAGIC 0x9123683E
+
 /* ext4 leaves a share of the disk to root, but keeps some blocks of it for itself: one in fifty,
  * 4096 at most. f_bfree counts these. f_blocks is a little less than all blocks. */
 static uint64_t blocks_for_root(int fd) {

@@ -25,7 +25,7 @@
 #include "log/segment_file.h"
 #include "log/sync_queue.h"
 
-#define ADDRESS_BITS 53
+#define LOG_ADDRESS_BITS 53
 #define LOG_READ_ONLY 2  /* `failed` of a log that was opened to be read */
 #define LOG_AHEAD_MIN ((uint64_t)64 << 10)  /* bytes */
 #define LOG_AHEAD_MAX ((uint64_t)4 << 20)

@@ -15,11 +15,12 @@
 
 #ifdef __linux__
 #include <fcntl.h>
-#include <linux/futex.h>
 #include <sys/syscall.h>
 #include <time.h>
 
-/* linux/memfd.h and linux/fcntl.h, which old headers lack. */
+/* From linux/futex.h, linux/memfd.h and linux/fcntl.h, which may be old or not installed. */
+#define FUTEX_WAIT 0
+#define FUTEX_WAKE 1
 #define CLOSE_ON_EXEC 1u
 #define ALLOW_SEALING 2u
 #define ADD_SEALS 1033

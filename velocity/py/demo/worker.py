@@ -28,6 +28,7 @@ from velocity.py.results import Compare
 
 REPORT_INTERVAL = 0.02  # seconds
 CONTESTED = 50  # one job in so many is tried by every thread
+MAXRSS_UNIT = 1 if sys.platform == "darwin" else 1024  # bytes per unit of ru_maxrss
 
 Candidate = tuple[str, int]  # id, attempts so far
 
@@ -147,7 +148,7 @@ class Worker:
             "end",
             memory=stats.memory_usage,
             disk=stats.disk_usage,
-            resident=resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024,
+            resident=resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * MAXRSS_UNIT,
         )
         self._db.close()
 
