@@ -1,0 +1,81 @@
+"""Instructions per call in the working tree, compared with another version. Requires valgrind.
+
+    python -m bench.instructions OTHER [--count N]
+
+OTHER is a commit, or a directory that contains a built `velocity` package. Callgrind counts the
+instructions of all threads between two marks that the program sets, so other load on the machine
+does not affect the result. Both versions must be optimized builds for this interpreter.
+"""
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import velocity
+from bench.against import ROOT, built
+from bench.command import data_folder, parser_for, say
+from bench.data import pairs
+from bench.tables import table
+
+MARK = "getppid"  # callgrind writes its counts before each call of this function
+CALLS: dict[str, Callable[[velocity.Collection, str, dict[str, object]], object]] = {
+    "get": lambda users, id, fields: users.get(id),
+    "put": lambda users, id, fields: users.put(id, fields),
+    "compare_and_swap": lambda users, id, fields: users.compare_and_swap(id, {}, fields),
+}
+
+
+def work(settings: dict[str, object], count: int) -> None:
+    """The program that is measured: each call, `count` times."""
+    documents = list(pairs(range(count)))
+    with velocity.open(**settings) as database:
+        users = database.create_collection("users")
+        users.put_many(documents)
+        database.flush()
+        for call in CALLS.values():
+            os.getppid()
+            for id, fields in documents:
+                call(users, id, fields)
+        os.getppid()
+
+
+def instructions(library: Path, settings: dict[str, object], count: int, parent: Path | None) -> list[float]:
+    """Per call of each kind, with the package in `library`. The run has a new working directory."""
+    program = (
+        f"import sys; sys.path[:0] = [{str(library)!r}]; import velocity; sys.path[0] = {str(ROOT)!r}\n"
+        f"from bench.instructions import work; work({settings!r}, {count})"
+    )
+    command = ["valgrind", "-q", "--tool=callgrind", f"--dump-before={MARK}", "--callgrind-out-file=counts"]
+    with data_folder(parent) as folder:
+        environment = {**os.environ, "PYTHONHASHSEED": "0"}
+        subprocess.run([*command, sys.executable, "-c", program], cwd=folder, env=environment, check=True)
+        parts = sorted(folder.glob("counts.*"), key=lambda part: int(part.suffix[1:]))[-len(CALLS) :]
+        return [int(re.findall(r"^totals: (\d+)", part.read_text(), re.M)[0]) / count for part in parts]
+
+
+def compared(first: list[float], second: list[float]) -> list[list[str]]:
+    """A table row for each call."""
+    return [
+        [name, f"{one:,.0f}", f"{other:,.0f}", f"{other / one - 1:+.1%}"]
+        for name, one, other in zip(CALLS, first, second)
+    ]
+
+
+def main(arguments: list[str] | None = None) -> None:
+    parser = parser_for("instructions", __doc__, 20_000)
+    parser.add_argument("other", help="a commit, or a directory that contains a built package")
+    options = parser.parse_args(arguments)
+    other = Path(options.other).resolve() if Path(options.other, "velocity").is_dir() else built(options.other)
+    rows = []
+    for mode, settings in {"memory-only": {}, "default mode": {"data_dir": "data"}}.items():
+        say(f"instructions: {mode}")
+        counts = [instructions(library, settings, options.count, options.dir) for library in (other, ROOT)]
+        rows += [[f"{name}, {mode}", *cells] for name, *cells in compared(*counts)]
+    print(table(["instructions of a call and its loop", options.other, "working tree", "change"], rows))
+
+
+if __name__ == "__main__":
+    main()
