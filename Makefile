@@ -20,7 +20,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set it. Tests start a thousand interpreters: each would compile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo test handles crash debug asan tsan freethreaded fuzz soak replacing simulate bench lint docs wheel sdist clean
+.PHONY: build demo cluster-demo test handles crash debug asan tsan freethreaded fuzz soak replacing simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -43,6 +43,10 @@ $(VENV)/.cluster: $(VENV)/.base
 
 $(VENV)/.dev: $(VENV)/.test
 	@$(call quietly,$(INSTALL) ".[dev]")
+	@touch $@
+
+$(VENV)/.zig: $(VENV)/.base
+	@$(call quietly,$(PIP) install "ziglang>=0.14")
 	@touch $@
 
 # The stores that `make bench` compares with; whatever is not to be had is left out.
@@ -119,6 +123,10 @@ bench: build wheel $(VENV)/.peers
 lint: build $(VENV)/.dev
 	$(VENV)/bin/ruff check
 	$(VENV)/bin/mypy
+
+# The C sources must compile for macOS and for Linux with musl: docs/testing.md.
+portability: $(VENV)/.zig
+	$(PY) tools/check_portability.py
 
 # The documentation as a site, in build/site; a warning is an error.
 docs: build $(VENV)/.docs
