@@ -8,6 +8,7 @@
 
 cdef extern from "base/base.h" nogil:
     void clock_hold(int64_t ns)
+    bint clock_is_held()
 
 cdef extern from "write/plain_call.h" nogil:
     ctypedef struct vel_plain_call:

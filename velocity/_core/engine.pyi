@@ -90,7 +90,8 @@ class Engine:
         never), "merge" (as another database has it, whatever the schema says; ttl: its version,
         when it was created, when it expires), "delete" (absent is fine; returns 1 when there was
         one, else 0), "check" (writes nothing, returns 0), "unchanged" (id None; the expected stamp
-        is a change_count that the collection must still have; returns 0).
+        is a change_count since which only expiry and eviction may have occurred; returns 0).
+        "update_if_present", and likewise rewrite, replace, delete: skipped (0) if it is gone.
         Expected stamp: the document's `_stamp`, 0 for "must be absent". Later ops see the effects
         of earlier ones; expected stamps are compared with the state before the batch.
         Raises NotFoundError, DuplicateKeyError, ConflictError (an expected stamp or change_count
@@ -262,6 +263,8 @@ COUNTING: str  # in place of a sort, in the shapes of what is counted
 MERGED_MAX: int  # ranges of an index that are read together
 SOURCES_MAX: int  # indexes of a plan that is kept
 
+def walk_budget(rival: int) -> int: ...
+
 class IndexGone(Exception):
     """A plan does not fit any more: its index was dropped, or it is for other values."""
 
@@ -271,15 +274,13 @@ class QueryRuns(ColumnsBase):
         self, filter: Filter | Mapping[str, Any], limit: int | None = None, skip: int = 0
     ) -> list[Document]: ...
     def _group(
-        self,
-        filter: Mapping[str, Any] | None,
-        key: str | dict[str, str] | None,
-        paths: list[str],
+        self, filter: Mapping[str, Any] | None, key: str | dict[str, str] | None, paths: list[str],
         fields: list[tuple[str, str, int, Any]],
     ) -> list[dict[str, Any]] | None: ...
     def _run(
-        self, plan: Any, filter: Filter | None, order: Any, skip: int, limit: int | None
-    ) -> tuple[list[Document], int, int]: ...
+        self, plan: Any, filter: Filter | None, order: Any, skip: int, limit: int | None,
+        budget: int = 0,
+    ) -> tuple[list[Document] | None, int, int]: ...
     def _count_plan(self, plan: Any, filter: Filter | None) -> int:
         """How many documents a plan finds. Raises IndexGone."""
     def _count_ranges(self, plan: Any) -> int | None:
@@ -329,13 +330,12 @@ class QueryBase(QueryRuns):
     ) -> None:
         """Answer queries of a shape (kept: what _shape gave) by this plan (py/kept_plan.py) from
         now on."""
+    @property
+    def _evicts(self) -> bool: ...
     def _index_version(self) -> int: ...
     def _check_usable(self) -> None: ...
     def _rewrite(
-        self,
-        document: Document,
-        fields: Mapping[str, Any],
-        ttl: TimeToLive | None = None,
+        self, document: Document, fields: Mapping[str, Any], ttl: TimeToLive | None = None,
         merge: bool = False,
     ) -> Document | None: ...
 

@@ -31,22 +31,30 @@ cdef class QueryBase(QueryRuns):
         did, None: all. When it has to look at many times as many, it is not used."""
         kept.keep(plan, version, examined, wanted)
         others = [other for other in self._shapes.get(kept.hash, ())
-                  if (<_Shape>other).parts != kept.parts]
+                  if not kept.replaces(<_Shape>other)]
         self._shapes[kept.hash] = (kept, *others)[:SHAPES_ALIKE]
 
     def _check_usable(self):
         """Raise when the database is closed or the collection gone."""
         self._check()
 
+    @property
+    def _evicts(self):
+        """Whether documents are deleted when the cache is full."""
+        return bool(engine_drops(self.e))
+
     def _index_version(self):
         """Changes whenever an index is created or dropped."""
         return collection_metadata_changes(self.c)
 
     @cython.final
-    cdef _Shape _kept(self, object filter, object sort, bint all, asked *a):
-        """The plan kept for a query's shape, if its indexes are still the same."""
+    cdef _Shape _kept(self, object filter, object sort, uint64_t limit, asked *a):
+        """A cached plan that suits the query, if its indexes are still the same. limit: UINT64_MAX
+        for none. A replicated log is applied without them: they differ between nodes."""
         cdef _Shape kept
-        if not self._shapes or not query_shape_read(&a.shape, filter, sort, all):
+        if not self._shapes or (self.e.options.dictated and clock_is_held()):
+            return None
+        if not query_shape_read(&a.shape, filter, sort, limit == UINT64_MAX):
             return None
         alike = self._shapes.get(query_shape_hash(&a.shape))
         if alike is None:
@@ -54,7 +62,10 @@ cdef class QueryBase(QueryRuns):
         for one in <tuple>alike:
             kept = <_Shape>one
             if query_shape_equal(&a.shape, kept.parts):
-                return kept if self._is_current(kept) and kept.fits(a) else None
+                if not self._is_current(kept):
+                    return None
+                if kept.fits(a) and kept.suits(limit, a):
+                    return kept
         return None
 
     @cython.final
@@ -69,7 +80,7 @@ cdef class QueryBase(QueryRuns):
     cdef inline bint _quick(self, object filter, object sort, asked *a) except -1:
         """Put the first document of a query into a.q.records; False: no plan is kept for it that
         gives it first."""
-        cdef _Shape kept = self._kept(filter, sort, False, a)
+        cdef _Shape kept = self._kept(filter, sort, 1, a)
         if kept is None or not kept.is_plain():
             return False
         self._check_soon(False)
@@ -88,7 +99,7 @@ cdef class QueryBase(QueryRuns):
         cdef bint exact
         asked_open(&a)
         try:
-            kept = self._kept(filter, sort, limit == UINT64_MAX, &a)
+            kept = self._kept(filter, sort, limit, &a)
             if kept is None:
                 return None
             self._check_soon(False)
@@ -118,7 +129,7 @@ cdef class QueryBase(QueryRuns):
             return None
         asked_open(&a)
         try:
-            kept = self._kept(filter, COUNTING, True, &a)
+            kept = self._kept(filter, COUNTING, UINT64_MAX, &a)
             if kept is None:
                 return None
             self._check_soon(False)
@@ -272,7 +283,7 @@ cdef class QueryBase(QueryRuns):
         asked_open(&a)
         buffer_borrow(&body, room, BODY_ROOM)
         try:
-            kept = self._kept(filter, sort, False, &a)
+            kept = self._kept(filter, sort, 1, &a)
             if kept is None or not kept.is_plain():
                 return None
             alive = kept.prepare(self, <dict>filter, 1, &a)

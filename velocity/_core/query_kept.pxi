@@ -8,6 +8,9 @@ DEF SHAPES_ALIKE = 4       # of one hash (256 there are) that one handle keeps
 DEF RANGES_ROOM = 512      # bytes on the stack for the ends of ranges
 DEF SHAPE_FILTERS = 64     # compiled ones that a plan keeps
 DEF PATIENCE = 1000        # entries that a kept plan may look at, however few it was made for
+DEF TEMPORARY_USES = 64    # lookups of a temporary plan, after which the walk is tried again
+DEF WALK_SLACK = 64        # entries that a walk may read however few a rival has
+DEF WALK_LEAST = 4.0       # entries that it is expected to read per match: 1 / MATCHES_RESIDUAL
 
 
 cdef struct asked:             # by a kept plan
@@ -19,11 +22,13 @@ cdef struct asked:             # by a kept plan
     size_t range_count
     query_source sources[SHAPE_SOURCES]
     size_t source_count
+    uint64_t budget            # entries after which a rival is cheaper than walking on
 
 
 cdef inline void asked_open(asked *a) noexcept:
     a.shape.part_count = a.shape.value_count = 0
     a.range_count = a.source_count = 0
+    a.budget = UINT64_MAX
     buffer_borrow(&a.bytes, a.room, RANGES_ROOM)
     query_clear(&a.q)
 
@@ -77,6 +82,17 @@ cdef class _KeptSource:
         a.source_count += 1
         return True
 
+    cdef uint64_t entries(self, asked *a) except? 0:
+        """How many entries it has for these values. Requires: `a` has no sources."""
+        cdef bint exact
+        try:
+            if not self.ask(a):
+                return 0
+            resolve_ranges(a)
+            return range_entries(a, &exact)
+        finally:
+            a.range_count = a.source_count = a.bytes.size = 0
+
     cdef inline int add_range(self, size_t n, bytes first, bytes last, asked *a) except -1:
         """Append the ends of range n: a choice of values, and behind it `first` and `last`. Without
         a `first`, the one begins the other."""
@@ -115,6 +131,9 @@ cdef class _Shape:
     cdef uint64_t version      # of the indexes
     cdef _KeptSource source    # what is read of the first index; None: all documents are looked at
     cdef tuple others          # the same of others; None: there is none
+    cdef tuple rivals          # sources that may be cheaper for other values; None: there is none
+    cdef bint temporary        # it stands in for a walk that was abandoned
+    cdef uint64_t uses         # of a temporary one, so far
     cdef bint joins            # documents of any source count, else those that all have
     cdef bint reverse
     cdef bint distinct         # a document may be met several times
@@ -139,8 +158,9 @@ cdef class _Shape:
         self.version, self.joins, self.reverse = version, plan.kind == "union", plan.reverse
         self.source = sources[0] if sources else None
         self.others = tuple(sources[1:]) or None
+        self.rivals = tuple([_KeptSource(source) for source in plan.rivals]) or None
         self.distinct, self.order = plan.distinct, plan.order or None
-        self.documents = plan.documents
+        self.documents, self.temporary = plan.documents, plan.temporary
         self.constants, self.limits = plan.constants or None, plan.limits or None
         self.rest, self.rest_places = plan.rest, plan.rest_places
         self.filters = {}
@@ -148,6 +168,41 @@ cdef class _Shape:
         if wanted is not None and self.order is None:
             self.each = 10 * (examined // <uint64_t>wanted + 1)
         return 0
+
+    cdef bint replaces(self, _Shape other) except -1:
+        """Whether an older plan is obsolete. Rivals both stay: each query selects one of them."""
+        if self.parts != other.parts:
+            return False
+        if self.temporary:
+            return other.temporary and self.constants == other.constants
+        return (self.rivals is None or other.rivals is None
+                or self.source.index.ix == other.source.index.ix)
+
+    cdef inline bint suits(self, uint64_t limit, asked *a) except -1:
+        """Whether it is still a good choice for values that it fits."""
+        if self.temporary:
+            self.uses += 1
+            return self.uses <= TEMPORARY_USES
+        return self.rivals is None or self.beats_rivals(limit, a)
+
+    cdef bint beats_rivals(self, uint64_t limit, asked *a) except -1:
+        """Whether the index counts for these values support the plan, as in py/plan.py. Near the
+        break-even point both rivals pass, so that such queries are not planned every time."""
+        cdef uint64_t own, rival = UINT64_MAX
+        try:
+            own = self.source.entries(a)
+            if own <= WALK_SLACK:
+                return True
+            for other in self.rivals:
+                rival = min(rival, (<_KeptSource>other).entries(a))
+        except SchemaError:
+            return False  # planning reports it
+        if self.order is not None:
+            return own <= 2 * walk_length(rival, own, limit)
+        if walk_length(own, rival, limit) > walk_budget(rival):
+            return False
+        a.budget = walk_budget(rival)
+        return True
 
     cdef inline bint is_current(self, vel_collection *c) except -1:
         """Whether lists, which no other plan will do for, came to none of its indexes since it was
@@ -182,16 +237,13 @@ cdef class _Shape:
     cdef inline bint ask(self, asked *a) except -1:
         """Fill in a query for these values; False: nothing can match. Raises SchemaError for what
         is no value."""
-        cdef size_t n
         if not self.source.ask(a) and not self.joins:
             return False
         if self.others is not None:
             for other in self.others:
                 if not (<_KeptSource>other).ask(a) and not self.joins:
                     return False
-        for n in range(a.range_count):
-            a.ranges[n].begin = a.bytes.data + <size_t>a.ranges[n].begin
-            a.ranges[n].end = a.bytes.data + <size_t>a.ranges[n].end
+        resolve_ranges(a)
         a.q.sources, a.q.source_count = a.sources, a.source_count
         if self.others is not None and not self.joins:
             a.q.source_count, a.q.other = 1, &a.sources[1]
@@ -222,11 +274,30 @@ cdef class _Shape:
             return None
         a.q.limit = limit if self.order is None else UINT64_MAX
         a.q.patience = PATIENCE + (self.all if a.q.limit == UINT64_MAX else self.each * limit)
+        a.q.patience = min(a.q.patience, a.budget)
         if not self.rest:
             return self
         rest = self.rest_filter(collection, filter, a)
         a.q.filter = &rest.f
         return rest
+
+
+cdef inline void resolve_ranges(asked *a) noexcept:
+    """Turn the ends of the ranges from offsets into pointers."""
+    cdef size_t n
+    for n in range(a.range_count):
+        a.ranges[n].begin = a.bytes.data + <size_t>a.ranges[n].begin
+        a.ranges[n].end = a.bytes.data + <size_t>a.ranges[n].end
+
+
+cdef inline double walk_length(double entries, double matches, double limit) noexcept:
+    """The expected number of entries read for `limit` of the matches among them."""
+    return min(entries, limit * max(entries / max(matches, 1.0), WALK_LEAST))
+
+
+cpdef uint64_t walk_budget(uint64_t rival) noexcept:
+    """Entries after which a walk is abandoned for a plan that reads at most `rival` entries."""
+    return 2 * rival + WALK_SLACK
 
 
 cdef int append(vel_buffer *to, const void *bytes, size_t size) except -1:

@@ -169,9 +169,10 @@ cdef class PreparedClaim:
         cdef asked a
         asked_open(&a)
         try:
-            kept = self._collection._kept(filter, self._sort, False, &a)
+            kept = self._collection._kept(filter, self._sort, 1, &a)
             if kept is None or not kept.is_plain():
                 return None
+            a.budget = UINT64_MAX  # it follows from the current counts, which the claim outlives
             rest = kept.prepare(self._collection, filter, 1, &a)
             return None if rest is None else ready_of(kept, rest, &a)
         except (IndexGone, SchemaError):

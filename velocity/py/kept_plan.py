@@ -7,6 +7,7 @@ its indexes (query_kept.pxi).
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from math import prod
 from typing import Any
@@ -30,6 +31,10 @@ class KeptSource:
     merged: int  # how many of these are the prefix of ranges that are merged, or 0
     range_of: Callable[[list[Any]], Range | None] | None  # of the field behind them
 
+    @property
+    def ranges(self) -> int:
+        return prod(count for _, count in self.equals)
+
 
 @dataclass
 class KeptPlan:
@@ -42,7 +47,9 @@ class KeptPlan:
     documents: int  # with more in the collection it does not hold
     rest: tuple[str, ...]  # names of the filter that are left to a compiled one
     rest_places: tuple[int, ...]  # of their values
+    temporary: bool  # Plan's
     sources: list[KeptSource] = field(default_factory=list)  # none: all documents are looked at
+    rivals: list[KeptSource] = field(default_factory=list)  # counted to see if it still suits
     constants: list[tuple[int, Any]] = field(default_factory=list)  # (place, value) it holds for
     limits: list[tuple[int, tuple[type, ...], End, End]] = field(default_factory=list)  # likewise
 
@@ -63,8 +70,9 @@ def kept_plan(
         rest = tuple(filter)  # the whole filter looks at each document
     places = [starts[name] + n for name in rest for n in range(_values_in(filter[name]))]
     kept = KeptPlan(
-        plan.kind, plan.reverse, plan.multikey, after, plan.most, rest, tuple(places)
-    )
+        plan.kind, plan.reverse, plan.multikey, after, plan.most, rest, tuple(places),
+        plan.temporary,
+    )  # fmt: skip
     parts = [(part, filter, 0) for part in plan.parts or [plan] if part.kind == "index"]
     if plan.kind == "union":
         if "$or" not in filter:
@@ -78,11 +86,16 @@ def kept_plan(
             _add_source(kept, part, _places(conditions, start))
     except KeyError:
         return None  # a condition on an indexed field stands further down
-    ranges = sum(prod(count for _, count in source.equals) for source in kept.sources)
+    for rival in plan.rivals:
+        with suppress(KeyError):  # likewise
+            source = _source_of(rival, _places(filter, 0))
+            if source.ranges <= MERGED_MAX:
+                kept.rivals.append(source)
+    ranges = sum(source.ranges for source in kept.sources)
     return kept if len(kept.sources) <= SOURCES_MAX and ranges <= MERGED_MAX else None
 
 
-def _add_source(kept: KeptPlan, plan: Plan, places: Places) -> None:
+def _source_of(plan: Plan, places: Places) -> KeptSource:
     """What a plan reads of its index. Raises KeyError when a value has no place."""
     [source] = plan.sources
     fields = source.index.fields
@@ -91,7 +104,12 @@ def _add_source(kept: KeptPlan, plan: Plan, places: Places) -> None:
     if plan.equals < len(fields) and fields[plan.equals][0] in plan.limits:
         maker = _range_maker(places, *fields[plan.equals])
     equals = [(values.start, len(values)) for values in found]
-    kept.sources.append(KeptSource(source.index, source.multikey, equals, plan.merged, maker))
+    return KeptSource(source.index, source.multikey, equals, plan.merged, maker)
+
+
+def _add_source(kept: KeptPlan, plan: Plan, places: Places) -> None:
+    """Add a plan's index and the values for which it holds. Raises KeyError as _source_of."""
+    kept.sources.append(_source_of(plan, places))
     kept.constants += [(places[path, "$eq"][0], value) for path, value in plan.constants.items()]
     kept.limits += [(places[path, "$eq"][0], *limited) for path, limited in plan.where.items()]
 

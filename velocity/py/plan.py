@@ -4,13 +4,17 @@ An index is a candidate if the filter limits its first fields, or if it has the 
 The index itself counts the entries of its ranges, so there are no statistics that could be out of
 date. The unit of costs is one document read by a scan. The weights are measured.
 
+With a limit, an index that has the requested order is *walked* until enough documents match. The
+length of that walk is estimated from the most selective other index, its *rival*. The estimate is
+wrong when the matches lie far down the order, so a long walk is abandoned for the rival.
+
 Source: Selinger et al., Access Path Selection in a Relational Database Management System, 1979.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import combinations
 from math import log2
@@ -78,12 +82,32 @@ class Plan:
     keep: bool = False  # the plan is the same for other values in the filter, but for
     where: dict[str, Limited] = field(default_factory=dict)  # likewise
     constants: dict[str, Any] = field(default_factory=dict)  # what a partial index is limited to
+    rivals: list[Plan] = field(default_factory=list)  # may be cheaper for other values
+    fallback: Plan | None = None  # takes over when a walk gets too long
+    temporary: bool = False  # it has taken over, and is kept only until the data may have changed
     why: str = ""
     candidates: list[dict[str, Any]] = field(default_factory=list)
 
     @property
     def estimate(self) -> int:
         return sum(source.estimate for source in self.sources)
+
+    @property
+    def walks(self) -> bool:
+        """Whether it reads one index until enough documents pass the rest of the filter."""
+        return self.kind == "index" and self.ordered and not self.covered and not self.unique
+
+    def abandoned(self, values: Mapping[str, Any]) -> Plan:
+        """The plan that takes over from this walk, for a filter with these values at its paths."""
+        assert self.fallback is not None
+        own = {path: value for path, value in values.items() if path in self.fallback.limits}
+        return replace(
+            self.fallback,
+            constants=self.fallback.constants | own,
+            temporary=True,
+            why=f"the walk of {self.sources[0].index.name} found too few matches",
+            candidates=self.candidates,
+        )
 
 
 class Planner:
@@ -111,14 +135,27 @@ class Planner:
         wanted: int | None,
     ) -> Plan:
         """The cheapest plan. wanted: documents that are enough."""
-        plans = [self._scan(filter, sort, wanted)]
-        for index in self.indexes:
-            plan = self._by_index(index, filter, conditions, sort, wanted)
-            if plan is not None:
-                plans.append(plan)
-        plans += self._unions(filter, conditions, sort, wanted)
-        plans += self._intersections([plan for plan in plans if plan.kind == "index"], sort)
+        usable = [
+            (index, plan)
+            for index in self.indexes
+            if (plan := self._by_index(index, filter, conditions, sort, wanted))
+        ]
+        unions = self._unions(filter, conditions, sort, wanted)
+        counted = [*(plan for _, plan in usable), *unions]
+        narrowest = min(counted, key=lambda plan: plan.estimate, default=None)
+        single = []
+        for index, plan in usable:
+            if wanted and narrowest and plan.walks and narrowest.estimate < plan.estimate:
+                share = max(narrowest.estimate, 1) / plan.estimate
+                if share < MATCHES_RESIDUAL:
+                    plan = self._by_index(index, filter, conditions, sort, wanted, share) or plan
+                plan.fallback = narrowest
+            single.append(plan)
+        plans = [self._scan(filter, sort, wanted), *single, *unions]
+        plans += self._intersections(single, sort)
         best = min(plans, key=lambda plan: plan.cost)
+        if wanted:
+            best.rivals = _rivals(best, single)
         best.candidates = [
             {"plan": plan.kind, "index": [source.index.name for source in plan.sources],
              "cost": round(plan.cost), "entries": plan.estimate, "ordered": plan.ordered}
@@ -152,7 +189,9 @@ class Planner:
         conditions: Conditions,
         sort: Sort,
         wanted: int | None,
+        residual: float = MATCHES_RESIDUAL,
     ) -> Plan | None:
+        """residual: the share of its documents that pass conditions it does not answer."""
         if index.where and not self._implied(index.where, filter, conditions):
             return None
         use = use_of(index, conditions, sort)
@@ -166,7 +205,7 @@ class Planner:
         covered = (
             use.exact and conditions.all_exact() and use.used | implied >= set(conditions.paths)
         )
-        share = 1.0 if covered else MATCHES_RESIDUAL
+        share = 1.0 if covered else residual
         cost = _cost(use, entries, share, wanted)
         if use.merged:
             afterwards = use_of(index, conditions, sort, merge=False)
@@ -258,6 +297,16 @@ class Planner:
     def _best_index(self, filter: Mapping[str, Any], conditions: Conditions) -> Plan | None:
         plans = [self._by_index(index, {}, conditions, (), None) for index in self.indexes]
         return min((plan for plan in plans if plan), key=lambda plan: plan.cost, default=None)
+
+
+def _rivals(best: Plan, plans: list[Plan]) -> list[Plan]:
+    """The plans of single indexes that other values in the filter can make cheaper than the best:
+    for a walk those that limit other fields, and for a plan that sorts the walks."""
+    if best.walks:
+        return [plan for plan in plans if plan.limits - best.limits]
+    if best.kind == "index" and not best.ordered and not best.unique:
+        return [plan for plan in plans if plan.ordered]
+    return []
 
 
 def _cost(use: Use, entries: int, share: float, wanted: int | None) -> float:
