@@ -1,5 +1,9 @@
 # Batches of operations. Included by engine.pyx.
 
+cdef extern from "db/write.h" nogil:
+    enum:
+        REQUIRE_PRESENT_OR_SKIP
+
 cdef extern from "value/record.h" nogil:
     uint32_t record_measure(vel_record *r)
     void record_write(const vel_record *r, uint8_t *to)
@@ -9,6 +13,12 @@ cdef extern from "value/value_spelled.h" nogil:
                          vel_buffer *out)
 
 # --- batches ----------------------------------------------------------------------------------
+
+# Kinds of operations that expect a stamp, but are skipped if the document is gone.
+cdef dict IF_PRESENT = {
+    f"{kind}_if_present": kind for kind in ("update", "rewrite", "replace", "delete")
+}
+
 
 @cython.final
 cdef class _Batch:
@@ -122,6 +132,10 @@ cdef class _Batch:
             w = self.add(c, id, WRITE_DELETE, REQUIRE_NONE, None, None)
         elif kind == "check":
             w = self.add(c, id, WRITE_CHECK, REQUIRE_NONE, None, None)
+        elif kind in IF_PRESENT and expected:
+            self.add_op(IF_PRESENT[kind], c, id, fields, ttl, expected)
+            (<vel_write *>self.writes.data)[self.count() - 1].require = REQUIRE_PRESENT_OR_SKIP
+            return 0
         else:
             raise SchemaError(f"unknown kind of operation {kind!r}")
         if expected is not None:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.document import Document
 from velocity._core.errors import (
     ConflictError,
     DuplicateKeyError,
@@ -16,11 +18,12 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import TimeToLive, plain
+from velocity.py.batch_transaction import BatchTransaction
 from velocity.py.by_id import ID
 from velocity.py.equality import is_object
 from velocity.py.ids import new_id
 from velocity.py.operators import has_operators
-from velocity.py.transaction import Op, Transaction
+from velocity.py.transaction import Op
 from velocity.py.updates import Change, read_update
 from velocity.py.upsert import equalities, new_document
 
@@ -140,7 +143,7 @@ def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -
     except (NotFoundError, DuplicateKeyError) as error:
         if position < len(batch):
             raise at_position(error, position) from None
-        perform(Transaction(db), batch)  # raises the same, at its position
+        perform(BatchTransaction(db), batch)  # raises the same, at its position
         raise  # what stood in the way has gone since
     except (SchemaError, QueryError) as error:
         raise at_position(error, position) from None
@@ -150,30 +153,30 @@ def _apply_reading(db: VelocityDB, batch: list[BatchOperation]) -> list[int]:
     """Apply a batch with update operators or filters. They need the old documents, so this is a
     transaction, which is run again while others interfere."""
     while True:
-        transaction = Transaction(db)
+        transaction = BatchTransaction(db)
         versions = [int(result) for result in perform(transaction, batch)]
         try:
-            transaction.commit()
+            return transaction.commit_results(versions)
         except ConflictError:
             continue
-        return versions
 
 
-def perform(transaction: Transaction, operations: list[BatchOperation]) -> list[Any]:
+def perform(transaction: BatchTransaction, operations: list[BatchOperation]) -> list[Any]:
     """Run operations in a transaction; each one's result."""
     results = []
     for position, op in enumerate(operations):
         try:
-            results.append(_perform(transaction, op))
+            results.append(_perform(transaction, op, position))
         except VelocityError as error:
             raise at_position(error, position) from None
     return results
 
 
-def _perform(transaction: Transaction, op: BatchOperation) -> Any:
+def _perform(transaction: BatchTransaction, op: BatchOperation, position: int) -> Any:
     if op.filter is not None:
-        return _perform_on_found(transaction, op, op.filter)
+        return _perform_on_found(transaction, op, op.filter, position)
     id = op.id or ""
+    transaction.require(op.collection, id)
     if op.kind == "get":
         return transaction.get(op.collection, id)
     if op.kind == "delete":
@@ -184,27 +187,35 @@ def _perform(transaction: Transaction, op: BatchOperation) -> Any:
     return write(op.collection, id, op.fields, ttl=op.ttl)
 
 
+def _lifetime(document: Document) -> float:
+    return math.inf if document.expires is None else document.expires.timestamp()
+
+
 def _change_of(op: BatchOperation) -> Change:
     return read_update(plain(op.fields), plain(op.filter), plain(op.array_filters))
 
 
 def _perform_on_found(
-    transaction: Transaction, op: BatchOperation, filter: Mapping[str, Any]
+    transaction: BatchTransaction, op: BatchOperation, filter: Mapping[str, Any], position: int
 ) -> int:
-    found = transaction.find(op.collection, filter, limit=op.limit).documents
-    change = _change_of(op) if op.kind == "update" else None
-    for document in found:
-        if op.kind == "delete":
-            transaction.delete(op.collection, document.id)
-        elif change is not None:
-            transaction._change(op.collection, document.id, change, op.ttl)
-        else:
-            transaction.replace(op.collection, document.id, op.fields, ttl=op.ttl)
+    with transaction.writing_matches(position, op.collection, filter, op.limit) as found:
+        change = _change_of(op) if op.kind == "update" else None
+        for document in found:
+            if op.kind == "delete":
+                transaction.delete(op.collection, document.id)
+            elif change is not None:
+                transaction._change(op.collection, document.id, change, op.ttl)
+            else:
+                transaction.replace(op.collection, document.id, op.fields, ttl=op.ttl)
+    if found and (op.upsert or len(found) == op.limit):  # 0 must mean that nothing matches
+        transaction.require(op.collection, max(found, key=_lifetime).id)
     if found or not op.upsert:
         return len(found)
     if change is not None:
-        transaction.insert(op.collection, new_document(plain(filter), change), ttl=op.ttl)
+        new = new_document(plain(filter), change)
+        id, fields = new.id, new.fields
     else:
-        id = equalities(plain(filter)).get(ID) or new_id()
-        transaction.insert(op.collection, id, op.fields, ttl=op.ttl)
+        id, fields = equalities(plain(filter)).get(ID) or new_id(), op.fields
+    transaction.insert(op.collection, id, fields, ttl=op.ttl)
+    transaction.require(op.collection, id)
     return 1

@@ -18,11 +18,13 @@ from velocity.py.updates import Change, read_update
 from velocity.py.upsert import new_document
 
 ROUNDS_MAX = 100  # attempts at a batch of all that match, before writers beside it win
+EXACT_MAX = 3  # attempts that read again when a document has gone, before it is skipped
 STRICT_MAX = 10  # attempts at an upsert that wants no other write between search and insert
 
 _upserting = one_at_a_time()
 
 Filter = Mapping[str, Any]
+Write = tuple[str, Mapping[str, Any] | None]  # the kind of an operation, and its fields
 ArrayFilters = Sequence[Mapping[str, Any]] | None
 
 
@@ -82,20 +84,20 @@ class FilteredWrites(Queries):
         limit: update at most this many. Other writers wait while the batch is written: 50 ms at
         most for 10,000 documents, seconds for a million. upsert: if none matches, insert a document
         made from the filter's equalities and the update; it counts. array_filters: which elements
-        $[name] means. A document that begins to match while this runs may be left out. If another
-        writer changes one of the documents meanwhile, the call begins again. It raises
-        ConflictError if that happens again and again.
+        $[name] means. A document that begins to match during the call may be left out. One that
+        expires, is evicted or is deleted is skipped and not counted. If another writer updates one
+        of the documents, the call is retried. It raises ConflictError after 100 attempts.
         """
         filter = self._plain_filter(filter)
         change = self._change(fields, filter, array_filters)
         if consistency is not None:
             self._check_level(consistency, True)
 
-        def rewrite(each: Document) -> tuple[Any, ...]:
+        def rewrite(each: Document) -> Write:
             merged = merged_by(each, fields)
             if merged is not None:
-                return "update", self, each.id, merged, None, each._stamp
-            return "rewrite", self, each.id, change.apply(each.fields, each.id), None, each._stamp
+                return "update", merged
+            return "rewrite", change.apply(each.fields, each.id)
 
         def write(filter: Mapping[str, Any]) -> int:
             return self._write_all(filter, rewrite, limit)
@@ -117,11 +119,8 @@ class FilteredWrites(Queries):
         if consistency is not None:
             self._check_level(consistency, True)
 
-        def delete(each: Document) -> tuple[Any, ...]:
-            return "delete", self, each.id, None, None, each._stamp
-
         def write(filter: Mapping[str, Any]) -> int:
-            return self._write_all(filter, delete, limit)
+            return self._write_all(filter, lambda _: ("delete", None), limit)
 
         count: int = watched_query(self, "delete", write, filter)
         return count
@@ -162,20 +161,30 @@ class FilteredWrites(Queries):
         return read_update(checked_update(update, default), filter, plain(array_filters, default))
 
     def _write_all(
-        self,
-        filter: Mapping[str, Any],
-        operation: Callable[[Document], tuple[Any, ...]],
-        limit: int | None,
+        self, filter: Mapping[str, Any], write: Callable[[Document], Write], limit: int | None
     ) -> int:
-        """One batch of an operation on each document that matches; again when one has changed."""
+        """Write each document that matches, in one batch; retry when one has changed.
+
+        Documents that are gone by then are skipped. When the limit has left out other matches, the
+        first attempts retry instead, so that those take their places.
+        """
         most = checked_count("limit", limit)
-        for _ in range(ROUNDS_MAX):
+
+        def operation(document: Document, suffix: str) -> tuple[Any, ...]:
+            kind, fields = write(document)
+            return kind + suffix, self, document.id, fields, None, document._stamp
+
+        for attempt in range(ROUNDS_MAX):
             found = self._all(filter, most)
+            truncated = 0 < len(found) == most
+            suffix = "" if truncated and attempt < EXACT_MAX else "_if_present"
             try:
                 # One after the other, so that other threads get their turns.
-                return len(self._engine.apply(operation(each) for each in found))
+                results = self._engine.apply(operation(each, suffix) for each in found)
             except ConflictError:
                 continue
+            if (count := len(results) - results.count(0)) or not truncated:
+                return count
         raise ConflictError(
             f"collection {self.name!r}: in each of {ROUNDS_MAX} attempts another writer changed a "
             "document that matches; nothing was changed: write fewer at once, or try again"

@@ -10,9 +10,10 @@ from velocity._core.document import Document
 from velocity._core.errors import ConflictError, QueryError
 from velocity._core.foreign import plain
 from velocity.py.batch import WRITES, BatchOperation, apply_plain, checked, perform
+from velocity.py.batch_transaction import BatchTransaction
 from velocity.py.equality import fields_match, is_object
 from velocity.py.results import Compare, TransactResult
-from velocity.py.transaction import Op, Transaction
+from velocity.py.transaction import Op
 
 if TYPE_CHECKING:
     from velocity.py.database import VelocityDB
@@ -65,14 +66,13 @@ def _transact_reading(
 ) -> TransactResult:
     """The same as a transaction, for branches whose operations read documents."""
     while True:
-        transaction = Transaction(db)
+        transaction = BatchTransaction(db)
         held = [_holds(transaction.get(c.collection, c.id), c) for c in conditions]
         results = perform(transaction, branches[all(held)])
         try:
-            transaction.commit()
+            return TransactResult(all(held), transaction.commit_results(results))
         except ConflictError:
             continue
-        return TransactResult(all(held), results)
 
 
 def _condition(item: Compare | Mapping[str, Any], position: int) -> Compare:

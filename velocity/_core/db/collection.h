@@ -60,6 +60,8 @@ typedef struct vel_collection {
     struct column_cache *columns;  /* columns_lock; NULL: none */
     uint32_t *changed_tags;        /* [changed_mask + 1]; NULL: nobody wants them. Replaced under */
     uint64_t changed_mask;         /* both locks */
+    /* change_count before and after the latest consecutive removals by expiry or eviction. */
+    uint64_t automatic_begin, automatic_end;
 } vel_collection;
 
 VEL_INLINE bool collection_dropped(const vel_collection *c) {
@@ -76,6 +78,17 @@ VEL_INLINE void collection_changed(vel_collection *c, uint64_t hash) {
     if (vel_unlikely(c->changed_tags != NULL))
         c->changed_tags[c->change_count & c->changed_mask] = (uint32_t)table_tag(hash);
     atomic_set_release(&c->change_count, c->change_count + 1);
+}
+/* Note that the latest change was a removal by expiry or eviction. Requires commit_lock. */
+VEL_INLINE void collection_note_automatic(vel_collection *c) {
+    if (c->automatic_end != c->change_count - 1) c->automatic_begin = c->change_count - 1;
+    c->automatic_end = c->change_count;
+}
+/* Whether anything but expiry and eviction has changed the collection since it had this
+ * change_count. Requires commit_lock. */
+VEL_INLINE bool collection_written(const vel_collection *c, uint64_t since) {
+    uint64_t written = c->automatic_end == c->change_count ? c->automatic_begin : c->change_count;
+    return since < written || since > c->change_count;
 }
 VEL_INLINE uint64_t collection_ids_brought(const vel_collection *c) {
     return atomic_get_acquire(&c->ids_brought);

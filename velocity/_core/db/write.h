@@ -12,7 +12,10 @@ typedef enum {
     WRITE_FILL, /* store a document as its schema wants it; nothing when it is so or absent */
     WRITE_RECORD  /* store `body`, which is a whole record, as it is: with its version and times */
 } vel_write_kind;
-typedef enum { REQUIRE_NONE, REQUIRE_ABSENT, REQUIRE_PRESENT } vel_require;
+typedef enum {
+    REQUIRE_NONE, REQUIRE_ABSENT, REQUIRE_PRESENT,
+    REQUIRE_PRESENT_OR_SKIP  /* with WRITE_IF_STAMP: skip the operation if the document is gone */
+} vel_require;
 enum {
     WRITE_KEEP_EXPIRY = 1,   /* a present document keeps its expiry */
     WRITE_IF_VERSION = 2,    /* must be present with expected_version */
@@ -20,7 +23,8 @@ enum {
     WRITE_IF_STAMP = 8,      /* expected_stamp: the record's before the batch, 0: absent; for
                               * WRITE_UNCHANGED a change_count */
     WRITE_IF_EXPIRY = 16,    /* the record's expiry is expected_stamp, passed or not */
-    WRITE_OR_SKIP = 32,      /* a condition that fails skips this operation, not the batch */
+    WRITE_AUTOMATIC = 32,    /* a removal by expiry or eviction: a condition that fails skips only
+                              * this operation, and WRITE_UNCHANGED ignores it */
     WRITE_NO_DEFAULTS = 64,  /* fields that are missing stay so, or are refused as required */
     WRITE_NEW_STAMP = 128    /* of a WRITE_RECORD: its time of change is that of the batch */
 };

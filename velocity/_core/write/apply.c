@@ -282,8 +282,12 @@ VEL_INLINE void publish(batch *b, size_t count) {
         if (vel_unlikely(b->indexed)) indexes = index_publish(e, i);
         vel_published with = {p->ref, p->record.size, p->record.expiry};
         if (p->deletes) p->ref = 0;
-        if (!p->deletes) publish_put(e, c, hash, &old, &with);
-        else if (old.ref) publish_delete(e, c, hash, &old);
+        if (!p->deletes) {
+            publish_put(e, c, hash, &old, &with);
+        } else if (old.ref) {
+            publish_delete(e, c, hash, &old);
+            if (b->writes[i].flags & WRITE_AUTOMATIC) collection_note_automatic(c);
+        }
         ids_publish(&b->writes[i], p, old.ref != 0);
         if (p->record.modified > e->stamps.last) e->stamps.last = p->record.modified;
         if (e->options.sync_writes)

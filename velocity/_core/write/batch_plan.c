@@ -376,7 +376,7 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
     if (w->collection->dropped) {
         unmet = UNMET_DROPPED;
     } else if (w->kind == WRITE_UNCHANGED) {
-        if (w->collection->change_count != (uint64_t)w->expected_stamp) unmet = UNMET_UNCHANGED;
+        if (collection_written(w->collection, (uint64_t)w->expected_stamp)) unmet = UNMET_UNCHANGED;
     } else {
         if ((status = load_current(b, w, p))) return status;
         if ((status = ids_bring(b->e, w, p, b->nonblock, b->error))) return status;
@@ -384,7 +384,8 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
         unmet = unmet_condition(b, w, p);
     }
     if (unmet) {
-        if (w->flags & WRITE_OR_SKIP) return VEL_OK;
+        bool gone = w->require == REQUIRE_PRESENT_OR_SKIP && unmet == UNMET_SAME && !p->present;
+        if (gone || (w->flags & WRITE_AUTOMATIC)) return VEL_OK;
         b->outcome->unmet = unmet;
         if ((flags & APPLY_WANT_CURRENT) && (status = give_current(b, p))) return status;
         return VEL_MISMATCH;

@@ -33,6 +33,7 @@ static vel_status choose_leavers(void *context, vel_write *writes, vel_error *er
         memcpy(id, record_id(record), id_size);
         write_begin(&writes[i], c, engine_hash(e, id, id_size), id, id_size, WRITE_DELETE,
                     REQUIRE_NONE);
+        writes[i].flags = WRITE_AUTOMATIC;
         id += id_size;
         d->bytes += slab_block_size(&e->slab, leavers[i].ref);
     }

@@ -60,7 +60,7 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
             r->ids.size += id_size;
             r->writes[r->count++] = (vel_write){
                 .collection = c, .hash = entry->hash, .id_size = id_size, .kind = WRITE_DELETE,
-                .flags = WRITE_IF_EXPIRY | WRITE_OR_SKIP, .expected_stamp = entry->expiry};
+                .flags = WRITE_IF_EXPIRY | WRITE_AUTOMATIC, .expected_stamp = entry->expiry};
             status = VEL_OK;
         }
     }

@@ -71,7 +71,7 @@ class NotingEngine(Engine):
             nonlocal count
             for op in ops:
                 count += 1
-                if op[0] == "delete" and op[1].name in self.notes:  # else it was dropped
+                if op[0].startswith("delete") and op[1].name in self.notes:  # else it was dropped
                     gone.append(("put", self.notes[op[1].name], op[2], about, None, None))
                 yield op
             yield from gone
@@ -95,6 +95,13 @@ class EventualCollection(Collection):
     @property
     def _common_number(self) -> int:
         return self._engine.numbers[self.name]
+
+    def _check_output(self, name: str) -> None:
+        if name not in self._engine.numbers:  # only the log creates collections on all nodes
+            raise ConsistencyError(
+                f"the output of eventual collection {self.name!r} must be an existing eventual "
+                f"collection, got {name!r}"
+            )
 
     def delete(self, id: str, *, consistency: Any = None) -> bool:
         return self._delete([id], consistency) > 0
