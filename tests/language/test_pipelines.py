@@ -116,6 +116,17 @@ def test_merge_writes_all_or_nothing(sales, db):
     assert list(sums) == ["d"]
 
 
+@pytest.mark.parametrize("stages", [
+    [{"$merge": {"into": "new", "whenNotMatched": "fail"}}],
+    [{"$merge": {"into": "new", "on": "missing"}}],
+    [{"$limit": 1}, {"$set": {"_id": ""}}, {"$out": "new"}],
+])  # fmt: skip
+def test_a_failed_output_creates_no_collection(sales, db, stages):
+    with pytest.raises(velocity.VelocityError):
+        sales.aggregate(stages)
+    assert "new" not in db
+
+
 REFUSED = {
     "out in the middle": ([{"$out": "x"}, {"$limit": 1}], r"stage 0: \$out: wants to be the last stage"),
     "out in a facet": ([{"$facet": {"a": [{"$out": "x"}]}}], r"\$out: not inside \$facet"),

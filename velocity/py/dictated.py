@@ -1,10 +1,11 @@
-"""The time and the ids that a replicated log says: applying it must give the same on all nodes.
+"""The time, ids and random numbers of a replicated log: applying it must give all nodes the same.
 
 Only the thread that applies an entry sees them. Elsewhere there are the clock and random numbers.
 """
 
 from __future__ import annotations
 
+import random
 import threading
 from datetime import datetime, timedelta, timezone
 
@@ -16,6 +17,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 class _Said(threading.local):
     ns = 0  # since 1970; 0: nothing is said
     ids = 0  # that were made at this time
+    generator: random.Random | None = None  # seeded with the time, on first use
 
 
 _said = _Said()
@@ -28,12 +30,26 @@ class dictate:
         self._ns = ns
 
     def __enter__(self) -> None:
-        _said.ns, _said.ids = self._ns, 0
+        _said.ns, _said.ids, _said.generator = self._ns, 0, None
         hold_clock(self._ns)
 
     def __exit__(self, *_: object) -> None:
         _said.ns = 0
         hold_clock(0)
+
+
+def is_applying() -> bool:
+    """Whether this thread is applying a call of the log."""
+    return _said.ns != 0
+
+
+def random_fraction() -> float:
+    """A random number in [0, 1). For one seed all versions of Python give the same sequence."""
+    if not _said.ns:
+        return random.random()
+    if _said.generator is None:
+        _said.generator = random.Random(_said.ns)
+    return _said.generator.random()
 
 
 def now() -> datetime:

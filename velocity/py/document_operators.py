@@ -6,12 +6,12 @@ that only compares fields by itself.
 
 from __future__ import annotations
 
-import random
 from collections.abc import Callable
 from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS
+from velocity.py.dictated import random_fraction
 from velocity.py.expressions.compiler import Compiler
 from velocity.py.expressions.values import Fields, is_true
 from velocity.py.order import is_number
@@ -43,7 +43,7 @@ def _json_schema(spec: Any) -> Condition:
 def _sample_rate(spec: Any) -> Condition:
     if not is_number(spec) or not 0 <= spec <= 1:
         raise QueryError(f"wants a number from 0 to 1, not {spec!r:.80}")
-    return lambda _fields: random.random() < spec
+    return lambda _fields: random_fraction() < spec
 
 
 DOCUMENT_OPERATORS.update(

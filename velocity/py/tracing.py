@@ -41,7 +41,7 @@ def trace(db: VelocityDB) -> None:
     kind = type(db)
     methods = {name: _traced(getattr(kind, name), name, spans) for name in DATABASE_CALLS}
     methods |= {name: _named_first(getattr(kind, name)) for name in COLLECTION_CALLS}
-    collections = type("Collection", (Collection,), {"__slots__": (), **own})
+    collections = type("Collection", (db._collection_type,), {"__slots__": (), **own})
     db.__class__ = type(kind.__name__, (kind,), {**methods, "_collection_type": collections})
 
 

@@ -52,7 +52,10 @@ def _name_of(context: Context, spec: Any, what: str) -> str:
     """A collection's name, also in an object with db and coll: there is one database."""
     if isinstance(spec, Mapping):
         spec = context.compiler.parts(spec, ("coll",), ("db",))["coll"]
-    return other_collection(context, spec, what)
+    name = other_collection(context, spec, what)
+    assert context.database is not None
+    context.database.check_output(name)
+    return name
 
 
 @stage("$out", "collection")
@@ -68,7 +71,9 @@ def _out(context: Context, spec: Any) -> Stage:
             if id in wanted:
                 context.fail(f"two documents have the id {id!r}: $unset _id for new ids")
             wanted[id] = fields
-        collection = database.made(name)
+        collection = database.existing(name)
+        if collection is None:
+            collection = database.create(name, wanted)
         gone = [id for id in collection if id not in wanted]
         collection._engine.apply(
             [("delete", collection, id, None, None, None) for id in gone]
@@ -109,6 +114,16 @@ def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> 
     return ways[spec]
 
 
+def _operation(collection: Collection, id: str, fields: Fields, old: Document | None) -> Operation:
+    """The write of a merged document, unless another writer has changed it. A document that expires
+    or is evicted during the merge counts as merged first and removed afterwards."""
+    if old is None:
+        return "insert", collection, id, fields, None, None
+    transient = old.expires is not None or collection._evicts
+    kind = "rewrite_if_present" if transient else "rewrite"
+    return kind, collection, id, fields, None, old._stamp
+
+
 @stage("$merge", "collection, or {into, on?, let?, whenMatched?, whenNotMatched?}")
 class Merge:
     """Write the documents into a collection, all in one step. on: the id, or fields that tell which
@@ -139,16 +154,24 @@ class Merge:
     def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
         database, found = self._context.database, list(documents)
         assert database is not None
-        collection = database.made(self._name)
         while True:
+            collection = database.existing(self._name)
+            written, stored = self._merged(collection, found)
+            if collection is None:
+                collection = database.create(self._name, written)
             try:
-                collection._engine.apply(self._operations(collection, found))
+                collection._engine.apply(
+                    _operation(collection, id, fields, stored.get(id))
+                    for id, fields in written.items()
+                )
                 return []
             except ConflictError:  # another writer was between
                 continue
 
-    def _operations(self, collection: Collection, documents: list[Fields]) -> list[Operation]:
-        """What is to be written, each if nobody has changed the document meanwhile."""
+    def _merged(
+        self, collection: Collection | None, documents: list[Fields]
+    ) -> tuple[dict[str, Fields], dict[str, Document]]:
+        """By id, the fields to write and the stored documents that they were computed from."""
         ids: dict[bytes, str] = {}  # which document is meant, by the key of `on`
         stored: dict[str, Document] = {}
         written: dict[str, Fields] = {}
@@ -156,7 +179,7 @@ class Merge:
             id, new = _split(document)
             key, wanted = self._wanted(document)
             if key not in ids:
-                found = collection.find_one(wanted)
+                found = None if collection is None else collection.find_one(wanted)
                 ids[key] = id if found is None else found.id
                 if found is not None:
                     stored[found.id] = found
@@ -171,12 +194,7 @@ class Merge:
             changed = self._change({**old, "_id": id}, {**new, "_id": id})
             if changed is not None:
                 written[id] = {name: value for name, value in changed.items() if name != "_id"}
-        return [
-            ("rewrite", collection, id, fields, None, stored[id]._stamp)
-            if id in stored
-            else ("insert", collection, id, fields, None, None)
-            for id, fields in written.items()
-        ]
+        return written, stored
 
     def _wanted(self, document: Fields) -> tuple[bytes, Fields]:
         """The key of the fields in `on`, and the filter that finds the document with them."""

@@ -38,8 +38,14 @@ class Database(Protocol):
     def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
         """The documents of a collection that match."""
 
-    def made(self, name: str) -> Collection:
-        """The collection; it is made where there is none."""
+    def check_output(self, name: str) -> None:
+        """Raise ConsistencyError if the pipeline may not write to this collection."""
+
+    def existing(self, name: str) -> Collection | None:
+        """The collection, if there is one."""
+
+    def create(self, name: str, documents: Mapping[str, Fields]) -> Collection:
+        """Create an empty collection for these documents, unless they cannot be stored."""
 
 
 class Context(NamedTuple):

@@ -7,7 +7,7 @@ documents stream through them. What comes first, a $match, a $sort and a $limit,
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import NotFoundError, QueryError
@@ -20,6 +20,7 @@ from velocity.py.equality import copied
 from velocity.py.expressions.compiler import Compiler
 from velocity.py.expressions.sort import Order
 from velocity.py.expressions.values import Fields
+from velocity.py.judging import refuse_unstorable_documents
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
@@ -32,30 +33,31 @@ _GIVE_WHAT_CAME = (Match, SortStage, TopSort, Skip, Limit)
 class _Collections:
     """The database as stages use it."""
 
-    def __init__(self, open: Callable[[str], Collection], make: Callable[[str], None]) -> None:
-        self._open = open
-        self._make = make
+    def __init__(self, source: Collection) -> None:
+        self._source = source
+
+    def existing(self, name: str) -> Collection | None:
+        try:
+            return self._source._other(name)
+        except NotFoundError:
+            return None
 
     def check(self, name: str) -> None:
-        try:
-            self._open(name)
-        except NotFoundError:
-            pass
+        self.existing(name)
+
+    def check_output(self, name: str) -> None:
+        self._source._check_output(name)
 
     def documents(self, name: str, stages: list[Stage]) -> Iterable[Fields]:
-        try:
-            collection = self._open(name) if name else None
-        except NotFoundError:
-            collection = None
+        collection = self.existing(name) if name else None
         if collection is None:
             return run_stages(stages, ())
         found, rest = begin(collection, stages)
         return run_stages(rest, found)
 
     def indexed(self, name: str, path: str) -> int:
-        try:
-            collection = self._open(name)
-        except NotFoundError:
+        collection = self.existing(name)
+        if collection is None:
             return 0
         known = any(
             index.where is None and index.fields[0].removeprefix("-") == path
@@ -65,27 +67,19 @@ class _Collections:
 
     def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
         try:
-            return _as_fields(self._open(name).find(filter))
+            return _as_fields(self._source._other(name).find(filter))
         except NotFoundError:
             return []
 
-    def made(self, name: str) -> Collection:
-        try:
-            return self._open(name)
-        except NotFoundError:
-            self._make(name)
-            return self._open(name)
+    def create(self, name: str, documents: Mapping[str, Fields]) -> Collection:
+        refuse_unstorable_documents(name, documents)
+        self._source._make(name)
+        return self._source._other(name)
 
 
-def aggregate(
-    collection: Collection,
-    pipeline: Any,
-    open: Callable[[str], Collection],
-    make: Callable[[str], None],
-) -> list[Fields]:
-    """The results of a pipeline. open and make: give and create another collection of the
-    database."""
-    context = Context(Compiler(""), _Collections(open, make))
+def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
+    """The results of a pipeline."""
+    context = Context(Compiler(""), _Collections(collection))
     try:
         stages = compile_stages(context, plain(pipeline, collection._engine.default))
     except RecursionError:
@@ -117,7 +111,8 @@ def begin(
     order, skip, limit = _taken(rest)
     if not filter and not order and not skip and limit is None:
         return _as_fields(collection.values()), rest
-    return _as_fields(collection._answer(filter, None, order, skip, limit)[0]), rest
+    found = collection._answer(filter, order or None, order, skip, limit)[0]
+    return _as_fields(found), rest
 
 
 def _taken(stages: list[Stage]) -> tuple[Order, int, int | None]:

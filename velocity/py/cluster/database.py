@@ -22,6 +22,7 @@ from velocity.py.backup import BackupReport
 from velocity.py.batch import BatchOperation
 from velocity.py.client.pool import Line
 from velocity.py.cluster.cluster import Cluster
+from velocity.py.cluster.collections import LocalCollection
 from velocity.py.cluster.config import ClusterConfig
 from velocity.py.cluster.eventual import EventualCollection, refuse_unique
 from velocity.py.cluster.gathering import Gathering
@@ -56,6 +57,7 @@ from velocity.py.wire.methods import DATABASE_CALLS
 class ClusterDatabase(VelocityDB):
     """What VelocityDB(Config(cluster=...)) gives."""
 
+    _collection_type = LocalCollection
     _node: Node
     _replicated: ReplicatedDatabase
     _server: ThreadServer | None = None
@@ -254,12 +256,14 @@ class ClusterDatabase(VelocityDB):
         if side := self._side_of(name):
             return side._handle(name)
         try:
-            return super()._handle(name)
+            local = cast(LocalCollection, super()._handle(name))
         except NotFoundError:
             self._node.barrier(self.config.timeout)  # it may have been made elsewhere just now
             if side := self._side_of(name):
                 return side._handle(name)
             raise
+        local._is_replicated = self._side_of
+        return local
 
     def create_collection(
         self,

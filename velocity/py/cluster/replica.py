@@ -21,6 +21,7 @@ from velocity._core.errors import (
     StorageError,
     VelocityError,
 )
+from velocity.py.cluster.collections import ReplicaCollection
 from velocity.py.cluster.consensus import DATA
 from velocity.py.cluster.entries import Entry, unpack
 from velocity.py.cluster.journal import Row
@@ -79,6 +80,10 @@ class ReplicaConfig(Config):
         return {**super().engine_settings(), "dictated": True, "sync_writes": False}
 
 
+class ReplicaDatabase(VelocityDB):
+    _collection_type = ReplicaCollection
+
+
 def is_merge(call: bytes) -> bool:
     return call.find(MERGE.encode(), 0, 16) >= 0  # where each call has its method
 
@@ -114,7 +119,7 @@ class Replica:
             # install was interrupted between its two renames
             retry_interrupted(os.rename, f"{self._directory}.old", self._directory)
         with dictate(1):  # what a crash left to be done is done
-            self.db = VelocityDB(ReplicaConfig(self._directory, **self._settings))
+            self.db = ReplicaDatabase(ReplicaConfig(self._directory, **self._settings))
             self._own = self.db.create_collection(OWN, if_not_exists=True)
         self._marker = Marker(self._own, AT)
         methods = {name: COLLECTION_CALLS[name] for name in BY_ID}

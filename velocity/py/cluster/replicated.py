@@ -10,12 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.codec import CallEncoder
 from velocity._core.document import Document
-from velocity._core.errors import (
-    ConsistencyError,
-    DatabaseClosedError,
-    ReadOnlyError,
-    UnavailableError,
-)
+from velocity._core.errors import ConsistencyError, DatabaseClosedError, UnavailableError
 from velocity._core.foreign import Default
 from velocity._core.waiting import Call, TaskWait, steady_clock
 from velocity.py.batch import BatchOperation
@@ -41,7 +36,7 @@ from velocity.py.wire.values import call_encoder
 if TYPE_CHECKING:
     from velocity.py.mirror import Runner
 
-# These choose among documents that match, in an order that each node may have for itself.
+# These choose among matches. The calling node finds candidates, so the others need not search.
 CHOOSING, LIMITED = {"find_one_and_delete", "find_one_and_update"}, {"delete_where", "update_where"}
 FEW, FEW_MAX = 4, 256  # documents that are chosen where one is wanted
 BY_ID = {"__contains__", "__getitem__", "get"}  # reads of one document
@@ -187,12 +182,7 @@ class ReplicatedDatabase(RemoteDatabase):
                 self._node.barrier(self.config.timeout, document)
             session = cast(Session, line) if line else Session()
             call = {**head, "kwargs": kwargs, "args": list(args)}
-            try:
-                found = execute(self._node.replica.db, call, session)
-            except ReadOnlyError:
-                raise ConsistencyError(
-                    "$out and $merge write no replicated collection: store the result yourself"
-                ) from None
+            found = execute(self._node.replica.db, call, session)
             return Stale(lag, found) if lag and line else stale(lag, found)
         if method == "_apply" and any(op[0] == "unchanged" for op in args[0]):
             raise ConsistencyError(
@@ -229,10 +219,14 @@ class ReplicatedDatabase(RemoteDatabase):
             ids = [document.id for document in found.documents]
             if not ids and not given.get("upsert"):
                 return None if limit is None else 0
-            these = {"$and": [filter or {}, {"_id": {"$in": ids}}]} if ids else filter
-            named = [collection.name, collection._number]
-            taken = self._write({"method": method, "collection": named}, [these], rest)
-            if taken or not ids:
+            head = {"method": method, "collection": [collection.name, collection._number]}
+            if ids:  # no upsert: other documents may match when these no longer do
+                these = {"$and": [filter or {}, {"_id": {"$in": ids}}]}
+                options = {name: value for name, value in rest.items() if name != "upsert"}
+                taken = self._write(head, [these], options)
+            else:
+                taken = self._write(head, [filter], rest)
+            if isinstance(taken, Document) or taken or not ids:  # an empty document is false
                 return taken
             if time.monotonic() > end:
                 raise UnavailableError(f"{method}: others are quicker each time", "not-applied")

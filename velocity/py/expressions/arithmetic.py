@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import random
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from decimal import ROUND_DOWN, Context, Decimal
@@ -11,6 +10,7 @@ from functools import reduce
 from operator import and_, or_, xor
 from typing import Any
 
+from velocity.py.dictated import random_fraction
 from velocity.py.expressions.registry import operator
 from velocity.py.expressions.values import fail, kind_of
 from velocity.py.order import INT_MAX, INT_MIN, as_integer, is_integer, is_number
@@ -225,14 +225,14 @@ def sigmoid(place: str, value: Any) -> float:
 @operator("$rand", nulls=False)
 def rand(_place: str, _nothing: Any) -> float:
     """A random float from 0 to before 1; its argument is {}."""
-    return random.random()
+    return random_fraction()
 
 
 @operator("$sampleRate")
 def sample(place: str, share: Any) -> bool:
     """True for a random share of the documents, from 0 to 1."""
     check_numbers(place, share)
-    return random.random() < float(share)
+    return random_fraction() < float(share)
 
 
 def _bits(place: str, values: tuple[Any, ...]) -> None:

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime, timezone
+from datetime import datetime
 from typing import Any, NoReturn
 
 from velocity._core.errors import SchemaError
+from velocity.py import dictated
 from velocity.py.equality import copied
 from velocity.py.expressions.registry import Expression, Scope
 from velocity.py.expressions.values import (
@@ -39,7 +40,7 @@ class Compiler:
     ) -> None:
         self.place = place
         self.variables = frozenset(variables)
-        self.now = datetime.now(timezone.utc) if now is None else now
+        self.now = dictated.now() if now is None else now
 
     def at(self, name: str) -> Compiler:
         """The same, further inside."""
