@@ -5,6 +5,10 @@
  * tests/unit/core/test_hash.py compares it with the `xxhash` package. Thread-safe: no state. For
  * inputs up to 240 bytes, the usual case, it reads the input and a constant of 192 bytes only.
  *
+ * For inputs of up to 8 bytes the seed is only added to a constant and combined with the input by
+ * XOR, so different inputs collide under seeds that are close together. Never compare hashes made
+ * with such seeds, and never put a flag or a number into a seed to tell things apart.
+ *
  * Inputs up to 16 bytes are hashed inline: most ids are that short, and few instructions are left
  * when the compiler knows the size. Names follow the specification.
  */

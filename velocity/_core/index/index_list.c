@@ -16,10 +16,16 @@ static vel_status unfit(vel_error *error, const char *what) {
     return vel_fail(error, VEL_E_UNFIT, 0, NULL, 0, "%s", what);
 }
 
+/* Add a string and a flag to a hash. The flag is input, never part of the seed (xxh3.h). */
+static uint64_t hash_part(uint64_t hash, const void *text, size_t size, bool flag) {
+    uint64_t parts[] = {hash, xxh3_64(text, size, 0), flag};
+    return xxh3_64(parts, sizeof parts, 0);
+}
+
 static uint64_t definition_hash(const index_definition *d) {
-    uint64_t hash = xxh3_64(d->name, strlen(d->name), d->where_hash ^ d->unique);
+    uint64_t hash = hash_part(d->where_hash, d->name, strlen(d->name), d->unique);
     for (uint32_t i = 0; i < d->field_count; i++)
-        hash = xxh3_64(d->fields[i].path, d->fields[i].size, hash ^ d->fields[i].descending);
+        hash = hash_part(hash, d->fields[i].path, d->fields[i].size, d->fields[i].descending);
     return hash;
 }
 

@@ -220,7 +220,7 @@ vel_status column_rows_follow(vel_engine *e, vel_collection *c) {
 
 /* Of a row with its tag, whatever its place is. */
 static uint64_t sum_row(const column_cache *x, size_t row, uint32_t tag) {
-    uint64_t sum = tag;
+    uint64_t sum = xxh3_64(&tag, sizeof tag, 0);
     uint8_t room[9];
     for (uint32_t i = 0; i < x->count; i++) {
         const uint8_t *end = NULL;

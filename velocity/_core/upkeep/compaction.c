@@ -14,6 +14,7 @@
  */
 #include "upkeep/compaction.h"
 
+#include "base/random.h"
 #include "base/report.h"
 #include "db/catalog.h"
 #include "db/wake.h"
@@ -61,12 +62,12 @@ static vel_status out_begin(compaction *k, const vel_segment *first) {
     k->bytes.size = k->ops = 0;
     k->next = first->first;
     vel_status status = buffer_reserve(&k->bytes, SEGMENT_HEADER_SIZE + FRAME_HEADER_SIZE);
+    if (!status) status = random_bytes(&s->salt, sizeof s->salt, k->error);
     if (status) { free(s); return status; }
     s->id = log_take_id(&e->log, &e->commit_lock);
     s->fd = -1;
     s->base_seq = first->base_seq;
     s->first = first->first;
-    s->salt = xxh3_64(&s->id, sizeof s->id, first->salt);
     s->cleaned_stamp = k->started_stamp;
     segment_name(s->path, sizeof s->path, e->directory, s->id, "seg");
     s->kind = SEGMENT_SPARSE;
