@@ -135,3 +135,21 @@ bool lz_unpack(const uint8_t *packed, size_t packed_size, uint8_t *to, size_t si
     }
     return false;
 }
+
+size_t lz_packed_size(const uint8_t *packed, size_t available, size_t size) {
+    const uint8_t *p = packed, *end = packed + available;
+    for (size_t unpacked = 0; p < end && unpacked <= size;) {
+        uint8_t token = *p++;
+        size_t count = token >> 4, match = token & 15;
+        if (count == 15 && !read_more(&p, end, &count)) return 0;
+        if (count > (size_t)(end - p)) return 0;
+        p += count;
+        unpacked += count;
+        if (unpacked == size) return (size_t)(p - packed);
+        if (end - p < 2) return 0;
+        p += 2;
+        if (match == 15 && !read_more(&p, end, &match)) return 0;
+        unpacked += match + MATCH_MIN;
+    }
+    return 0;
+}

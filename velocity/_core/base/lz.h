@@ -21,4 +21,8 @@ size_t lz_pack(const uint8_t *from, size_t size, uint8_t *to);
  * writes nothing else, whatever the bytes are. */
 bool lz_unpack(const uint8_t *packed, size_t packed_size, uint8_t *to, size_t size);
 
+/* The length of the packed block at the start of `available` bytes that unpacks to `size` bytes, or
+ * 0 if none is there. For blocks whose length was lost. */
+size_t lz_packed_size(const uint8_t *packed, size_t available, size_t size);
+
 #endif

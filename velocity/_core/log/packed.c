@@ -113,21 +113,34 @@ static void widen(vel_packed *x) {
     }
 }
 
+static bool is_segment_size(uint64_t size) {
+    return size > SEGMENT_HEADER_SIZE && size <= SEGMENT_SIZE_MAX;
+}
+
+static size_t item_size(uint32_t kind) {
+    return kind == SEGMENT_SPARSE ? sizeof(packed_block) : PLAIN_ITEM;
+}
+
+static vel_status read_footer(int fd, const char *path, uint64_t file_size, uint64_t salt,
+                              uint8_t footer[PACKED_FOOTER_SIZE], vel_error *error) {
+    if (file_size < SEGMENT_HEADER_SIZE + PACKED_FOOTER_SIZE)
+        return damaged(path, file_size, "the file ends too early", error);
+    uint64_t at = file_size - PACKED_FOOTER_SIZE;
+    vel_status status = read_whole(fd, path, at, footer, PACKED_FOOTER_SIZE, error);
+    if (status) return status;
+    if (load_u64(footer + 16) != xxh3_64(footer, 16, salt) || !is_segment_size(load_u64(footer)))
+        return damaged(path, at, "the footer does not check", error);
+    return VEL_OK;
+}
+
 vel_status packed_open(int fd, const char *path, uint64_t file_size, uint32_t kind, uint64_t salt,
                        vel_packed **out, vel_error *error) {
     uint8_t footer[PACKED_FOOTER_SIZE];
-    uint64_t ends = SEGMENT_HEADER_SIZE + PACKED_FOOTER_SIZE;
-    if (file_size < ends) return damaged(path, file_size, "the file ends too early", error);
-    uint64_t footer_at = file_size - PACKED_FOOTER_SIZE;
-    vel_status status = read_whole(fd, path, footer_at, footer, sizeof footer, error);
+    vel_status status = read_footer(fd, path, file_size, salt, footer, error);
     if (status) return status;
-    uint64_t size = load_u64(footer);
-    if (load_u64(footer + 16) != xxh3_64(footer, 16, salt) || size <= SEGMENT_HEADER_SIZE ||
-        size > SEGMENT_SIZE_MAX)
-        return damaged(path, footer_at, "the footer does not check", error);
-    size_t item = kind == SEGMENT_SPARSE ? sizeof(packed_block) : PLAIN_ITEM;
-    uint64_t count = block_count(size), table_size = (count + 1) * item;
-    if (file_size < ends + table_size)
+    uint64_t size = load_u64(footer), footer_at = file_size - PACKED_FOOTER_SIZE;
+    uint64_t count = block_count(size), table_size = (count + 1) * item_size(kind);
+    if (footer_at < SEGMENT_HEADER_SIZE + table_size)
         return damaged(path, footer_at, "there is no room for the table of blocks", error);
     uint64_t table_at = footer_at - table_size;
     vel_packed *x = malloc(sizeof *x + (count + 1) * sizeof(packed_block));
@@ -261,4 +274,72 @@ vel_status packed_read_op(vel_packed *x, int fd, const char *path, uint64_t addr
     if (here < size) status = packed_read(x, fd, path, end, to + here, size - here, &more, error);
     *got = here + more;
     return status;
+}
+
+/* --- salvaging ------------------------------------------------------------------------------- */
+
+typedef struct {
+    int fd;
+    const char *path;
+    uint32_t kind;
+    uint64_t salt;
+    uint64_t table_at;  /* 0: the file is too short for its table */
+    uint64_t next;      /* where the last block that was read ends in the file */
+    uint8_t block[PACKED_BLOCK];
+} salvaging;
+
+/* Returns how many bytes it has read: none from a bad sector. */
+static size_t read_some(const salvaging *s, uint64_t at, void *to, size_t size) {
+    size_t got;
+    return file_read(s->fd, s->path, at, to, size, &got, NULL) ? 0 : got;
+}
+
+/* Read block i where the table says that it is. Returns its size in the file, or 0 if the checksum
+ * does not confirm it. */
+static size_t read_listed(salvaging *s, uint32_t i, size_t plain) {
+    uint8_t items[2 * sizeof(packed_block)];
+    size_t item = item_size(s->kind);
+    const uint8_t *place = items + (s->kind == SEGMENT_SPARSE ? offsetof(packed_block, at) : 0);
+    if (!s->table_at || read_some(s, s->table_at + i * item, items, 2 * item) < 2 * item) return 0;
+    uint32_t at = load_u32(place), size = load_u32(place + item) - at;
+    if (!size || size > plain || read_some(s, at, s->block, size) < size ||
+        block_checksum(s->block, size, s->salt, at) != load_u32(place + 4))
+        return 0;
+    s->next = (uint64_t)at + size;
+    return size;
+}
+
+/* Read the block after the last one, and find its size in the file from its own bytes. */
+static size_t read_following(salvaging *s, size_t plain) {
+    size_t got = read_some(s, s->next, s->block, plain);
+    size_t size = lz_packed_size(s->block, got, plain);
+    memset(s->block + got, 0, plain - got);
+    if (!size) size = plain;
+    s->next += size;
+    return size;
+}
+
+vel_status packed_salvage(int fd, const char *path, uint32_t kind, uint64_t salt, uint64_t size,
+                          vel_buffer *out, vel_error *error) {
+    uint8_t footer[PACKED_FOOTER_SIZE];
+    uint64_t length;
+    vel_status status = file_size(fd, path, &length, error);
+    if (status) return status;
+    status = read_footer(fd, path, length, salt, footer, error);
+    if (!status) size = load_u64(footer);
+    if (!is_segment_size(size)) return status;
+    if ((status = buffer_reserve(out, size))) return status;
+    uint8_t *segment = out->data + out->size;
+    memset(segment, 0, size);
+    out->size += size;
+    uint64_t count = block_count(size), rest = (count + 1) * item_size(kind) + PACKED_FOOTER_SIZE;
+    salvaging s = {.fd = fd, .path = path, .kind = kind, .salt = salt, .next = SEGMENT_HEADER_SIZE,
+                   .table_at = length > rest ? length - rest : 0};
+    for (uint32_t i = 0; i < count; i++) {
+        uint8_t *to = segment + block_from(i);
+        size_t plain = block_size(size, i), packed = read_listed(&s, i, plain);
+        if (!packed) packed = read_following(&s, plain);
+        if (packed == plain || !lz_unpack(s.block, packed, to, plain)) memcpy(to, s.block, plain);
+    }
+    return VEL_OK;
 }

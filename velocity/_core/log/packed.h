@@ -66,4 +66,10 @@ vel_status packed_read_op(vel_packed *x, int fd, const char *path, uint64_t addr
                           uint8_t *to, size_t size, size_t *got, uint64_t *offset,
                           vel_error *error);
 
+/* Unpack what can be read of a corrupt file into *out, even without its table and footer. The bytes
+ * of corrupt blocks are arbitrary: the caller checks each operation. size: of the segment, for when
+ * the footer is corrupt; 0: not known. Returns VEL_OK, VEL_E_CORRUPT, VEL_E_IO, VEL_E_NOMEM. */
+vel_status packed_salvage(int fd, const char *path, uint32_t kind, uint64_t salt, uint64_t size,
+                          vel_buffer *out, vel_error *error);
+
 #endif

@@ -9,6 +9,8 @@
 
 #include <fcntl.h>
 
+#define CORRECTED_MAX ((size_t)32 << 10)  /* bytes of a manifest: the search takes quadratic time */
+
 typedef struct { uint64_t id, base_seq, salt, size; uint32_t kind; bool log; } salvage_file;
 
 typedef struct { uint32_t id, names; bool listed; } salvage_collection;  /* names: how many */
@@ -33,15 +35,37 @@ static void lose(salvager *s, uint64_t from, uint64_t to) {
     s->lost(s->context, s->path, from, to, NULL, NULL, 0);
 }
 
+/* Look for one flipped bit that explains why `decode` rejects the bytes, from the last bit to the
+ * first. If there is one, `decode` has filled *out. The bytes are left as they were. */
+static bool decode_corrected(uint8_t *data, size_t size, void *out,
+                             bool (*decode)(const uint8_t *data, size_t size, void *out)) {
+    bool found = false;
+    for (size_t bit = 8 * size; !found && bit-- > 0;) {
+        data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        found = decode(data, size, out);
+        data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+    }
+    return found;
+}
+
 /* --- the manifest --------------------------------------------------------------------------- */
 
-/* Read one whose checksum is wrong: where its parts hold together they are used. */
+static bool decode_manifest(const uint8_t *data, size_t size, void *out) {
+    uint64_t where;
+    const char *why;
+    return !manifest_decode(data, size, out, &where, &why);
+}
+
+/* Read one whose checksum is wrong. Unless a single bit corrects it, its parts are used where they
+ * are consistent. */
 static vel_status read_damaged_manifest(salvager *s) {
     vel_buffer data = {0};
     uint64_t where;
     const char *why;
     vel_status status = file_load(&s->directory, s->path, MANIFEST_SIZE_MAX, &data, NULL);
-    if (!status) {
+    bool corrected = !status && data.size <= CORRECTED_MAX &&
+                     decode_corrected(data.data, data.size, &s->m, decode_manifest);
+    if (!status && !corrected) {
         manifest_reseal(data.data, data.size);
         status = manifest_decode(data.data, data.size, &s->m, &where, &why);
     }
@@ -70,12 +94,16 @@ static const manifest_segment *find_listed(const salvager *s, uint64_t id) {
     return NULL;
 }
 
+static bool decode_header(const uint8_t *data, size_t size, void *out) {
+    const char *why;
+    return !segment_header_read(data, size, out, &why);
+}
+
 /* What is known of a segment, from its header or, where that is damaged, from the manifest. */
 static vel_status describe_file(salvager *s, uint64_t id, salvage_file *f) {
     uint8_t bytes[SEGMENT_HEADER_SIZE];
     const manifest_segment *m = find_listed(s, id);
     segment_header h;
-    const char *why;
     size_t got = 0;
     int fd;
     segment_name(s->path, sizeof s->path, &s->directory, id, "seg");
@@ -84,7 +112,7 @@ static vel_status describe_file(salvager *s, uint64_t id, salvage_file *f) {
     status = file_read(fd, s->path, 0, bytes, sizeof bytes, &got, s->out->error);
     file_close(fd);
     if (status) return status;
-    if (!segment_header_read(bytes, got, &h, &why)) {
+    if (decode_header(bytes, got, &h) || decode_corrected(bytes, got, &h, decode_header)) {
         *f = (salvage_file){id, h.base_seq, h.salt, m ? m->size : 0, h.kind,
                             h.kind == SEGMENT_LOG};
         if (h.durable_seq > s->durable_seq) s->durable_seq = h.durable_seq;
@@ -141,34 +169,16 @@ static void find_missing(salvager *s) {
 
 /* --- reading a segment ---------------------------------------------------------------------- */
 
-/* Have the segment in s->data. Blocks that are damaged are zeros there. */
 static vel_status load_packed(salvager *s, const salvage_file *f) {
-    vel_error *error = s->out->error;
-    vel_packed *x = NULL;
-    uint64_t size = 0;
     int fd;
-    vel_status status = file_open(&s->directory, s->path, O_RDONLY, &fd, error);
+    vel_status status = file_open(&s->directory, s->path, O_RDONLY, &fd, s->out->error);
     if (status) return status;
-    status = file_size(fd, s->path, &size, error);
-    if (!status) status = packed_open(fd, s->path, size, f->kind, f->salt, &x, error);
-    if (!status) status = buffer_reserve(&s->data, x->size);
-    if (!status) {
-        memset(s->data.data, 0, x->size);
-        s->data.size = x->size;
-    }
-    for (uint64_t at = SEGMENT_HEADER_SIZE; !status && at < x->size; at += PACKED_BLOCK) {
-        uint64_t left = x->size - at;
-        size_t got, wanted = left < PACKED_BLOCK ? left : PACKED_BLOCK;
-        status = packed_read(x, fd, s->path, at, s->data.data + at, wanted, &got, error);
-        if (status != VEL_E_CORRUPT && status != VEL_E_IO) continue;
-        memset(s->data.data + at, 0, wanted);
-        status = VEL_OK;
-    }
-    free(x);
+    status = packed_salvage(fd, s->path, f->kind, f->salt, f->size, &s->data, s->out->error);
     file_close(fd);
     return status;
 }
 
+/* Have the segment in s->data. */
 static vel_status load(salvager *s, const salvage_file *f) {
     s->data.size = 0;
     if (segment_kind_packed(f->kind)) return load_packed(s, f);

@@ -1,8 +1,9 @@
 /* salvage.h: reads what can be read of a damaged data directory, as a backup.
  *
  * Every operation of the log has a checksum of its own, and begins at a multiple of 8. So behind
- * damage the search goes on for the next one that holds. A manifest whose checksum is wrong is used
- * as far as it can be read; without one, collections have numbers for names.
+ * damage the search goes on for the next one that holds. A single flipped bit in a segment's header
+ * or in the manifest is corrected. A manifest with more damage is used as far as it can be read;
+ * without one, collections have numbers for names.
  *
  * Threads: works on its arguments. It reads whole files: without the GIL.
  */
