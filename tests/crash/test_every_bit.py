@@ -29,6 +29,7 @@ REFUSED = "reported, and the database is not opened"
 TAIL = "a frame that no sync promised, or the length behind the last: cut off as a torn tail"
 UNREAD = {
     "LOCK": "the lock is the flock, the text is for people",
+    "SESSIONS": "opening replaces it, and the next backup is a full one",
     "runs": "opening does without; verify reads them when the database was closed",
     "slots": "a watermark slot whose checksum is wrong counts for nothing, the other one is older",
     "zeros": "allocated ahead of the log, behind a zero length",
@@ -52,8 +53,8 @@ class Sound:
         killed = bool(self.synced)
         if name == "MANIFEST":
             return UNREAD["slots"] if place in MANIFEST_SLOTS and not cut else REFUSED
-        if name == "LOCK":
-            return UNREAD["LOCK"]
+        if name in ("LOCK", "SESSIONS"):
+            return UNREAD[name]
         if name == "RUNS" or name.endswith(".run"):
             return UNREAD["runs"] if killed else HELP
         if not any(self.files[name][:HEADER]):

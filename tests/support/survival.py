@@ -143,6 +143,6 @@ def _write(db: velocity.VelocityDB, state: State, name: str) -> None:
 
 def _check_files(directory: Path) -> None:
     """Nothing is left over that no opening will ever remove."""
-    names = {path.name for path in directory.iterdir()} - {"LOCK", "MANIFEST", "RUNS"}
+    names = {path.name for path in directory.iterdir()} - {"LOCK", "MANIFEST", "RUNS", "SESSIONS"}
     others = {name for name in names if not name.endswith((".seg", ".run"))}
     assert not others, f"left over: {sorted(others)}"

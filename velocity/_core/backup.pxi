@@ -23,8 +23,12 @@ cdef extern from "upkeep/backup.h" nogil:
         backup_end end
     ctypedef struct vel_backup:
         backup_out out
-    vel_status backup_open(vel_backup *b, vel_engine *e, const backup_header *before,
-                           const backup_end *end, vel_error *error)
+    ctypedef struct backup_base:
+        uint8_t id[16]
+        uint64_t sequence, address
+        const uint32_t *collections
+        size_t collection_count
+    vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, vel_error *error)
     vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress progress,
                             void *context, vel_error *error)
     void backup_close(vel_backup *b)
@@ -39,6 +43,7 @@ cdef extern from "upkeep/backup.h" nogil:
         uint32_t name_size, metadata_size
         uint8_t level
     enum:
+        BACKUP_NAMES
         BACKUP_RECORDS
         BACKUP_COLLECTION
     void backup_collection_read(const backup_block *b, backup_collection *out)
@@ -50,9 +55,12 @@ cdef extern from "upkeep/backup_load.h" nogil:
     ctypedef struct backup_target:
         uint32_t id
         vel_collection *to
+        bint has_names
     vel_status backup_read_open(backup_reader *r, int fd, const char *path, vel_error *error)
     vel_status backup_read_next(backup_reader *r, backup_block *out, vel_error *error)
     vel_status backup_read_check(const backup_reader *r, const backup_block *b, uint32_t names,
+                                 vel_error *error)
+    vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
                                  vel_error *error)
     void backup_read_first(backup_reader *r)
     void backup_read_catalog(backup_reader *r)
@@ -114,8 +122,8 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
     cdef vel_backup b
     cdef vel_error error
     cdef vel_status status
-    cdef backup_header base
-    cdef backup_end end
+    cdef backup_base base
+    cdef bytes collections
     cdef bint follows = before is not None
     cdef list state = [progress]
     cdef telling t
@@ -126,13 +134,18 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
         raise BackupError("since is a backup of another database. Make a full backup")
     memset(&error, 0, sizeof(error))
     memset(&base, 0, sizeof(base))
-    memset(&end, 0, sizeof(end))
     t.next, t.state = 0, <void *>state
     if follows:
-        memcpy(base.id, <const char *><bytes>before["id"], 16)
-        end.sequence, end.address = before["sequence"], before["address"]
+        if not isinstance(before["id"], bytes) or len(before["id"]) != sizeof(base.id):
+            raise BackupError("the id of a backup must be 16 bytes")
+        memcpy(base.id, <const char *><bytes>before["id"], sizeof(base.id))
+        base.sequence, base.address = before["sequence"], before["address"]
+        if "collections" in before:
+            collections = b"".join([n.to_bytes(4, "little") for n in sorted(before["collections"])])
+            base.collections = <const uint32_t *><const char *>collections
+            base.collection_count = len(collections) // sizeof(uint32_t)
     with nogil:
-        status = backup_open(&b, engine.e, &base if follows else NULL, &end, &error)
+        status = backup_open(&b, engine.e, &base if follows else NULL, &error)
         if not status:
             status = backup_write(&b, fd, where, tell, &t, &error)
     summary = header_dict(&b.out.header, &b.out.end)
@@ -209,9 +222,30 @@ cdef class BackupReader:
             raise_told(None, status, state, &error)
         return records
 
+    def load_names(self, dict collections not None):
+        """Give the field names in this backup to those of the collections that have none yet."""
+        cdef vel_error error
+        cdef vel_status status = VEL_OK
+        cdef backup_block b
+        cdef CollectionBase to
+        unnamed = {}
+        for number, to in collections.items():
+            if not names_count(to.c.names):
+                unnamed[number] = to
+        backup_read_first(&self.r)
+        while unnamed and not status:
+            with nogil:
+                status = backup_read_next(&self.r, &b, &error)
+            if not status and b.kind == BACKUP_NAMES and b.collection in unnamed:
+                to = unnamed[b.collection]
+                status = backup_load_names(&self.r, &b, to.c, &error)
+        if status and status != VEL_END:
+            raise_status(NULL, status, &error)
+
     def load(self, Engine engine not None, dict collections not None, progress=None):
         """Apply everything to a database in which nobody writes. collections: by their ids in the
-        backup, those that take the documents; others are left out."""
+        backup, those that take the documents; others are left out. A collection that has field
+        names keeps them."""
         cdef vel_error error
         cdef vel_status status
         cdef list state = [progress]
@@ -226,6 +260,7 @@ cdef class BackupReader:
             for number in sorted(collections):
                 to = collections[number]
                 target.id, target.to = number, to.c
+                target.has_names = names_count(to.c.names) > 0
                 if buffer_reserve(&targets, sizeof(target)):
                     raise MemoryError()
                 memcpy(targets.data + targets.size, &target, sizeof(target))

@@ -515,7 +515,7 @@ def write_backup(
 ) -> dict[str, Any] | None:
     """Write everything to an open file, pipe or socket; what the backup says of itself.
 
-    before: what an earlier backup says, to write only what changed since. path: for errors.
+    before: the summary of an earlier backup, with the ids of its `collections`. path: for errors.
     progress: called with the count of documents so far. None: writers were so much quicker that it
     must be written anew. Raises BackupError when `before` is of another database.
     """
@@ -548,12 +548,12 @@ class BackupReader:
         """Number, name, level and metadata of each."""
     def check(self, progress: Callable[[int], object] | None = None) -> int:
         """Read and check everything. Returns how many records there are."""
+    def load_names(self, collections: dict[int, CollectionBase]) -> None:
+        """Give the field names in this backup to those of the collections that have none yet."""
     def load(
-        self,
-        engine: Engine,
-        collections: dict[int, CollectionBase],
+        self, engine: Engine, collections: dict[int, CollectionBase],
         progress: Callable[[int], object] | None = None,
-    ) -> None:
+    ) -> None:  # fmt: skip
         """Apply everything to a database in which nobody writes. collections: by their numbers in
         the backup, those that take the documents; others are left out."""
 

@@ -134,9 +134,14 @@ def open_backup(path: str) -> Iterator[BackupReader]:
 
 
 def read_summary(path: str) -> Summary:
-    """What a backup says of itself."""
+    """Return the header and totals of a backup, and the ids of its collections."""
     with open_backup(path) as reader:
-        return reader.summary
+        return {**reader.summary, "collections": collection_ids(reader)}
+
+
+def collection_ids(reader: BackupReader) -> list[int]:
+    """Return the ids that the collections of a backup had in its database."""
+    return [number for number, *_ in reader.collections()]
 
 
 def _is_backup(path: str, id: bytes) -> bool:

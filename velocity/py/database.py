@@ -332,7 +332,7 @@ class VelocityDB(Watched):
 
         since: an earlier backup, for one that holds only what changed. A file of that name is
         replaced when the new one is whole. progress: called with the count of documents so far.
-        Raises BackupError when `since` is of another database.
+        A `since` of another history gives a full backup; one of another database, BackupError.
         """
         return backup(self._engine, file, since, progress)
 

@@ -22,7 +22,7 @@ from velocity._core.errors import (
     CorruptionError,
     DatabaseLockedError,
 )
-from velocity.py.backup import Progress, open_backup, reporting_write_errors
+from velocity.py.backup import Progress, collection_ids, open_backup, reporting_write_errors
 from velocity.py.collection import Collection
 from velocity.py.config import path_setting
 from velocity.py.files import retry_interrupted, sync_directory, sync_file
@@ -140,10 +140,7 @@ def _make(chain: Chain, path: str, progress: Progress | None) -> int:
         for number, name, level, metadata in last.collections():
             engine.create_collection(name, level, metadata)
             collections[number] = Collection(engine, name)
-        done = 0
-        for _, reader in chain:
-            reader.load(engine, collections, _from(done, progress))
-            done += reader.summary["records"]
+        _load([reader for _, reader in chain], engine, collections, progress)
         counters = engine.stats()
         found, wanted = counters["documents"] + counters["expired"], last.summary["documents"]
     finally:
@@ -155,6 +152,29 @@ def _make(chain: Chain, path: str, progress: Progress | None) -> int:
             + (report.errors or [f"{found} documents instead of {wanted}"])[0]
         )
     return int(counters["documents"])
+
+
+def _load(
+    readers: list[BackupReader],
+    engine: Engine,
+    collections: dict[int, CollectionBase],
+    progress: Progress | None,
+) -> None:
+    """Apply the backups in order. collections: by their ids in the last one."""
+    steps = []
+    for reader in reversed(readers):
+        # A collection that one backup lacks is written in full by the next one that has it.
+        present = set(collection_ids(reader))
+        collections = {number: to for number, to in collections.items() if number in present}
+        steps.append((reader, collections))
+        # The latest field names apply: an earlier backup can hold names that no document used,
+        # whose numbers went to other names after a crash.
+        if reader is not readers[0]:
+            reader.load_names(collections)
+    done = 0
+    for reader, targets in reversed(steps):
+        reader.load(engine, targets, _from(done, progress))
+        done += reader.summary["records"]
 
 
 def _from(done: int, progress: Progress | None) -> Progress | None:

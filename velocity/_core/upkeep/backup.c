@@ -2,12 +2,15 @@
 #include "upkeep/backup.h"
 
 #include "base/random.h"
+#include "base/report.h"
 #include "db/block.h"
 #include "db/catalog.h"
+#include "upkeep/sessions.h"
 #include "write/apply.h"
 
 #include <unistd.h>
 
+#define ID_RANDOM 8u                     /* bytes of a backup's id before its session */
 #define MEMORY_SLICE 4096u               /* documents between two looks at the feed, in memory */
 #define DISK_SLICE ((size_t)1 << 20)     /* and on disk, where more at a time are read in order */
 #define REST_FOR_CHANGE_NS 10000         /* so a few writes hardly slow a backup down */
@@ -25,6 +28,19 @@ static size_t source_place(const vel_backup *b, uint32_t id) {
         else high = middle;
     }
     return low;
+}
+
+static int compare_ids(const void *a, const void *b) {
+    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* Whether the earlier backup has a collection. One that it lacks may still be older than that:
+ * a drop has no sequence, and a copy of the directory can undo it. */
+static bool base_has(const vel_backup *b, uint32_t id) {
+    const backup_base *base = b->base;
+    return base && (!base->collections || bsearch(&id, base->collections, base->collection_count,
+                                                  sizeof id, compare_ids));
 }
 
 /* Hold a collection. Requires commit_lock. */
@@ -47,6 +63,7 @@ static vel_status source_find(vel_backup *b, uint32_t id, backup_source **out) {
     if (at == b->source_count || b->sources[at].c->id != id) {
         pthread_mutex_lock(&b->e->commit_lock);
         vel_collection *c = catalog_by_id(b->e, id);
+        if (c && collection_dropped(c)) c = NULL;
         if (c) status = source_add(b, c, TABLE_TAGS);
         pthread_mutex_unlock(&b->e->commit_lock);
         if (!c || status) return status;
@@ -98,11 +115,11 @@ static vel_status follow(vel_backup *b, uint64_t seq) {
 
 /* --- all documents -------------------------------------------------------------------------- */
 
-typedef struct { vel_backup *b; uint32_t collection; } sweeping;
+typedef struct { vel_backup *b; uint32_t collection; uint64_t before; } sweeping;
 
 static vel_status visit(void *context, const uint8_t *record, uint64_t header) {
     const sweeping *s = context;
-    if ((header & BLOCK_LOCATION) < s->b->before)
+    if ((header & BLOCK_LOCATION) < s->before)
         return backup_out_kept(&s->b->out, s->collection, record);
     return backup_out_record(&s->b->out, s->collection, record);
 }
@@ -126,7 +143,7 @@ static vel_status rest(vel_backup *b, int64_t begun, int64_t worked) {
 static vel_status sweep(vel_backup *b, size_t at) {
     vel_sweep s;
     vel_collection *c = b->sources[at].c;
-    sweeping to = {b, c->id};
+    sweeping to = {b, c->id, base_has(b, c->id) ? b->before : 0};
     size_t slice = b->e->options.bounded ? DISK_SLICE : MEMORY_SLICE;
     vel_status status = sweep_open(&s, b->e, c, false, b->out.error);
     while (!status && !s.done && !collection_dropped(c)) {
@@ -193,40 +210,85 @@ static vel_status finish(vel_backup *b) {
     if (!status) status = write_catalog(b, &catalog);
     buffer_free(&catalog);
     if (status) return status;
-    /* What is not on disk may be lost, and other batches get those sequences. */
-    uint64_t durable = e->directory ? atomic_get_acquire(&e->log.durable_seq) : b->last;
-    b->out.end.sequence = durable < b->last ? durable : b->last;
-    if (durable < b->last || !e->directory) b->out.end.address = 0;
+    /* With sync_writes, a failed sync has undone the batches that are not on disk. Otherwise they
+     * are in the backup; if they get lost, the next session begins before this sequence. */
+    uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
+    bool undone = e->options.sync_writes && durable < b->last;
+    b->out.end.sequence = undone ? durable : b->last;
+    if (undone || !e->directory) b->out.end.address = 0;
     return backup_out_end(&b->out);
 }
 
 /* --- the whole ------------------------------------------------------------------------------ */
 
-vel_status backup_open(vel_backup *b, vel_engine *e, const backup_header *before,
-                       const backup_end *end, vel_error *error) {
-    uint64_t floor, newest;
-    *b = (vel_backup){.e = e, .last = UINT64_MAX};
-    b->failed = atomic_get_acquire(&e->log.failed);
+/* Give the backup its id, and find out whether b->base is part of this database's history. */
+static vel_status identify(vel_backup *b, bool *continues, vel_error *error) {
+    const vel_directory *directory = b->e->directory;
+    uint64_t seq = atomic_get_acquire(&b->e->log.seq), session = SESSION_FIRST;
+    vel_status status = random_bytes(b->out.header.id, ID_RANDOM, error);
+    if (!status && directory) status = sessions_find(directory, seq, &session, error);
+    store_u64(b->out.header.id + ID_RANDOM, session);
+    *continues = b->base && b->base->sequence <= seq;
+    if (status || !*continues || !directory) return status;
+    session_position base = {load_u64(b->base->id + ID_RANDOM), b->base->sequence,
+                             b->base->address};
+    if ((base.id & SESSION_MARK) != SESSION_MARK) base.id = SESSION_FIRST;
+    return sessions_contain(directory, &base, continues, error);
+}
+
+/* Choose how much to write, and start to read the changes. */
+static vel_status choose_extent(vel_backup *b, bool continues) {
+    vel_engine *e = b->e;
     backup_header *h = &b->out.header;
-    vel_status status = random_bytes(h->id, sizeof h->id, error);
-    if (status) return status;
-    memcpy(h->database, e->uuid, sizeof h->database);
-    h->made = clock_wall_ns();
+    uint64_t floor, newest;
     h->extent = BACKUP_WHOLE;
-    if (before) {
-        memcpy(h->before, before->id, sizeof h->before);
-        status = changes_open(&b->changes, e, NULL, end->sequence, UINT32_MAX, &floor, &newest);
+    if (continues) {
+        uint64_t since = b->base->sequence;
+        vel_status status = changes_open(&b->changes, e, NULL, since, UINT32_MAX, &floor, &newest);
         if (!status) {
             h->extent = BACKUP_CHANGES;
-            h->since = end->sequence;
-        } else if (end->address && e->directory && !e->options.read_only) {
+            h->since = since;
+        }
+        if (status != VEL_NOT_FOUND) return status;
+        if (b->base->address && e->directory && !e->options.read_only) {
             h->extent = BACKUP_DIFFERENCE;
-            b->before = end->address;
+            b->before = b->base->address;
         }
     }
-    if (!before || status == VEL_NOT_FOUND)
-        status = changes_open(&b->changes, e, NULL, CHANGES_NOW, 0, &floor, &newest);
+    return changes_open(&b->changes, e, NULL, CHANGES_NOW, 0, &floor, &newest);
+}
+
+vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, vel_error *error) {
+    bool continues;
+    *b = (vel_backup){.e = e, .base = base, .last = UINT64_MAX};
+    b->failed = atomic_get_acquire(&e->log.failed);
+    backup_header *h = &b->out.header;
+    memcpy(h->database, e->uuid, sizeof h->database);
+    if (base) memcpy(h->before, base->id, sizeof h->before);
+    h->made = clock_wall_ns();
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    status = identify(b, &continues, error);
+    if (!status && base && !continues && e->directory)
+        vel_report(REPORT_WARNING, e->directory->path, "the backup passed as since is not in the "
+                   "recorded history of this directory, so a full backup is written");
+    if (!status) status = choose_extent(b, continues);
     b->watches = !status;
+    engine_leave(e);
+    return status;
+}
+
+/* Hold the collections that exist. The documents of those with swept == 0 are to be visited. */
+static vel_status add_sources(vel_backup *b) {
+    vel_engine *e = b->e;
+    vel_status status = VEL_OK;
+    pthread_mutex_lock(&e->commit_lock);
+    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
+        vel_collection *c = e->alive[i];
+        bool in_feed = b->out.header.extent == BACKUP_CHANGES && base_has(b, c->id);
+        if (!collection_dropped(c)) status = source_add(b, c, in_feed ? TABLE_TAGS : 0);
+    }
+    pthread_mutex_unlock(&e->commit_lock);
     return status;
 }
 
@@ -242,13 +304,12 @@ vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress
     o->before = write_names;
     vel_status status = engine_enter(e);
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
-    for (uint32_t i = 0; i < e->alive_count && o->header.extent != BACKUP_CHANGES && !status; i++)
-        if (!collection_dropped(e->alive[i])) status = source_add(b, e->alive[i], 0);
-    pthread_mutex_unlock(&e->commit_lock);
+    status = add_sources(b);
     size_t count = b->source_count;  /* those that come later are in the feed */
     if (!status) status = backup_out_begin(o);
-    for (size_t i = 0; i < count && !status; i++) status = sweep(b, i);
+    if (!status) status = follow(b, atomic_get_acquire(&e->log.seq));
+    for (size_t i = 0; i < count && !status; i++)
+        if (!b->sources[i].swept) status = sweep(b, i);
     if (!status) status = finish(b);
     engine_leave(e);
     return status;

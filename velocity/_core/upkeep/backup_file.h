@@ -30,7 +30,7 @@ typedef enum {
 
 typedef struct {
     uint8_t database[16];     /* uuid */
-    uint8_t id[16];           /* random */
+    uint8_t id[16];           /* 8 random bytes, then the id of its session (sessions.h) */
     uint8_t before[16];       /* id of the backup that it goes on from; zeros: none */
     uint64_t since;           /* BACKUP_CHANGES: the sequence after which they came; else 0 */
     int64_t made;             /* ns since 1970 */
@@ -82,8 +82,9 @@ vel_status backup_header_read(const uint8_t *from, size_t size, backup_header *o
 /* What the checksum of block `number` is seeded with. Blocks are numbered from 0. */
 uint64_t backup_seed(const backup_header *h, uint64_t number);
 
-/* A hash that stands for a document. With a million deleted documents beside a billion others, one
- * backup in 20,000 would mistake one for another. */
+/* A hash that stands for a document within its collection. Hashes of different collections must not
+ * be compared: XXH3 of short inputs collides across seeds that are close together. With a million
+ * deleted documents among a billion others, one backup in 20,000 would mistake one for another. */
 uint64_t backup_hash(uint32_t collection, const uint8_t *id, size_t id_size);
 
 /* Bytes of a block with a payload of so many. */

@@ -89,14 +89,15 @@ void backup_read_close(backup_reader *r) { buffer_free(&r->data); }
 
 /* --- taking in ------------------------------------------------------------------------------ */
 
-static vel_collection *find_target(const backup_target *targets, size_t count, uint32_t id) {
+/* The position of a collection among the targets, or `count`. */
+static size_t find_target(const backup_target *targets, size_t count, uint32_t id) {
     size_t low = 0, high = count;
     while (low < high) {
         size_t middle = (low + high) / 2;
         if (targets[middle].id < id) low = middle + 1;
         else high = middle;
     }
-    return low < count && targets[low].id == id ? targets[low].to : NULL;
+    return low < count && targets[low].id == id ? low : count;
 }
 
 /* Write the next records of a block in one batch; *at is set behind them. */
@@ -119,12 +120,18 @@ static vel_status apply_some(vel_engine *e, vel_collection *c, const backup_bloc
     return engine_apply(e, writes, count, clock_wall_ns(), 0, &outcome, error);
 }
 
-static vel_status apply_block(backup_reader *r, vel_engine *e, vel_collection *c,
+vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
+                             vel_error *error) {
+    if (!names_read(c->names, b->payload, b->size)) return VEL_OK;
+    return damaged(r, r->at, "names of fields contradict others", error);
+}
+
+static vel_status apply_block(backup_reader *r, vel_engine *e, const backup_target *t,
                               const backup_block *b, vel_error *error) {
+    vel_collection *c = t->to;
     uint32_t at = 0;
+    if (b->kind == BACKUP_NAMES) return t->has_names ? VEL_OK : backup_load_names(r, b, c, error);
     vel_status status = backup_read_check(r, b, names_count(c->names), error);
-    if (b->kind == BACKUP_NAMES && names_read(c->names, b->payload, b->size))
-        return damaged(r, r->at, "names of fields contradict others", error);
     while (b->kind == BACKUP_RECORDS && at < b->size && !status)
         status = apply_some(e, c, b, &at, error);
     return status;
@@ -132,7 +139,7 @@ static vel_status apply_block(backup_reader *r, vel_engine *e, vel_collection *c
 
 /* --- what is not there any more ------------------------------------------------------------- */
 
-/* A set of hashes: those of the documents that a difference names or holds. */
+/* A set of hashes: those of the documents of one collection that a difference names or holds. */
 typedef struct { uint64_t *slots; size_t count, capacity; } hash_set;
 
 static bool set_has(const hash_set *s, uint64_t hash, size_t *at) {
@@ -144,7 +151,7 @@ static bool set_has(const hash_set *s, uint64_t hash, size_t *at) {
 static vel_status set_add(hash_set *s, uint64_t hash) {
     size_t at;
     if (2 * (s->count + 1) > s->capacity) {
-        hash_set more = {.capacity = s->capacity ? 2 * s->capacity : 1024};
+        hash_set more = {.capacity = s->capacity ? 2 * s->capacity : 16};
         if (!(more.slots = calloc(more.capacity, sizeof *more.slots))) return VEL_E_NOMEM;
         for (size_t i = 0; i < s->capacity; i++)
             if (s->slots[i] && !set_has(&more, s->slots[i], &at)) more.slots[at] = s->slots[i];
@@ -215,23 +222,25 @@ static vel_status delete_missing(vel_engine *e, const backup_target *t, const ha
 vel_status backup_load(backup_reader *r, vel_engine *e, const backup_target *targets, size_t count,
                        backup_progress progress, void *context, vel_error *error) {
     backup_block b;
-    hash_set there = {0};
     uint64_t records = 0;
     bool differs = r->header.extent == BACKUP_DIFFERENCE;
     vel_status status = engine_enter(e);
     if (status) return status;
     error_begin(error);
+    hash_set *there = calloc(count + 1, sizeof *there);  /* one for each target */
+    if (!there) status = VEL_E_NOMEM;
     while (!status && !(status = backup_read_next(r, &b, error))) {
-        vel_collection *c = find_target(targets, count, b.collection);
-        if (c) status = apply_block(r, e, c, &b, error);
-        if (c && differs && !status) status = note_block(&there, &b);
+        size_t i = find_target(targets, count, b.collection);
+        if (i < count) status = apply_block(r, e, &targets[i], &b, error);
+        if (i < count && differs && !status) status = note_block(&there[i], &b);
         if (b.kind == BACKUP_RECORDS) records += b.count;
         if (!status) status = progress(context, records);
     }
     if (status == VEL_END) status = VEL_OK;
     for (size_t i = 0; i < count && differs && !status; i++)
-        status = delete_missing(e, &targets[i], &there, error);
-    free(there.slots);
+        status = delete_missing(e, &targets[i], &there[i], error);
+    for (size_t i = 0; there && i < count; i++) free(there[i].slots);
+    free(there);
     engine_leave(e);
     return status;
 }

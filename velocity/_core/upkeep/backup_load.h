@@ -33,7 +33,15 @@ vel_status backup_read_check(const backup_reader *r, const backup_block *b, uint
 void backup_read_close(backup_reader *r);
 
 /* A collection of the backup, and the one that takes its documents. */
-typedef struct { uint32_t id; vel_collection *to; } backup_target;
+typedef struct {
+    uint32_t id;
+    vel_collection *to;
+    bool has_names;  /* it has its field names already: those in the file are skipped */
+} backup_target;
+
+/* Give a collection the field names in the block of BACKUP_NAMES that was read last. */
+vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
+                             vel_error *error);
 
 /* Apply the whole file to the engine, in which nobody else writes. Documents of collections that
  * are not among the targets (sorted by id) are left out. Without the GIL. */

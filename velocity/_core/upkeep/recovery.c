@@ -16,6 +16,7 @@
 #include "upkeep/keep.h"
 #include "upkeep/replay.h"
 #include "upkeep/restore.h"
+#include "upkeep/sessions.h"
 
 #include <fcntl.h>
 
@@ -390,9 +391,11 @@ static vel_status recover(recovery *r) {
     if (status) return status;
     atomic_set_relaxed(&e->log.durable_seq, e->log.seq);
     if (e->options.read_only) return VEL_OK;
+    status = sessions_begin(e->directory, e->log.seq, e->log.next_address, r->error);
     /* What the system holds may not be on disk: the manifest's name, which is served from now on,
-     * and names of segments that were found, which the next one lists. */
-    if (!r->m.clean) status = directory_sync(e->directory, r->error);
+     * and names of segments that were found, which the next one lists. After a clean close,
+     * catalog_store syncs the directory. */
+    if (!status && !r->m.clean) status = directory_sync(e->directory, r->error);
     if (!status && (r->changed || r->m.clean || !r->m.whole)) status = catalog_store(e, r->error);
     if (!status) status = remove_segments(r);
     if (!status) clear_older(r);

@@ -1,0 +1,35 @@
+/* sessions.h: the file SESSIONS, which identifies the history that a data directory contains.
+ *
+ * Sequences and addresses repeat when a directory is replaced by an earlier copy of itself, or when
+ * a power failure takes the end of the log. Histories only diverge when the database is opened, so
+ * each time it is opened for writing begins a session with a random id. A session and a position in
+ * the log together identify one state of the documents. docs/formats.md has the bytes.
+ *
+ * Threads: works on its arguments, and reads or writes the file: without the GIL.
+ */
+#ifndef VEL_SESSIONS_H
+#define VEL_SESSIONS_H
+
+#include "log/directory.h"
+
+/* The session that created the database, and all those of releases that recorded none. */
+#define SESSION_FIRST 0
+/* These bits are set in the id of every other session, which tells it from random bytes. */
+#define SESSION_MARK ((uint64_t)0xFFFF << 48)
+
+typedef struct {
+    uint64_t id;
+    uint64_t seq, address;  /* a position in the log: its last sequence, and the next address */
+} session_position;
+
+/* Record a new session that starts at this position. The caller syncs the directory before the
+ * session writes to the log. Requires: the directory's lock. */
+vel_status sessions_begin(const vel_directory *in, uint64_t seq, uint64_t address,
+                          vel_error *error);
+/* The id of the latest session that had begun when the log reached `seq`. */
+vel_status sessions_find(const vel_directory *in, uint64_t seq, uint64_t *id, vel_error *error);
+/* *contains: the session is recorded, and no later one began before this position in it. */
+vel_status sessions_contain(const vel_directory *in, const session_position *position,
+                            bool *contains, vel_error *error);
+
+#endif
