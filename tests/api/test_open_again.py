@@ -14,6 +14,7 @@ import pytest
 import velocity
 from support.calls import DATABASE_CALLS, DOCUMENT_CALLS
 from support.children import run_in_fork
+from support.owner import Owner
 from support.waiting import DEADLINE, join, run_async
 from velocity import ConfigError, DatabaseClosedError, DatabaseLockedError, ReadOnlyError
 
@@ -114,6 +115,51 @@ def test_what_a_reader_may_not_do_either(persistent):
         assert tx.get("users", "a").fields == {"n": 1}
     users.put("a", {"n": 3})
     assert db["users"]["a"]["n"] == 3
+
+
+@pytest.mark.parametrize("ending", ["closed", "forgotten", "shared"])
+def test_a_reader_outlives_the_owner_in_its_process(ending, tmp_path):
+    db = velocity.open(tmp_path, share=ending == "shared")
+    db.create_collection("users").put("a", {"n": 1})
+    with velocity.open(tmp_path, read_only=True) as reader:
+        users = reader["users"]
+        watch = users.watch()
+        if ending == "forgotten":
+            del db
+            gc.collect()
+        else:
+            db.close()
+        assert reader.owner is None and users["a"]["n"] == 1
+        with Owner(tmp_path) as owner:
+            owner.do("db['users'].put('a', {'n': 2})")
+            assert watch.next(DEADLINE).document["n"] == users["a"]["n"] == 2
+            assert reader.owner == owner.pid
+
+
+def test_a_reader_needs_no_refresh_beside_the_owner_in_its_process(tmp_path):
+    db = velocity.open(tmp_path)
+    with velocity.open(tmp_path, read_only=True) as reader:
+        for n in range(20):
+            users = db.create_collection("users")
+            held = reader["users"]
+            for id, is_seen in enumerate([
+                lambda c, id: c.get(id),
+                lambda c, id: id in c,
+                lambda c, id: c.get_many([id])[0],
+                lambda c, id: c.find_one({"id": id}),
+                lambda c, id: c.count({"id": id}),
+                lambda c, id: id in list(c),
+                lambda c, id: len(c) == int(id) + 1,
+            ]):
+                users.put(str(id), {"id": str(id)})
+                assert is_seen(held, str(id))
+            users.create_index("id")
+            assert [index.name for index in held.indexes] == ["id_1"]
+            db.drop_collection("users")
+            if n % 5 == 0:
+                db.close()
+                db = velocity.open(tmp_path)
+    db.close()
 
 
 def test_other_settings_are_named(durable):

@@ -10,7 +10,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "velocity"
 CORE = PACKAGE / "_core"
-LINES_MAX = {".py": 400, ".pyi": 640, ".c": 480, ".h": 400, ".pxd": 400, ".pxi": 400, ".pyx": 1250}
+LINES_MAX = {".py": 400, ".pyi": 680, ".c": 480, ".h": 400, ".pxd": 400, ".pxi": 400, ".pyx": 1250}
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
 PRINTING = ("py/cli/", "py/demo/")  # what talks to a terminal

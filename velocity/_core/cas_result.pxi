@@ -92,3 +92,25 @@ def cas_result_of(success, version, value):
     Py_INCREF(value)
     result._value = <PyObject *>value
     return result
+
+
+cdef inline int swap_require(vel_write *w, bint expects, object version, bint replace) except -1:
+    """What compare_and_swap asks of a document, but for its fields."""
+    if version is not None:
+        version = plain(version)
+        if isinstance(version, bool) or not isinstance(version, int):
+            raise SchemaError(f"expected_version must be an int, not {type(version).__name__}")
+        if not 0 <= version < 2**64:
+            raise SchemaError("expected_version must be a version, or 0 when the document must "
+                              f"not exist, not {version}")
+    if not expects and not version:
+        w.require = REQUIRE_ABSENT
+        return 0
+    w.require = REQUIRE_PRESENT
+    if not replace:
+        w.kind = WRITE_MERGE
+        w.flags = WRITE_KEEP_EXPIRY
+    if version is not None:
+        w.flags |= WRITE_IF_VERSION
+        w.expected_version = version
+    return 0

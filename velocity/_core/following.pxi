@@ -11,6 +11,10 @@ cdef extern from "follow/follow.h" nogil:
     vel_status c_follow_on "follow_on"(vel_follower *f, int64_t ns)
     int64_t follow_lag(const vel_follower *f)
     void follow_failure(vel_follower *f, char *out, size_t size)
+    uint64_t follow_catalog_changes(const vel_follower *f)
+    void follow_wait_catalog(vel_follower *f)
+    vel_status follow_index_names(vel_engine *e, const vel_collection *c, vel_buffer *out)
+    bint follow_is_behind(const vel_engine *e, const vel_engine *owner)
     void follow_replan(vel_collection *c)
     void follow_free(vel_follower *f)
 
@@ -41,6 +45,77 @@ cdef dict following_health(Engine root):
     with nogil:
         follow_failure(root.follower, text, sizeof(text))
     return {"following": text_of(text) or "ok"}
+
+
+cdef void wait_for_catalog(Engine root) noexcept:
+    if root.follower != NULL:
+        with nogil:
+            follow_wait_catalog(root.follower)
+
+
+def set_local_owner(Engine root not None, Engine owner not None):
+    """Make new handles of a follower see all writes of an owner in this process without delay."""
+    with cython.critical_section(root):
+        if root._local_owner is not owner:
+            root._local_owner, root._catalog_changes = owner, owner._catalog_changes - 1
+
+
+cdef void count_catalog_change(Engine root) noexcept:
+    with cython.critical_section(root):
+        atomic_set_release(&root._catalog_changes, root._catalog_changes + 1)
+
+
+cdef void follow_local_owner(Engine root) noexcept:
+    """Apply the changes that the local owner has made. health() reports a failure."""
+    cdef vel_error error
+    cdef vel_status status
+    cdef Engine owner
+    cdef uint32_t applied
+    with cython.critical_section(root):
+        owner, applied = root._local_owner, root._catalog_changes
+    cdef uint32_t made = atomic_get_acquire(&owner._catalog_changes)
+    if made == applied and not follow_is_behind(root.e, owner.e):
+        return
+    with nogil:
+        status = c_follow_look(root.follower, <int64_t>(WAIT_MAX * 1e9), &error)
+    with cython.critical_section(root):
+        if not status and root._local_owner is owner:
+            root._catalog_changes = made
+
+
+def is_follower(Engine engine not None):
+    """Whether the engine was opened with read_only."""
+    return (<Engine>engine.root).follower != NULL
+
+
+def catalog_changes(Engine engine not None):
+    """A number that rises when a follower's collections, schemas or indexes change."""
+    cdef Engine root = engine.root
+    return 0 if root.follower == NULL else follow_catalog_changes(root.follower)
+
+
+def index_names(CollectionBase collection not None):
+    """The names of the indexes that the collection has in this process."""
+    cdef vel_buffer names
+    cdef vel_status status
+    memset(&names, 0, sizeof(names))
+    collection._check()
+    with nogil:
+        status = follow_index_names(collection.e, collection.c, &names)
+    try:
+        if status:
+            raise_status(collection.e, status, NULL)
+        text = (<const char *>names.data)[:names.size].decode()
+        return text.rstrip("\0").split("\0") if text else []
+    finally:
+        buffer_free(&names)
+
+
+def index_matches(Index index not None, fields, bint unique, where):
+    """Whether the index was created with these arguments."""
+    condition = None if index.where is None else index.where[2]
+    return (index.fields == fields and index.unique == unique and
+            condition == (None if where is None else repr(where).encode()))
 
 
 def following_lag(Engine engine not None):
@@ -92,8 +167,8 @@ def directory_owner(Engine engine not None):
 
 
 def follow_on(Engine engine not None, double seconds):
-    """See what is written as it comes, at most that long. True as soon as collections came or got
-    another schema or other indexes."""
+    """See what is written as it comes, at most that long. True as soon as catalog_changes has
+    risen."""
     cdef Engine root = engine.root
     cdef vel_status status
     cdef int64_t ns = <int64_t>(seconds * 1e9)

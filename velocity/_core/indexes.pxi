@@ -278,6 +278,7 @@ cdef class _IndexDefinition:
     cdef bytes name
     cdef list paths
     cdef Filter filter
+    cdef bytes condition
 
     def __cinit__(self, CollectionBase collection not None, name, fields, bint unique, where):
         cdef index_field *f
@@ -290,7 +291,7 @@ cdef class _IndexDefinition:
                 raise QueryError("where: a partial index takes no $regex and no $jsonSchema, and "
                                  "of $expr only comparisons of fields")
             self.d.where = <index_where *>&self.filter.f
-            condition = repr(where).encode()
+            self.condition = condition = repr(where).encode()
             self.d.where_hash = xxh3_64(<const char *>condition, len(condition), 0)
         if buffer_reserve(&self.fields, (len(self.paths) + 1) * sizeof(index_field)):
             raise MemoryError()
@@ -311,7 +312,8 @@ cdef class _IndexDefinition:
     cdef int keep(self, CollectionBase collection) except -1:
         """The engine keeps the filter while the index is there."""
         if self.filter is not None:
-            collection._engine.wheres[<size_t>self.d.where] = (collection._number, self.filter)
+            kept = (collection._number, self.filter, self.condition)
+            collection._engine.wheres[<size_t>self.d.where] = kept
         return 0
 
     cdef int forget(self, CollectionBase collection) except -1:

@@ -19,7 +19,6 @@ from velocity._core.engine import (
     CASResult,
     QueryResult,
     directory_owner,
-    follow_now,
     watch_calls,
 )
 from velocity._core.errors import (
@@ -37,6 +36,7 @@ from velocity.py.collection import Collection
 from velocity.py.config import Config, consistency_setting, seconds_setting
 from velocity.py.evolve import first_metadata, make_ready
 from velocity.py.exiting import end_daemons_quietly
+from velocity.py.following import refresh
 from velocity.py.indexes import IndexInfo
 from velocity.py.levels import Consistency
 from velocity.py.memoize import memoize
@@ -308,7 +308,7 @@ class VelocityDB(Watched):
         """With read_only: wait until this handle sees everything that any process has written so
         far. Raises UnavailableError when that takes longer than timeout seconds. Elsewhere it does
         nothing."""
-        follow_now(self._engine, seconds_setting("timeout", timeout))
+        refresh(self._engine, seconds_setting("timeout", timeout))
 
     @property
     def owner(self) -> int | None:

@@ -16,13 +16,23 @@ from typing import Any
 from velocity._core.engine import (
     CollectionBase,
     Engine,
+    Index,
     create_index,
     create_indexes,
     drop_index,
     find_index,
     forget_plans,
+    index_matches,
+    index_names,
+    is_follower,
 )
-from velocity._core.errors import NotFoundError, QueryError, SchemaError
+from velocity._core.errors import (
+    MemoryLimitError,
+    NotFoundError,
+    QueryError,
+    SchemaError,
+    UniqueError,
+)
 from velocity._core.foreign import plain
 from velocity.py.by_id import names_id
 from velocity.py.equality import values_equal
@@ -37,6 +47,7 @@ Fields = str | Iterable[str | tuple[str, int]]
 _created: list[tuple[Engine, str, str]] = []
 _changed = threading.Condition(one_at_a_time())
 os.register_at_fork(after_in_child=_created.clear)  # by threads that are not there
+_following = one_at_a_time()  # held in follow_indexes
 
 
 @dataclass(frozen=True)
@@ -184,63 +195,88 @@ def drop(collection: CollectionBase, name: str) -> None:
     drop_index(collection, name)
 
 
+def _arguments(known: Metadata) -> tuple[str, list[tuple[str, int]], bool, Any]:
+    fields = [(path, direction) for path, direction in known["fields"]]
+    return known["name"], fields, known["unique"], known["where"]
+
+
+def _find(collection: CollectionBase, known: Metadata) -> Index | None:
+    """The index with this definition, if it is ready. A read-only process may still have an earlier
+    one of the same name."""
+    index = find_index(collection, known["name"])
+    if index is None or not is_follower(collection._engine):
+        return index
+    return index if index_matches(index, *_arguments(known)[1:]) else None
+
+
+def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple[Index, Any]]:
+    """The indexes that are ready and their filters, in the order in which they were created.
+
+    build: a read-only process first builds those that it lacks.
+    """
+    failed = None
+    while True:
+        definitions = _definitions(read_metadata(collection))
+        found = [(_find(collection, known), known["where"]) for known in definitions]
+        ready = [(index, where) for index, where in found if index is not None]
+        lacks = len(ready) < len(found) and is_follower(collection._engine)
+        if not (build and lacks) or repr(definitions) == failed:
+            return ready
+        failed = None if follow_indexes(collection) else repr(definitions)
+
+
 def infos(collection: CollectionBase) -> list[IndexInfo]:
     """The indexes that are ready, in the order in which they were created."""
-    found = []
-    for known in _definitions(read_metadata(collection)):
-        index = find_index(collection, known["name"])
-        if index is not None:
-            found.append(
-                IndexInfo(
-                    name=index.name,
-                    fields=tuple(
-                        path if direction > 0 else f"-{path}" for path, direction in index.fields
-                    ),
-                    unique=index.unique,
-                    where=known["where"],
-                    multikey=index.multikey,
-                    entries=index.entries,
-                    memory=index.memory,
-                )
-            )
-    return found
+    return [
+        IndexInfo(
+            name=index.name,
+            fields=tuple(path if direction > 0 else f"-{path}" for path, direction in index.fields),
+            unique=index.unique,
+            where=where,
+            multikey=index.multikey,
+            entries=index.entries,
+            memory=index.memory,
+        )
+        for index, where in ready_indexes(collection, build=True)
+    ]
 
 
 def stored_indexes(
     collection: CollectionBase,
 ) -> list[tuple[str, list[tuple[str, int]], bool, Any]]:
     """The indexes that a collection's metadata names, as create_index takes them."""
-    return [
-        (
-            known["name"],
-            [(path, direction) for path, direction in known["fields"]],
-            known["unique"],
-            known["where"],
-        )
-        for known in _definitions(read_metadata(collection))
-    ]
+    return [_arguments(known) for known in _definitions(read_metadata(collection))]
 
 
 def build(collection: CollectionBase) -> None:
     """Build the indexes that a collection's metadata names and that are not there."""
-    definitions = stored_indexes(collection)
-    if definitions:  # also for a handle that refuses writes
-        collection = CollectionBase(collection._engine.root, collection.name)
-    for definition in definitions:
+    if is_follower(collection._engine):
+        ready_indexes(collection, build=True)
+        return
+    for definition in stored_indexes(collection):
         create_index(collection, *definition)
 
 
-def follow_indexes(collection: CollectionBase, built: list[Any]) -> list[Any]:
-    """Build and drop what another process has created and dropped. `built`: what this returned the
-    last time, or stored_indexes when the database was opened."""
-    wanted = stored_indexes(collection)
-    gone = [definition for definition in built if definition not in wanted]
-    for name, *_ in gone:
-        drop_index(collection, name)
-    made = [create_index(collection, *each) for each in wanted if each not in built]
-    if gone or any(made):
-        forget_plans(collection)
-    return wanted
+def follow_indexes(collection: CollectionBase) -> bool:
+    """In a read-only process, build and drop indexes as the metadata specifies. Return False if one
+    could not be built: memory is short, or the owner has dropped it in the meantime."""
+    complete = True
+    with _following:
+        collection = CollectionBase(collection._engine.root, collection.name)  # it accepts writes
+        definitions = _definitions(read_metadata(collection))
+        kept = {known["name"] for known in definitions if _find(collection, known)}
+        gone = set(index_names(collection)) - kept
+        for name in gone:
+            drop_index(collection, name)
+        for known in definitions:
+            try:
+                if known["name"] not in kept:
+                    create_index(collection, *_arguments(known))
+            except (MemoryLimitError, NotFoundError, SchemaError, UniqueError):
+                complete = False
+        if gone or len(kept) < len(definitions):
+            forget_plans(collection)
+    return complete
 
 
 def build_all(engine: Engine) -> None:

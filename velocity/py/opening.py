@@ -1,11 +1,13 @@
 """Opens directories. Opening one again in the same process gives another handle of its engine.
 
 A directory is recognised by device and inode, not by its path. The engine closes with its last
-handle, also if the program forgets that handle instead of closing it.
+handle, also if the program forgets that handle instead of closing it. Read-only handles share an
+engine of their own, so they never hold the directory's lock.
 """
 
 from __future__ import annotations
 
+import copy
 import errno
 import logging
 import os
@@ -16,7 +18,7 @@ from collections import deque
 from dataclasses import fields
 from typing import Any
 
-from velocity._core.engine import Engine, make_directory
+from velocity._core.engine import Engine, make_directory, set_local_owner
 from velocity._core.errors import (
     ConfigError,
     DatabaseClosedError,
@@ -29,7 +31,7 @@ from velocity.py.collection import Collection
 from velocity.py.config import MEGABYTE, Config
 from velocity.py.evolve import make_ready
 from velocity.py.exiting import close_at_exit
-from velocity.py.following import start_following
+from velocity.py.following import refresh, start_following
 from velocity.py.indexes import build_all
 from velocity.py.search import SearchIndex, close_indexes
 from velocity.py.sizes import shown, warn_of_unit
@@ -57,7 +59,7 @@ class _Place:
         self.lock = threading.RLock()  # held to open and to close; a signal handler may do both
         self.opening = False  # by the holder of the lock
         self.engine: weakref.ref[OpenEngine] | None = None  # that owns it
-        self.reader: weakref.ref[OpenEngine] | None = None  # that follows another process
+        self.reader: weakref.ref[OpenEngine] | None = None  # that follows the owner
 
 
 class Handle(Engine):
@@ -70,10 +72,11 @@ class OpenEngine(Engine):
     """An engine, with what its handles share."""
 
     __slots__ = (
-        "__weakref__", "config", "data_dir", "owner_pid", "place", "searches", "searches_lock",
-        "slow",
+        "__weakref__", "changes_indexed", "config", "data_dir", "owner_pid", "place", "searches",
+        "searches_lock", "slow",
     )
 
+    changes_indexed: int  # the catalog_changes that a follower's indexes reflect
     config: Config
     data_dir: str | None  # absolute; None: no files are written
     owner_pid: int
@@ -103,15 +106,11 @@ def open_handle(config: Config) -> Engine:
     while True:
         place = _place_of(config)
         with place.lock:
+            if config.read_only:
+                return _read_only_handle(config, place)
             handle = _another_handle(place.engine, config)
-            if handle is None and config.read_only:
-                handle = _another_handle(place.reader, config)
             if handle is not None:
                 return handle
-            if config.read_only:
-                reader = _open_engine(config, place)
-                place.reader = weakref.ref(reader)
-                return Handle(of=reader, read_only=True)
             _refuse_inside(config, place)
             place.opening = True
             try:
@@ -120,8 +119,30 @@ def open_handle(config: Config) -> Engine:
                 place.opening = False
             if _place_of(config) is place:  # nobody has put another directory in its place
                 place.engine = weakref.ref(engine)
+                if reader := place.reader and place.reader():
+                    set_local_owner(reader, engine)
                 return Handle(of=engine)
             engine.close()
+
+
+def _read_only_handle(config: Config, place: _Place) -> Engine:
+    """A handle of the place's follower. Beside an owner in this process, that has the owner's
+    settings, and sees its writes without delay."""
+    owner = place.engine and place.engine()
+    if owner and not owner.closed:
+        _refuse_other_settings(owner.config, config)
+        config, path = copy.copy(owner.config), config.data_dir
+        vars(config).update(data_dir=path, read_only=True)
+    else:
+        owner = None
+    handle = _another_handle(place.reader, config, check=not owner)
+    if handle is not None:
+        return handle
+    reader = _open_engine(config, place)
+    place.reader = weakref.ref(reader)
+    if owner:
+        set_local_owner(reader, owner)
+    return Handle(of=reader, read_only=True)
 
 
 def _refuse_inside(config: Config, place: _Place) -> None:
@@ -175,9 +196,9 @@ def _refuse_lost_link(path: str) -> None:
 
 
 def _another_handle(
-    opened: weakref.ref[OpenEngine] | None, config: Config
+    opened: weakref.ref[OpenEngine] | None, config: Config, check: bool = True
 ) -> Engine | None:
-    """Of an engine that has the place open; None: there is none."""
+    """Of an engine that has the place open; None: there is none. check: compare the settings."""
     engine = opened and opened()
     if not engine:
         return None
@@ -186,7 +207,8 @@ def _another_handle(
     except DatabaseClosedError:
         engine.close()  # its last handle was forgotten just now: wait until it is closed
         return None
-    _refuse_other_settings(engine.config, config)
+    if check:
+        _refuse_other_settings(engine.config, config)
     return handle
 
 
@@ -231,11 +253,12 @@ def _open_engine(config: Config, place: _Place) -> OpenEngine:
     keeps_files = config.data_dir and not config.read_only
     engine.data_dir = os.path.abspath(str(config.data_dir)) if keeps_files else None
     engine.searches, engine.searches_lock = {}, threading.RLock()
-    engine.slow = deque(maxlen=SLOW_KEPT)
+    engine.slow, engine.changes_indexed = deque(maxlen=SLOW_KEPT), 0
     try:
         build_all(engine)
         for name in engine.list_collections():  # what a crash left to be done is done
             make_ready(Collection(engine, name))
+        refresh(engine)  # the owner may have changed the catalog while a follower was opened
     except BaseException:
         engine.close()
         raise

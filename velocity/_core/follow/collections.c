@@ -2,10 +2,17 @@
 #include "follow/collections.h"
 
 #include "db/catalog.h"
+#include "index/index.h"
 #include "upkeep/catalog_change.h"
 
+static void count_change(vel_follower *f) { atomic_add_relaxed(&f->catalog_changes, 1); }
+
+static uint32_t last_id(const vel_engine *e) {
+    return e->collection_count ? e->collections[e->collection_count - 1]->id : 0;
+}
+
 /* Requires commit_lock. */
-static vel_status take_metadata(vel_collection *c, const manifest_collection *m, bool *changed) {
+static vel_status take_metadata(vel_follower *f, vel_collection *c, const manifest_collection *m) {
     uint8_t *metadata;
     uint32_t size;
     if (c->metadata_size == m->metadata_size &&
@@ -17,29 +24,28 @@ static vel_status take_metadata(vel_collection *c, const manifest_collection *m,
     c->metadata = metadata;
     c->metadata_size = size;
     atomic_add_relaxed(&c->metadata_changes, 1);
-    *changed = true;
+    count_change(f);
     return VEL_OK;
 }
 
 /* Requires commit_lock. */
-static vel_status take_collection(vel_engine *e, const manifest_collection *m, bool *changed,
-                                  vel_error *error) {
+static vel_status take_collection(vel_follower *f, const manifest_collection *m, vel_error *error) {
+    vel_engine *e = f->e;
     engine_requires_lock(e);
     vel_collection *c = catalog_by_id(e, m->id);
     vel_status status = VEL_OK;
     if (!c) {
-        if (m->id < e->next_collection_id) return VEL_OK;  /* it was dropped since */
+        if (m->id <= last_id(e)) return VEL_OK;  /* its drop failed, and was taken back */
         status = catalog_add(e, m->id, m->level, m->name, m->name_size, &c);
         if (status) return status;
-        e->next_collection_id = m->id + 1;
-        *changed = true;
+        count_change(f);
     }
     if (m->names_size) status = names_read(c->names, m->names, m->names_size);
     c->names_logged = names_count(c->names);
     if (status == VEL_E_CORRUPT)
         return vel_fail(error, status, 0, e->directory->path, 0,
                         "MANIFEST: the field names of collection %s do not follow on", c->name);
-    return status ? status : take_metadata(c, m, changed);
+    return status ? status : take_metadata(f, c, m);
 }
 
 /* Both lists are in the order of ids. */
@@ -53,31 +59,61 @@ static bool is_listed(const vel_manifest *m, const vel_collection *c) {
     return low < m->collection_count && m->collections[low].id == c->id;
 }
 
-/* One that the manifest does not have; NULL: none is left. Requires commit_lock. */
-static vel_collection *find_gone(const vel_engine *e, const vel_manifest *m) {
+vel_status collections_follow(vel_follower *f, const vel_manifest *m, vel_buffer *dropped,
+                              vel_error *error) {
+    vel_engine *e = f->e;
     engine_requires_lock(e);
-    for (uint32_t i = 0; i < e->alive_count; i++)
-        if (e->alive[i]->id < m->next_collection_id && !is_listed(m, e->alive[i]))
-            return e->alive[i];
-    return NULL;
+    vel_status status = VEL_OK;
+    for (uint32_t i = e->alive_count; i-- > 0;) {
+        vel_collection *c = e->alive[i];
+        if (is_listed(m, c)) continue;
+        if ((status = buffer_reserve(dropped, sizeof c))) return status;
+        memcpy(dropped->data + dropped->size, &c, sizeof c);
+        dropped->size += sizeof c;
+        catalog_mark_dropped(e, c);
+        count_change(f);
+    }
+    for (uint32_t i = 0; i < m->collection_count && !status; i++)
+        status = take_collection(f, &m->collections[i], error);
+    /* Frames of other collections below this id are skipped: those were dropped. */
+    if (!status) e->next_collection_id = m->next_collection_id;
+    return status;
 }
 
-vel_status collections_follow(vel_engine *e, const vel_manifest *m, bool drops, bool *changed,
-                              vel_error *error) {
-    vel_status status = VEL_OK;
-    vel_collection *gone = NULL;
-    pthread_mutex_lock(&e->commit_lock);
-    for (uint32_t i = 0; i < m->collection_count && !status; i++)
-        status = take_collection(e, &m->collections[i], changed, error);
-    pthread_mutex_unlock(&e->commit_lock);
-    while (!status && drops) {
-        pthread_mutex_lock(&e->commit_lock);
-        gone = find_gone(e, m);
-        pthread_mutex_unlock(&e->commit_lock);
-        if (!gone) break;
-        pthread_mutex_lock(&e->catalog_lock);
-        catalog_forget(e, gone);
-        pthread_mutex_unlock(&e->catalog_lock);
+void collections_clear(vel_engine *e, vel_buffer *dropped) {
+    vel_collection *c;
+    pthread_mutex_lock(&e->catalog_lock);
+    for (size_t at = 0; at < dropped->size; at += sizeof c) {
+        memcpy(&c, dropped->data + at, sizeof c);
+        catalog_clear(e, c);
     }
+    pthread_mutex_unlock(&e->catalog_lock);
+    buffer_free(dropped);
+}
+
+void collections_drop_indexes(vel_follower *f, uint32_t id) {
+    engine_requires_lock(f->e);
+    vel_collection *c = catalog_by_id(f->e, id);
+    index_drop_all(f->e, c);
+    follow_replan(c);
+    count_change(f);
+}
+
+void follow_wait_catalog(vel_follower *f) {
+    pthread_mutex_lock(&f->e->commit_lock);
+    pthread_mutex_unlock(&f->e->commit_lock);
+}
+
+vel_status follow_index_names(vel_engine *e, const vel_collection *c, vel_buffer *out) {
+    vel_status status = VEL_OK;
+    pthread_mutex_lock(&e->commit_lock);
+    for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
+        const char *name = c->indexes->at[i]->name;
+        size_t size = strlen(name) + 1;
+        if ((status = buffer_reserve(out, size))) break;
+        memcpy(out->data + out->size, name, size);
+        out->size += size;
+    }
+    pthread_mutex_unlock(&e->commit_lock);
     return status;
 }

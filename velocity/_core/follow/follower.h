@@ -16,28 +16,30 @@ struct vel_follower {
     vel_trail trail;
     vel_segment *current;     /* where the next frame may come; the log's. NULL: not begun */
     uint32_t done;            /* operations of that frame that are applied */
-    bool asked_collections;   /* the manifest was read since that frame was first seen */
-    vel_buffer window;        /* what was read of it */
-    vel_manifest manifest;    /* the newest; zeroed: none was read since opening */
-    vel_mark manifest_mark;
-    bool manifest_waits;      /* it counts when `manifest.durable_seq` is reached */
+    uint64_t torn_seq;        /* the frame at which opening has found a torn tail; 0: none */
+    vel_buffer window;        /* the frames that were read last */
+    vel_manifest manifest;    /* the one that was applied last */
+    manifest_file manifest_file;  /* its file; closed: none was applied since opening */
     bool syncs;               /* the owner's writes may be undone until they are on disk */
-    uint64_t limit;           /* the last frame that may be applied */
-    bool limited;             /* there are more */
-    int64_t asked;            /* when it was last asked whether the owner lives; ns */
+    bool limited;             /* the last read has stopped before a frame that is not on disk */
+    int64_t asked;            /* when `syncs` was determined; ns */
+    uint64_t asked_id;        /* and the trail's known_id at that time */
     bool files_wait;          /* the manifest may have other segments than the engine */
     int64_t files_after;      /* when to look at them; ns */
-    bool changed;             /* atomic: collections, since follow_on told of it */
+    uint64_t catalog_changes; /* atomic: follow_catalog_changes */
+    uint64_t reported;        /* its value when follow_on returned last. Its thread's */
     int64_t complete;         /* atomic: when all was applied last; ns */
     int64_t pause;            /* of follow_on between two looks; ns. Its thread's */
     char failure[VEL_WHAT_MAX]; /* why the last look did not apply all; "" when it did */
 };
 
-/* Open an engine that only reads. Beside an owner files come and go, and its last frame is being
- * written. So it retries after a failure, until the same failure repeats. Returns as engine_open
- * does. */
-vel_status open_beside(const vel_options *options, vel_engine **out, vel_error *error);
 /* Go on behind what the engine has. Requires: lock, or nobody else knows it. */
 void follower_begin(vel_follower *f);
+/* Note that this manifest is applied. Both arguments get the previous ones, to be freed. */
+void follower_take_manifest(vel_follower *f, manifest_file *file, vel_manifest *m);
+/* The last frame that may be applied when the log is on disk up to `durable`. */
+uint64_t follower_limit(vel_follower *f, uint64_t durable);
+/* Close the engine, and free it and the follower. */
+void follower_discard(vel_follower *f);
 
 #endif

@@ -11,50 +11,50 @@
 #define CACHE_USUAL ((uint64_t)100 << 20)   /* bytes: what the cache's own tables are made for */
 #define CACHE_WITHOUT_END ((uint64_t)1 << 60)
 #define SYNC_WAIT ((int64_t)5000000000)     /* ns that opening waits for the owner's disk */
+#define SYNC_ASKED ((int64_t)50000000)      /* ns between two looks at who owns the directory */
 
-static bool is_owned(const char *path) {
+/* Tells whether a directory had an owner at any time while it was being opened. */
+typedef struct {
     vel_directory in;
+    manifest_file manifest;
+    bool owned;
+} owner_probe;
+
+static bool is_owned(const vel_directory *in) {
     int64_t pid;
-    if (directory_open(&in, path, NULL)) return false;
-    bool owned = lock_probe(&in, &pid, NULL) == VEL_E_LOCKED;
-    directory_close(&in);
+    return lock_probe(in, &pid, NULL) == VEL_E_LOCKED;
+}
+
+static void probe_begin(owner_probe *p, const char *path) {
+    *p = (owner_probe){.in.fd = -1, .manifest.fd = -1};
+    if (directory_open(&p->in, path, NULL)) return;
+    if (manifest_open(&p->in, &p->manifest, NULL) || manifest_mark(&p->in, &p->manifest, NULL))
+        manifest_close(&p->manifest);
+    p->owned = is_owned(&p->in);
+}
+
+/* An owner that came and went in between has replaced the manifest. */
+static bool probe_end(owner_probe *p) {
+    if (p->in.fd < 0) return false;
+    bool replaced = p->manifest.fd >= 0 && !manifest_is_current(&p->in, &p->manifest);
+    bool owned = p->owned || replaced || is_owned(&p->in);
+    manifest_close(&p->manifest);
+    directory_close(&p->in);
     return owned;
 }
 
-static uint32_t last_collection(const vel_engine *e) {
-    return e->collection_count ? e->collections[e->collection_count - 1]->id : 0;
-}
-
-/* Whether opening has passed over frames because their collection was made after it had read the
- * manifest. */
-static bool has_missed_collections(const vel_engine *e) {
-    vel_manifest m;
-    if (manifest_load(e->directory, &m, NULL)) return true;
-    uint32_t last = m.collection_count ? m.collections[m.collection_count - 1].id : 0;
-    manifest_free(&m);
-    return last > last_collection(e);
-}
-
-static void close_engine(vel_engine *e) {
-    vel_error unused;
-    (void)engine_close(e, &unused);  /* it has written nothing */
-    engine_free(e);
-}
-
-vel_status open_beside(const vel_options *options, vel_engine **out, vel_error *error) {
+/* Open an engine that only reads. Beside an owner files come and go, and its last frame is being
+ * written. So it retries after a failure, until the same failure repeats. Returns as engine_open
+ * does. */
+static vel_status open_beside(const vel_options *options, vel_engine **out, vel_error *error) {
     vel_error last = {0};
     for (int same = 0;;) {
-        bool owned = is_owned(options->data_dir);
+        owner_probe probe;
+        probe_begin(&probe, options->data_dir);
         vel_status status = engine_open(options, out, error);
-        bool fails = status == VEL_E_CORRUPT || status == VEL_E_IO;
-        if (!owned) owned = (fails || !status) && is_owned(options->data_dir);
-        if (!status && owned) {
-            (*out)->torn_bytes = 0;  /* it was being written */
-            if (!has_missed_collections(*out)) return VEL_OK;
-            close_engine(*out);
-            continue;
-        }
-        if (!fails || !owned) return status;
+        bool owned = probe_end(&probe);
+        if (!status && owned) (*out)->torn_bytes = 0;  /* it was being written */
+        if (!owned || (status != VEL_E_CORRUPT && status != VEL_E_IO)) return status;
         bool repeats = last.offset == error->offset && !strcmp(last.what, error->what) &&
                        !strcmp(last.path, error->path);
         same = repeats ? same + 1 : 1;
@@ -64,34 +64,65 @@ vel_status open_beside(const vel_options *options, vel_engine **out, vel_error *
     }
 }
 
+/* A new owner begins a new segment. One that holds frames back may have exited. */
+uint64_t follower_limit(vel_follower *f, uint64_t durable) {
+    int64_t now = clock_monotonic_ns();
+    if (f->asked_id != f->trail.known_id || (f->limited && now - f->asked > SYNC_ASKED)) {
+        f->syncs = lock_says_synced(f->e->directory);
+        f->asked = now;
+        f->asked_id = f->trail.known_id;
+    }
+    return f->syncs ? durable : UINT64_MAX;
+}
+
+/* An owner notes there what it has recovered and synced; 0 if the manifest cannot be read. */
+static uint64_t durable_in_manifest(const vel_follower *f) {
+    vel_manifest m;
+    uint64_t durable = manifest_load(f->e->directory, &m, NULL) ? 0 : m.durable_seq;
+    manifest_free(&m);
+    return durable;
+}
+
 /* What opening has read may be undone until the owner's disk has it. */
-static vel_status wait_synced(vel_follower *f) {
+static vel_status wait_synced(vel_follower *f, vel_error *error) {
     int64_t end = clock_monotonic_ns() + SYNC_WAIT;
-    while (f->syncs && trail_durable(&f->trail, f->current) < f->e->log.seq) {
+    while (f->current && lock_says_synced(f->e->directory)) {
+        uint64_t durable;
+        vel_status status = trail_look(&f->trail, error);
+        if (!status) status = trail_durable(&f->trail, f->current, &durable, error);
+        if (status || durable >= f->e->log.seq || durable_in_manifest(f) >= f->e->log.seq)
+            return status;
         if (clock_monotonic_ns() > end) return VEL_BUSY;
         usleep(BETWEEN_TRIES);
-        f->syncs = lock_says_synced(f->e->directory);
     }
     return VEL_OK;
 }
 
-/* A manifest may be stored while a collection is being created: it counts the id, and does not list
- * the collection yet. So only ids up to the last one that is here are decided. */
-static void decide_ids(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
-    e->next_collection_id = last_collection(e) + 1;
-    pthread_mutex_unlock(&e->commit_lock);
-}
-
 void follower_begin(vel_follower *f) {
-    decide_ids(f->e);
     const vel_log *log = &f->e->log;
     vel_segment *last = log->count ? log->list[log->count - 1] : NULL;
     f->current = last && last->kind == SEGMENT_LOG ? last : NULL;
     f->done = 0;
+    f->asked_id = UINT64_MAX;
     trail_close(&f->trail);
     trail_open(&f->trail, &f->e->log);
-    f->syncs = lock_says_synced(f->e->directory);
+}
+
+void follower_take_manifest(vel_follower *f, manifest_file *file, vel_manifest *m) {
+    manifest_file old_file = f->manifest_file;
+    vel_manifest old = f->manifest;
+    f->manifest_file = *file;
+    f->manifest = *m;
+    *file = old_file;
+    *m = old;
+    f->files_wait = f->manifest.next_address != 0;  /* older versions give documents new places */
+    f->files_after = 0;
+}
+
+void follower_discard(vel_follower *f) {
+    vel_error unused;
+    (void)engine_close(f->e, &unused);  /* it has written nothing */
+    follow_free(f);
 }
 
 vel_status follow_open(const vel_options *options, follow_hold hold, vel_follower **out,
@@ -102,7 +133,7 @@ vel_status follow_open(const vel_options *options, follow_hold hold, vel_followe
     wanted.read_only = wanted.existing = true;
     wanted.sync_writes = false;
     if (!wanted.cache_size) wanted.cache_size = CACHE_USUAL;
-    f->trail.unborn = -1;
+    f->trail.unborn = f->manifest_file.fd = -1;
     f->hold = hold;
     vel_status status = open_beside(&wanted, &f->e, error);
     if (status) {
@@ -113,21 +144,18 @@ vel_status follow_open(const vel_options *options, follow_hold hold, vel_followe
     pthread_mutex_init(&f->lock, NULL);
     follower_begin(f);
     f->complete = clock_monotonic_ns();
-    status = wait_synced(f);
-    if (status) {
-        vel_error unused;
-        (void)engine_close(f->e, &unused);  /* nothing was written */
-        follow_free(f);
-        return status;
-    }
-    *out = f;
-    return VEL_OK;
+    if (f->e->torn_text[0]) f->torn_seq = f->e->log.seq + 1;
+    status = wait_synced(f, error);
+    if (status) follower_discard(f);
+    else *out = f;
+    return status;
 }
 
 vel_engine *follow_engine(const vel_follower *f) { return f->e; }
 
 void follow_free(vel_follower *f) {
     trail_close(&f->trail);
+    manifest_close(&f->manifest_file);
     manifest_free(&f->manifest);
     buffer_free(&f->window);
     pthread_mutex_destroy(&f->lock);

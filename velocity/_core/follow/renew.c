@@ -7,14 +7,15 @@
 #include "db/read.h"
 #include "db/wake.h"
 #include "follow/collections.h"
-#include "upkeep/lifecycle.h"
+#include "follow/transition.h"
+#include "upkeep/index_build.h"
 #include "upkeep/replay.h"
 
 #include <unistd.h>
 
 typedef struct {
+    vel_follower *f;
     vel_engine *e, *aside;
-    follow_hold hold;
     vel_segment **after;      /* e's own, in the order of those aside */
     bool *came;               /* whether each was not in e's list */
     vel_segment **before;     /* e's list as it was; those that stay are NULL */
@@ -205,10 +206,17 @@ static vel_status load_put(renewal *x, vel_engine *of, uint64_t header, segment_
     return status;
 }
 
+static vel_status apply(renewal *x, uint64_t location, const segment_op *op) {
+    vel_status status;
+    while ((status = replay_operation(x->e, location, op, x->error)) == VEL_E_UNFIT)
+        collections_drop_indexes(x->f, op->collection);
+    return status;
+}
+
 static vel_status bring(renewal *x, uint64_t header) {
     segment_op op;
     vel_status status = load_put(x, x->aside, header, &op);
-    return status ? status : replay_operation(x->e, header & BLOCK_LOCATION, &op, x->error);
+    return status ? status : apply(x, header & BLOCK_LOCATION, &op);
 }
 
 /* Remove a document, unless another has taken its place. */
@@ -219,7 +227,7 @@ static vel_status take_away(renewal *x, const vel_collection *c, uint64_t header
     uint64_t hash = engine_hash(x->e, record_id(op.payload), record_id_size(op.payload));
     if (!engine_find_location(x->e, c, hash, header & BLOCK_LOCATION)) return VEL_OK;
     op.kind = OP_DELETE;
-    return replay_operation(x->e, 0, &op, x->error);
+    return apply(x, 0, &op);
 }
 
 /* What is to change in a collection: items of documents that go, and of those that come. */
@@ -264,9 +272,9 @@ static vel_status change_documents(renewal *x) {
     for (uint32_t i = 0; i < e->alive_count && !status; i++)
         status = find_difference(x, e->alive[i], &all[i]);
     if (!status) status = find_both(x);
-    int held = x->hold(-1);
+    int held = x->f->hold(-1);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) status = make_difference(x, &all[i]);
-    (void)x->hold(held);
+    (void)x->f->hold(held);
     for (uint32_t i = 0; all && i < e->alive_count; i++) {
         buffer_free(&all[i].gone);
         buffer_free(&all[i].come);
@@ -277,10 +285,10 @@ static vel_status change_documents(renewal *x) {
 
 /* --- all of it -------------------------------------------------------------------------------- */
 
-/* The collections of the engine aside, as the manifest had them. */
-static vel_status take_collections(renewal *x) {
+/* The collections of the engine aside, with all their field names. Requires commit_lock. */
+static vel_status take_collections(renewal *x, vel_buffer *dropped) {
+    engine_requires_lock(x->e);
     vel_engine *aside = x->aside;
-    bool changed;
     vel_manifest m = {.next_collection_id = aside->next_collection_id};
     vel_status status = VEL_OK;
     m.collections = calloc(aside->alive_count + 1, sizeof *m.collections);
@@ -294,7 +302,7 @@ static vel_status take_collections(renewal *x) {
             .names = names.data, .names_size = (uint32_t)names.size, .metadata = c->metadata,
             .metadata_size = c->metadata_size};
     }
-    if (!status) status = collections_follow(x->e, &m, true, &changed, x->error);
+    if (!status) status = collections_follow(x->f, &m, dropped, x->error);
     for (uint32_t i = 0; i < m.collection_count; i++) free(m.collections[i].names);
     free(m.collections);
     return status;
@@ -311,12 +319,14 @@ static void open_path(const vel_directory *in, char *out, size_t size) {
 
 static vel_status change_all(renewal *x) {
     vel_engine *e = x->e;
-    vel_status status = take_collections(x);
+    vel_buffer dropped = {0};
     pthread_mutex_lock(&x->aside->commit_lock);
     pthread_mutex_lock(&e->commit_lock);
+    vel_status status = take_collections(x, &dropped);
     if (!status) status = take_segments(x);
     if (!status) status = change_documents(x);
     pthread_mutex_unlock(&e->commit_lock);
+    collections_clear(e, &dropped);  /* while their segments are in the log */
     if (!status) epoch_wait();
     pthread_mutex_lock(&e->commit_lock);
     if (!status && !(status = list_segments(x))) {
@@ -333,26 +343,43 @@ static vel_status change_all(renewal *x) {
     return status;
 }
 
-vel_status renew(vel_follower *f, vel_error *error) {
-    vel_error unused;
+/* Open the directory a second time, in a state that existed. */
+static vel_status open_aside(const vel_follower *f, vel_follower **out, uint64_t *target,
+                             vel_error *error) {
     char path[VEL_PATH_MAX];
-    renewal x = {.e = f->e, .hold = f->hold, .error = error};
     vel_options options = f->e->options;
-    if (f->manifest.next_segment_id && !f->manifest.next_address)
-        return vel_fail(error, VEL_E_INVALID, 0, f->e->directory->path, 0,
-                        "the database is open in a version of VelocityDB that gives documents new "
-                        "places: open it again to go on reading");
     open_path(f->e->directory, path, sizeof path);
     options.data_dir = path;
-    vel_status status = open_beside(&options, &x.aside, error);
+    vel_status status = follow_open(&options, f->hold, out, error);
     if (status) return status;
+    vel_engine *e = (*out)->e;
+    for (uint32_t i = 0; i < e->alive_count && !status; i++)  /* no indexes; this ends opening */
+        status = index_create_all(e, e->alive[i], NULL, 0, error);
+    if (!status) status = transition(*out, target, error);
+    if (!status && !(*out)->manifest.next_address)
+        status = vel_fail(error, VEL_E_INVALID, 0, f->e->directory->path, 0,
+                          "the database is open in a version of VelocityDB that gives documents "
+                          "new places: open it again to go on reading");
+    if (status) follower_discard(*out);
+    return status;
+}
+
+vel_status renew(vel_follower *f, uint64_t *target, vel_error *error) {
+    vel_follower *aside;
+    vel_status status = open_aside(f, &aside, target, error);
+    if (status) return status > 0 ? VEL_BUSY : status;
+    renewal x = {.f = f, .e = f->e, .aside = aside->e, .error = error};
+    if (f->current) x.end = log_location(f->current, f->current->tail);
     status = change_all(&x);
-    (void)engine_close(x.aside, &unused);  /* it has written nothing */
-    engine_free(x.aside);
+    if (!status) {
+        follower_begin(f);
+        follower_take_manifest(f, &aside->manifest_file, &aside->manifest);
+        f->torn_seq = aside->torn_seq;
+    }
+    follower_discard(aside);
     buffer_free(&x.operation);
     free(x.after);
     free(x.came);
     free(x.before);
-    if (!status) follower_begin(f);
     return status;
 }

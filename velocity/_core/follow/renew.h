@@ -9,7 +9,8 @@
 
 #include "follow/follower.h"
 
-/* Returns VEL_OK, or VEL_E_* if something could not be read. Requires the follower's lock. */
-vel_status renew(vel_follower *f, vel_error *error);
+/* target: as for transition. Returns VEL_OK; VEL_BUSY if the owner interfered: retry; VEL_E_* if
+ * something could not be read. Requires the follower's lock. */
+vel_status renew(vel_follower *f, uint64_t *target, vel_error *error);
 
 #endif

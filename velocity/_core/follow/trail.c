@@ -61,12 +61,14 @@ static vel_status add(vel_trail *t, int fd, const segment_header *h) {
 
 /* Take up a file whose header has come. *fd is -1 when it has been taken. */
 static vel_status meet(vel_trail *t, int *fd, const segment_header *h) {
+    if (h->kind != SEGMENT_LOG) return VEL_OK;  /* the id of an abandoned one may be used again */
+    bool left_over = h->id <= t->old_id && h->base_seq <= t->log->seq;
+    if (!left_over) {
+        if (add(t, *fd, h)) return VEL_E_NOMEM;
+        *fd = -1;
+    }
     t->known_id = h->id;
-    if (h->kind != SEGMENT_LOG) return VEL_OK;
-    if (h->id <= t->old_id && h->base_seq <= t->log->seq) return VEL_OK;  /* left over */
-    vel_status status = add(t, *fd, h);
-    if (!status) *fd = -1;
-    return status;
+    return VEL_OK;
 }
 
 static vel_status look_at_unborn(vel_trail *t) {
@@ -104,7 +106,7 @@ static vel_status list_new(const vel_trail *t, vel_buffer *ids, vel_error *error
 }
 
 vel_status trail_look(vel_trail *t, vel_error *error) {
-    if (!mark_moved(&t->mark, t->log->directory, NULL))
+    if (!mark_moved(&t->mark, t->log->directory))
         return t->unborn >= 0 ? look_at_unborn(t) : VEL_OK;
     vel_buffer ids = {0};
     vel_status status = list_new(t, &ids, error);
@@ -129,15 +131,29 @@ vel_status trail_look(vel_trail *t, vel_error *error) {
         file_close(fd);
     }
     buffer_free(&ids);
+    if (status) t->mark = (file_mark){0};  /* list it again */
     return status;
 }
 
-uint64_t trail_durable(const vel_trail *t, vel_segment *current) {
-    vel_segment *newest = t->count ? t->ahead[t->count - 1] : current;
-    uint8_t bytes[SEGMENT_HEADER_SIZE];
-    segment_header h;
-    const char *why;
-    size_t got;
-    if (!newest || segment_read(newest, 0, bytes, sizeof bytes, &got, NULL)) return 0;
-    return segment_header_read(bytes, got, &h, &why) ? 0 : h.durable_seq;
+/* A sync notes its sequence in the segment that was the newest when it began. Segments that were
+ * begun during the sync have an older one. */
+vel_status trail_durable(const vel_trail *t, vel_segment *current, uint64_t *out,
+                         vel_error *error) {
+    *out = 0;
+    for (uint32_t i = t->count + 1; i-- > 0;) {
+        vel_segment *s = i ? t->ahead[i - 1] : current;
+        uint8_t bytes[SEGMENT_HEADER_SIZE];
+        segment_header h;
+        const char *why = "the file ends inside it";
+        size_t got;
+        if (!s) break;
+        vel_status status = segment_read(s, 0, bytes, sizeof bytes, &got, error);
+        if (status) return status;
+        if (segment_header_read(bytes, got, &h, &why))
+            return vel_fail(error, VEL_E_CORRUPT, 0, s->path, 0,
+                            "a segment's header is damaged: %s", why);
+        if (h.durable_seq > *out) *out = h.durable_seq;
+        if (*out + 1 >= s->base_seq) break;
+    }
+    return VEL_OK;
 }

@@ -20,7 +20,7 @@ typedef struct {
     uint64_t old_id;          /* some up to it may be left over from a compaction */
     int unborn;               /* the newest file, while it has no header; -1: none */
     uint64_t unborn_id;
-    vel_mark mark;            /* of the directory */
+    file_mark mark;           /* of the directory */
 } vel_trail;
 
 /* Begin behind the last segment of the log. */
@@ -28,10 +28,14 @@ void trail_open(vel_trail *t, vel_log *log);
 void trail_close(vel_trail *t);
 /* Find what was begun since. Returns VEL_OK or VEL_E_*. */
 vel_status trail_look(vel_trail *t, vel_error *error);
-/* The segment that comes next; NULL: none was begun. Owned by the trail until it is taken. */
-VEL_INLINE vel_segment *trail_next(const vel_trail *t) { return t->count ? t->ahead[0] : NULL; }
+/* A segment that comes later, 0: the next; NULL: it was not begun. Owned by the trail until it is
+ * taken. */
+VEL_INLINE vel_segment *trail_at(const vel_trail *t, uint32_t i) {
+    return i < t->count ? t->ahead[i] : NULL;
+}
 vel_segment *trail_take(vel_trail *t);
-/* The newest segment says that everything up to this sequence is on disk. */
-uint64_t trail_durable(const vel_trail *t, vel_segment *current);
+/* The sequence up to which the log is on disk, according to the headers of `current` (may be NULL)
+ * and the segments after it. Returns VEL_OK or VEL_E_*. */
+vel_status trail_durable(const vel_trail *t, vel_segment *current, uint64_t *out, vel_error *error);
 
 #endif

@@ -26,6 +26,7 @@
 
 #include "base/base.h"
 #include "log/fileio.h"
+#include "log/mark.h"
 
 #define MANIFEST_FORMAT 2
 #define MANIFEST_HEADER_SIZE 64u
@@ -72,6 +73,14 @@ typedef struct {
 /* What the next entry is appended to. Zeroed: nothing, so that the manifest is stored whole. */
 typedef struct { uint64_t checksum, begin, end; uint32_t slot; } manifest_tail;
 
+/* The open file, as it was at one instant. Its owner may append to it or replace it meanwhile. */
+typedef struct {
+    int fd;                   /* -1: closed */
+    /* Read before the size is taken, so that its slots count no entry beyond that size. */
+    uint8_t header[MANIFEST_HEADER_SIZE];
+    file_mark mark;
+} manifest_file;
+
 /* The manifest's path, into `out` (VEL_PATH_MAX bytes). VEL_E_INVALID: it is too long. */
 vel_status manifest_path(char *out, const vel_directory *in, vel_error *error);
 /* Also true if this cannot be found out: reading the file will say why. */
@@ -82,6 +91,17 @@ vel_status manifest_check_there(const vel_directory *in, vel_error *error);
 /* Read the manifest. Returns VEL_NOT_FOUND when there is none, or VEL_E_CORRUPT with an offset. For
  * a newer format it returns VEL_E_CORRUPT, too, and says so. The caller calls manifest_free. */
 vel_status manifest_load(const vel_directory *in, vel_manifest *out, vel_error *error);
+/* Replace the collections of *m by those that the manifest has now. Returns as manifest_load. */
+vel_status manifest_reload_collections(const vel_directory *in, vel_manifest *m, vel_error *error);
+/* The steps of manifest_load: open the file; choose the instant, as often as needed; read what it
+ * held at that instant; close it, also after a failure. */
+vel_status manifest_open(const vel_directory *in, manifest_file *file, vel_error *error);
+vel_status manifest_mark(const vel_directory *in, manifest_file *file, vel_error *error);
+vel_status manifest_read(const vel_directory *in, const manifest_file *file, vel_manifest *out,
+                         vel_error *error);
+void manifest_close(manifest_file *file);
+/* Whether the file is open, and was neither changed nor replaced since that instant. */
+bool manifest_is_current(const vel_directory *in, const manifest_file *file);
 /* in_place: as file_replace. *tail: for manifest_append; nothing after a failure. */
 vel_status manifest_store(const vel_directory *in, const vel_manifest *m, manifest_tail *tail,
                           bool *in_place, vel_error *error);

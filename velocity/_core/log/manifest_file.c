@@ -20,20 +20,77 @@ vel_status manifest_check_there(const vel_directory *in, vel_error *error) {
                     "still be read may be put into a new one");
 }
 
-vel_status manifest_load(const vel_directory *in, vel_manifest *out, vel_error *error) {
+vel_status manifest_open(const vel_directory *in, manifest_file *file, vel_error *error) {
     char path[VEL_PATH_MAX];
-    vel_buffer data = {0};
-    uint64_t where;
+    vel_error own;
+    size_t got;
+    if (!error) error = &own;
+    *file = (manifest_file){.fd = -1};
+    vel_status status = manifest_path(path, in, error);
+    if (status) return status;
+    status = file_open(in, path, O_RDONLY, &file->fd, error);
+    if (status) return error->sys_errno == ENOENT ? VEL_NOT_FOUND : status;
+    return file_read(file->fd, path, 0, file->header, sizeof file->header, &got, error);
+}
+
+vel_status manifest_mark(const vel_directory *in, manifest_file *file, vel_error *error) {
+    if (mark_file(&file->mark, file->fd)) return VEL_OK;
+    return file_fail(error, errno, in->path, "get the size of MANIFEST");
+}
+
+vel_status manifest_read(const vel_directory *in, const manifest_file *file, vel_manifest *out,
+                         vel_error *error) {
+    char path[VEL_PATH_MAX];
+    uint64_t where, size = file->mark.size;
     const char *why;
+    size_t got;
     memset(out, 0, sizeof *out);
     vel_status status = manifest_path(path, in, error);
-    if (status == VEL_OK) status = file_load(in, path, MANIFEST_SIZE_MAX, &data, error);
-    if (status == VEL_OK) {
-        status = manifest_decode(data.data, data.size, out, &where, &why);
-        if (status) status = vel_fail(error, status, 0, path, where, "%s", why);
-    }
-    buffer_free(&data);
+    if (status) return status;
+    if (size > MANIFEST_SIZE_MAX)
+        return vel_fail(error, VEL_E_TOO_LARGE, 0, path, MANIFEST_SIZE_MAX,
+                        "the file must have at most %llu bytes, got %llu",
+                        (unsigned long long)MANIFEST_SIZE_MAX, (unsigned long long)size);
+    uint8_t *data = malloc((size_t)size + sizeof file->header);
+    if (!data) return vel_fail(error, VEL_E_NOMEM, 0, path, 0, "no memory to read the manifest");
+    status = file_read(file->fd, path, 0, data, (size_t)size, &got, error);
+    memcpy(data, file->header, sizeof file->header);
+    if (!status && (status = manifest_decode(data, got, out, &where, &why)))
+        status = vel_fail(error, status, 0, path, where, "%s", why);
+    free(data);
     return status;
+}
+
+void manifest_close(manifest_file *file) {
+    file_close(file->fd);
+    file->fd = -1;
+}
+
+bool manifest_is_current(const vel_directory *in, const manifest_file *file) {
+    return file->fd >= 0 && mark_matches(&file->mark, in, "MANIFEST");
+}
+
+vel_status manifest_load(const vel_directory *in, vel_manifest *out, vel_error *error) {
+    manifest_file file;
+    memset(out, 0, sizeof *out);
+    vel_status status = manifest_open(in, &file, error);
+    if (!status) status = manifest_mark(in, &file, error);
+    if (!status) status = manifest_read(in, &file, out, error);
+    manifest_close(&file);
+    return status;
+}
+
+vel_status manifest_reload_collections(const vel_directory *in, vel_manifest *m, vel_error *error) {
+    vel_manifest now, before = *m;
+    vel_status status = manifest_load(in, &now, error);
+    if (status) return status;
+    m->collections = now.collections;
+    m->collection_count = now.collection_count;
+    m->next_collection_id = now.next_collection_id;
+    now.collections = before.collections;
+    now.collection_count = before.collection_count;
+    manifest_free(&now);
+    return VEL_OK;
 }
 
 vel_status manifest_store(const vel_directory *in, const vel_manifest *m, manifest_tail *tail,

@@ -1,10 +1,10 @@
 /* mark.c: see mark.h. */
 #include "log/mark.h"
 
+#include "log/fileio.h"
+
 #include <fcntl.h>
 #include <sys/stat.h>
-
-#include "log/fileio.h"
 
 #define TICK ((int64_t)20000000)  /* ns: two ticks of the slowest kernel */
 
@@ -16,18 +16,33 @@ static int64_t time_changed(const struct stat *st) {
 #endif
 }
 
-bool mark_moved(vel_mark *m, const vel_directory *in, const char *name) {
+static file_mark mark_of(const struct stat *st) {
+    return (file_mark){(uint64_t)st->st_ino, (uint64_t)st->st_size, time_changed(st), false};
+}
+
+static bool are_equal(file_mark a, file_mark b) {
+    return a.inode == b.inode && a.size == b.size && a.changed == b.changed;
+}
+
+bool mark_file(file_mark *m, int fd) {
     struct stat st;
-    if (RETRY_INTERRUPTED(name ? fstatat(in->fd, name, &st, 0) : fstat(in->fd, &st))) {
-        *m = (vel_mark){0};
-        return true;
+    if (RETRY_INTERRUPTED(fstat(fd, &st))) return false;
+    *m = mark_of(&st);
+    return true;
+}
+
+bool mark_matches(const file_mark *m, const vel_directory *in, const char *name) {
+    struct stat st;
+    return !RETRY_INTERRUPTED(fstatat(in->fd, name, &st, 0)) && are_equal(*m, mark_of(&st));
+}
+
+bool mark_moved(file_mark *m, const vel_directory *in) {
+    file_mark now = {0};
+    if (mark_file(&now, in->fd)) {
+        if (m->settled && are_equal(*m, now)) return false;
+        int64_t age = clock_wall_ns() - now.changed;
+        now.settled = age > TICK || age < 0;
     }
-    vel_mark now = {(uint64_t)st.st_ino, (uint64_t)st.st_size, time_changed(&st), false};
-    bool same = m->settled && m->inode == now.inode && m->size == now.size &&
-                m->changed == now.changed;
-    if (same) return false;
-    int64_t age = clock_wall_ns() - now.changed;
-    now.settled = age > TICK || age < 0;
     *m = now;
     return true;
 }

@@ -6,8 +6,8 @@
  *
  * Threads: a mark belongs to its caller.
  */
-#ifndef VEL_MARK_H
-#define VEL_MARK_H
+#ifndef VEL_LOG_MARK_H
+#define VEL_LOG_MARK_H
 
 #include "base/base.h"
 #include "log/directory.h"
@@ -17,11 +17,15 @@ typedef struct {
     uint64_t inode, size;
     int64_t changed;          /* by the file system's clock, ns */
     bool settled;             /* it was read well after that */
-} vel_mark;
+} file_mark;
 
-/* Whether a file of the directory must be read again; name NULL: the directory itself. The mark
- * then says that it was read at this moment, so call this before you read. If it cannot be found
- * out, the answer is yes. */
-bool mark_moved(vel_mark *m, const vel_directory *in, const char *name);
+/* Whether the directory must be listed again. The mark then says that it was read at this moment,
+ * so call this before you read. If it cannot be found out, the answer is yes. */
+bool mark_moved(file_mark *m, const vel_directory *in);
+/* Mark an open file. False, with errno, on failure. */
+bool mark_file(file_mark *m, int fd);
+/* Whether a name still refers to the marked file, with the same size and time. This is exact for a
+ * file that is only appended to or replaced, while it is open: its inode is not reused then. */
+bool mark_matches(const file_mark *m, const vel_directory *in, const char *name);
 
 #endif

@@ -117,6 +117,7 @@ vel_status catalog_store(void *engine, vel_error *error) {
 
 void catalog_let_stamps_back(vel_engine *e) {
     vel_error error;
+    if (e->options.read_only) return;
     pthread_mutex_lock(&e->commit_lock);
     bool unsaved = stamp_forget_cleaned(e);
     pthread_mutex_unlock(&e->commit_lock);
@@ -180,8 +181,9 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
     return status == VEL_NOT_FOUND ? store(e, false, in_place, error) : status;
 }
 
-/* Make a change on disk, too; earlier writes are made durable first. On failure all is as before.
- * x is then what is no longer used. */
+/* Make a change on disk, too; earlier writes are made durable first, which also orders the change
+ * for read-only processes (follow/transition.h). On failure all is as before. x is then what is no
+ * longer used. */
 static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *error) {
     bool in_place = false;
     vel_status status = e->directory ? log_sync_all(&e->log, &e->commit_lock, error) : VEL_OK;
@@ -331,12 +333,14 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
     free(slots);
 }
 
-void catalog_forget(vel_engine *e, vel_collection *c) {
-    pthread_mutex_lock(&e->commit_lock);
+void catalog_mark_dropped(vel_engine *e, vel_collection *c) {
+    engine_requires_lock(e);
     atomic_set_release(&c->dropped, 1);
     catalog_remove(e, c);
     atomic_set_relaxed(&e->spaces.stale, true);
-    pthread_mutex_unlock(&e->commit_lock);
+}
+
+void catalog_clear(vel_engine *e, vel_collection *c) {
     changes_wake(e);
     collection_clear(e, c);
     background_wake_flusher(e);  /* the runs and their list are behind now */
@@ -355,7 +359,12 @@ vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_c
         status = log_refuse(&e->log, error);
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = list_collection(e, c, false, error);
-    if (!status) catalog_forget(e, c);
+    if (!status) {
+        pthread_mutex_lock(&e->commit_lock);
+        catalog_mark_dropped(e, c);
+        pthread_mutex_unlock(&e->commit_lock);
+        catalog_clear(e, c);
+    }
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
     if (!status) background_wake_flusher(e);  /* it gives memory back */

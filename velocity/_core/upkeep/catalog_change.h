@@ -15,9 +15,11 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
 /* The same; *out is held for the caller. */
 vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_collection **out,
                         vel_error *error);
-/* Take a collection out of the list of living ones and give its memory back. It is known to be
- * dropped on disk. Requires catalog_lock. */
-void catalog_forget(vel_engine *e, vel_collection *c);
+/* Take a collection out of the list of living ones. It is known to be dropped on disk. Requires
+ * commit_lock. */
+void catalog_mark_dropped(vel_engine *e, vel_collection *c);
+/* Then free its memory. Requires catalog_lock. */
+void catalog_clear(vel_engine *e, vel_collection *c);
 /* Replace a collection's metadata. Durable when it returns, after all earlier writes; on failure it
  * is as before. Takes manifest_lock. Without the GIL. VEL_NOT_FOUND when the collection was
  * dropped; VEL_E_TOO_LARGE past METADATA_SIZE_MAX. */

@@ -29,6 +29,7 @@ uint32_t compaction_joins(const vel_log *log) {
 bool compaction_pays(vel_engine *e) {
     engine_requires_lock(e);
     uint64_t garbage = 0, used = 0;
+    if (e->options.read_only) return false;
     if (e->compaction_delay && clock_monotonic_ns() < e->compaction_next) return false;
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *s = e->log.list[i];

@@ -378,9 +378,13 @@ static vel_status recover(recovery *r) {
         if (!status) status = keep_directory(r);
         return status ? status : catalog_store(e, r->error);
     }
-    if (!status) status = restore_catalog(r);
+    if (!status) restore_seeds(r);
     if (!status) status = open_segments(r);
     if (!status) status = find_end(r);
+    /* An owner may have created collections, and written to them, while the log was read. */
+    if (!status && e->options.read_only)
+        status = manifest_reload_collections(e->directory, &r->m, r->error);
+    if (!status) status = restore_catalog(r);
     if (!status && e->torn_bytes && !e->options.read_only)
         vel_report(REPORT_WARNING, NULL, "%s, %llu bytes that were not synced", e->torn_text,
                    (unsigned long long)e->torn_bytes);

@@ -132,19 +132,12 @@ static void count_in(vel_engine *e, vel_segment *s, const segment_op *op) {
     e->stamps.last = stamp;
 }
 
-/* The operation at a place of a frame that replay_frame has refused. */
-static void view_operation(const uint8_t *frame, uint32_t place, segment_op *op) {
-    uint64_t at = FRAME_HEADER_SIZE;
-    op_view(frame + at, op);
-    while (place--) op_view(frame + (at += op->size), op);
-}
-
-/* Ids below the next one are decided: of collections that are here, or were dropped. */
-void replay_pass_over(vel_engine *e, const uint8_t *frame, uint32_t done) {
-    engine_requires_lock(e);
+uint32_t replay_collection(const uint8_t *frame, uint32_t done) {
     segment_op op;
-    view_operation(frame, done, &op);
-    if (op.collection >= e->next_collection_id) e->next_collection_id = op.collection + 1;
+    uint64_t at = FRAME_HEADER_SIZE;
+    op_view(frame + at, &op);
+    while (done--) op_view(frame + (at += op.size), &op);
+    return op.collection;
 }
 
 vel_status replay_frame(vel_engine *e, vel_segment *s, uint64_t frame_at, const uint8_t *frame,

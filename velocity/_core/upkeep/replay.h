@@ -13,12 +13,12 @@
 
 /* Apply the operations of a frame that frame_read has accepted, from operation *done on. `frame`
  * has the bytes of the frame, which lie at frame_at in the segment. *done counts on, so that the
- * call can be repeated after VEL_E_NOMEM. Returns VEL_OK, an error of reading, or VEL_NOT_FOUND if
- * the frame names an unknown collection. Then read the manifest. If the collection is still
- * unknown, it was dropped: call replay_pass_over, and go on. */
+ * call can be repeated after a failure. Returns VEL_OK, an error of reading, VEL_E_UNFIT if an
+ * index cannot hold a document, or VEL_NOT_FOUND for a collection id that was never assigned. */
 vel_status replay_frame(vel_engine *e, vel_segment *s, uint64_t frame_at, const uint8_t *frame,
                         uint32_t *done, vel_error *error);
-void replay_pass_over(vel_engine *e, const uint8_t *frame, uint32_t done);
+/* The collection id of the operation at which replay_frame has stopped. */
+uint32_t replay_collection(const uint8_t *frame, uint32_t done);
 /* Apply all operations from a place on: an offset in the segment at a position of the list. Notes
  * in the engine's runs_tail what changes. VEL_OK; VEL_E_*. Requires: nobody else knows
  * the engine. */

@@ -245,15 +245,19 @@ vel_status restore_names(recovery *r) {
     return VEL_OK;
 }
 
-vel_status restore_catalog(recovery *r) {
+void restore_seeds(recovery *r) {
     vel_engine *e = r->e;
     memcpy(e->uuid, r->m.uuid, sizeof e->uuid);
     e->hash_seed = r->m.hash_seed;
-    e->next_collection_id = r->m.next_collection_id;
     e->stamps.last = r->m.last_stamp;
     e->log.next_id = r->m.next_segment_id;
     if (r->m.next_address) e->log.next_address = r->m.next_address;
     r->durable_seq = r->m.durable_seq;
+}
+
+vel_status restore_catalog(recovery *r) {
+    vel_engine *e = r->e;
+    e->next_collection_id = r->m.next_collection_id;
     for (uint32_t i = 0; i < r->m.collection_count; i++) {
         const manifest_collection *m = &r->m.collections[i];
         vel_collection *c;

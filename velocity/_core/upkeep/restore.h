@@ -28,7 +28,9 @@ typedef struct {
     vel_error *error;
 } recovery;
 
-/* Take over seeds, collections and their names from the manifest. */
+/* Take over seeds and counters from the manifest. */
+void restore_seeds(recovery *r);
+/* Take over collections and their names from it. */
 vel_status restore_catalog(recovery *r);
 /* Make room in the tables for the documents that the manifest tells of. Returns how many. */
 uint64_t restore_room(recovery *r);

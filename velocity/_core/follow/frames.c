@@ -1,0 +1,112 @@
+/* frames.c: see frames.h. */
+#include "follow/frames.h"
+
+#include "follow/collections.h"
+#include "upkeep/replay.h"
+
+#define WINDOW_FIRST ((size_t)4 << 10)  /* bytes read when there may be nothing new */
+#define WINDOW ((size_t)64 << 10)       /* and when there is */
+/* A read is not atomic: it may see the length of a frame without all its other bytes, and even half
+ * of that length. A frame is corrupt if this many reads fail. */
+#define READS_MAX 3
+
+/* Move the cursor over the valid frames at the start of the window. Returns why the next frame is
+ * not valid. */
+static const char *accept_frames(frame_cursor *c, const uint8_t *data, size_t size,
+                                 uint64_t limit) {
+    const char *why = "its sequence does not follow";
+    segment_frame frame;
+    while (c->seq < limit && !frame_read(data, size, c->size, c->segment->salt, &frame, &why) &&
+           frame.seq == c->seq + 1) {
+        c->size += frame.length;
+        c->at += frame.length;
+        c->seq++;
+    }
+    return why;
+}
+
+/* Read from the cursor's segment. Only a read that starts at a frame decides that it is missing or
+ * corrupt: the end of a window says nothing about the log. VEL_BUSY: it is after the limit. */
+static vel_status read_window(vel_buffer *window, frame_cursor *c, uint64_t limit,
+                              vel_error *error) {
+    size_t wanted = c->size ? WINDOW : WINDOW_FIRST, got;
+    c->size = 0;
+    if (window->capacity > 4 * WINDOW) buffer_free(window);
+    for (int failures = 0;;) {
+        vel_status status = buffer_reserve(window, wanted);
+        if (!status) status = segment_read(c->segment, c->at, window->data, wanted, &got, error);
+        if (status) return status;
+        const char *why = accept_frames(c, window->data, got, limit);
+        if (c->size) return VEL_OK;
+        uint32_t length = got < sizeof length ? 0 : load_u32(window->data);
+        if (!length) return VEL_END;
+        if (c->seq >= limit) return VEL_BUSY;
+        if (got == wanted && length > wanted && length <= SEGMENT_SIZE_MAX)
+            wanted = length;
+        else if (++failures == READS_MAX)
+            return vel_fail(error, VEL_E_CORRUPT, 0, c->segment->path, c->at, "damage: %s", why);
+    }
+}
+
+vel_status frames_read(vel_follower *f, frame_cursor *c, uint64_t durable, uint64_t limit,
+                       vel_error *error) {
+    for (;;) {
+        if (atomic_get_relaxed(&f->e->closing)) return VEL_E_CLOSED;
+        vel_status status = c->segment ? read_window(&f->window, c, limit, error) : VEL_END;
+        bool torn = f->torn_seq == c->seq + 1 && c->seq >= durable;
+        if ((f->limited = status == VEL_BUSY)) return VEL_END;
+        if (status == VEL_E_CORRUPT && torn) return VEL_END;
+        if (status != VEL_END) return status;
+        vel_segment *next = trail_at(&f->trail, c->entered);
+        if (!next) return c->seq < durable ? VEL_NOT_FOUND : VEL_END;
+        if (next->base_seq != c->seq + 1) return torn || c->seq >= limit ? VEL_END : VEL_NOT_FOUND;
+        c->segment = next;
+        c->at = SEGMENT_HEADER_SIZE;
+        c->entered++;
+    }
+}
+
+/* Move the next segment of the trail to the log. Requires commit_lock. */
+static vel_status enter_segment(vel_follower *f) {
+    engine_requires_lock(f->e);
+    vel_log *log = &f->e->log;
+    vel_segment *next = trail_at(&f->trail, 0);
+    log_place_segment(log, next);
+    vel_status status = log_add_segment(log, next);
+    if (status) return status;
+    f->current = trail_take(&f->trail);
+    segment_share(f->current, &log->files);
+    return VEL_OK;
+}
+
+/* Requires commit_lock. */
+static vel_status apply_frame(vel_follower *f, const uint8_t *frame, vel_error *error) {
+    engine_requires_lock(f->e);
+    vel_engine *e = f->e;
+    vel_segment *s = f->current;
+    vel_status status;
+    while ((status = replay_frame(e, s, s->tail, frame, &f->done, error)) == VEL_E_UNFIT)
+        collections_drop_indexes(f, replay_collection(frame, f->done));
+    if (status == VEL_NOT_FOUND)
+        return vel_fail(error, VEL_E_CORRUPT, 0, s->path, s->tail,
+                        "damage: a frame refers to a collection that was never created");
+    if (status) return status;
+    f->done = 0;
+    s->tail += load_u32(frame);
+    s->allocated = s->synced = s->tail;
+    s->last_seq = e->log.seq + 1;
+    atomic_set_release(&e->log.seq, s->last_seq);
+    atomic_set_release(&e->log.durable_seq, s->last_seq);
+    return VEL_OK;
+}
+
+vel_status frames_apply(vel_follower *f, frame_cursor *c, vel_error *error) {
+    engine_requires_lock(f->e);
+    const uint8_t *data = f->window.data;
+    vel_status status = VEL_OK;
+    for (; c->entered && !status; c->entered--) status = enter_segment(f);
+    for (size_t at = 0; at < c->size && !status; at += load_u32(data + at))
+        status = apply_frame(f, data + at, error);
+    epoch_collect(&f->e->limbo, &f->e->slab);
+    return status;
+}

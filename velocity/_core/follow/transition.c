@@ -1,0 +1,85 @@
+/* transition.c: see transition.h. */
+#include "follow/transition.h"
+
+#include "db/wake.h"
+#include "follow/collections.h"
+#include "follow/frames.h"
+
+#define SNAPSHOT_TRIES 8  /* before the manifest is opened again */
+
+/* A manifest, and the durable sequence at an instant when it was the current one. */
+typedef struct {
+    manifest_file file;
+    vel_manifest manifest;
+    uint64_t seq;
+} snapshot;
+
+/* The first sync of a segment replaces the manifest. So while the file that is open is the current
+ * one, the trail has all segments that were synced. */
+static vel_status find_instant(vel_follower *f, snapshot *s, vel_error *error) {
+    const vel_directory *in = f->e->directory;
+    vel_status status = manifest_open(in, &s->file, error);
+    if (status == VEL_NOT_FOUND)
+        return vel_fail(error, VEL_E_IO, ENOENT, in->path, 0, "the database was removed");
+    if (!status) status = trail_look(&f->trail, error);
+    for (int i = 0; i < SNAPSHOT_TRIES && !status; i++) {
+        status = manifest_mark(in, &s->file, error);
+        if (!status) status = trail_durable(&f->trail, f->current, &s->seq, error);
+        if (!status && manifest_is_current(in, &s->file)) return VEL_OK;
+    }
+    return status ? status : VEL_BUSY;
+}
+
+static vel_status take_snapshot(vel_follower *f, snapshot *s, vel_error *error) {
+    const vel_directory *in = f->e->directory;
+    vel_status status = find_instant(f, s, error);
+    if (!status) status = manifest_read(in, &s->file, &s->manifest, error);
+    if (status) return status;
+    if (memcmp(s->manifest.uuid, f->e->uuid, sizeof s->manifest.uuid))
+        return vel_fail(error, VEL_E_IO, ESTALE, in->path, 0,
+                        "another database is in its place; open it again");
+    if (s->manifest.durable_seq > s->seq) s->seq = s->manifest.durable_seq;
+    if (s->manifest.sealed_seq > s->seq) s->seq = s->manifest.sealed_seq;
+    return VEL_OK;
+}
+
+/* Check that the frames up to the snapshot can be read: a transition must not stop halfway. */
+static vel_status check_frames(vel_follower *f, const snapshot *s, uint64_t *target,
+                               vel_error *error) {
+    bool finds_target = *target == UINT64_MAX;
+    uint64_t limit = finds_target ? follower_limit(f, s->seq) : s->seq;
+    frame_cursor c = frames_begin(f);
+    vel_status status = VEL_OK;
+    while (!status) status = frames_read(f, &c, s->seq, limit, error);
+    if (status != VEL_END) return status;
+    if (finds_target) *target = c.seq;
+    return VEL_OK;
+}
+
+static vel_status apply_snapshot(vel_follower *f, const snapshot *s, vel_error *error) {
+    vel_engine *e = f->e;
+    vel_buffer dropped = {0};
+    frame_cursor c = frames_begin(f);
+    pthread_mutex_lock(&e->commit_lock);
+    vel_status status = collections_follow(f, &s->manifest, &dropped, error);
+    while (!status && c.seq < s->seq)
+        if (!(status = frames_read(f, &c, s->seq, s->seq, error)))
+            status = frames_apply(f, &c, error);
+    background_unlock_filled(e);
+    changes_wake(e);
+    collections_clear(e, &dropped);
+    return status;
+}
+
+vel_status transition(vel_follower *f, uint64_t *target, vel_error *error) {
+    snapshot s = {0};
+    vel_status status = take_snapshot(f, &s, error);
+    /* The next owner cuts a torn tail off before it stores the manifest. */
+    if (!status && f->manifest_file.fd >= 0) f->torn_seq = 0;
+    if (!status) status = check_frames(f, &s, target, error);
+    if (!status) status = apply_snapshot(f, &s, error);
+    if (!status) follower_take_manifest(f, &s.file, &s.manifest);
+    manifest_close(&s.file);
+    manifest_free(&s.manifest);
+    return status;
+}
