@@ -10,7 +10,7 @@ import velocity
 from velocity.py.plan import Planner
 
 COUNT = 20_000
-RARE = 20  # orders of each small customer
+RARE = 40  # orders of each small customer
 
 
 @pytest.fixture(scope="module")

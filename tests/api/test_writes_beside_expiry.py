@@ -42,7 +42,7 @@ def expiring():
         sessions = db.create_collection("sessions")
         sessions.put_many((f"lasting{n}", USERS) for n in range(LASTING))
         for n in range(EXPIRING):
-            sessions.put(f"s{n}", USERS, ttl=0.001 * (n + 1) * (1 + n // 1000))
+            sessions.put(f"s{n}", USERS, ttl=0.001 * (n + 1) * (1 + n / 1000))
         sessions.put("last", USERS, ttl=3600)
         yield db
 
