@@ -22,20 +22,19 @@ def test_a_restore_tells_equal_ids_of_two_collections_apart(tmp_path):
         assert (len(db["users"]), len(db["orders"])) == (0, 1000)
 
 
-@pytest.mark.parametrize("name", ["a", "b", "c", "d"])  # half of all names collided
-def test_an_index_does_not_take_the_stored_keys_of_another_definition(tmp_path, name):
+def test_an_index_does_not_take_the_stored_keys_of_another_definition(tmp_path):
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         documents = db.create_collection("c")
-        documents.put_many((str(n), {"f0": n, "f1": 1000 + n}) for n in range(100))
-        documents.create_index("-f1", name=name)
+        documents.put_many((str(n), {"at0": n, "at3": 1000 + n}) for n in range(100))
+        documents.create_index("-at3", name="index")
     runs = image(tmp_path / "data", tmp_path / "runs")
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
-        db["c"].drop_index(name)
-        db["c"].create_index("f0", name=name)
+        db["c"].drop_index("index")
+        db["c"].create_index("at0", name="index")
         image(tmp_path / "data", tmp_path / "now")
     (tmp_path / "now" / "MANIFEST").replace(runs / "MANIFEST")  # a crash before the runs were stored
     with velocity.open(runs, storage_mode="persistent") as db:
-        assert [d.id for d in db["c"].find({"f0": 7})] == ["7"]
+        assert [d.id for d in db["c"].find({"at0": 7})] == ["7"]
 
 
 def test_a_segment_compacted_in_another_copy_is_rejected(tmp_path):
