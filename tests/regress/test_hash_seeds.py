@@ -26,11 +26,11 @@ def test_an_index_does_not_take_the_stored_keys_of_another_definition(tmp_path):
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         documents = db.create_collection("c")
         documents.put_many((str(n), {"at0": n, "at3": 1000 + n}) for n in range(100))
-        documents.create_index("-at3", name="index")
+        documents.create_index("-at3", name="a")
     runs = image(tmp_path / "data", tmp_path / "runs")
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
-        db["c"].drop_index("index")
-        db["c"].create_index("at0", name="index")
+        db["c"].drop_index("a")
+        db["c"].create_index("at0", name="a")
         image(tmp_path / "data", tmp_path / "now")
     (tmp_path / "now" / "MANIFEST").replace(runs / "MANIFEST")  # a crash before the runs were stored
     with velocity.open(runs, storage_mode="persistent") as db:

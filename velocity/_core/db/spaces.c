@@ -74,15 +74,17 @@ const listed_tree *spaces_take(vel_engine *e, vel_btree *t, uint32_t collection,
                                uint64_t definition) {
     engine_requires_lock(e);
     const runs_listing *l = &e->spaces.listed;
+    const listed_tree *found = NULL;
     if (!spaces_wait(e)) return NULL;
     for (uint32_t i = first_listed(l, collection); i < l->tree_count; i++) {
         const listed_tree *x = &l->trees[i];
         if (x->collection != collection) break;
         if (x->definition != definition) continue;
-        t->space = x->space;
-        return x;
+        if (found) return NULL;
+        found = x;
     }
-    return NULL;
+    if (found) t->space = found->space;
+    return found;
 }
 
 void spaces_taken(vel_engine *e, uint32_t collection) {

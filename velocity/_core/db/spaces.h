@@ -58,7 +58,8 @@ typedef struct {
      * collection are made, and no document may change before that. `waiting` counts those that are
      * not taken yet. */
     runs_listing listed;
-    uint64_t opened_seq;      /* the log's sequence then */
+    bool closed_cleanly;      /* so the list has no tree of an index that was dropped */
+    uint64_t opened_seq;      /* the log's sequence at opening */
     struct runs_tail *tail;   /* documents that the runs do not know as they are; upkeep/tail.h */
     uint32_t waiting;         /* atomic */
     bool replaying;           /* opening applies the log to what the runs have */
@@ -87,8 +88,8 @@ VEL_INLINE bool spaces_room_is_short(const vel_spaces *s) {
 void spaces_close_readers(vel_spaces *s);
 
 /* Give a new tree the key space that it has in the runs. `definition` is that of listed_tree.
- * Returns the tree's item of the list, or NULL if the tree must be built. Requires: commit_lock, or
- * the engine is being opened. */
+ * Returns the tree's item of the list, or NULL if the tree must be built, as when several items
+ * match. Requires: commit_lock, or the engine is being opened. */
 const listed_tree *spaces_take(struct vel_engine *e, vel_btree *t, uint32_t collection,
                                uint64_t definition);
 /* Whether documents must stay as they are until all indexes are made. Requires: commit_lock. */

@@ -71,6 +71,7 @@ typedef struct vel_index {
     vel_filter *where;        /* only documents that match are in it; NULL: all. The creator keeps
                                * it until the index is gone */
     uint64_t definition;      /* hash of all that its entries depend on, and its name */
+    uint64_t old_definition;  /* the same as earlier releases computed it, with collisions */
     uint32_t holds;           /* atomic: the collection's, and those of index_find */
     uint32_t state;           /* atomic: index_state; changed under commit_lock, latch closed */
     uint64_t covered;         /* it has the documents with tags below this one; commit_lock */

@@ -29,6 +29,13 @@ static uint64_t definition_hash(const index_definition *d) {
     return hash;
 }
 
+static uint64_t old_definition_hash(const index_definition *d) {
+    uint64_t hash = xxh3_64(d->name, strlen(d->name), d->where_hash ^ d->unique);
+    for (uint32_t i = 0; i < d->field_count; i++)
+        hash = xxh3_64(d->fields[i].path, d->fields[i].size, hash ^ d->fields[i].descending);
+    return hash;
+}
+
 static vel_status fill(vel_index *ix, const index_definition *d, vel_error *error) {
     if (!d->field_count || d->field_count > INDEX_FIELDS_MAX)
         return unfit(error, "an index has 1 to 32 fields");
@@ -42,6 +49,7 @@ static vel_status fill(vel_index *ix, const index_definition *d, vel_error *erro
     ix->unique = d->unique;
     ix->where = d->where;
     ix->definition = definition_hash(d);
+    ix->old_definition = old_definition_hash(d);
     for (uint32_t i = 0; i < d->field_count; i++) {
         const index_field *f = &d->fields[i];
         vel_status status = path_compile(&ix->paths[i], f->path, f->size);

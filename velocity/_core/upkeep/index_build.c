@@ -67,6 +67,9 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
 static bool take(vel_engine *e, vel_index *ix) {
     const listed_tree *x = spaces_take(e, &ix->tree, ix->collection->id, ix->definition);
     vel_error error;
+    /* After a crash, the old hash could be that of another index, which was dropped. */
+    if (!x && e->spaces.closed_cleanly)
+        x = spaces_take(e, &ix->tree, ix->collection->id, ix->old_definition);
     if (!x) return false;
     uint64_t count = x->count;
     ix->lists = (index_lists){x->fields, x->documents, x->ever, false};

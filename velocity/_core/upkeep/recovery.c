@@ -389,6 +389,7 @@ static vel_status recover(recovery *r) {
         vel_report(REPORT_WARNING, NULL, "%s, %llu bytes that were not synced", e->torn_text,
                    (unsigned long long)e->torn_bytes);
     if (status) return status;
+    e->spaces.closed_cleanly = r->m.clean;
     status = keep_open(e);
     if (status == VEL_NOT_FOUND) status = restore_all(r);
     else if (!status) status = restore_runs(r);
