@@ -42,7 +42,7 @@ static vel_status copy_segment(vel_log *log, vel_segment *from, vel_segment **ou
     s->packed = NULL;
     s->files = NULL;
     s->live_bytes = s->live_count = 0;
-    s->fd = dup(from->fd);
+    s->fd = file_duplicate(from->fd);
     segment_opened(s);
     segment_name(s->path, sizeof s->path, log->directory, s->id, "seg");
     if (s->fd < 0)

@@ -14,7 +14,6 @@
 #include <mach/vm_inherit.h>
 #endif
 #ifdef __linux__
-#include <sys/syscall.h>
 #include <sys/vfs.h>
 #endif
 
@@ -60,19 +59,6 @@ vel_status file_fail(vel_error *error, int e, const char *path, const char *form
 
 /* ---- files ---- */
 
-/* The descriptor is never 0 to 2, which are free in a daemon that closed them: whatever prints
- * would write into the file. */
-int file_open_at(int at, const char *name, int mode) {
-    int fd;
-    do fd = openat(at, name, mode | O_CLOEXEC, 0644);
-    while (fd < 0 && errno == EINTR);
-    if (fd < 0 || fd > STDERR_FILENO) return fd;
-    int above = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1), e = errno;
-    close(fd);
-    errno = e;
-    return above;
-}
-
 static const char *name_of(const char *path) {
     const char *slash = strrchr(path, '/');
     return slash ? slash + 1 : path;
@@ -110,24 +96,8 @@ vel_status file_open(const vel_directory *in, const char *path, int mode, int *f
 }
 
 vel_status file_open_nameless(const char *path, int *fd, vel_error *error) {
-#ifdef __linux__
-    *fd = (int)syscall(SYS_memfd_create, "velocity", 1u);  /* MFD_CLOEXEC, which old headers lack */
-#else
-    char name[] = "/tmp/velocity-XXXXXX";
-    *fd = mkstemp(name);
-    if (*fd >= 0 && (unlink(name) || fcntl(*fd, F_SETFD, FD_CLOEXEC))) {
-        int e = errno;
-        file_close(*fd);
-        errno = e;
-        *fd = -1;
-    }
-#endif
+    *fd = file_open_anonymous();
     return *fd >= 0 ? VEL_OK : file_fail(error, errno, path, "make a file without a name");
-}
-
-/* Not retried on EINTR: the descriptor is gone either way, and may be another thread's by then. */
-void file_close(int fd) {
-    if (fd >= 0) close(fd);
 }
 
 vel_status file_read(int fd, const char *path, uint64_t offset, void *to, size_t size, size_t *got,

@@ -14,6 +14,7 @@
 #define VEL_FILEIO_H
 
 #include "base/base.h"
+#include "log/descriptors.h"
 #include "log/directory.h"
 
 /* Repeat a system call while a signal interrupts it. NFS and FUSE can interrupt any call. */
@@ -37,12 +38,9 @@ VEL_INLINE bool file_met_full_disk(const vel_error *error) {
     return error->sys_errno == ENOSPC || error->sys_errno == EDQUOT;
 }
 
-/* mode: O_* flags (O_CLOEXEC added). *fd is above those of the standard streams. */
+/* mode: O_* flags. Close *fd with file_close (descriptors.h). */
 vel_status file_open(const vel_directory *in, const char *path, int mode, int *fd,
                      vel_error *error);
-/* The same without faults and watchers: returns the descriptor, or -1 with errno. */
-int file_open_at(int at, const char *name, int mode);
-void file_close(int fd);
 vel_status file_read(int fd, const char *path, uint64_t offset, void *to, size_t size, size_t *got,
                      vel_error *error);
 vel_status file_write(int fd, const char *path, uint64_t offset, const void *from, size_t size,

@@ -18,61 +18,6 @@
 #define SYNCED " synced"
 #define OWNER_MAX (HOST_MAX + 32)
 
-/* Descriptors that hold a lock in this process; nodes are reused (fd -1), never freed. */
-typedef struct lock_node {
-    int fd;
-    struct lock_node *next;
-} lock_node;
-
-static lock_node *locks;
-static pthread_mutex_t locks_mutex = PTHREAD_MUTEX_INITIALIZER; /* guards `locks`; held over fork */
-static pthread_once_t locks_once = PTHREAD_ONCE_INIT;
-
-static void locks_before_fork(void) { pthread_mutex_lock(&locks_mutex); }
-static void locks_in_parent(void) { pthread_mutex_unlock(&locks_mutex); }
-
-/* An flock belongs to the open file that parent and child share, so an orphaned child would keep a
- * dead owner's directory locked. Another file in the descriptor's place gives that up without
- * unlocking, and keeps the number from meaning some file opened later. */
-static void locks_in_child(void) {
-    for (lock_node *node = locks; node; node = node->next) {
-        if (node->fd < 0) continue;
-        int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
-        if (null >= 0) {
-            dup2(null, node->fd);
-            fcntl(node->fd, F_SETFD, FD_CLOEXEC);
-            close(null);
-        } else {
-            close(node->fd);
-        }
-        node->fd = -1;
-    }
-    pthread_mutex_unlock(&locks_mutex);
-}
-
-static void locks_begin(void) {
-    pthread_atfork(locks_before_fork, locks_in_parent, locks_in_child);
-}
-
-/* Requires: locks_mutex. The node of this fd, or NULL. */
-static lock_node *lock_find(int fd) {
-    lock_node *node = locks;
-    while (node && node->fd != fd) node = node->next;
-    return node;
-}
-
-/* Requires: locks_mutex. Returns false without memory. */
-static bool lock_note(int fd) {
-    lock_node *node = lock_find(-1);
-    if (!node) {
-        if (!(node = malloc(sizeof *node))) return false;
-        node->next = locks;
-        locks = node;
-    }
-    node->fd = fd;
-    return true;
-}
-
 /* The text of a LOCK file: the owner's pid and host, and whether its writes wait for the disk. */
 static size_t owner_write(char *text, size_t size, bool synced) {
     char host[HOST_MAX + 1] = "";
@@ -166,12 +111,10 @@ static vel_status lock_directory(const vel_directory *in, int how, const char *p
     return VEL_OK;
 }
 
-/* Requires: locks_mutex. */
-static void unlock(int fd) {
-    lock_node *node = lock_find(fd);
-    /* Closing alone does not unlock while a child that was just started still shares the file. */
-    if (node) RETRY_INTERRUPTED(flock(fd, LOCK_UN));
-    if (node) node->fd = -1;
+/* Closing alone does not unlock while a child that was just started still shares the file. */
+static void unlock_and_close(int fd) {
+    if (fd >= 0) RETRY_INTERRUPTED(flock(fd, LOCK_UN));
+    file_close(fd);
 }
 
 vel_status lock_take(const vel_directory *in, bool synced, int *fd, int64_t *holder_pid,
@@ -182,22 +125,13 @@ vel_status lock_take(const vel_directory *in, bool synced, int *fd, int64_t *hol
     int n = snprintf(path, sizeof path, "%s/LOCK", in->path);
     if (n < 0 || (size_t)n >= sizeof path)
         return vel_fail(error, VEL_E_INVALID, 0, in->path, 0, "the path is too long");
-    pthread_once(&locks_once, locks_begin);
-    pthread_mutex_lock(&locks_mutex); /* no fork between taking the locks and noting them */
     int file;
     vel_status status = file_open(in, path, O_RDWR | O_CREAT, &file, error);
     if (status == VEL_OK) status = lock_file(file, path, holder_pid, error);
     if (status == VEL_OK) status = lock_directory(in, LOCK_EX, path, holder_pid, error);
     if (status == VEL_OK) status = owner_note(file, path, synced, error);
-    if (status == VEL_OK && !(lock_note(file) && lock_note(in->fd)))
-        status = vel_fail(error, VEL_E_NOMEM, 0, path, 0, "no memory");
-    if (status == VEL_OK) {
-        *fd = file;
-    } else {
-        unlock(file);
-        file_close(file);
-    }
-    pthread_mutex_unlock(&locks_mutex);
+    if (status == VEL_OK) *fd = file;
+    else unlock_and_close(file);
     return status;
 }
 
@@ -208,8 +142,6 @@ vel_status lock_probe(const vel_directory *in, int64_t *holder_pid, vel_error *e
     int n = snprintf(path, sizeof path, "%s/LOCK", in->path);
     if (n < 0 || (size_t)n >= sizeof path)
         return vel_fail(error, VEL_E_INVALID, 0, in->path, 0, "the path is too long");
-    pthread_once(&locks_once, locks_begin);
-    pthread_mutex_lock(&locks_mutex); /* a fork would share the lock and keep it */
     int fd = file_open_at(in->fd, "LOCK", O_RDONLY);
     if (fd >= 0 && RETRY_INTERRUPTED(flock(fd, LOCK_SH | LOCK_NB)) == 0) {
         RETRY_INTERRUPTED(flock(fd, LOCK_UN));
@@ -219,7 +151,6 @@ vel_status lock_probe(const vel_directory *in, int64_t *holder_pid, vel_error *e
     file_close(fd);
     if (!status) status = lock_directory(in, LOCK_SH, path, holder_pid, error);
     if (!status) RETRY_INTERRUPTED(flock(in->fd, LOCK_UN));
-    pthread_mutex_unlock(&locks_mutex);
     return status;
 }
 
@@ -235,11 +166,8 @@ bool lock_says_synced(const vel_directory *in) {
 
 void lock_release(const vel_directory *in, int fd) {
     if (fd < 0) return;
-    pthread_mutex_lock(&locks_mutex);
     /* Leave no pid that is not the owner's; a stale one does no harm, so a failure is ignored. */
-    if (lock_find(fd) && RETRY_INTERRUPTED(ftruncate(fd, 0)) < 0) errno = 0;
-    unlock(in->fd);
-    unlock(fd);
-    close(fd);
-    pthread_mutex_unlock(&locks_mutex);
+    if (RETRY_INTERRUPTED(ftruncate(fd, 0)) < 0) errno = 0;
+    RETRY_INTERRUPTED(flock(in->fd, LOCK_UN));
+    unlock_and_close(fd);
 }

@@ -3,10 +3,9 @@
  * There are two locks (flock): one on the file LOCK, which holds the owner's pid and host, and one
  * on the directory itself. The second is needed because people delete LOCK when they think it is
  * stale, and the next process would lock a new file. A fork gives up its share of the locks at
- * once. So they are free when the owner ends or calls lock_release. In the fork the descriptors
- * stay valid, as /dev/null.
+ * once (descriptors.h). So they are free when the owner exits or calls lock_release.
  *
- * Thread-safe: a mutex guards what this process holds. It is also held during a fork.
+ * Thread-safe.
  */
 #ifndef VEL_LOCK_H
 #define VEL_LOCK_H

@@ -74,7 +74,24 @@ static void handler_install(void) {
     sigaction(SIGBUS, &own, NULL);
 }
 
+static void before_fork(void) { pthread_mutex_lock(&nodes_mutex); }
+static void in_parent(void) { pthread_mutex_unlock(&nodes_mutex); }
+
+/* The mappings are not inherited, and those of the child may get the same addresses. */
+static void in_child(void) {
+    for (mapped_node *node = nodes; node; node = node->next) {
+        node->map = NULL;
+        node->lost = 0;
+    }
+    mapped_losses = 0;
+    pthread_mutex_unlock(&nodes_mutex);
+}
+
+static void fork_handlers_install(void) { pthread_atfork(before_fork, in_parent, in_child); }
+
 vel_status mapped_begin(uint8_t *map, uint64_t size) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, fork_handlers_install);
     pthread_mutex_lock(&nodes_mutex);
     handler_install();
     mapped_node *node = node_find(NULL);

@@ -1,0 +1,117 @@
+/* descriptors.c: see descriptors.h. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* syscall */
+#endif
+#include "log/descriptors.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+#ifdef __linux__
+#include <sys/syscall.h>
+#endif
+
+/* Held shared from opening a descriptor until it is tracked, and from untracking it until it is
+ * closed; held exclusively during a fork. It is not a mutex because closing a deleted file can be
+ * slow. */
+static pthread_rwlock_t fork_gate = PTHREAD_RWLOCK_INITIALIZER;
+static pthread_mutex_t tracked_lock = PTHREAD_MUTEX_INITIALIZER;  /* taken inside fork_gate */
+static vel_buffer tracked;  /* one byte per descriptor number; 1: it is open */
+
+static void before_fork(void) { pthread_rwlock_wrlock(&fork_gate); }
+static void in_parent(void) { pthread_rwlock_unlock(&fork_gate); }
+
+static void in_child(void) {
+    int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    for (int fd = 0; (size_t)fd < tracked.size; fd++) {
+        if (!tracked.data[fd]) continue;
+        if (null >= 0 && dup2(null, fd) >= 0) fcntl(fd, F_SETFD, FD_CLOEXEC);
+        else close(fd);
+    }
+    if (null >= 0) close(null);
+    tracked.size = 0;
+    pthread_rwlock_init(&fork_gate, NULL);  /* its writer had another thread id */
+}
+
+static void install(void) { pthread_atfork(before_fork, in_parent, in_child); }
+
+static void gate_enter(void) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, install);
+    pthread_rwlock_rdlock(&fork_gate);
+}
+
+/* Returns false without memory. Requires fork_gate. */
+static bool track(int fd) {
+    pthread_mutex_lock(&tracked_lock);
+    size_t more = (size_t)fd < tracked.size ? 0 : (size_t)fd + 1 - tracked.size;
+    bool fits = !buffer_reserve(&tracked, more);
+    if (fits) {
+        memset(tracked.data + tracked.size, 0, more);
+        tracked.size += more;
+        tracked.data[fd] = 1;
+    }
+    pthread_mutex_unlock(&tracked_lock);
+    return fits;
+}
+
+static int duplicate(int fd) { return fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1); }
+
+/* Track the result of a call that opens a descriptor, and leave fork_gate. */
+static int adopt(int fd) {
+    int e = errno;
+    if (fd >= 0 && fd <= STDERR_FILENO) {
+        int low = fd;
+        fd = duplicate(low);
+        e = errno;
+        close(low);
+    }
+    if (fd >= 0 && !track(fd)) {
+        close(fd);
+        fd = -1;
+        e = ENOMEM;
+    }
+    pthread_rwlock_unlock(&fork_gate);
+    errno = e;
+    return fd;
+}
+
+int file_open_at(int at, const char *name, int mode) {
+    int fd;
+    gate_enter();
+    do fd = openat(at, name, mode | O_CLOEXEC, 0644);
+    while (fd < 0 && errno == EINTR);
+    return adopt(fd);
+}
+
+int file_open_anonymous(void) {
+    gate_enter();
+#ifdef __linux__
+    int fd = (int)syscall(SYS_memfd_create, "velocity", 1u);  /* old headers lack MFD_CLOEXEC */
+#else
+    char name[] = "/tmp/velocity-XXXXXX";
+    int fd = mkstemp(name);
+    if (fd >= 0 && (unlink(name) || fcntl(fd, F_SETFD, FD_CLOEXEC))) {
+        int e = errno;
+        close(fd);
+        errno = e;
+        fd = -1;
+    }
+#endif
+    return adopt(fd);
+}
+
+int file_duplicate(int fd) {
+    gate_enter();
+    return adopt(duplicate(fd));
+}
+
+/* Not retried on EINTR: the descriptor is gone either way, and may be another thread's by then. */
+void file_close(int fd) {
+    if (fd < 0) return;
+    gate_enter();
+    pthread_mutex_lock(&tracked_lock);
+    if ((size_t)fd < tracked.size) tracked.data[fd] = 0;
+    pthread_mutex_unlock(&tracked_lock);
+    close(fd);
+    pthread_rwlock_unlock(&fork_gate);
+}
