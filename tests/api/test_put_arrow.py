@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import datetime as dt
+import subprocess
+import sys
 from decimal import Decimal
+from types import SimpleNamespace
 from uuid import UUID
 
 import pytest
@@ -11,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
+from support.waiting import DEADLINE
 
 pa = pytest.importorskip("pyarrow")
 
@@ -180,3 +184,38 @@ def test_names_that_put_refuses(db, kind):
     with pytest.raises(velocity.SchemaError, match=r"column '\$x': the name of a document's field may not begin with \$"):
         things.put_arrow(data.to_reader() if kind == "RecordBatchReader" else data)
     assert len(things) == 0
+
+
+def test_a_stream_that_was_consumed_is_rejected():
+    capsule = pa.table({"_id": ["a"]}).__arrow_c_stream__()
+    source = SimpleNamespace(__arrow_c_stream__=lambda: capsule)
+    with velocity.open() as db:
+        rows = db.create_collection("rows")
+        assert rows.put_arrow(source) == 1
+        with pytest.raises(velocity.SchemaError, match="already been consumed"):
+            rows.put_arrow(source)
+
+
+SCANNER = """
+import threading, pyarrow as pa, pyarrow.dataset as ds, velocity
+
+def scanner(ids):
+    def batches():  # runs in a thread of Arrow, which the stream's callbacks wait for
+        for _ in range(100):
+            threading.Event().wait(0.001)
+            yield pa.record_batch({"_id": ids})
+    return ds.Scanner.from_batches(batches(), schema=pa.schema({"_id": pa.string()})).to_reader()
+
+rows = velocity.open().create_collection("rows")
+try:
+    rows.put_arrow(scanner(["a", ""]))  # released before its end
+except velocity.VelocityError:
+    print(rows.put_arrow(scanner(["a", "b"])))
+"""
+
+
+def test_a_producer_whose_threads_need_the_gil(tmp_path):
+    pytest.importorskip("pyarrow.dataset")
+    with open(tmp_path / "output", "w") as output:
+        subprocess.run([sys.executable, "-c", SCANNER], stdout=output, check=True, timeout=DEADLINE)
+    assert (tmp_path / "output").read_text() == "200\n"

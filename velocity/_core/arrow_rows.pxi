@@ -2,14 +2,15 @@
 
 cdef extern from "value/arrow.h" nogil:
     ctypedef struct ArrowSchema "struct ArrowSchema":
-        void (*release)(ArrowSchema *)
+        void (*release)(ArrowSchema *) noexcept nogil
     ctypedef struct ArrowArray "struct ArrowArray":
         int64_t length
-        void (*release)(ArrowArray *)
+        void (*release)(ArrowArray *) noexcept nogil
     ctypedef struct ArrowArrayStream "struct ArrowArrayStream":
-        int (*get_schema)(ArrowArrayStream *, ArrowSchema *)
-        int (*get_next)(ArrowArrayStream *, ArrowArray *)
-        const char *(*get_last_error)(ArrowArrayStream *)
+        int (*get_schema)(ArrowArrayStream *, ArrowSchema *) noexcept nogil
+        int (*get_next)(ArrowArrayStream *, ArrowArray *) noexcept nogil
+        const char *(*get_last_error)(ArrowArrayStream *) noexcept nogil
+        void (*release)(ArrowArrayStream *) noexcept nogil
     ctypedef struct arrow_plan:
         pass
     vel_status arrow_plan_new(const ArrowSchema *schema, const char *id_field, bint keep_id,
@@ -27,50 +28,78 @@ cdef enum:
 
 @cython.final
 cdef class _Rows:
-    """What a stream gives, released whatever happens."""
+    """A stream and its current batch.
 
+    The producer's callbacks are called without the GIL: they may wait for threads that need it.
+    """
+
+    cdef ArrowArrayStream stream
     cdef ArrowSchema schema
     cdef ArrowArray array
     cdef arrow_plan *plan
 
-    def __dealloc__(self):
-        arrow_plan_free(self.plan)
-        self.release_array()
-        if self.schema.release != NULL:
-            self.schema.release(&self.schema)
+    cdef int open(self, object capsule) except -1:
+        """Take over the stream, which the capsule would release with the GIL held."""
+        cdef ArrowArrayStream *source = <ArrowArrayStream *>PyCapsule_GetPointer(
+            capsule, "arrow_array_stream")
+        cdef int failed
+        if source.release == NULL:
+            raise SchemaError("the Arrow stream has already been consumed")
+        self.stream = source[0]
+        source.release = NULL
+        with nogil:
+            failed = self.stream.get_schema(&self.stream, &self.schema)
+        if failed:
+            raise_stream(&self.stream)
+        return 0
 
-    cdef void release_array(self) noexcept:
+    cdef bint next(self) except -1:
+        """Replace the batch by the next one; False at the end of the stream."""
+        cdef int failed
+        with nogil:
+            self.release_array()
+            failed = self.stream.get_next(&self.stream, &self.array)
+        if failed:
+            raise_stream(&self.stream)
+        return self.array.release != NULL
+
+    cdef void release_array(self) noexcept nogil:
         if self.array.release != NULL:
             self.array.release(&self.array)
         self.array.release = NULL
+
+    cdef void close(self) noexcept:
+        with nogil:
+            arrow_plan_free(self.plan)
+            self.release_array()
+            if self.schema.release != NULL:
+                self.schema.release(&self.schema)
+            if self.stream.release != NULL:
+                self.stream.release(&self.stream)
 
 
 def put_rows(CollectionBase c, object stream, str id_field, bint keep_id, east_us):
     """Store each row of an Arrow stream (a capsule); returns how many there were. east_us: see
     arrow_plan_new."""
-    cdef ArrowArrayStream *s = <ArrowArrayStream *>PyCapsule_GetPointer(stream,
-                                                                       "arrow_array_stream")
     cdef _Rows rows = _Rows.__new__(_Rows)
     cdef vel_error error
     cdef vel_status status
     cdef bytes name = id_field.encode()
     cdef int64_t count = 0, at, east = 0 if east_us is None else east_us
-    if s.get_schema(s, &rows.schema):
-        raise_stream(s)
-    error.path[0] = error.what[0] = 0
-    status = arrow_plan_new(&rows.schema, name, keep_id, NULL if east_us is None else &east,
-                            c.c.names, &rows.plan, &error)
-    if status:
-        raise_rows(c, status, &error)
-    while True:
-        if s.get_next(s, &rows.array):
-            raise_stream(s)
-        if rows.array.release == NULL:
-            return count
-        for at in range(0, rows.array.length, ROWS_TOGETHER):
-            put_slice(c, rows, at, min(at + ROWS_TOGETHER, rows.array.length), count)
-        count += rows.array.length
-        rows.release_array()
+    try:
+        rows.open(stream)
+        error.path[0] = error.what[0] = 0
+        status = arrow_plan_new(&rows.schema, name, keep_id, NULL if east_us is None else &east,
+                                c.c.names, &rows.plan, &error)
+        if status:
+            raise_rows(c, status, &error)
+        while rows.next():
+            for at in range(0, rows.array.length, ROWS_TOGETHER):
+                put_slice(c, rows, at, min(at + ROWS_TOGETHER, rows.array.length), count)
+            count += rows.array.length
+        return count
+    finally:
+        rows.close()
 
 
 cdef int put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end, int64_t before) except -1:
@@ -112,5 +141,7 @@ cdef int raise_rows(CollectionBase c, vel_status status, vel_error *error, str r
 
 
 cdef int raise_stream(ArrowArrayStream *s) except -1:
-    cdef const char *why = s.get_last_error(s)
+    cdef const char *why
+    with nogil:
+        why = s.get_last_error(s)
     raise SchemaError("the Arrow stream ends: " + (text_of(why) if why != NULL else "no reason"))
