@@ -118,6 +118,7 @@ struct vel_engine {
     pthread_mutex_t wake_lock;          /* guards stop, wanted and the conditions; innermost */
     pthread_cond_t flusher_wake, compactor_wake, preparer_wake, keeper_wake, room_wake;
     bool stop, flush_wanted, compaction_wanted, preparing_wanted, keeping_wanted;
+    int64_t retry_at;                   /* ns: see background_retry_later; 0: none; wake_lock */
     uint64_t passes_begun, passes_ended, rooms_made;  /* of compaction; wake_lock */
     uint32_t room_wanted;               /* writers that wait for it; wake_lock */
     bool flusher_idle;                  /* it waits for a wake-up; commit_lock */
@@ -133,6 +134,7 @@ struct vel_engine {
     vel_tally cache_hits, cache_misses;
     uint64_t compaction_count, compaction_given_back;
     int64_t compaction_delay, compaction_next;  /* ns; 0 unless the last one failed; commit_lock */
+    bool compaction_unfinished;         /* a failure has left work for a pass; commit_lock */
     uint64_t torn_bytes;                /* cut off at open */
     char torn_text[VEL_WHAT_MAX];
     char expiry_text[VEL_WHAT_MAX];     /* why expired documents could not be removed, likewise */

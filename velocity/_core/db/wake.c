@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #define WAY_US 20
+#define RETRY_DELAY ((int64_t)1000000000)  /* ns */
 #define CACHE_SMALL ((uint64_t)64 << 20)  /* bytes: huge pages would waste more than they gain */
 
 void background_give_way(void) { usleep(WAY_US); }
@@ -34,6 +35,13 @@ void background_wake_preparer(vel_engine *e) {
 
 void background_wake_keeper(vel_engine *e) {
     wake(e, &e->keeping_wanted, &e->keeper_wake, &e->keeper_runs);
+}
+
+void background_retry_later(vel_engine *e) {
+    pthread_mutex_lock(&e->wake_lock);
+    e->retry_at = clock_monotonic_ns() + RETRY_DELAY;
+    pthread_cond_signal(e->preparer_runs ? &e->preparer_wake : &e->flusher_wake);
+    pthread_mutex_unlock(&e->wake_lock);
 }
 
 void background_unlock_filled(vel_engine *e) {

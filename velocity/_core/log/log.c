@@ -243,13 +243,17 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
         for (uint32_t i = 0; i < count; i++) list[i]->on_disk = true;
         pthread_mutex_unlock(commit_lock);
     }
-    if (!status && created) status = log->segment_synced(log->context, error);
+    if (!status && (created || log->unlisted)) {
+        status = log->segment_synced(log->context, error);
+        log->unlisted = status == VEL_E_FULL && log->writers_wait;
+        if (log->unlisted) status = VEL_OK;
+    }
     if (!status && count) {
         /* Only now: what log_discard keeps must be what counts as durable. */
         for (uint32_t i = 0; i < count; i++) list[i]->synced = tails[i];
         pthread_mutex_lock(commit_lock);
         vel_segment *s = list[count - 1];
-        if (s->map) {
+        if (s->map && !log->unlisted) {
             segment_watermark_write(s->map, log->watermark_slot ^= 1, seq, s->salt);
             restore_map(log, s);
         }
@@ -265,7 +269,7 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
  * next sync does what is left. Requires the turn to sync. */
 static void sync_note(vel_log *log, pthread_mutex_t *commit_lock, vel_status status,
                       const vel_error *error) {
-    bool passes = status == VEL_E_FULL && !log->writers_wait;
+    bool passes = (status == VEL_E_FULL || status == VEL_E_NOMEM) && !log->writers_wait;
     if (status && !passes) log_fail(log, error);
     if (!passes && !log->unsynced_text[0]) return;
     if (passes && !log->unsynced_text[0])
@@ -293,6 +297,14 @@ vel_status log_sync_all(vel_log *log, pthread_mutex_t *commit_lock, vel_error *e
     return log_sync(log, commit_lock, atomic_get_acquire(&log->seq), error);
 }
 
+void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock) {
+    vel_error error;
+    sync_queue_enter(&log->syncs, UINT64_MAX, &log->durable_seq, &log->failed);
+    if (log->unlisted && !atomic_get_acquire(&log->failed))
+        sync_note(log, commit_lock, sync_unsealed(log, commit_lock, &error), &error);
+    sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
+}
+
 vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_error *error) {
     vel_status status = VEL_OK;
     sync_queue_enter(&log->syncs, UINT64_MAX, &log->durable_seq, &log->failed);
@@ -307,7 +319,8 @@ vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_er
         log_ahead_wait(log);  /* it no longer is the active one: its file grows no more */
         if (s->synced < s->tail) status = sync_unsealed(log, commit_lock, error);
         if (!status) sync_note(log, commit_lock, VEL_OK, NULL);
-        if (!status) status = file_truncate(s->fd, s->path, s->tail, error);
+        /* A file that cannot be shortened only wastes space: the manifest records its size. */
+        bool shortened = !status && !file_truncate(s->fd, s->path, s->tail, NULL);
         if (!status) status = file_sync_mapped(s->fd, s->path, s->map, s->tail, error);
         if (status) {
             sync_note(log, commit_lock, status, error);
@@ -316,7 +329,7 @@ vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_er
         pthread_mutex_lock(commit_lock);
         uint8_t *map = s->map;
         s->map = NULL;
-        s->allocated = s->tail;
+        if (shortened) s->allocated = s->tail;
         s->sealed = true;
         atomic_add_relaxed(&log->seal_count, 1);
         pthread_mutex_unlock(commit_lock);

@@ -43,10 +43,14 @@ typedef struct vel_log_map {
 typedef struct vel_log {
     /* The thread that syncs calls this after the first sync of a new segment. The contents of a
      * segment count as durable only when the manifest lists it. Otherwise recovery could not tell a
-     * lost segment from one that was just being made. */
+     * lost segment from one that was just being made. `unlisted` is the one exception. */
     vel_status (*segment_synced)(void *context, vel_error *error);
     void *context;
     bool writers_wait;        /* sync_writes: a failed sync undoes the writes that wait for it */
+    /* With sync_writes: synced frames were acknowledged although the manifest could not list their
+     * segment (VEL_E_FULL). Recovery finds it in the directory. No watermark is written until it is
+     * listed, see segment_was_listed. Guarded by `syncs`. */
+    bool unlisted;
     vel_log_map *map;         /* atomic; NULL: no segment yet */
     vel_segment **list;       /* in sequence order; the last is active when it is not sealed */
     uint32_t count, capacity;
@@ -74,6 +78,9 @@ typedef struct vel_log {
     char failed_text[VEL_WHAT_MAX];
     char full_text[VEL_WHAT_MAX]; /* last failure to grow, "" after a success; commit_lock */
     char unsynced_text[VEL_WHAT_MAX]; /* likewise, to sync, when it was one that passes */
+    uint64_t refused_size;    /* bytes of the frame that full_text is about; commit_lock */
+    uint64_t lost_seq;        /* `seq` when a store was last lost (mapped.h); commit_lock */
+    uint32_t lost_stores;     /* how many were lost at that sequence; commit_lock */
     const vel_directory *directory;
     vel_open_files files;     /* of sealed segments */
     /* Held while files grow; one that holds commit_lock only tries it. */
@@ -187,6 +194,10 @@ VEL_INLINE void log_end(vel_log *log, uint64_t size) {
     atomic_set_release(&log->seq, log->seq + 1);
 }
 
+/* After a failure to grow: test with a temporary file whether the disk has room again, and clear
+ * full_text if so. Returns false while it has none. Requires not commit_lock. */
+bool log_probe_room(vel_log *log, pthread_mutex_t *commit_lock);
+
 /* Whether log_ahead should be called now; says so once for each need. Requires commit_lock. */
 VEL_INLINE bool log_wants_ahead(vel_log *log) {
     log_requires_lock(log);
@@ -217,6 +228,8 @@ void log_drop_next(vel_log *log, pthread_mutex_t *commit_lock);
 vel_status log_sync(vel_log *log, pthread_mutex_t *commit_lock, uint64_t seq, vel_error *error);
 /* The same for everything appended so far. */
 vel_status log_sync_all(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error);
+/* Try again to list segments that are `unlisted`. Requires not commit_lock. */
+void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock);
 /* Whether the manifest and the newest segment, or all, are still in the directory in which they are
  * open: VEL_OK, or VEL_E_IO with ENOENT. */
 vel_status log_check_there(const vel_log *log, pthread_mutex_t *commit_lock, bool all,

@@ -18,6 +18,8 @@
 #define PAGE ((uint64_t)4096)
 #define PIECE_LARGE ((uint32_t)64 << 10)
 #define LEFT_MAX ((uint64_t)256 << 10)
+#define PROBE_MAX ((uint64_t)1 << 20)
+#define STORES_MAX 3u                    /* attempts to store one frame through the mapping */
 
 static uint64_t random_u64(void) {
     uint64_t v = 0;
@@ -211,9 +213,16 @@ vel_status log_make_room(vel_log *log, uint64_t size, bool nonblock, uint8_t **t
     if (begins) status = segment_begin(log, size, error);
     else status = segment_grow(log, size, error);
     pthread_mutex_unlock(&log->ahead_lock);
+    /* The disk accepts write calls, but not stores to the same pages. */
+    if (!status && log->lost_seq == log->seq && log->lost_stores >= STORES_MAX) {
+        log->lost_stores = 0;
+        status = file_fail(error, ENOSPC, log->active->path, "write to the log's mapped file");
+    }
     if (status) {
-        if (status == VEL_E_IO && error)
+        if (status == VEL_E_IO && error) {
             snprintf(log->full_text, sizeof log->full_text, "%s", error->what);
+            log->refused_size = size;
+        }
         return status;
     }
     log->full_text[0] = 0;
@@ -235,7 +244,28 @@ vel_status log_store_again(vel_log *log, vel_error *error) {
     }
     /* So that room is made by calls before the next store: they say why there is none. */
     s->ready = s->tail;
+    log->lost_stores = log->lost_seq == log->seq ? log->lost_stores + 1 : 1;
+    log->lost_seq = log->seq;
     return VEL_BUSY;
+}
+
+bool log_probe_room(vel_log *log, pthread_mutex_t *commit_lock) {
+    vel_segment *probe = NULL;
+    pthread_mutex_lock(&log->ahead_lock);  /* no writer competes with the probe for space */
+    pthread_mutex_lock(commit_lock);
+    bool full = log->full_text[0];
+    uint64_t id = full ? log->next_id++ : 0, left = bytes_left(log);
+    uint64_t size = log->refused_size < PROBE_MAX ? log->refused_size : PROBE_MAX;
+    pthread_mutex_unlock(commit_lock);
+    if (full && !segment_create(log, id, size, size, left, &probe, NULL)) {
+        log_segment_drop(log, probe);
+        pthread_mutex_lock(commit_lock);
+        log->full_text[0] = 0;
+        pthread_mutex_unlock(commit_lock);
+        full = false;
+    }
+    pthread_mutex_unlock(&log->ahead_lock);
+    return !full;
 }
 
 void log_roll(vel_log *log) {
@@ -286,9 +316,7 @@ static bool grow_ahead(vel_segment *s, uint64_t size, uint64_t left) {
     if (end > s->map_size) end = s->map_size;
     end &= ~(PAGE - 1);
     if (end > s->allocated && segment_allocate(s, end, left, NULL)) return false;
-    while (s->ready < end)
-        if (segment_make_ready(s, s->ready, NULL)) return false;
-    return true;
+    return s->ready >= end || !segment_make_ready(s, end, NULL);
 }
 
 static void next_prepare(vel_log *log, pthread_mutex_t *commit_lock, uint64_t size,

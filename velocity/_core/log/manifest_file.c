@@ -130,9 +130,12 @@ static vel_status append(const vel_directory *in, const char *path, const manife
         status = file_sync(fd, path, error);
         if (status && !file_truncate(fd, path, tail->end, NULL)) *in_place = false;
     }
-    /* It reaches the disk with the next entry, or by itself. */
+    /* It reaches the disk with the next entry, or by itself. The entry is valid without it, so a
+     * full disk may refuse it. */
     manifest_encode_slot(slot, size, tail->checksum);
-    if (!status) status = file_write(fd, path, manifest_slot(tail->slot), slot, sizeof slot, error);
+    if (!status && file_write(fd, path, manifest_slot(tail->slot), slot, sizeof slot, error) &&
+        !file_met_full_disk(error))
+        status = VEL_E_IO;
     file_close(fd);
     return status;
 }

@@ -150,16 +150,42 @@ static void *keeper_main(void *argument) {
     }
 }
 
+/* Each step that fails again schedules the next retry. */
+static void retry_failures(vel_engine *e) {
+    vel_error error;
+    if (!e->directory || atomic_get_acquire(&e->log.failed)) return;
+    log_retry_listing(&e->log, &e->commit_lock);
+    pthread_mutex_lock(&e->commit_lock);
+    bool manifest_failed = e->catalog_text[0];
+    pthread_mutex_unlock(&e->commit_lock);
+    if (manifest_failed) (void)catalog_store(e, &error);
+    if (!log_probe_room(&e->log, &e->commit_lock)) background_retry_later(e);
+    compaction_retry(e);
+}
+
+/* Wait for work or for the end of the engine. Returns whether a retry is due. Requires wake_lock.
+ */
+static bool preparer_wait(vel_engine *e) {
+    for (;;) {
+        int64_t left = e->retry_at - clock_monotonic_ns();
+        if (e->retry_at && left <= 0) return true;
+        if (e->stop || e->preparing_wanted) return false;
+        if (e->retry_at) cond_wait_ns(&e->preparer_wake, &e->wake_lock, left);
+        else pthread_cond_wait(&e->preparer_wake, &e->wake_lock);
+    }
+}
+
 static void *preparer_main(void *argument) {
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
-        while (!e->stop && !e->preparing_wanted)
-            pthread_cond_wait(&e->preparer_wake, &e->wake_lock);
+        bool retries = preparer_wait(e), prepares = e->preparing_wanted, stop = e->stop;
+        if (retries) e->retry_at = 0;
         e->preparing_wanted = false;
-        bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
+        if (retries) retry_failures(e);
+        if (!prepares) continue;
         prepare_memory(e);
         if (e->directory) log_ahead(&e->log, &e->commit_lock);
     }
@@ -176,7 +202,7 @@ static void start_wanted(vel_engine *e) {
             pthread_cond_broadcast(&e->room_wake);
         }
     }
-    if (e->preparing_wanted && !e->preparer_runs)
+    if ((e->preparing_wanted || e->retry_at) && !e->preparer_runs)
         e->preparer_runs = !thread_start(&e->preparer, preparer_main, e);
     if (e->keeping_wanted && !e->keeper_runs)
         e->keeper_runs = !thread_start(&e->keeper, keeper_main, e);

@@ -8,7 +8,9 @@
 #include "db/wake.h"
 #include "index/index.h"
 #include "log/manifest.h"
+#include "write/drop.h"
 #include "write/ids.h"
+
 /* --- the manifest --------------------------------------------------------------------------- */
 
 static vel_status describe_collection(const vel_collection *c, manifest_collection *m) {
@@ -104,6 +106,7 @@ static vel_status note(vel_engine *e, vel_status status, const vel_error *error)
     pthread_mutex_lock(&e->commit_lock);
     snprintf(e->catalog_text, sizeof e->catalog_text, "%.250s", status ? error->what : "");
     pthread_mutex_unlock(&e->commit_lock);
+    if (status && e->threads_run) background_retry_later(e);
     return status;
 }
 
@@ -277,6 +280,8 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     pthread_mutex_unlock(&e->commit_lock);
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
+    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
+        return catalog_create(e, name, name_size, level, metadata, metadata_size, out, error);
     if (!status) *out = c;
     return status;
 }

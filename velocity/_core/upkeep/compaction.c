@@ -30,6 +30,7 @@
 
 #define DELAY_MIN ((int64_t)1000000000)       /* ns after a failure; twice that after the next */
 #define DELAY_MAX (16 * DELAY_MIN)
+#define REREAD_DELAY (3 * DELAY_MIN)          /* after a read error; passes skip the segment */
 #define WAY_US 100                            /* between looks at whether another still waits */
 #define WAY_LOOKS 100                         /* then it is this pass's turn again */
 #define JOINS_AT_OPEN 128                     /* see compaction_begin */
@@ -255,10 +256,12 @@ static vel_status compact_run(compaction *k) {
     k->no_room = false;
     for (uint32_t i = 0; !status && i < count; i++) {
         status = copy_segment(k, inputs[i]);
-        if (status == VEL_E_IO) status = VEL_E_CORRUPT;  /* it was only read */
+        bool unreadable = status == VEL_E_IO;
+        if (unreadable) status = VEL_E_CORRUPT;  /* the pass skips it in the same way */
         if (status != VEL_E_CORRUPT) continue;
         pthread_mutex_lock(&e->commit_lock);
         inputs[i]->damaged = k->choice.pass;
+        inputs[i]->reread_at = unreadable ? clock_monotonic_ns() + REREAD_DELAY : 0;
         pthread_mutex_unlock(&e->commit_lock);
     }
     if (!status) status = replace_run(k);
@@ -344,12 +347,34 @@ static void note_pass(const compaction *k, vel_status status) {
     if (delay < DELAY_MIN) delay = DELAY_MIN;
     e->compaction_delay = !failed ? 0 : delay < DELAY_MAX ? delay : DELAY_MAX;
     e->compaction_next = clock_monotonic_ns() + e->compaction_delay;
-    if (status && status != VEL_E_CLOSED) snprintf(text, size, "%.250s", k->error->what);
+    e->compaction_unfinished = status && status != VEL_E_CLOSED;
+    if (e->compaction_unfinished) background_retry_later(e);
+    if (e->compaction_unfinished) snprintf(text, size, "%.250s", k->error->what);
+    else if (damaged && damaged->reread_at)
+        snprintf(text, size, "cannot read %.200s", damaged->path);
     else if (damaged) snprintf(text, size, "damage in synced data: %.200s", damaged->path);
     else *text = 0;
     if (was_well && *text)
         vel_report(REPORT_WARNING, e->directory->path, "compaction failed: %.250s", text);
     pthread_mutex_unlock(&e->commit_lock);
+}
+
+void compaction_retry(vel_engine *e) {
+    int64_t now = clock_monotonic_ns();
+    bool later = false;
+    pthread_mutex_lock(&e->commit_lock);
+    for (uint32_t i = 0; i < e->log.count; i++) {
+        vel_segment *s = e->log.list[i];
+        later |= now < s->reread_at;
+        if (!s->reread_at || now < s->reread_at) continue;
+        s->damaged = 0;
+        s->reread_at = 0;
+        e->compaction_unfinished = true;
+    }
+    if (e->compaction_unfinished && now >= e->compaction_next) background_wake_compactor(e);
+    else later |= e->compaction_unfinished;
+    pthread_mutex_unlock(&e->commit_lock);
+    if (later) background_retry_later(e);
 }
 
 /* Where sessions that end before a pass does have left very many files, it is done at once. */

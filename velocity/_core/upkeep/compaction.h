@@ -15,5 +15,8 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *given_
                           vel_error *error);
 bool compaction_pays(vel_engine *e);  /* requires commit_lock */
 void compaction_begin(vel_engine *e);  /* when it was just opened */
+/* Start a pass in the background if an earlier one failed and its backoff has elapsed. Schedules
+ * another call (background_retry_later) while something waits. Takes commit_lock. */
+void compaction_retry(vel_engine *e);
 
 #endif

@@ -58,7 +58,8 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
     status = begin(e, c, d, 0, &ix, error);
     if (!status && (status = finish(e, ix, index_grow(e, ix, error), error))) index_release(ix);
     engine_leave(e);
-    if (status == VEL_E_MEMORY_LIMIT && drop_part(e)) return index_create(e, c, d, out, error);
+    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
+        return index_create(e, c, d, out, error);
     if (!status) *out = ix;
     return status;
 }

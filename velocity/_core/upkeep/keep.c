@@ -128,7 +128,9 @@ static void write_and_list(vel_engine *e) {
     keep_moment m;
     vel_error error;
     flush f;
-    if (spaces_most_runs(&e->spaces) >= RUNS_MAX - 1) return;
+    /* Once the runs are lost nothing merges them, and the journal must still be emptied. */
+    if (spaces_most_runs(&e->spaces) >= RUNS_MAX - 1 && !atomic_get_relaxed(&e->spaces.lost))
+        return;
     pthread_mutex_lock(&e->commit_lock);
     flush_begin(e, &f);
     atomic_set_release(&e->spaces.listing, true);

@@ -73,6 +73,7 @@ void engine_health(vel_engine *e, vel_health *out) {
         snprintf(out->log, sizeof out->log, "%s", e->log.failed_text);
     const char *disk = e->log.full_text[0] ? e->log.full_text : e->log.unsynced_text;
     snprintf(out->disk, sizeof out->disk, "%s", disk[0] ? disk : e->catalog_text);
+    if (!engine_is_due_now(e)) e->expiry_text[0] = 0;  /* the documents went in another way */
     snprintf(out->expiry, sizeof out->expiry, "%s", e->expiry_text);
     snprintf(out->compaction, sizeof out->compaction, "%s", e->compaction_text);
     time_t future = (time_t)(stamp_future(e) / 1000000000);

@@ -2,6 +2,8 @@
 #include "write/drop.h"
 
 #include "db/block.h"
+#include "db/column_memory.h"
+#include "db/prune.h"
 #include "write/dictated.h"
 #include "write/repack.h"
 
@@ -87,7 +89,20 @@ vel_status apply_dropping(vel_engine *e, vel_write *writes, size_t count, vel_ch
     return status;
 }
 
-bool drop_part(vel_engine *e) {
+bool reclaim_memory(vel_engine *e) {
     vel_error error;
-    return engine_drops(e) && !drop(e, false, e->cache.budget / 16, 0, 0, &error);
+    if (engine_enter(e)) return false;
+    bool freed = column_cache_trim(e, INT64_MAX) ||
+                 (engine_drops(e) && !drop(e, false, e->cache.budget / 16, 0, 0, &error));
+    if (freed) engine_collect(e);
+    engine_leave(e);
+    return freed;
+}
+
+vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
+                                   uint32_t position, uint64_t *floor, uint64_t *newest) {
+    vel_status status;
+    do status = changes_open(r, e, c, since, position, floor, newest);
+    while (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e));
+    return status;
 }

@@ -13,8 +13,11 @@
 vel_status apply_dropping(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                           void *context, int64_t now, int flags, vel_outcome *outcome,
                           vel_error *error);
-/* Delete documents to free a sixteenth of max_memory for other needs. False: there are none,
- * or the engine is no cache. Without the GIL. */
-bool drop_part(vel_engine *e);
+/* Call it after VEL_E_MEMORY_LIMIT from anything but a write, and retry if it returns true. It
+ * frees cached columns or, in a cache, evicts a sixteenth of max_memory. Without the GIL. */
+bool reclaim_memory(vel_engine *e);
+/* changes_open, with reclaim_memory where the ring does not fit. */
+vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
+                                   uint32_t position, uint64_t *floor, uint64_t *newest);
 
 #endif

@@ -69,13 +69,16 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
-static void take_due(vel_engine *e, int64_t now, expiry_entry *due, size_t *count, bool *more) {
+/* After an error, *count entries were taken all the same: those that are in memory. */
+static vel_status take_due(vel_engine *e, int64_t now, expiry_entry *due, size_t *count,
+                           bool *more, vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
-    (void)expiries_bring(e, now, NULL);  /* what fails is tried again */
+    vel_status status = expiries_bring(e, now, error);
     reap_prune(e);
     for (*count = 0; *count < REAP_BATCH && expiry_pop(&e->expiry, now, &due[*count]);) ++*count;
     *more = engine_next_expiry(e) <= now;
     pthread_mutex_unlock(&e->commit_lock);
+    return status;
 }
 
 static vel_status reap_batch(vel_engine *e, int64_t now, bool *more, vel_error *error) {
@@ -85,8 +88,7 @@ static vel_status reap_batch(vel_engine *e, int64_t now, bool *more, vel_error *
     error_begin(error);
     if (!r) return VEL_E_NOMEM;
     atomic_set_seq(&e->reaping, 1);
-    take_due(e, now, due, &count, more);
-    vel_status status = VEL_OK, unread = VEL_OK;
+    vel_status status = VEL_OK, unread = take_due(e, now, due, &count, more, error);
     bool again[REAP_BATCH] = {false};
     for (size_t i = 0; i < count; i++) {
         /* One that cannot be read must not keep the others: it is tried again later. */

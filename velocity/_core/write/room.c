@@ -4,6 +4,7 @@
 #include "db/wake.h"
 
 bool room_came(vel_engine *e, int flags, uint64_t *seen, const vel_error *error) {
+    background_retry_later(e);
     if (!file_met_full_disk(error) || flags & (APPLY_NONBLOCK | APPLY_NO_WAIT)) return false;
     pthread_mutex_lock(&e->commit_lock);
     bool failed = e->compaction_delay && clock_monotonic_ns() < e->compaction_next;

@@ -7,8 +7,8 @@
 
 #include "write/apply.h"
 
-/* Whether a batch that failed may succeed since compaction has given files back. seen: UINT64_MAX
- * before the first failure. */
+/* Call it when a batch fails with VEL_E_IO. Returns whether it may succeed now, because compaction
+ * has reclaimed space. seen: UINT64_MAX before the first failure. */
 bool room_came(vel_engine *e, int flags, uint64_t *seen, const vel_error *error);
 
 #endif
