@@ -34,6 +34,29 @@ def test_it_takes_more_than_it_holds(db):
     assert len(list(cache)) == cache.count({"n": {"$gte": 0}}) == len(cache)
 
 
+def make_collections(db, path):
+    for n in range(300):
+        db.create_collection(f"more{n}")
+
+
+NEEDS_MEMORY = {
+    "watch": lambda db, path: db["cache"].watch().close(),
+    "backup": lambda db, path: db.backup(path / "cache.vdb"),
+    "create_collection": make_collections,
+}
+
+
+@pytest.mark.parametrize("call", NEEDS_MEMORY)
+def test_a_full_cache_evicts_for_other_allocations(call, db, tmp_path):
+    cache = db.create_collection("cache")
+    for begin in range(0, 12_000, 20):
+        cache.put_many((str(n), {"data": bytes(600)}) for n in range(begin, begin + 20))
+    before = len(cache)
+    NEEDS_MEMORY[call](db, tmp_path)
+    assert len(cache) > before / 2
+    assert db.stats().memory_usage <= MEMORY
+
+
 def test_what_is_read_stays(db):
     cache = db.create_collection("cache")
     hot = [f"hot{n}" for n in range(500)]

@@ -5,6 +5,19 @@ from collections import deque
 cdef extern from "db/changes.h" nogil:
     void changes_pass(vel_changes *r)
 
+cdef extern from "write/drop.h" nogil:
+    vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c,
+                                       uint64_t since, uint32_t position, uint64_t *floor,
+                                       uint64_t *newest)
+
+cdef extern from "log/pins.h" nogil:
+    int pin_open(const char *path)
+    void pin_move(int pin, uint64_t seq)
+    void pin_close "file_close"(int pin)
+
+cdef extern from "heap/epoch.h" nogil:
+    uint64_t fork_generation
+
 
 @cython.final
 @cython.no_gc_clear
@@ -35,7 +48,8 @@ cdef class ChangeReader:
         self.make, self.passed = make, passed
         self.ready = deque()
         with nogil:
-            status = changes_open(&self.r, collection.e, collection.c, at, place, &floor, &newest)
+            status = changes_open_reclaiming(&self.r, collection.e, collection.c, at, place, &floor,
+                                             &newest)
         if status == VEL_NOT_FOUND:
             raise HistoryLostError(history_text(collection, at, floor, newest), floor)
         if status:
@@ -156,6 +170,43 @@ cdef class ChangeReader:
         """End a wait, and all to come, and let go of what was read."""
         changes_stop(&self.r)
         self.ready.clear()
+
+
+@cython.final
+cdef class HistoryPin:
+    """Keeps every owner of a directory from compacting away the changes after a sequence
+    (log/pins.h). A new pin keeps all history. Any thread."""
+
+    cdef bytes path             # None: it is closed
+    cdef int pin
+    cdef uint64_t generation    # fork_generation when it was opened
+
+    def __cinit__(self, directory):
+        self.pin = -1
+        self.path = directory_bytes(directory)
+        self._open()
+
+    def __dealloc__(self):
+        pin_close(self.pin)
+
+    cdef void _open(self) noexcept:
+        pin_close(self.pin)
+        self.pin, self.generation = pin_open(self.path), fork_generation
+
+    def move(self, uint64_t sequence):
+        """Keep only the changes after `sequence`."""
+        with cython.critical_section(self):
+            if self.path is None:
+                return
+            if self.pin < 0 or self.generation != fork_generation:
+                self._open()
+            pin_move(self.pin, sequence)
+
+    def close(self):
+        """Release the pin. Idempotent."""
+        with cython.critical_section(self):
+            pin_close(self.pin)
+            self.pin, self.path = -1, None
 
 
 cdef str kind_of_change(const change_item *item, const vel_record *r):

@@ -3,6 +3,7 @@
 
 #include "db/engine.h"
 #include "db/wake.h"
+#include "log/pins.h"
 
 /* The last frame that is acknowledged, or may be: that is not going to be undone. */
 static uint64_t visible_seq(const vel_engine *e) {
@@ -123,12 +124,12 @@ vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns) {
 uint64_t changes_held(const vel_engine *e) {
     engine_requires_lock(e);
     const vel_log *log = &e->log;
-    uint64_t held = UINT64_MAX, bytes = 0, reach = log->seq;
-    if (!e->changes) return held;
+    uint64_t bytes = 0, reach = log->seq;
     for (uint32_t i = log->count; i-- > 0;) {
         if ((bytes += log->list[i]->tail) > CHANGES_HELD_MAX) break;
         reach = log->list[i]->base_seq - 1;
     }
+    uint64_t held = e->options.read_only ? UINT64_MAX : pins_lowest(e->directory, reach);
     for (const vel_changes *r = e->changes; r; r = r->next) {
         uint64_t seq = atomic_get_acquire(&r->seq);
         if (seq >= reach && seq < held) held = seq;

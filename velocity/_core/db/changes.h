@@ -89,7 +89,8 @@ void changes_stop(vel_changes *r);
 /* Requires: no call inside. Without the GIL. */
 void changes_close(vel_changes *r);
 
-/* Frames after this sequence are kept for readers; UINT64_MAX: none. Requires commit_lock. */
+/* Frames after this sequence are kept for readers, also those of other processes (log/pins.h);
+ * UINT64_MAX: none. Requires commit_lock, and a directory. */
 uint64_t changes_held(const vel_engine *e);
 
 /* changes_ring.c; all require commit_lock. */

@@ -6,7 +6,7 @@
 #include "db/block.h"
 #include "db/catalog.h"
 #include "upkeep/sessions.h"
-#include "write/apply.h"
+#include "write/drop.h"
 
 #include <unistd.h>
 
@@ -244,7 +244,8 @@ static vel_status choose_extent(vel_backup *b, bool continues) {
     h->extent = BACKUP_WHOLE;
     if (continues) {
         uint64_t since = b->base->sequence;
-        vel_status status = changes_open(&b->changes, e, NULL, since, UINT32_MAX, &floor, &newest);
+        vel_status status =
+            changes_open_reclaiming(&b->changes, e, NULL, since, UINT32_MAX, &floor, &newest);
         if (!status) {
             h->extent = BACKUP_CHANGES;
             h->since = since;
@@ -255,7 +256,7 @@ static vel_status choose_extent(vel_backup *b, bool continues) {
             b->before = b->base->address;
         }
     }
-    return changes_open(&b->changes, e, NULL, CHANGES_NOW, 0, &floor, &newest);
+    return changes_open_reclaiming(&b->changes, e, NULL, CHANGES_NOW, 0, &floor, &newest);
 }
 
 vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, vel_error *error) {

@@ -155,6 +155,8 @@ class Line:
 class Pool:
     """Connections to whichever of the addresses answers."""
 
+    directory: str | None = None  # the absolute path of a data directory that this process shares
+
     def __init__(
         self, addresses: Sequence[Address], timeout: float, tls: TLSConfig | None = None
     ) -> None:

@@ -2,6 +2,8 @@
 
 The server keeps the watch open for as long as the connection lasts, which belongs to the watch
 alone. After another one has taken its place, the watch goes on behind the last change it had.
+A watch of a shared directory also pins its position there, so that the history it has yet to read
+survives a failover.
 """
 
 from __future__ import annotations
@@ -12,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from operator import length_hint
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.engine import HistoryPin
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.client.pool import Line
 from velocity.py.watch import ChangeEvent, Watch
@@ -34,10 +37,12 @@ class RemoteReader:
         self._lock: Any = threading.RLock()  # held by who asks
         self._stopped = False
         self.sequence = 0  # everything up to it was read
+        directory = collection._db._pool.directory
+        self._pin = None if directory is None else HistoryPin(directory)
         try:
             self._ask(0.0)
         except BaseException:
-            self._line.close()
+            self.stop()
             raise
 
     def __iter__(self) -> Iterator[ChangeEvent]:
@@ -72,6 +77,8 @@ class RemoteReader:
             ready = iter(events)
             if self._since is since:  # else a signal handler has read on meanwhile
                 self._ready, self.sequence, self._since = ready, sequence, place
+                if self._pin is not None:
+                    self._pin.move(self.sequence)
             return bool(events)
         finally:
             if self._lock._is_owned():  # an interrupt may come before anything is noted of that
@@ -82,6 +89,8 @@ class RemoteReader:
         self._stopped = True
         self._ready = iter([])
         self._line.close()
+        if self._pin is not None:
+            self._pin.close()
 
 
 class RemoteWatch(Watch):

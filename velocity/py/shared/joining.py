@@ -35,7 +35,7 @@ class SharedPool(Pool):
     def __init__(self, config: Config) -> None:
         super().__init__([socket_of(str(config.data_dir))], config.timeout)
         self._config = config
-        self._directory = str(config.data_dir)
+        self.directory: str = os.path.abspath(str(config.data_dir))
         self._owned_by = 0  # the pid of the process that owns it through this
         self._leave: Callable[[], object] = int
 
@@ -59,7 +59,7 @@ class SharedPool(Pool):
         connection = super()._open(address, timeout)
         # Without marks less is known, that is all. `velocity serve` keeps none.
         with contextlib.suppress(OSError, ValueError, KeyError):
-            marks = Marks(self._directory, connection.about["instance"], connection.about["place"])
+            marks = Marks(self.directory, connection.about["instance"], connection.about["place"])
             own = weakref.proxy(connection)  # which closes as soon as nobody has it
             connection.had_no_effect = lambda: self._had_no_effect(own, marks)
         return connection
