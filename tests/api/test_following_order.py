@@ -131,6 +131,32 @@ def test_an_index_that_is_replaced_under_its_name(db, reader):
     reader.do("db.refresh(); assert users.count({'n': 20}) == 1 and users.indexes[0].entries == 290")
 
 
+@pytest.mark.parametrize("use", ["rejected write", "filter", "schema"])
+def test_only_the_owner_numbers_field_names(use, tmp_path):
+    schema = velocity.Schema("users").add_field("theirs", velocity.FieldType.INT) if use == "schema" else None
+    with velocity.open(tmp_path / "data") as db:
+        db.create_collection("users", schema)
+    with velocity.open(tmp_path / "data", read_only=True) as reader, Owner(tmp_path / "data") as owner:
+        users = reader["users"]
+        if use == "filter":
+            assert users.count({"n": {"$eq": {"theirs": 1}}}) == 0
+        elif use == "rejected write":
+            with pytest.raises(velocity.ReadOnlyError):
+                users.put("a", {"theirs": 1})
+        owner.do("db['users'].evolve(None); db.close(); db = velocity.open(db.config.data_dir)")
+        owner.do("db['users'].put('a', {'ours': 1})")
+        reader.refresh()
+        assert users["a"].fields == {"ours": 1}
+
+
+def test_a_filter_with_field_names_that_come_later(db, reader):
+    db["users"].create_index("n", where={"address": {"$eq": {"city": "Oslo"}}})
+    reader.do("db.refresh(); assert users.indexes[0].entries == 0")
+    db["users"].put_many((city, {"n": 1, "address": {"city": city}}) for city in ("Oslo", "Bergen"))
+    reader.do("db.refresh(); assert users.indexes[0].entries == 1")
+    reader.do("assert users.find_one({'n': 1, 'address': {'city': 'Oslo'}}).id == 'Oslo'")
+
+
 def test_refresh_and_open_while_collections_come_and_go(tmp_path):
     with Owner(tmp_path / "data") as owner:
         owner.do("users = db.create_collection('users'); users.put_many((str(n), {}) for n in range(20_000))")
@@ -160,10 +186,10 @@ def test_the_manifest_grows_while_it_is_read(tmp_path):
             engine.file_watch(None)
 
 
-def test_a_reader_does_not_compact(db, reader, tmp_path):
+def test_a_reader_does_not_compact(db, reader):
     """A drop wakes the reader's background thread, which finds much garbage in the log."""
     with db["users"].watch():  # keeps the owner from compacting
-        for n in range(12):
+        for _ in range(12):
             db["users"].put_many((str(n), {"x": bytes(10_000)}) for n in range(200))
             db.create_collection("other")
             reader.do("db.refresh()")

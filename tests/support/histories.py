@@ -6,6 +6,7 @@ no earlier than the one that the previous read required, and no later than the o
 
 from __future__ import annotations
 
+import logging.handlers
 import mmap
 import random
 from dataclasses import dataclass, field, replace
@@ -83,14 +84,19 @@ def progress(path) -> memoryview:
 class Checker:
     def __init__(self, db, states: list[dict[str, Contents]], completed: memoryview) -> None:
         self.db, self.states, self.completed = db, states, completed
-        self.earliest = 0
+        self.earliest, self.reason = 0, "the start"
 
     def require(self, what: str, found: object, expected) -> None:
         """Advance to the first state for which expected(state) is what was found."""
         possible = range(self.earliest, min(self.completed[0] + 2, len(self.states)))
         matches = (number for number in possible if expected(self.states[number]) == found)
-        self.earliest = next(matches, None)
-        assert self.earliest is not None, f"{what} is {found!r}, as in none of the states in {possible}"
+        number = next(matches, None)
+        assert number is not None, f"{what} is {found!r}, as in no state of {possible}, after {self.reason}"
+        self.advance(number, f"{what} was {found!r}")
+
+    def advance(self, number: int, reason: str) -> None:
+        if number > self.earliest:
+            self.earliest, self.reason = number, reason
 
     def read(self, name: str, part: str) -> None:
         """Read a document, "index" or "schema"."""
@@ -123,12 +129,14 @@ class Checker:
     def refresh(self) -> None:
         completed = self.completed[0]
         self.db.refresh(timeout=DEADLINE)
-        self.earliest = max(self.earliest, completed)
+        self.advance(completed, "refresh()")
 
 
 def check_history(directory: str, progress_path: str, seed: int, length: int) -> None:
     """Read until the owner has completed the history. Some rounds begin with refresh() or a new handle."""
     rng, completed = random.Random(seed), progress(progress_path)
+    warnings = logging.handlers.BufferingHandler(length)
+    logging.getLogger("velocity").addHandler(warnings)
     checker = Checker(velocity.open(directory, read_only=True), make_history(seed, length)[1], completed)
     for _ in attempts(lambda: f"the owner has completed {completed[0]} steps"):
         last, choice = completed[0] == length, rng.random()
@@ -136,11 +144,13 @@ def check_history(directory: str, progress_path: str, seed: int, length: int) ->
             checker.refresh()
         elif choice < 0.11:
             checker.db.close()
-            checker.earliest = max(checker.earliest, completed[0])
+            checker.advance(completed[0], "opening")
             checker.db = velocity.open(directory, read_only=True)
         checker.read_all(rng)
         if last:
             break
     health = checker.db.health()
     assert health.ok, health.checks
+    failures = [each.getMessage() for each in warnings.buffer if "not followed" in each.getMessage()]
+    assert not failures, failures
     checker.db.close()

@@ -73,6 +73,7 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
     memcpy(c->name, name, name_size);
     c->name[name_size] = 0;
     c->listed = true;
+    c->names->read_only = e->options.read_only;
     map_begin(e, c);
     if (engine_reads_journals(e)) spaces_add(e, &c->ids);
     e->collections[e->collection_count++] = c;

@@ -38,6 +38,8 @@ static bool is_equal(const vel_filter *f, const filter_node *n, const uint8_t *v
     /* Strings have one encoding each, and ints are equal to nothing else but a float. */
     if (n->parts.kind == KIND_STRING) return false;
     if (n->parts.kind == KIND_INT && *v != TAG_F64) return false;
+    /* A name that the filter has inline may have got a number since. */
+    if (f->names->read_only) return value_order(f->names, v, end, want->at, want->end) == 0;
     return value_equal(v, end, want->at, want->end);
 }
 

@@ -240,10 +240,9 @@ static vel_status apply_operations(asked *q, size_t answer_at) {
     const hot_request *r = &q->request;
     vel_write few[FEW], *writes = few;
     hot_answer answer = {.result = HOT_DONE};
-    vel_status status = define_names(q, &answer.result);
+    vel_status status = q->a->read_only ? VEL_E_READ_ONLY : define_names(q, &answer.result);
     if (status) return status;
     if (answer.result != HOT_AGAIN) {
-        if (q->a->read_only) return VEL_E_READ_ONLY;
         if (r->count > FEW && !(writes = malloc(r->count * sizeof *writes))) return VEL_E_NOMEM;
         if (r->count) status = apply_all(q, writes, &answer);
         if (writes != few) free(writes);

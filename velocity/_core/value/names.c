@@ -130,7 +130,7 @@ vel_status names_add(vel_names *n, const uint8_t *name, size_t size, uint32_t *n
     if (size > NAME_SIZE_MAX) return VEL_OK;
     uint64_t hash = xxh3_64(name, size, n->seed);
     *number = find_hashed(n, name, size, hash);
-    if (*number || names_count(n) == NAMES_MAX) return VEL_OK;
+    if (*number || n->read_only || names_count(n) == NAMES_MAX) return VEL_OK;
     vel_status status = VEL_OK;
     pthread_mutex_lock(&n->lock);
     *number = find_hashed(n, name, size, hash);

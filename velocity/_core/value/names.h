@@ -43,6 +43,7 @@ typedef struct vel_names {
     /* Set together with `objects` and `shapes`. names_free calls them. */
     void (*drop_objects)(struct vel_names *n);
     void (*drop_shapes)(struct vel_names *n);
+    bool read_only;                 /* another engine assigns the numbers: only names_read adds */
 } vel_names;
 
 /* The caller frees it with names_free. NULL: no memory. */
@@ -72,9 +73,9 @@ VEL_INLINE vel_name *names_entry(const vel_names *n, uint32_t number) {
 const uint8_t *names_bytes(const vel_names *n, uint32_t number, uint32_t *size);
 /* Find a name's number; 0 when it has none. */
 uint32_t names_find(const vel_names *n, const uint8_t *name, size_t size);
-/* Find a name, or add it. *number is 0 when all numbers are used or the name is longer than
- * NAME_SIZE_MAX: then write the name inline. Requires: the bytes are UTF-8. Returns VEL_OK or
- * VEL_E_NOMEM. */
+/* Find a name, or add it. *number is 0 when all numbers are used, the names are read-only, or the
+ * name is longer than NAME_SIZE_MAX: then write the name inline. Requires: the bytes are UTF-8.
+ * Returns VEL_OK or VEL_E_NOMEM. */
 vel_status names_add(vel_names *n, const uint8_t *name, size_t size, uint32_t *number);
 
 /* DEFINE payload := u32 first number, u32 count, count times (u8 size, bytes). Appends names
