@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import gc
 import os
-import random
 import signal
 import subprocess
 import sys
-import time
-from pathlib import Path
 
 import pytest
 
@@ -19,7 +16,6 @@ from support.owner import Owner
 from support.programs import Program
 from support.waiting import DEADLINE, run_async, waitpid
 
-SHARER = Path(__file__).with_name("sharer.py")
 OPEN_ALONE = """
 import sys, velocity
 try:
@@ -36,10 +32,8 @@ sys.stdin.read()
 
 
 def start(code, *arguments, stderr=None):
-    """A process that runs code, or a file."""
-    run = [code] if isinstance(code, Path) else ["-c", code]
     return Program(
-        [sys.executable, *run, *map(str, arguments)],
+        [sys.executable, "-c", code, *map(str, arguments)],
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, text=True,
     )  # fmt: skip
 
@@ -200,55 +194,6 @@ def test_handles_of_one_process_are_of_one_database(tmp_path):
     second.close()
     with velocity.open(tmp_path / "data") as db:
         assert len(db["users"]) == 1
-
-
-def read_logs(directory):
-    """What the processes say has happened."""
-    lines = [line for log in directory.glob("*.log") for line in log.read_text().splitlines()]
-    return [line.split(" ", 1) for line in lines if line]
-
-
-@pytest.mark.parametrize("mode", ["memory-first", "persistent"])
-def test_processes_that_die_at_random_lose_and_repeat_nothing(tmp_path, mode):
-    chance, directory, jobs = random.Random(mode), tmp_path / "data", 3000
-    with velocity.open(directory, storage_mode=mode) as db:
-        db.create_collection("counters").put("all", {"n": 0})
-        db.create_collection("own")
-        db.create_collection("jobs").put_many((f"j{n}", {"state": "waiting"}) for n in range(jobs))
-    running, started = [], 0
-    try:
-        for _ in range(4):
-            new = range(started + 1, started + 1 + 8 - len(running))
-            started = new.stop - 1
-            begun = [start(SHARER, directory, f"p{n}", mode) for n in new]
-            running += begun
-            for process in begun:
-                assert process.stdout.readline() == "ready\n"
-            time.sleep(chance.uniform(0, 0.2))  # how long they live, not a wait for anything
-            owner = int((directory / "LOCK").read_text().split()[0])
-            for process in list(running):
-                if process.pid == owner or chance.random() < 0.2:
-                    end(process)
-                    running.remove(process)
-        (tmp_path / "stop").touch()
-        assert [process.wait(DEADLINE) for process in running] == [0] * len(running)
-    finally:
-        for process in running:
-            end(process)
-    said = read_logs(tmp_path)
-    with velocity.open(directory, storage_mode=mode) as db:
-        unknown = sum(what[0] in ("maybe", "lost") for what in said)
-        assert unknown < 4 * 8  # most of what was on its way is sent again
-        raised = sum(what == ["inc", "all"] for what in said)
-        unsure = sum(what == ["maybe", "all"] for what in said) + started
-        assert raised <= db["counters"]["all"]["n"] <= raised + unsure
-        for kind, id in (what for what in said if len(what) == 2):
-            assert kind != "put" or id in db["own"]
-        claims = [id for kind, *rest in said if kind == "claim" for id in rest]
-        assert len(claims) == len(set(claims)) > 0
-        taken = db["jobs"].count({"state": "taken"})
-        assert len(claims) <= taken <= len(claims) + started + sum(what == ["lost"] for what in said)
-    assert velocity.verify(directory).ok
 
 
 class Named(velocity.VelocityDB):

@@ -35,7 +35,7 @@ from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import APPLY, CALL, ERROR, HELLO, MORE, RESULT, WELCOME, Channel
-from velocity.py.wire.greeting import check_hello, hello, welcome
+from velocity.py.wire.greeting import STOP_NOTICE, check_hello, hello, welcome
 from velocity.py.wire.methods import COLLECTION_CALLS
 from velocity.py.wire.values import encoded
 
@@ -166,7 +166,7 @@ def test_a_server_that_stops_while_a_client_greets_it_is_passed_over(db, tmp_pat
         with accept(listener) as connected:
             channel = Channel(connected)
             channel.receive()
-            channel.send(0, *threads._refusal())
+            channel.send(0, ERROR, STOP_NOTICE)
 
     first, second = Listener(address_of(f"unix:{tmp_path}/a")), serve(db, tmp_path / "b")
     with first.socket as listener, contextlib.closing(second):

@@ -80,12 +80,12 @@ def spawn(job: str, *arguments: object) -> Child:
     return Child([job, *(a if isinstance(a, str) else json.dumps(a) for a in arguments)])
 
 
-def run_in_fork(call: Callable[[], object]) -> str:
+def run_in_fork(call: Callable[[], object], fork: Callable[[], int] = os.fork) -> str:
     """Run call in a fork of this process; the name of the exception it raised, or ''."""
     reader, writer = os.pipe()
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # from 3.12: fork with threads
-        pid = os.fork()
+        pid = fork()
     if pid == 0:
         try:
             os.close(reader)

@@ -9,6 +9,7 @@ import sys
 
 import velocity
 from support.programs import Program
+from support.waiting import waitpid
 
 
 class Owner:
@@ -48,6 +49,11 @@ class Owner:
 
     def stop(self, signal_number: int = signal.SIGSTOP) -> None:
         os.kill(self.pid, signal_number)
+
+    def pause(self) -> None:
+        """Return once all its threads have stopped."""
+        self.stop()
+        waitpid(self.pid, os.WUNTRACED)
 
     def kill(self) -> None:
         os.kill(self.pid, signal.SIGKILL)

@@ -47,3 +47,15 @@ cdef int64_t expiry_of(object ttl, int64_t now) except -1:
     if not 0 < seconds <= TTL_MAX:
         raise SchemaError(f"ttl must be more than 0 and at most {TTL_MAX:.0f} seconds, not {ttl!r}")
     return now + <int64_t>(seconds * 1e9) + 1
+
+
+cdef tuple as_pair(object pair):
+    """An item of put_many as (id, fields)."""
+    if isinstance(pair, Document):
+        return (<Document>pair).id, pair
+    try:
+        id, fields = pair
+    except (TypeError, ValueError):
+        raise SchemaError("must be a pair (id, fields) or a Document, not "
+                          f"{type(pair).__name__}") from None
+    return id, fields

@@ -1,4 +1,4 @@
-# What compare_and_swap returns. Included by engine.pyx.
+# The conditions and the result of compare_and_swap. Included by engine.pyx.
 
 @cython.final
 @cython.no_gc

@@ -192,7 +192,9 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
             return search(text, start, timeout=TEXT_SECONDS_MAX, concurrent=True)
         except MemoryError:  # (?R) alone
             raise QueryError(f"{where}: {pattern!r:.100} recurses without end") from None
-        except TimeoutError:
+        except TimeoutError as error:
+            if error.__traceback__ and error.__traceback__.tb_next:  # raised by a signal handler
+                raise
             raise QueryError(
                 f"{where}: {pattern!r:.100} took longer than {TEXT_SECONDS_MAX:g} s on a "
                 f"text of {len(text)} characters"

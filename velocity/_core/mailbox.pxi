@@ -5,7 +5,7 @@ cdef extern from "serve/mailbox.h" nogil:
         pass
     enum: MAIL_REQUEST_MAX, MAIL_ANSWER_MAX
     ctypedef struct mail_head:
-        uint32_t size
+        uint32_t request, size
     ctypedef struct vel_mailbox:
         mail_head asked, answered
         uint8_t *request
@@ -72,17 +72,18 @@ cdef class Mailbox:
                                     &self.spin)
                 gil_want()
             gil_got()
-        self.waits = come != ANSWER_HERE and come != ANSWER_NEVER
-        if come == ANSWER_HERE and self.box.answered.size > MAIL_ANSWER_MAX:
+        if come == ANSWER_HERE and (self.box.answered.request != request
+                                    or self.box.answered.size > MAIL_ANSWER_MAX):
             raise_unreadable()
+        self.waits = come != ANSWER_HERE and come != ANSWER_NEVER
         return come
 
-    cpdef ask(self, HotCall call, object still_there):
+    cpdef ask(self, uint32_t request, HotCall call, object still_there):
         """What `answer` gives of the answer to a call; ENDED; or WAITING: it comes over the
         connection, or the server has ended while it was at it."""
         cdef uint8_t room[ANSWER_ROOM]
         cdef size_t size
-        cdef mail_answer come = self._wait(1, call.kind, call.payload, still_there)
+        cdef mail_answer come = self._wait(request, call.kind, call.payload, still_there)
         if come != ANSWER_HERE:
             return ENDED if come == ANSWER_NEVER else WAITING
         size = self.box.answered.size

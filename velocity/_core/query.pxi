@@ -154,7 +154,7 @@ cdef class QueryBase(QueryRuns):
         """The first document that matches, or None. Arguments are those of find."""
         if fields is not None:
             return next(iter(self.find(filter, sort, 1, 0, fields, consistency=consistency)), None)
-        if self._moved is not None:
+        if has_moved(self):
             return self._moved.find_one(filter, sort, consistency=consistency)
         if consistency is not None:
             self._check_level(consistency, False)
@@ -189,7 +189,7 @@ cdef class QueryBase(QueryRuns):
         while the query runs is found as it was or as it is, or missed if it moves in the order.
         Raises QueryError for what is no filter, sort or limit.
         """
-        if self._moved is not None:
+        if has_moved(self):
             return self._moved.find(filter, sort, limit, offset, fields, consistency=consistency)
         if consistency is not None:
             self._check_level(consistency, False)
@@ -236,7 +236,7 @@ cdef class QueryBase(QueryRuns):
             return part(self.find_one_and_update(filter, update, sort, upsert, return_new, ttl=ttl,
                                                  array_filters=array_filters,
                                                  consistency=consistency))
-        if self._moved is not None:
+        if has_moved(self):
             return self._moved.find_one_and_update(filter, update, sort, upsert, return_new,
                                                    ttl=ttl, array_filters=array_filters,
                                                    consistency=consistency)

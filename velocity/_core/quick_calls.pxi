@@ -3,23 +3,39 @@
 cdef extern from "serve/exchange.h" nogil:
     int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *payload,
                            size_t size, int ms, vel_spin *spin, uint8_t *answer, size_t capacity)
+    bint socket_has_input(int fd)
 
 DEF WAIT_MS = 1000
+DEF FIRST_REQUEST = 3  # the ids below have other meanings: docs/wire.md
 
 
 @cython.final
 @cython.no_gc
-cdef class _Spin:
-    """What a connection has learned of looking for answers before it sleeps (serve/spin.h)."""
+cdef class ConnectionState:
+    """The core's part of a client's connection, which has one request in flight at a time."""
 
-    cdef vel_spin state
+    cdef vel_spin spin
+    cdef readonly uint32_t request  # id of the latest request
+
+    cpdef uint32_t next_request(self) noexcept:
+        """Assign the id of a new request."""
+        self.request += 1
+        if self.request < FIRST_REQUEST:
+            self.request = FIRST_REQUEST
+        return self.request
+
+
+def has_input(int fd):
+    """Whether bytes have arrived at a socket, or its peer has closed it."""
+    return socket_has_input(fd)
 
 
 def exchange(connection not None, HotCall call not None):
     """Send a call over a client's connection, and give what `answer` gives of the answer; or ENDED
     or WAITING, after the connection's `silence` at most."""
     cdef uint8_t room[ANSWER_ROOM]
-    cdef _Spin spin = connection.spin
+    cdef ConnectionState state = connection.state
+    cdef uint32_t id = state.next_request()
     cdef bytes request = call.payload
     cdef const uint8_t *payload = <const uint8_t *><const char *>request
     cdef size_t size = len(request)
@@ -28,17 +44,14 @@ def exchange(connection not None, HotCall call not None):
     cdef int fd = connection.socket.fileno(), ms = <int>min(1000 * silence, WAIT_MS)
     if size > FRAME_PAYLOAD_MAX:
         raise ValueError("a call that takes several frames")
-    if spin is None:
-        connection.spin = spin = _Spin()
-    connection.asked += 1
     with nogil:
-        come = frame_exchange(fd, 1, call.kind, payload, size, ms, &spin.state, room, sizeof(room))
+        come = frame_exchange(fd, id, call.kind, payload, size, ms, &state.spin, room, sizeof(room))
         gil_want()
     gil_got()
     if come < 0:
         return ENDED
     # One whole frame, with the head that it must have, but for its size.
-    if (come > FRAME_HEAD and load_u32(room) == come - 4 and load_u32(room + 4) == 1
+    if (come > FRAME_HEAD and load_u32(room) == come - 4 and load_u32(room + 4) == id
             and load_u32(room + 8) == <uint32_t>call.kind):
         return call._finish(room + FRAME_HEAD, come - FRAME_HEAD)
     connection.waits = True
@@ -62,6 +75,7 @@ cdef class QuickCalls:
         cdef tuple known = self.known
         cdef object result = AGAIN
         cdef Mailbox box
+        handle_fork()
         pool = self.db._pool
         # An iterator can be read once, and `call` may have to read it again.
         if known is None or not args or type(args[0]) not in (str, list) or pool.closed:
@@ -85,11 +99,12 @@ cdef class QuickCalls:
     cdef object _make(self, object connection, Mailbox box, HotCall call):
         """The result; or AGAIN or ENDED: the call had no effect."""
         cdef object result = AGAIN
+        cdef ConnectionState state = connection.state
         if call.kind == FRAME_APPLY:
             self.db._writes.count += 1
         while result is AGAIN and len(call.payload) <= <Py_ssize_t>MAIL_REQUEST_MAX:
             if box is None:
                 result = exchange(connection, call)
             else:
-                result = box.ask(call, connection.still_there)
+                result = box.ask(state.next_request(), call, connection.still_there)
         return self.finish(connection, call) if result is WAITING else result

@@ -31,7 +31,8 @@ cdef extern from "serve/server.h" nogil:
     enum:
         REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX
     ctypedef struct vel_mark:
-        uint64_t taken, seq
+        uint64_t seq
+        uint32_t turn, request, catalog
     uint64_t engine_recovered(const vel_engine *e)
     ctypedef struct server_counts:
         uint64_t connections, requests, refused
@@ -43,10 +44,28 @@ cdef extern from "serve/server.h" nogil:
     bint server_is_behind(vel_server *s, server_lane lane)
     bint server_has_stopped(vel_server *s)
     void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size)
+    void server_abandon(vel_server *s, vel_job *job)
     void server_count(vel_server *s, server_counts *out)
     void server_stop(vel_server *s)
     void server_join(vel_server *s)
     void server_free(vel_server *s)
+
+cdef extern from "python/host_fork.h" nogil:
+    void host_fork_init()
+    void host_fork_busy()
+    void host_fork_idle()
+
+MARK_SIZE = sizeof(vel_mark)
+MARK_SLOTS = CONNECTIONS_MAX
+
+
+def read_mark(bytes data not None):
+    """(turn, request, sequence, whether it changed the catalog) of a mark (write/mark.h)."""
+    cdef vel_mark mark
+    if <size_t>len(data) != sizeof(mark):
+        raise ValueError(f"a mark must have {MARK_SIZE} bytes, got {len(data)}")
+    memcpy(&mark, <const char *>data, sizeof(mark))
+    return mark.turn, mark.request, mark.seq, mark.catalog != 0
 
 
 @cython.final
@@ -102,16 +121,19 @@ cdef class Answers:
 @cython.final
 @cython.no_gc
 cdef class Request:
-    """A request that Python answers. One that is dropped gets no answer."""
+    """A request that Python answers. One that is dropped before `begin` gets no answer."""
 
     cdef SocketServer _server
     cdef vel_job *job
     cdef readonly int kind         # of the frame; 0: the connection has ended
     cdef readonly uint32_t request
     cdef readonly uint64_t connection
+    cdef bint _begun
 
     def __dealloc__(self):
-        if self.job != NULL:
+        if self.job != NULL and self._begun:
+            server_abandon(self._server.s, self.job)
+        elif self.job != NULL:
             server_answer(self._server.s, self.job, 0, NULL, 0)
 
     @property
@@ -123,6 +145,7 @@ cdef class Request:
 
     def begin(self):
         """Work on it in this thread from here on."""
+        self._begun = True
         server_work_on(self._server.s, self.job)
 
     def answer(self, int kind, const uint8_t[::1] payload not None):
@@ -177,12 +200,18 @@ cdef class SocketServer:
             status = server_open(&answers.a, fds, count, payloads, ns, noted, &self.s, &error)
         if status:
             raise_status(NULL, status, &error)
+        host_fork_init()
 
     def __dealloc__(self):
         if self.s != NULL:
             self.stop()
             self.join()
             server_free(self.s)
+
+    def register_thread(self):
+        """Call it first in a thread that calls `take` (python/host_fork.h)."""
+        with nogil:
+            host_fork_busy()
 
     def take(self, bint control=False, double timeout=-1.0):
         """The next Request, of those that are short (control) or of the others. None: the time is
@@ -193,7 +222,9 @@ cdef class SocketServer:
         cdef int64_t ns = <int64_t>(timeout * 1e9) if timeout >= 0 else -1
         answers_forget(&self._answers.a)
         with nogil:
+            host_fork_idle()
             job = server_take(self.s, lane, ns)
+            host_fork_busy()
             gil_want()
         gil_got()
         if job == NULL:
@@ -220,7 +251,7 @@ cdef class SocketServer:
         return counts.connections, counts.requests, counts.refused
 
     def stop(self):
-        """Take no more connections, and refuse requests that have not begun. Returns at once."""
+        """Take no more connections, and discard requests that have not begun. Returns at once."""
         server_stop(self.s)
 
     def join(self):

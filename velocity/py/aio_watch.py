@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import threading
+import os
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from queue import SimpleQueue
@@ -19,6 +19,7 @@ from typing import Any
 from velocity._core.engine import ChangeReader
 from velocity._core.errors import VelocityError
 from velocity.py.exiting import check_main_thread
+from velocity.py.threads import BackgroundThread
 from velocity.py.watch import ChangeEvent, Watch
 
 WAIT = 1.0  # seconds: a wait looks at the main thread this often
@@ -38,7 +39,7 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         self._run = run
         self._questions: SimpleQueue[_Question | None] = SimpleQueue()
         self._answer: asyncio.Future[None] | None = None  # to the last question
-        self._thread: threading.Thread | None = None
+        self._thread_pid = 0  # of the process in which the thread runs
 
     def __del__(self) -> None:
         self._end()
@@ -85,19 +86,16 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
     async def _wait(self, sequence: int, timeout: float | None) -> None:
         """Wait until there may be something after `sequence`, at most `timeout` seconds."""
         loop = asyncio.get_running_loop()
+        if self._thread_pid != os.getpid():
+            self._thread_pid, self._questions, self._answer = os.getpid(), SimpleQueue(), None
+            BackgroundThread("velocity-watch", _answer, self._watch._reader, self._questions)
         answer = self._answer
         if answer is None or answer.done() or answer.get_loop() is not loop:
             answer = self._answer = loop.create_future()
             self._questions.put((sequence, answer))
-        if self._thread is None:
-            self._thread = threading.Thread(
-                target=_answer,
-                args=(self._watch._reader, self._questions),
-                name="velocity-watch",
-                daemon=True,
-            )
-            self._thread.start()
-        if not self._watch.closed:  # else the thread may have ended before the question
+        if self._watch.closed:  # the thread may have ended before the question, or missed the end
+            self._questions.put(None)
+        else:
             await asyncio.wait([answer], timeout=timeout)
 
     async def close(self) -> None:

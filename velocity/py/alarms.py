@@ -13,6 +13,7 @@ from datetime import datetime, timedelta, timezone
 
 from velocity._core.waiting import steady_clock
 from velocity.py.certificate import certificate_end
+from velocity.py.interrupts import reraise_interrupt
 from velocity.py.results import Level, level_of
 from velocity.py.sizes import shown
 
@@ -32,7 +33,8 @@ def disk_alarm(directory: str) -> str | None:
     """Why writes will soon be refused."""
     try:
         disk = shutil.disk_usage(directory)
-    except OSError:  # the log's check says that it is gone
+    except OSError as error:  # the log's check says that it is gone
+        reraise_interrupt(error)
         return None
     if disk.free * DISK_PART >= disk.total or disk.free >= DISK_BYTES:
         return None

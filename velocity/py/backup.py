@@ -18,6 +18,7 @@ from velocity._core.engine import BackupReader, Engine, write_backup
 from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
 from velocity.py.config import path_setting
 from velocity.py.files import retry_interrupted, sync_directory, sync_file
+from velocity.py.interrupts import reraise_interrupt
 
 ATTEMPTS_MAX = 5  # at a database whose writers are quicker than the disk
 
@@ -116,8 +117,8 @@ def reporting_write_errors(path: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        # One without an errno comes from a signal handler or the progress callback.
-        if isinstance(error, StorageError) or error.errno is None:
+        reraise_interrupt(error)
+        if isinstance(error, StorageError):
             raise
         raise StorageError(error.errno, f"{path}: cannot be written: {error.strerror}") from None
 
@@ -128,6 +129,7 @@ def open_backup(path: str) -> Iterator[BackupReader]:
     try:
         file = open(path, "rb")
     except OSError as error:
+        reraise_interrupt(error)
         raise StorageError(error.errno, f"{path}: cannot be read: {error.strerror}") from None
     with file:
         yield BackupReader(file, path)

@@ -34,6 +34,8 @@ _E = TypeVar("_E", bound=Enum)
 FLUSH_INTERVAL_MAX = 86_400.0  # seconds: a day
 REPLICAS_MAX = 99
 MEGABYTE = 1 << 20
+# Seconds for which a client trusts its handle of a collection's name. A drop waits that long.
+NAME_LEASE = 0.01
 MEGABYTES_MAX = 1 << 43  # more bytes have no number in the core
 CACHE_SIZE = 100  # megabytes, unless said otherwise
 CACHE_SIZE_MAX = 1 << 50  # bytes: what is more changes nothing

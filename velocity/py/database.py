@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 import inspect
 import os
-import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
@@ -33,7 +32,7 @@ from velocity.py.alarms import ClockWatch
 from velocity.py.backup import BackupReport, backup
 from velocity.py.batch import BatchOperation, apply_batch
 from velocity.py.collection import Collection
-from velocity.py.config import Config, consistency_setting, seconds_setting
+from velocity.py.config import NAME_LEASE, Config, consistency_setting, seconds_setting
 from velocity.py.evolve import first_metadata, make_ready
 from velocity.py.exiting import end_daemons_quietly
 from velocity.py.following import refresh
@@ -51,6 +50,7 @@ from velocity.py.results import (
 from velocity.py.schema import Schema, schema_of
 from velocity.py.search import drop_index
 from velocity.py.signatures import method_signature
+from velocity.py.threads import native_lock
 from velocity.py.transact import transact
 from velocity.py.transaction import Transaction
 from velocity.py.typed import TypedCollection
@@ -122,7 +122,7 @@ class VelocityDB(Watched):
         self._told, self._certificates, self._clock = {}, set(), ClockWatch()
         self._servers = []
         self._handles: dict[str, Collection] = {}
-        self._handles_lock = threading.RLock()  # held to change them; never across a call
+        self._handles_lock = native_lock()  # held to change them; never across a call
         if config.tracing:
             from velocity.py.tracing import trace  # it needs a library
 
@@ -239,6 +239,8 @@ class VelocityDB(Watched):
         dropped = self._engine.drop_collection(name)
         self._forget_handles([name])
         drop_index(self._engine, number)
+        if self._servers or self.config.share:
+            time.sleep(NAME_LEASE)
         if not dropped:
             self.collection(name)  # another dropped it first: raises
 

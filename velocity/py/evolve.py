@@ -14,7 +14,8 @@ from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, 
 from velocity.py import indexes
 from velocity.py.metadata import Metadata, change_metadata, read_metadata
 from velocity.py.schema import Field, FieldType, Schema
-from velocity.py.steps import one_at_a_time, uninterrupted
+from velocity.py.steps import uninterrupted
+from velocity.py.threads import native_lock
 
 # MongoDB's names of the types that a field's values have: one value each, unlike a list's.
 _TYPES = {
@@ -30,7 +31,7 @@ _TYPES = {
 if TYPE_CHECKING:
     from velocity.py.collection import Collection
 
-_changing = one_at_a_time()  # one collection at a time is put under a schema
+_changing = native_lock()  # one collection at a time is put under a schema
 
 
 def first_metadata(schema: Schema | None) -> Metadata:

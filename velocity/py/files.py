@@ -8,6 +8,8 @@ import os
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
+from velocity.py.interrupts import reraise_interrupt
+
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -24,8 +26,7 @@ def retry_interrupted(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -
         try:
             return call(*args, **kwargs)
         except InterruptedError as error:
-            if error.errno is None:  # raised by a signal handler
-                raise
+            reraise_interrupt(error)
 
 
 def sync_file(fd: int, path: str | os.PathLike[str]) -> None:
@@ -34,8 +35,8 @@ def sync_file(fd: int, path: str | os.PathLike[str]) -> None:
         if not _full_sync(fd):
             os.fsync(fd)
     except OSError as error:
-        if error.errno is not None:  # otherwise a signal handler raised it
-            error.filename = os.fspath(path)
+        reraise_interrupt(error)
+        error.filename = os.fspath(path)
         raise
 
 

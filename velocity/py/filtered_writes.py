@@ -13,7 +13,7 @@ from velocity._core.foreign import TimeToLive, plain
 from velocity.py.projections import returned_part
 from velocity.py.queries import Filters, Level, Queries
 from velocity.py.query_arguments import checked_count, checked_update
-from velocity.py.steps import one_at_a_time
+from velocity.py.threads import native_lock
 from velocity.py.updates import Change, read_update
 from velocity.py.upsert import new_document
 
@@ -21,7 +21,7 @@ ROUNDS_MAX = 100  # attempts at a batch of all that match, before writers beside
 EXACT_MAX = 3  # attempts that read again when a document has gone, before it is skipped
 STRICT_MAX = 10  # attempts at an upsert that wants no other write between search and insert
 
-_upserting = one_at_a_time()
+_upserting = native_lock()
 
 Filter = Mapping[str, Any]
 Write = tuple[str, Mapping[str, Any] | None]  # the kind of an operation, and its fields

@@ -7,7 +7,6 @@ and dropped as the owner does it. Each such database has a thread that waits for
 from __future__ import annotations
 
 import math
-import threading
 import weakref
 from typing import Any
 
@@ -16,6 +15,7 @@ from velocity._core.errors import DatabaseClosedError, VelocityError
 from velocity.py.collection import Collection
 from velocity.py.indexes import follow_indexes
 from velocity.py.search import close_lost
+from velocity.py.threads import BackgroundThread
 
 WAIT = 0.25  # seconds between two looks at whether the program still has the database
 
@@ -28,9 +28,7 @@ def refresh(engine: Any, timeout: float = math.inf) -> None:
 
 def start_following(engine: Any) -> None:
     """Follow the owner until the engine closes, or the program forgets it."""
-    threading.Thread(
-        target=_follow, args=(weakref.ref(engine),), name="velocity-follow", daemon=True
-    ).start()
+    BackgroundThread("velocity-follow", _follow, weakref.ref(engine))
 
 
 def _follow(reference: weakref.ref[Any]) -> None:

@@ -7,19 +7,19 @@ call.
 
 from __future__ import annotations
 
-import os
 import secrets
-import threading
 import time
 
+from velocity._core.engine import after_fork, detect_fork
 from velocity.py.dictated import next_number
+from velocity.py.threads import native_lock
 
 _DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 _PAIRS = [a + b for a in _DIGITS for b in _DIGITS]  # ten bits at a time
 _RANDOM_BITS = 80
 _STEP_BITS = 32  # two ids of one millisecond are this far apart at most, so they cannot be guessed
 
-_lock = threading.RLock()  # a signal handler may come while its thread has it
+_lock = native_lock()
 _last = 0
 
 
@@ -33,6 +33,7 @@ def new_id() -> str:
     global _last
     if (said := next_number()) is not None:
         return encode(said)
+    detect_fork()
     start = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
     step = 1 + secrets.randbits(_STEP_BITS)
     with _lock:
@@ -40,12 +41,7 @@ def new_id() -> str:
     return encode(number)
 
 
-def _after_fork() -> None:
-    """Start anew in the child: its lock may have been held, and its ids must not continue the
-    parent's."""
-    global _last, _lock
-    _lock = threading.RLock()
+@after_fork
+def _leave_the_parents_range() -> None:
+    global _last
     _last += secrets.randbits(_RANDOM_BITS - 1)
-
-
-os.register_at_fork(after_in_child=_after_fork)

@@ -6,10 +6,8 @@ database is opened it takes them from the runs, or builds them anew. docs/indexe
 
 from __future__ import annotations
 
-import os
-import threading
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+import weakref
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -37,17 +35,17 @@ from velocity._core.foreign import plain
 from velocity.py.by_id import names_id
 from velocity.py.equality import values_equal
 from velocity.py.metadata import Metadata, change_metadata, pack, read_metadata, unpack
-from velocity.py.steps import one_at_a_time, uninterrupted
+from velocity.py.steps import uninterrupted
+from velocity.py.threads import native_lock
 
 FIELDS_MAX = 32
 
 Fields = str | Iterable[str | tuple[str, int]]
 
-# Engine, collection and name of the indexes that are being created, and what tells of the end.
-_created: list[tuple[Engine, str, str]] = []
-_changed = threading.Condition(one_at_a_time())
-os.register_at_fork(after_in_child=_created.clear)  # by threads that are not there
-_following = one_at_a_time()  # held in follow_indexes
+# A lock for each index that is being created or dropped, by engine, collection and name.
+_index_locks: weakref.WeakValueDictionary[tuple[int, int, str], Any] = weakref.WeakValueDictionary()
+_index_locks_guard = native_lock()
+_following = native_lock()  # held in follow_indexes
 
 
 @dataclass(frozen=True)
@@ -114,19 +112,11 @@ def _definition(collection: CollectionBase, name: str) -> dict[str, Any] | None:
     return None
 
 
-@contextmanager
-def _turn(collection: CollectionBase, name: str) -> Iterator[None]:
-    """Take turns with others that create an index of this name."""
-    index = (collection._engine, collection.name, name)
-    with _changed:
-        _changed.wait_for(lambda: index not in _created)
-        _created.append(index)
-    try:
-        yield
-    finally:
-        with _changed:
-            _created.remove(index)
-            _changed.notify_all()
+def _lock_of(collection: CollectionBase, name: str) -> Any:
+    """The lock of an index name, which all handles of the engine share."""
+    key = id(collection._engine.root), collection._number, str(name)
+    with _index_locks_guard:
+        return _index_locks.setdefault(key, native_lock())
 
 
 @uninterrupted
@@ -149,7 +139,7 @@ def create(
     if name is None:
         name = default_name(parsed)
     definition = {"name": name, "fields": parsed, "unique": unique, "where": where or None}
-    with _turn(collection, name):
+    with _lock_of(collection, name):
         _create(collection, definition)
     return name
 
@@ -163,8 +153,6 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
         raise SchemaError(
             f"collection {collection.name!r} has an index {name!r} with another definition; drop "
             "it first or choose another name"
-            if known
-            else f"another thread is dropping the index {name!r} of {collection.name!r}: try again"
         )
     try:
         change_metadata(
@@ -191,8 +179,10 @@ def drop(collection: CollectionBase, name: str) -> None:
         else:
             del metadata["indexes"]
 
-    change_metadata(collection, remove)
-    drop_index(collection, name)
+    remove(read_metadata(collection))  # raises without waiting for an index that is being built
+    with _lock_of(collection, name):
+        change_metadata(collection, remove)
+        drop_index(collection, name)
 
 
 def _arguments(known: Metadata) -> tuple[str, list[tuple[str, int]], bool, Any]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import os
 import pickle
 import threading
 import weakref
@@ -26,6 +27,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import TimeToLive, plain
 from velocity.py.memoize_ids import ids_of
+from velocity.py.threads import native_lock
 
 if TYPE_CHECKING:
     from velocity.py.aio import AsyncVelocityDB
@@ -63,6 +65,7 @@ class Memoized(Protocol, Generic[P, R]):
 class _Turn(NamedTuple):
     owner: object  # the thread or task that computes the result
     over: Future[None]
+    pid: int
 
 
 class _Memory:
@@ -84,7 +87,7 @@ class _Memory:
         self.results = _collection_for(db, self.name, collection)
         self.hits = self.misses = 0
         self.ended = 0  # turns, ever
-        self.lock = threading.Lock()  # of all that follows and the counts
+        self.lock = native_lock()  # of all that follows and the counts
         self.turns: dict[str, _Turn] = {}
 
     def ids_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
@@ -113,13 +116,15 @@ class _Memory:
         this is over. ended: turns, before it was looked for."""
         with self.lock:
             turn = self.turns.get(id)
+            if turn is not None and turn.pid != os.getpid():  # inherited by a fork: it never ends
+                turn = None
             if turn is not None and turn.owner == owner:
                 raise RecursionError(f"{self.name}: calls itself with the same arguments")
             if turn is not None:
                 return turn.over
             if self.ended != ended:
                 return _OVER
-            self.turns[id] = _Turn(owner, Future())
+            self.turns[id] = _Turn(owner, Future(), os.getpid())
             self.misses += 1
             return None
 
@@ -142,8 +147,9 @@ class _Memory:
         return codec.decode(codec.encode(fields))[_RESULT]
 
     def info(self) -> CacheInfo:
+        size = len(self.results)
         with self.lock:
-            return CacheInfo(self.hits, self.misses, None, len(self.results))
+            return CacheInfo(self.hits, self.misses, None, size)
 
     def clear(self) -> None:
         self.results.clear()

@@ -16,14 +16,14 @@ from typing import Any
 from velocity._core.codec import Codec
 from velocity._core.engine import CollectionBase
 from velocity._core.errors import CorruptionError
-from velocity.py.steps import one_at_a_time
+from velocity.py.threads import native_lock
 
 FORMAT = 1
 _HEAD = 5  # bytes before the names
 
 Metadata = dict[str, Any]
 
-_changing = one_at_a_time()  # held from reading what is there to storing what it becomes
+_changing = native_lock()  # held from reading what is there to storing what it becomes
 
 
 def pack(metadata: Metadata) -> bytes:

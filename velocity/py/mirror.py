@@ -9,11 +9,13 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
+import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from velocity._core.document import Document
+from velocity._core.engine import after_fork, detect_fork
 from velocity.py.aio_watch import AsyncWatch
 from velocity.py.signatures import method_signature
 from velocity.py.watch import Watch
@@ -28,18 +30,29 @@ SOON = 256  # documents that a scan gives at once, before others on the loop hav
 Async = Callable[Concatenate["Mirror[S]", P], Coroutine[Any, Any, T]]
 
 
+class _Executor:
+    """A thread pool, replaced in a forked child: an inherited one counts on threads that are
+    gone."""
+
+    def __init__(self) -> None:
+        self.restart()
+
+    def restart(self) -> None:
+        self.pool = ThreadPoolExecutor(THREADS_MAX, "velocity-aio")
+
+
 class Runner:
     """Where calls of one database run: here, or on its executor."""
 
     def __init__(self, other: Runner | None = None) -> None:
         """other: one whose executor is used, too."""
-        self._executor: ThreadPoolExecutor = (
-            other._executor if other else ThreadPoolExecutor(THREADS_MAX, "velocity-aio")
-        )
+        detect_fork()
+        self._executor: _Executor = other._executor if other else _Executor()
         self.engine: Any = None
         self.reads_may_wait = True
         self.writes_may_wait = True
         self._ended = False  # only the event loop's thread changes it
+        _runners.add(self)
 
     def serve(self, engine: Any) -> None:
         """The calls are those of this engine, which knows whether they may wait."""
@@ -51,10 +64,11 @@ class Runner:
     async def wait(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
         if self._ended:
             return call(*args, **kwargs)  # of a closed database: says so at once
+        detect_fork()
         loop = asyncio.get_running_loop()
         bound = functools.partial(call, *args, **kwargs)
         try:
-            outcome = loop.run_in_executor(self._executor, bound)
+            outcome = loop.run_in_executor(self._executor.pool, bound)
         except RuntimeError:  # the main thread has ended, and with it all executors
             return bound()
         return await outcome
@@ -66,8 +80,19 @@ class Runner:
         return self.wait(getattr(of, name), *args, **kwargs)
 
     def end(self) -> None:
+        detect_fork()
         self._ended = True
-        self._executor.shutdown(wait=False)
+        self._executor.pool.shutdown(wait=False)
+
+
+_runners: weakref.WeakSet[Runner] = weakref.WeakSet()
+
+
+@after_fork
+def _restart_runners() -> None:
+    for runner in list(_runners):
+        runner._executor.restart()
+        runner.reads_may_wait = True  # a fork reaches the database through a socket, if at all
 
 
 class Mirror(Generic[S]):

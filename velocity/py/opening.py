@@ -18,7 +18,7 @@ from collections import deque
 from dataclasses import fields
 from typing import Any
 
-from velocity._core.engine import Engine, make_directory, set_local_owner
+from velocity._core.engine import Engine, after_fork, detect_fork, make_directory, set_local_owner
 from velocity._core.errors import (
     ConfigError,
     DatabaseClosedError,
@@ -33,8 +33,10 @@ from velocity.py.evolve import make_ready
 from velocity.py.exiting import close_at_exit
 from velocity.py.following import refresh, start_following
 from velocity.py.indexes import build_all
+from velocity.py.interrupts import reraise_interrupt
 from velocity.py.search import SearchIndex, close_indexes
 from velocity.py.sizes import shown, warn_of_unit
+from velocity.py.threads import native_lock
 
 logger = logging.getLogger("velocity")
 
@@ -87,20 +89,13 @@ class OpenEngine(Engine):
 
 
 _places: weakref.WeakValueDictionary[tuple[int, int], _Place] = weakref.WeakValueDictionary()
-_places_lock = threading.RLock()  # a signal handler may open, too
-
-
-def _after_fork() -> None:
-    """Forget what is open: a fork is not an owner."""
-    global _places, _places_lock
-    _places, _places_lock = weakref.WeakValueDictionary(), threading.RLock()
-
-
-os.register_at_fork(after_in_child=_after_fork)
+_places_lock = native_lock()
+after_fork(_places.clear)  # a fork is not an owner
 
 
 def open_handle(config: Config) -> Engine:
     """A handle of the engine that the settings ask for, opened unless it is open."""
+    detect_fork()
     if config.data_dir is None:
         return Handle(of=_open_engine(config, _Place()))
     while True:
@@ -179,6 +174,7 @@ def _place_of(config: Config) -> _Place:
     except FileNotFoundError:
         raise NotFoundError(f"{path}: there is no database") from None
     except OSError as error:
+        reraise_interrupt(error)
         raise StorageError(error.errno, f"{path}: cannot be opened: {error.strerror}") from None
     with _places_lock:
         return _places.setdefault((found.st_dev, found.st_ino), _Place())
@@ -252,7 +248,7 @@ def _open_engine(config: Config, place: _Place) -> OpenEngine:
     engine.config, engine.place, engine.owner_pid = config, place, os.getpid()
     keeps_files = config.data_dir and not config.read_only
     engine.data_dir = os.path.abspath(str(config.data_dir)) if keeps_files else None
-    engine.searches, engine.searches_lock = {}, threading.RLock()
+    engine.searches, engine.searches_lock = {}, native_lock()
     engine.slow, engine.changes_indexed = deque(maxlen=SLOW_KEPT), 0
     try:
         build_all(engine)

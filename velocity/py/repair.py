@@ -20,6 +20,7 @@ from velocity._core.errors import (
 )
 from velocity.py.backup import Progress
 from velocity.py.config import path_setting
+from velocity.py.interrupts import reraise_interrupt
 from velocity.py.restore import fill, is_done, new_directory
 from velocity.py.results import RepairReport
 
@@ -61,6 +62,7 @@ def _not_in_use(path: str) -> Iterator[None]:
     except (FileNotFoundError, NotADirectoryError):
         raise ConfigError(f"{path}: there is no database") from None
     except OSError as error:
+        reraise_interrupt(error)
         raise StorageError(error.errno, f"{path}: {error.strerror}") from None
     try:
         fcntl.flock(directory, fcntl.LOCK_SH | fcntl.LOCK_NB)

@@ -8,7 +8,6 @@ may search, but in one collection one at a time.
 from __future__ import annotations
 
 import errno
-import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -25,10 +24,12 @@ from velocity._core.errors import (
 from velocity._core.foreign import plain
 from velocity.py.extras import missing_extra
 from velocity.py.highlight import highlight
+from velocity.py.interrupts import reraise_interrupt
 from velocity.py.metadata import read_metadata
 from velocity.py.search_files import IndexFiles, field_texts
 from velocity.py.search_followed import FollowedFiles
 from velocity.py.search_query import Marks, QueryBuilder, chosen_fields
+from velocity.py.threads import native_lock
 
 if TYPE_CHECKING:
     from velocity.py.collection import Collection
@@ -70,7 +71,7 @@ class SearchIndex:
         self._collection = collection
         self.fields = fields
         self._names = {name: f"f{number}" for number, name in enumerate(fields)}
-        self._lock = threading.RLock()  # a signal handler may close the database
+        self._lock = native_lock()  # a signal handler may close the database
         builder = self._tantivy.SchemaBuilder()
         builder.add_text_field("id", stored=True, tokenizer_name="raw", index_option="basic")
         for name in self._names.values():
@@ -364,6 +365,8 @@ def _tantivy() -> Any:
 def _is_tantivys(error: BaseException) -> bool:
     """Whether an error means that the index's files are damaged. tantivy raises these errors, also
     as panics, which are no Exception. Our own errors do not count."""
+    if isinstance(error, OSError):
+        reraise_interrupt(error)
     if type(error).__module__.startswith("velocity"):
         return False
     return isinstance(error, (ValueError, OSError)) or type(error).__name__ == "PanicException"

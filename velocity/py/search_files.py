@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from velocity.py.files import retry_interrupted, sync_file
+from velocity.py.interrupts import reraise_interrupt
 
 FORMAT = 2  # another one, as after a change to how words are found: the index is made anew
 STATE = "STATE"
@@ -72,7 +73,8 @@ class IndexFiles:
         try:
             self.take()
             sequence, self.sums = checked_state(self.path, fields)
-        except (OSError, ValueError):
+        except (OSError, ValueError) as error:
+            reraise_interrupt(error)
             return None
         return sequence
 

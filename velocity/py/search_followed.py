@@ -17,6 +17,7 @@ from typing import Any
 
 from velocity._core.engine import follow_now
 from velocity._core.errors import UnavailableError
+from velocity.py.interrupts import reraise_interrupt
 from velocity.py.search_files import LIST, checked_state, directories_of, path_of
 
 MEMORY = "/dev/shm"
@@ -42,8 +43,8 @@ class FollowedFiles:
                 self._link(theirs)
                 follow_now(self._engine, PATIENCE)  # the index may be ahead of what was seen here
                 return sequence
-        except (OSError, ValueError, UnavailableError):
-            pass
+        except (OSError, ValueError, UnavailableError) as error:
+            reraise_interrupt(error)
         return None
 
     def _link(self, theirs: Path) -> None:

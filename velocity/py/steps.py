@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import _thread
 import functools
-import os
 import threading
 from collections.abc import Callable
 from typing import Any, ParamSpec, TypeVar
@@ -60,11 +59,3 @@ def uninterrupted(change: Callable[P, T]) -> Callable[P, T]:
             interrupt = failure = None  # they hold this frame, and it them
 
     return call
-
-
-def one_at_a_time() -> Any:
-    """A reentrant lock, since a signal handler may come while its thread has it. A fork begins with
-    a free one: whoever held it is not there."""
-    lock: Any = threading.RLock()
-    os.register_at_fork(after_in_child=lock._at_fork_reinit)
-    return lock

@@ -9,6 +9,7 @@ from velocity._core.engine import verify_directory
 from velocity._core.errors import CorruptionError, DatabaseLockedError
 from velocity.py.backup import open_backup
 from velocity.py.config import path_setting
+from velocity.py.interrupts import reraise_interrupt
 from velocity.py.results import VerifyReport
 
 PARTS = "eventual", "journal", "replicated"  # of a cluster's node
@@ -56,5 +57,6 @@ def _verify_backup(path: str) -> VerifyReport:
 def _manifest(directory: str) -> bytes:
     try:
         return Path(directory, "MANIFEST").read_bytes()
-    except OSError:  # which is among the errors
+    except OSError as error:  # which is among the errors
+        reraise_interrupt(error)
         return b""

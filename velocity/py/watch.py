@@ -10,20 +10,21 @@ event is taken by the step of a `for` loop, and returned without a call in betwe
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from types import TracebackType
 from typing import Any, Literal
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader, CollectionBase
+from velocity._core.engine import ChangeReader, CollectionBase, detect_fork
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
 from velocity._core.foreign import plain
 from velocity.py.by_id import ID, names_id
 from velocity.py.exiting import check_main_thread
+from velocity.py.threads import native_lock, wait_cooperatively
 
 ChangeKind = Literal["insert", "update", "delete", "expire"]
 SLICE = 0.25  # seconds: a wait looks at signals this often
@@ -68,7 +69,7 @@ class Watch(Iterator[ChangeEvent]):
     def _begin(self, reader: Any) -> None:
         self._reader = reader
         self._events: Iterator[ChangeEvent] = self._reader  # that were read
-        self._lock = threading.RLock()  # held by who reads, not while waiting
+        self._lock = native_lock()  # held by who reads, not while waiting
         self._closed = False
 
     def __enter__(self) -> Watch:
@@ -117,12 +118,16 @@ class Watch(Iterator[ChangeEvent]):
             left = SLICE if deadline is None else deadline - time.monotonic()
             if left <= 0:
                 return False
-            self._reader.wait(sequence, min(left, SLICE))
+            self._wait_after(sequence, min(left, SLICE))
         return True
+
+    def _wait_after(self, sequence: int, seconds: float) -> None:
+        wait_cooperatively(partial(self._reader.wait, sequence), seconds)
 
     def _read_on(self) -> int | None:
         """Read events without waiting. Returns None if there may be some to take. Else it returns
         the sequence up to which there is nothing."""
+        detect_fork()
         with self._lock:
             if self._closed or self._reader.read():
                 return None

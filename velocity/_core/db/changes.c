@@ -74,15 +74,10 @@ vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64
     return status;
 }
 
-/* In a forked child the locks are as they were in the parent. */
-static bool in_fork(const vel_engine *e) {
-    return e->fork_generation_at_open != atomic_get_relaxed(&fork_generation);
-}
-
 void changes_close(vel_changes *r) {
     vel_engine *e = r->engine;
     buffer_free(&r->window);
-    if (in_fork(e)) return;
+    if (engine_is_inherited(e)) return;  /* the locks are as they were in the parent */
     pthread_mutex_lock(&e->commit_lock);
     vel_changes **at = &e->changes;
     while (*at && *at != r) at = &(*at)->next;
@@ -93,7 +88,7 @@ void changes_close(vel_changes *r) {
 
 void changes_stop(vel_changes *r) {
     atomic_set_seq(&r->stopped, 1);
-    if (!in_fork(r->engine)) changes_wake(r->engine);
+    if (!engine_is_inherited(r->engine)) changes_wake(r->engine);
 }
 
 void changes_pass(vel_changes *r) {

@@ -42,7 +42,7 @@ typedef struct vel_collection {
     uint32_t metadata_size;
     uint64_t metadata_changes; /* atomic: since open; a plan that is kept belongs to one of them */
     uint64_t asked_changes;    /* change_count when columns were last considered; atomic */
-    uint64_t change_count;    /* operations applied */
+    uint64_t change_count;    /* rises by one with each operation applied */
     struct vel_rules *rules;         /* what documents must be like; NULL: anything */
     /* While a batch reserves: the slots it needs here, and the place of their hashes. */
     size_t batch_slots, batch_at;

@@ -146,11 +146,14 @@ struct vel_engine {
  * engine is being opened, when nobody else knows it. */
 #define engine_requires_lock(e) vel_assert(!(e)->opened || mutex_is_held(&(e)->commit_lock))
 
+/* Whether this process is a fork of the one that opened the engine. */
+VEL_INLINE bool engine_is_inherited(const vel_engine *e) {
+    return vel_unlikely(e->fork_generation_at_open != atomic_get_relaxed(&fork_generation));
+}
 /* VEL_OK, VEL_E_CLOSED, or VEL_E_LOCKED in a forked child. A load or two. */
 VEL_INLINE vel_status engine_usable(const vel_engine *e) {
     if (vel_unlikely(atomic_get_relaxed(&e->closed))) return VEL_E_CLOSED;
-    uint64_t generation = atomic_get_relaxed(&fork_generation);
-    return vel_likely(e->fork_generation_at_open == generation) ? VEL_OK : VEL_E_LOCKED;
+    return engine_is_inherited(e) ? VEL_E_LOCKED : VEL_OK;
 }
 VEL_INLINE uint64_t engine_recovered(const vel_engine *e) { return e->recovered_seq; }
 VEL_INLINE const vel_times *engine_sync_times(const vel_engine *e) { return &e->log.sync_times; }

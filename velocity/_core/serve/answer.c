@@ -258,7 +258,9 @@ static vel_status answer_entered(asked *q, uint8_t kind, size_t answer_at) {
     q->known = q->request.known;
     if (q->known > names_count(q->collection->names))
         return refuse(q, "names that the collection does not have");
-    if (kind == FRAME_READ) q->call = q->request.count == 1 ? CALL_GET : CALL_GET_MANY;
+    /* A READ without ids is a client checking its handle, not a call of the program. */
+    if (kind == FRAME_READ && q->request.count)
+        q->call = q->request.count == 1 ? CALL_GET : CALL_GET_MANY;
     vel_status status =
         kind == FRAME_READ ? read_documents(q, answer_at) : apply_operations(q, answer_at);
     /* After an error it is repeated, and counted then. */

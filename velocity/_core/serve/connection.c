@@ -161,10 +161,10 @@ static void answer_now(vel_server *s, vel_connection *c, const vel_message *m) {
     }
     status = frame_begin(&c->out, &at);
     if (!status) {
-        request_mark = mark_of(s, (uint32_t)(c - s->places));
+        mark_enter(mark_of(s, (uint32_t)(c - s->places)));
         status = answer_request(s->answers, m->kind, m->payload, m->size, true, &c->out, &notes,
                                 &error);
-        request_mark = NULL;
+        mark_leave();
         if (status) c->out.size = at;
         else if (notes.seq && e->options.sync_writes) {
             wait_for_sync(s, c, m, at, notes.seq);
@@ -188,20 +188,15 @@ static void answer_now(vel_server *s, vel_connection *c, const vel_message *m) {
 }
 
 static void take_message(vel_server *s, vel_connection *c, const vel_message *m) {
-    const vel_buffer *stopping = &s->refusals[REFUSE_STOPPING];
-    vel_mark *mark = mark_of(s, (uint32_t)(c - s->places));
     atomic_add_relaxed(&s->requests, 1);
-    if (s->stop_by) {
-        if (m->kind != FRAME_CANCEL)
-            (void)frame_put(&c->out, m->request, FRAME_ERROR, stopping->data, stopping->size);
-        return;
-    }
+    if (s->stop_by) return;  /* connection_stop reports that it had no effect */
     if ((c->stage == STAGE_NEW) != (m->kind == FRAME_HELLO)) {
         refuse(s, c, REFUSE_WRONG, m->request,
                c->stage == STAGE_NEW ? "it did not greet first" : "it greeted twice");
         return;
     }
-    if (mark && (m->kind == FRAME_CALL || m->kind >= FRAME_READ)) mark_begin(mark);
+    if (m->kind == FRAME_CALL || m->kind >= FRAME_READ)
+        mark_begin(mark_of(s, (uint32_t)(c - s->places)), m->request);
     switch (m->kind) {
     case FRAME_HELLO:
         c->stage = STAGE_GREETED;
@@ -308,6 +303,7 @@ static void go_on(vel_server *s, vel_connection *c) {
 }
 
 void connection_begin(vel_server *s, vel_connection *c) {
+    mark_connect(mark_of(s, (uint32_t)(c - s->places)), c->turn);
     c->watched = POLLER_READ;
     atomic_add_relaxed(&s->connection_count, 1);
     if (poller_watch(s->poller, c->fd, key_of(s, c), POLLER_READ, false)) settle(s, c);
@@ -335,15 +331,12 @@ void connection_answer(vel_server *s, vel_connection *c, vel_job *job) {
     go_on(s, c);
 }
 
-void connection_tell_stop(vel_server *s, vel_connection *c) {
-    const vel_buffer *payload = &s->refusals[REFUSE_STOPPING];
+void connection_stop(vel_server *s, vel_connection *c) {
+    const vel_buffer *notice = &s->refusals[REFUSE_STOPPING];
     if (c->mail) mail_end(c->mail);
-    (void)frame_put(&c->out, 0, FRAME_ERROR, payload->data, payload->size);
-    go_on(s, c);
-}
-
-bool connection_is_idle(const vel_connection *c) {
-    return !c->open && !c->out.size && !c->in.size && (!c->mail || mail_has_ended(c->mail));
+    if (c->open || c->out.size || c->in.size || (c->mail && !mail_has_ended(c->mail))) return;
+    if (!frame_put(&c->out, 0, FRAME_ERROR, notice->data, notice->size)) (void)send_out(c);
+    connection_end(s, c);
 }
 
 void connection_check_time(vel_server *s, vel_connection *c, int64_t now) {

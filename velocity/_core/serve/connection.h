@@ -77,10 +77,10 @@ void connection_begin(vel_server *s, vel_connection *c);
 void connection_serve(vel_server *s, vel_connection *c, uint32_t what);
 /* Send an answer that comes from a lane. The function frees the job. */
 void connection_answer(vel_server *s, vel_connection *c, vel_job *job);
-/* Say that the server stops. */
-void connection_tell_stop(vel_server *s, vel_connection *c);
-/* Whether it has all its answers, and nothing that it sent waits. */
-bool connection_is_idle(const vel_connection *c);
+/* Called repeatedly while the server stops. Once every request that was begun has its reply, send
+ * the stop notice and close. Clients take the notice as proof that their unanswered requests had no
+ * effect, and resend them: it must never come earlier. */
+void connection_stop(vel_server *s, vel_connection *c);
 /* End it when it has made no progress for too long. */
 void connection_check_time(vel_server *s, vel_connection *c, int64_t now);
 void connection_end(vel_server *s, vel_connection *c);

@@ -9,8 +9,7 @@
 #define MSG_NOSIGNAL 0  /* Python ignores SIGPIPE */
 #endif
 
-/* Whether there is something to read: the end, or what nobody asked for. */
-static bool has_ended(int fd) {
+bool socket_has_input(int fd) {
     uint8_t byte;
     return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) >= 0 ||
            (errno != EAGAIN && errno != EWOULDBLOCK);
@@ -46,7 +45,7 @@ int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *pa
     struct iovec parts[2] = {{head, sizeof head}, {(void *)(uintptr_t)payload, size}};
     frame_write_head(head, size, request, kind, false);
     /* A read may be sent again, so it need not know whether the server had ended before. */
-    if ((kind != FRAME_READ && has_ended(fd)) || !send_all(fd, parts, ms)) return -1;
+    if ((kind != FRAME_READ && socket_has_input(fd)) || !send_all(fd, parts, ms)) return -1;
     /* A signal ends the wait, so that the caller can look after it. */
     if (!spin_until(spin, SPIN_SOCKET_NS, has_answer, &fd) && !wait_for(fd, POLLIN, ms)) return 0;
     ssize_t received = recv(fd, answer, capacity, MSG_DONTWAIT);

@@ -9,6 +9,9 @@
 #include "serve/frame.h"
 #include "serve/spin.h"
 
+/* Whether bytes have arrived, or the peer has closed the connection. Does not wait. */
+bool socket_has_input(int fd);
+
 /* Send one frame and receive once. Each may take at most `ms`. The payload has at most
  * FRAME_PAYLOAD_MAX bytes. Returns how many bytes of the answer came; 0: none yet. Returns -1 if
  * the server had ended the connection, or if the frame could not be sent whole: then the server has

@@ -17,10 +17,10 @@ static void answer_job(vel_server *s, vel_job *job) {
     error_begin(&error);
     vel_status status = engine_enter(e);
     if (!status) {
-        request_mark = mark_of(s, job->place);
+        mark_enter(mark_of(s, job->place));
         status = answer_request(s->answers, job->kind, job->payload.data, job->payload.size,
                                 false, &job->reply, &notes, &error);
-        request_mark = NULL;
+        mark_leave();
         if (!status && notes.seq && e->options.sync_writes) {
             job->seq = notes.seq;
             lane_put(&s->synced, job);

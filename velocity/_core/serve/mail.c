@@ -42,13 +42,13 @@ static vel_status answer(vel_mail *m, vel_job *job) {
     answer_notes notes = {0};
     vel_error error;
     error_begin(&error);
-    if (mark) mark_begin(mark);
+    mark_begin(mark, job->request);
     vel_status status = engine_enter(e);
     if (status) return status;
-    request_mark = mark;
+    mark_enter(mark);
     status = answer_request(s->answers, job->kind, job->payload.data, job->payload.size, false,
                             &job->reply, &notes, &error);
-    request_mark = NULL;
+    mark_leave();
     bool unsaid = status && notes.applied;  /* there was no memory to say that it was done */
     if (!status) status = engine_wait_synced(e, notes.seq, &error);
     engine_leave(e);

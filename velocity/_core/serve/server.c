@@ -113,13 +113,10 @@ static void close_sockets(vel_server *s) {
 static void begin_to_stop(vel_server *s) {
     s->stop_by = clock_monotonic_ns() + STOP_NS;
     close_sockets(s);
-    const vel_buffer *refusal = &s->refusals[REFUSE_STOPPING];
     for (vel_job *job = lane_take(&s->calls, 0, true), *next; job; job = next) {
         next = job->next;
-        server_answer(s, job, FRAME_ERROR, refusal->data, refusal->size);
+        server_answer(s, job, 0, NULL, 0);
     }
-    for (uint32_t i = 0; i < s->place_count; i++)
-        if (s->places[i].fd >= 0) connection_tell_stop(s, &s->places[i]);
 }
 
 /* End the connections that are owed nothing, or all when the time is over. Returns whether none is
@@ -128,8 +125,8 @@ static bool end_idle(vel_server *s) {
     bool late = clock_monotonic_ns() >= s->stop_by;
     for (uint32_t i = 0; i < s->place_count; i++) {
         vel_connection *c = &s->places[i];
-        if (c->fd >= 0 && c->mail) mail_end(c->mail);  /* it may have missed the first time */
-        if (c->fd >= 0 && (late || connection_is_idle(c))) connection_end(s, c);
+        if (c->fd >= 0) connection_stop(s, c);
+        if (c->fd >= 0 && late) connection_end(s, c);
     }
     return !s->connection_count;
 }
@@ -207,14 +204,19 @@ bool server_is_behind(vel_server *s, server_lane lane) { return lane_is_behind(l
 
 bool server_has_stopped(vel_server *s) { return atomic_get_acquire(&s->stopped); }
 
-void server_work_on(vel_server *s, const vel_job *job) { request_mark = mark_of(s, job->place); }
+void server_work_on(vel_server *s, const vel_job *job) { mark_enter(mark_of(s, job->place)); }
 
 void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size) {
-    request_mark = NULL;
+    mark_leave();
     buffer_free(&job->reply);
     job->kind = kind;
     if (size && buffer_copy(&job->reply, payload, size)) job->kind = FRAME_ERROR;  /* empty */
     server_done(s, job);
+}
+
+void server_abandon(vel_server *s, vel_job *job) {
+    const vel_buffer *unknown = &s->refusals[REFUSE_FULL];
+    server_answer(s, job, FRAME_ERROR, unknown->data, unknown->size);
 }
 
 void server_count(vel_server *s, server_counts *out) {

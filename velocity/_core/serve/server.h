@@ -52,9 +52,11 @@ vel_job *server_take(vel_server *s, server_lane lane, int64_t ns);
 bool server_is_behind(vel_server *s, server_lane lane);
 /* Whether the server has stopped, so that server_take gives nothing more. */
 bool server_has_stopped(vel_server *s);
-/* Answer a request; kind 0: without an answer. The server then owns the job. The payload is
- * copied. */
+/* Answer a request; kind 0: without an answer, for one that had no effect. The server then owns the
+ * job. The payload is copied. */
 void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size);
+/* The same for a request whose execution has failed: report that its outcome is unknown. */
+void server_abandon(vel_server *s, vel_job *job);
 
 typedef struct {
     uint64_t connections;      /* open */
@@ -65,8 +67,8 @@ void server_count(vel_server *s, server_counts *out);
 
 /* In a fork of the process the next three do nothing. */
 
-/* Accept no more connections, and refuse requests that have not begun. Requests that have begun may
- * end. Returns at once. */
+/* Accept no more connections, and discard requests that have not begun. The others may finish.
+ * Returns at once. */
 void server_stop(vel_server *s);
 /* Wait until the server has stopped. It gives requests and slow readers some seconds at most.
  * Without the GIL. */

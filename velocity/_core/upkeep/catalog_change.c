@@ -10,6 +10,7 @@
 #include "log/manifest.h"
 #include "write/drop.h"
 #include "write/ids.h"
+#include "write/mark.h"
 
 /* --- the manifest --------------------------------------------------------------------------- */
 
@@ -188,6 +189,7 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
  * for read-only processes (follow/transition.h). On failure all is as before. x is then what is no
  * longer used. */
 static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *error) {
+    mark_catalog();
     bool in_place = false;
     vel_status status = e->directory ? log_sync_all(&e->log, &e->commit_lock, error) : VEL_OK;
     if (status) return status;

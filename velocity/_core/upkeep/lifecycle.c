@@ -40,6 +40,13 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
 
 #define MEMORY_ASIDE_MAX ((uint64_t)64 << 10)  /* bytes */
 
+/* A transaction compares change counts, also across a restart or failover. So the counts of
+ * existing collections start at the time in ns, above any that an earlier opening has reached. */
+static void start_change_counts(vel_engine *e) {
+    uint64_t now = (uint64_t)clock_wall_ns();
+    for (uint32_t i = 0; i < e->collection_count; i++) e->collections[i]->change_count = now;
+}
+
 static vel_status open_parts(vel_engine *e, vel_error *error) {
     const vel_options *o = &e->options;
     vel_status status = random_bytes(&e->hash_seed, sizeof e->hash_seed, error);
@@ -54,6 +61,7 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
     if (!status && drops) status = slab_charge(&e->slab, (int64_t)(budget - e->cache.budget));
     if (!status && e->directory) status = open_directory(e, error);
     e->recovered_seq = e->log.seq;
+    start_change_counts(e);
     if (!status) status = background_start(e, error);
     return status;
 }
@@ -205,7 +213,7 @@ static vel_status store_all(vel_engine *e, vel_error *error) {
 }
 
 vel_status engine_close(vel_engine *e, vel_error *error) {
-    if (e->fork_generation_at_open != atomic_get_relaxed(&fork_generation)) {
+    if (engine_is_inherited(e)) {
         atomic_set_seq(&e->closed, 1);  /* the memory and the files are the parent's affair */
         return VEL_OK;
     }
@@ -231,7 +239,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
 }
 
 void engine_free(vel_engine *e) {
-    if (e->fork_generation_at_open != atomic_get_relaxed(&fork_generation)) return;
+    if (engine_is_inherited(e)) return;
     for (uint32_t i = 0; i < e->collection_count; i++) collection_free(e->collections[i]);
     free(e->collections);
     free(e->alive);

@@ -19,8 +19,6 @@
 #define CACHED_MAX 256u  /* operations: of more, what was planned has left the processor's caches */
 #define AHEAD 8u         /* operations of these are being fetched */
 
-__thread vel_mark *request_mark;
-
 /* --- reserving ------------------------------------------------------------------------------ */
 
 /* The functions of a batch take its `count` as an argument and are inlined, so that the compiler

@@ -1,11 +1,11 @@
-/* mark.h: tells whether a process that was killed had applied a request.
+/* mark.h: records how far a client's request got, for the case that the server is killed.
  *
- * A mark lies in memory that the process that sent the request can read, too. The process that
- * applies the write notes the sequence of the frame there, before the frame is whole. If it is then
- * killed, recovery finds the last sequence of the log. The write is in the log if its own sequence
- * is not above that.
+ * A mark lies in a mapped file that the client can read (docs/formats.md, "SHARED"). A write notes
+ * the sequence of its frame there before the frame is complete. After a kill, recovery finds the
+ * last sequence of the log: the write was applied if its sequence is not above that.
  *
- * Threads: a mark belongs to one request, which one thread at a time works on.
+ * Threads: a mark belongs to one connection, and describes its latest request. All fields are
+ * atomic, and are stored in an order that leaves the mark true wherever the process is killed.
  */
 #ifndef VEL_MARK_H
 #define VEL_MARK_H
@@ -13,23 +13,35 @@
 #include "base/base.h"
 
 typedef struct {
-    uint64_t taken;           /* requests of this connection that were begun; atomic */
-    uint64_t seq;             /* of the first frame that the last one wrote; 0: none yet; atomic */
-    uint64_t rest[6];         /* a cache line of its own */
+    uint64_t taken;    /* requests begun in this slot; older clients count instead of using ids */
+    uint64_t seq;      /* of the first frame that the request wrote; 0: none yet */
+    uint32_t turn;     /* which of the slot's connections the mark belongs to */
+    uint32_t request;  /* id of the request; 0: none yet */
+    uint32_t catalog;  /* 1: it began to change the catalog, which has no sequence */
+    uint32_t rest[9];  /* a cache line of its own */
 } vel_mark;
 
-/* The mark of the request that the thread works on; NULL: there is none. */
-extern __thread vel_mark *request_mark __attribute__((tls_model("initial-exec")));
+/* Atomic: threads that are executing a marked request. It keeps the access to thread-local storage,
+ * a function call in a shared library, off the path of embedded writes. */
+extern uint32_t marked_threads;
 
-/* A request begins. */
-VEL_INLINE void mark_begin(vel_mark *m) {
-    atomic_set_release(&m->seq, 0);
-    atomic_set_release(&m->taken, m->taken + 1);
-}
-/* Call it before the request's first write. */
+/* These three do nothing for NULL. */
+
+/* The slot has a new connection. */
+void mark_connect(vel_mark *m, uint32_t turn);
+/* The server has accepted a request. */
+void mark_begin(vel_mark *m, uint32_t request);
+/* Attribute the writes of this thread to the request, until mark_leave. */
+void mark_enter(vel_mark *m);
+
+void mark_leave(void);
+
+void mark_frame(uint64_t seq);
+/* Call it before a frame is complete. */
 VEL_INLINE void mark_write(uint64_t seq) {
-    if (vel_unlikely(request_mark != NULL) && !request_mark->seq)
-        atomic_set_release(&request_mark->seq, seq);
+    if (vel_unlikely(atomic_get_relaxed(&marked_threads))) mark_frame(seq);
 }
+/* Call it before a change of the catalog is stored. */
+void mark_catalog(void);
 
 #endif

@@ -12,7 +12,7 @@ from tqdm import tqdm
 from velocity._core.errors import DatabaseLockedError, NotFoundError
 from velocity.py.cli.settings import Settings, warn
 from velocity.py.client.connect import connect
-from velocity.py.client.pool import connected_to
+from velocity.py.client.connection import connected_to
 from velocity.py.collection import Collection
 from velocity.py.database import VelocityDB
 from velocity.py.levels import StorageMode

@@ -39,6 +39,7 @@ class RemoteCollection(MutableMapping[str, Any]):
         self._name = name
         self._number = number  # tells it from others that have had its name
         self._documents = Documents(self)
+        self._lease_end = 0.0  # until when the name is taken to be its own
 
     def __repr__(self) -> str:
         return f"<velocity.Collection {self._name!r}, {self._call('consistency').value}>"

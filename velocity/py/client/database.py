@@ -9,6 +9,7 @@ from __future__ import annotations
 import inspect
 import os
 import threading
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, cast
 
@@ -23,13 +24,14 @@ from velocity.py.client.pool import Line, Pool
 from velocity.py.client.transaction import RemoteTransaction
 from velocity.py.cluster.cluster import Cluster
 from velocity.py.collection import Collection
-from velocity.py.config import Config, seconds_setting
+from velocity.py.config import NAME_LEASE, Config, seconds_setting
 from velocity.py.database import VelocityDB
 from velocity.py.levels import Consistency
 from velocity.py.schema import Schema
 from velocity.py.tls import TLSConfig, tls_setting
 from velocity.py.transaction import Transaction
 from velocity.py.wire.addresses import address_of
+from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.methods import DATABASE, only_reads
 from velocity.py.wire.values import encoded
@@ -122,6 +124,8 @@ class RemoteDatabase(VelocityDB):
         call: dict[str, Any] = {"method": method}
         if collection is not None:
             call["collection"] = [collection.name, collection._number]
+        if self._engine.default is not None:
+            args, kwargs = shielded_call(args, kwargs)
         if kwargs:
             call["kwargs"] = dict(kwargs)
         call["args"] = list(args)  # last, as what is nested too deep ends the message
@@ -147,11 +151,24 @@ class RemoteDatabase(VelocityDB):
         return backup(self, file, since, progress)
 
     def _handle(self, name: str) -> Collection:
+        """The cached handle while its lease lasts. After that the server is asked whether the name
+        still belongs to the same collection."""
         known = self._remote.get(name) if isinstance(name, str) else None
-        if known is None or self.closed:
-            number = self._call("_collection", None, (name,))
-            known = self._remote.setdefault(name, self._collection_type(self, name, number))
+        now = time.monotonic()
+        if known is None or self.closed or now >= known._lease_end:
+            if known is None or not known._documents.confirm():
+                known = self._keep_handle(name, self._call("_collection", None, (name,)))
+            known._lease_end = now + NAME_LEASE
         return cast(Collection, known)
+
+    def _keep_handle(self, name: str, number: int) -> RemoteCollection:
+        """The one handle of the collection that has this name and number."""
+        known = self._remote.get(name)
+        if known is None:
+            known = self._remote.setdefault(name, self._collection_type(self, name, number))
+        if known._number != number:
+            known = self._remote[name] = self._collection_type(self, name, number)
+        return known
 
     def create_collection(
         self,
@@ -163,6 +180,8 @@ class RemoteDatabase(VelocityDB):
     ) -> Collection:
         settings = {"consistency": consistency, "if_not_exists": if_not_exists}
         self._call("_create_collection", None, (name, schema), settings)
+        if (known := self._remote.get(name)) is not None:
+            known._lease_end = 0.0
         return self.collection(name)
 
     def drop_collection(self, name: str) -> None:
@@ -223,7 +242,7 @@ def open_remote(
     """As velocity.connect."""
     if not addresses:
         raise ConfigError("connect: wants an address, such as 127.0.0.1:7101 or unix:PATH")
-    known = [address_of(each) for each in addresses]
+    known = [address_of(each).anchored() for each in addresses]
     for address in known:
         address.refuse_open(tls_setting(tls), insecure)
     pool = Pool(known, seconds_setting("timeout", timeout), tls)

@@ -15,22 +15,20 @@ import time
 from collections import defaultdict, deque
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.engine import detect_fork
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.waiting import Line, TaskWait, Wait, wake_tasks
-from velocity.py.client.pool import (
-    BROKEN,
-    Connection,
-    Pool,
-    unanswered,
-    unknown_outcome,
-)
-from velocity.py.wire.frames import CALL, RESULT, Message, framed
+from velocity.py.client.connection import BROKEN, Connection, unanswered, unknown_outcome
+from velocity.py.client.pool import Pool
+from velocity.py.interrupts import reraise_interrupt
+from velocity.py.threads import in_greenlet, released_on_fork
+from velocity.py.wire.frames import CALL, MULTIPLEX, RESULT, Message, framed
 from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
     from velocity.py.mirror import Runner
 
-NUMBERS = 1 << 32  # a frame has room for these; 0 answers none, and who asks alone always has 1
+NUMBERS = 1 << 32  # a frame has room for these; those up to MULTIPLEX have other meanings
 
 
 class _Asked:
@@ -50,7 +48,7 @@ class _Shared:
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
-        self._look_for_server, connection.look = connection.look, self._look
+        self._look_for_server, connection.probe = connection.probe, self._look
         self.silent = ""  # why the server is taken to stand still
         self._numbers = itertools.count()
         self._open: dict[int, _Asked] = {}
@@ -68,7 +66,7 @@ class _Shared:
         return bool(self._open)
 
     def begin(self, payload: bytes, waiter: Any) -> _Asked:
-        number = next(self._numbers) % (NUMBERS - 2) + 2
+        number = next(self._numbers) % (NUMBERS - MULTIPLEX) + MULTIPLEX
         self._open[number] = asked = _Asked(framed(number, CALL, payload), waiter)
         self._waiting.append(asked)
         if self.ended:
@@ -157,10 +155,12 @@ class _Shared:
 def _introduce(connection: Connection) -> bool:
     """Let the server know, by a request's number, that the connection is shared. Only then it
     answers every request when it stops. False: the connection has ended."""
-    with contextlib.suppress(*BROKEN, UnavailableError):
-        connection.send(2, CALL, encoded({"method": "owner"}))
-        if connection.receive().kind == RESULT:
+    try:
+        connection.send(MULTIPLEX, CALL, encoded({"method": "owner"}))
+        if connection.receive()[:2] == (MULTIPLEX, RESULT):
             return True
+    except (*BROKEN, UnavailableError) as error:
+        reraise_interrupt(error)
     connection.close()
     return False
 
@@ -172,12 +172,15 @@ class Gatherer:
         self._pool = pool
         self._shared: _Shared | None = None
         self._owner = 0  # the process that it is of
-        self._lock = threading.Lock()  # held to connect
-        self._alone = threading.Lock()  # held by the thread that has a connection for itself
+        self._lock = released_on_fork(threading.Lock())  # held to connect
+        self._alone = released_on_fork(threading.Lock())  # held while a thread has its own
 
     def exchange(self, payload: bytes, reads: bool) -> Message:
         """As Pool.exchange. A thread that asks alone has a connection for itself, which takes no
-        turns of other threads."""
+        turns of other threads. So has each greenlet: waiting for a thread would block all."""
+        detect_fork()
+        if in_greenlet():
+            return self._pool.exchange(CALL, payload, reads)
         shared = self._shared
         if (shared is None or not shared.busy) and self._alone.acquire(blocking=False):
             try:
@@ -220,6 +223,9 @@ class Gatherer:
 
     def _connect(self, end: float) -> _Shared | None:
         """None: the server takes no calls together."""
+        detect_fork()
+        if in_greenlet():
+            return None
         with self._lock:
             shared = self._shared
             if shared is not None and self._owner != os.getpid():

@@ -6,7 +6,6 @@ results and errors are the same, and no Python runs there.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -21,8 +20,9 @@ from velocity._core.engine import (
     exchange,
 )
 from velocity._core.errors import NotFoundError, SchemaError
-from velocity.py.client.pool import BROKEN, Connection, ask, unanswered
+from velocity.py.client.connection import BROKEN, Connection
 from velocity.py.ids import new_id
+from velocity.py.interrupts import reraise_interrupt
 from velocity.py.operators import has_operators
 from velocity.py.results import CASRequest
 from velocity.py.wire.errors import error_of
@@ -61,9 +61,9 @@ class Documents(QuickCalls):
         if verb.endswith("_many"):
             args = tuple(_read_out(each) for each in args)
             kwargs = {name: _read_out(each) for name, each in kwargs.items()}
-        end = 0.0
+        end = None
         while True:
-            connection = None if self._calls_only else pool.take(end or None, look=False)
+            connection = None if self._calls_only else pool.take(end, look=False)
             if connection is None or connection.calls_only:
                 if connection is not None:
                     pool.keep(connection)
@@ -79,9 +79,18 @@ class Documents(QuickCalls):
                     pool.keep(connection)
             if result is not AGAIN:
                 return result
-            if end and time.monotonic() > end:
-                raise unanswered(connection)
-            end = end or time.monotonic() + pool.timeout
+            end = pool.resend_until(end, connection)
+
+    def confirm(self) -> bool:
+        """Whether the server's core reports that the collection exists. False: it was dropped, or
+        only the server's Python can tell."""
+        if self.known is None:
+            return False
+        try:
+            self.ask("get_many", ([],), {})
+        except NotFoundError:
+            return False
+        return True
 
     def _learn(self, connection: Connection) -> None:
         """The server is a node of a cluster."""
@@ -149,7 +158,7 @@ class Documents(QuickCalls):
         """Begin anew with another server, which has numbers of its own for names. None: the
         connection has ended."""
         name, number = self._collection._name, self._collection._number
-        reply = ask(connection, CALL, encoded({"method": "_collection", "args": [name]}), True)
+        reply = connection.ask(CALL, encoded({"method": "_collection", "args": [name]}), True)
         if reply is None:
             return None
         if result_of(reply) != number:
@@ -186,11 +195,12 @@ def _answer(connection: Connection, call: HotCall) -> Any:
     if sent:
         try:
             mailbox = connection.find_mailbox()
-        except BROKEN:
+        except BROKEN as error:
             connection.close()
+            reraise_interrupt(error)
             return ENDED
         if mailbox is not None and len(call.payload) <= MAIL_MOST:
-            result = mailbox.ask(call, connection.still_there)
+            result = mailbox.ask(connection.state.next_request(), call, connection.still_there)
         else:
             result = exchange(connection, call)
         if result is ENDED:
@@ -202,7 +212,7 @@ def _answer(connection: Connection, call: HotCall) -> Any:
 
 def _receive(connection: Connection, call: HotCall, sent: bool) -> Any:
     """As _answer, for what goes over the connection. sent: the request is under way."""
-    reply = ask(connection, call.kind, call.payload, call.kind == READ, sent)
+    reply = connection.ask(call.kind, call.payload, call.kind == READ, sent)
     connection.waits = False
     if connection.mailbox is not None:
         connection.mailbox.waits = False

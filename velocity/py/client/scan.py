@@ -11,6 +11,9 @@ import threading
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.engine import detect_fork
+from velocity.py.threads import released_on_fork
+
 if TYPE_CHECKING:
     from velocity.py.client.collection import RemoteCollection
 
@@ -38,9 +41,10 @@ class RemoteScan(Iterator[Any]):
         self._more = True
         self._size = PAGE_FIRST if limit is None else PAGE_MOST
         self._writes = -1  # of this client, when the page came
-        self._lock = threading.RLock()
+        self._lock = released_on_fork(threading.RLock())
 
     def __next__(self) -> Any:
+        detect_fork()
         with self._lock:
             if self._writes != self._collection._db._writes.count:
                 self._ahead, self._more = [], self._more or bool(self._ahead)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import HistoryPin
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.client.pool import Line
+from velocity.py.threads import released_on_fork
 from velocity.py.watch import ChangeEvent, Watch
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ class RemoteReader:
         self._line = Line()
         self._collection, self._filter, self._since = collection, filter, since
         self._ready: Iterator[ChangeEvent] = iter([])
-        self._lock: Any = threading.RLock()  # held by who asks
+        self._lock: Any = released_on_fork(threading.RLock())  # held by who asks
         self._stopped = False
         self.sequence = 0  # everything up to it was read
         directory = collection._db._pool.directory
@@ -103,3 +104,6 @@ class RemoteWatch(Watch):
         since: int | ChangeEvent | None = None,
     ) -> None:
         self._begin(RemoteReader(collection, filter, since))
+
+    def _wait_after(self, sequence: int, seconds: float) -> None:
+        self._reader.wait(sequence, seconds)  # on a socket, where a greenlet yields

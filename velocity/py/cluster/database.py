@@ -48,6 +48,7 @@ from velocity.py.server.backups import BackupStream
 from velocity.py.server.extra import EXTRA, Session, handle_of
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
+from velocity.py.threads import in_greenlet
 from velocity.py.transaction import Transaction
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import Channel
@@ -66,6 +67,11 @@ class ClusterDatabase(VelocityDB):
         cluster = config.cluster
         if not isinstance(cluster, ClusterConfig) or config.data_dir is None:
             raise ConfigError("cluster: wants a ClusterConfig, and a data_dir for the log")
+        if in_greenlet():
+            raise ConfigError(
+                "a cluster node cannot run under gevent or eventlet. Start it with "
+                "`velocity serve`, and use velocity.connect here"
+            )
         founders = len(cluster.names) if cluster.join is None else config.replication_factor
         voters = min(config.replication_factor, founders)
         if config.quorum_size is not None and config.quorum_size > voters:

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from velocity.py.client.pool import connected_to
+from velocity.py.client.connection import connected_to
 from velocity.py.cluster.messages import Message
 from velocity.py.cluster.versions import SPOKEN, speaks
 from velocity.py.tls import TLSConfig

@@ -8,7 +8,6 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from velocity._core.codec import CallEncoder
 from velocity._core.document import Document
 from velocity._core.errors import ConsistencyError, DatabaseClosedError, UnavailableError
 from velocity._core.foreign import Default
@@ -31,7 +30,7 @@ from velocity.py.signatures import method_signature
 from velocity.py.staleness import Stale, stale
 from velocity.py.watch import ChangeEvent, Watch
 from velocity.py.wire.methods import READS
-from velocity.py.wire.values import call_encoder
+from velocity.py.wire.values import EncodeCall, call_encoder
 
 if TYPE_CHECKING:
     from velocity.py.mirror import Runner
@@ -68,11 +67,14 @@ class _Documents:
             verb: self._db._encoder({"method": verb, "collection": named}) for verb in WRITES
         }
 
+    def confirm(self) -> bool:
+        return False
+
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         args, kwargs = as_method(verb, args, kwargs)
         if verb not in WRITES or self._db.wants_copies(self._collection._name):
             return self._collection._call(verb, *args, **kwargs)
-        return self._db._write_message(self._encoders[verb].encode(args, kwargs))
+        return self._db._write_message(self._encoders[verb](args, kwargs))
 
     async def ask_in_task(
         self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
@@ -82,7 +84,7 @@ class _Documents:
         if db.wants_copies(self._collection._name):
             return await runner.wait(self.ask, verb, args, kwargs)
         args, kwargs = as_method(verb, args, kwargs)
-        message = self._encoders[verb].encode(args, kwargs)
+        message = self._encoders[verb](args, kwargs)
         call = Call(message, loop, TaskWait(loop), steady_clock() + db._config.timeout)
         db._node.write_soon(call)
         await call.request
@@ -236,7 +238,7 @@ class ReplicatedDatabase(RemoteDatabase):
         """head: the call's method, and its collection if it has one."""
         refuse_unknown(head["method"], head.get("collection"))
         end = steady_clock() + self._config.timeout
-        reply = self._write_message(self._encoder(head).encode((*args,), kwargs))
+        reply = self._write_message(self._encoder(head)((*args,), kwargs))
         if self._config.quorum_size and any(map(self.wants_copies, _named_in(head, args, kwargs))):
             self._node.await_copies(self._config.quorum_size, max(0.0, end - steady_clock()))
         return reply
@@ -249,7 +251,7 @@ class ReplicatedDatabase(RemoteDatabase):
         db = self._node.replica.db
         return name in db and db.collection(name).consistency is Consistency.QUORUM
 
-    def _encoder(self, fields: dict[str, Any]) -> CallEncoder:
+    def _encoder(self, fields: dict[str, Any]) -> EncodeCall:
         return call_encoder(fields, self._engine.default, CALL_MAX)
 
     def _write_message(self, message: bytes) -> Any:

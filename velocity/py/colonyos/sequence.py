@@ -10,8 +10,10 @@ import threading
 import weakref
 from collections import deque
 
+from velocity._core.engine import after_fork, detect_fork
 from velocity.py.collection import Collection
 from velocity.py.database import VelocityDB
+from velocity.py.threads import released_on_fork
 
 BLOCK = 1_000_000
 READY = 1000  # of a block, which they divide
@@ -26,11 +28,12 @@ class Sequence:
         self.db = db  # held, so that no other database gets its id() meanwhile
         self._counters = counters
         self.ready: deque[int] = deque()  # the next ones, a few of the block, to be taken from it
-        self._lock = threading.Lock()  # guards the rest of the block
+        self._lock = released_on_fork(threading.Lock())  # guards the rest of the block
         self._next = self._end = 0
 
     def next(self) -> int:
         """The next number."""
+        detect_fork()
         while True:
             try:
                 return self.ready.popleft()
@@ -48,7 +51,7 @@ class Sequence:
 
 
 _sequences: weakref.WeakValueDictionary[int, Sequence] = weakref.WeakValueDictionary()
-_finding = threading.Lock()  # guards _sequences
+_finding = released_on_fork(threading.Lock())  # guards _sequences
 
 
 def sequence_of(db: VelocityDB, counters: Collection) -> Sequence:
@@ -72,3 +75,10 @@ def counter(counters: Collection, id: str) -> int:
     """What a counter of the database is."""
     counted = counters.get(id)
     return 0 if counted is None else counted["count"]
+
+
+@after_fork
+def _drop_the_parents_blocks() -> None:
+    for sequence in list(_sequences.values()):
+        sequence.ready.clear()
+        sequence._next = sequence._end

@@ -36,12 +36,13 @@ from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.levels import Consistency
 from velocity.py.steps import uninterrupted
+from velocity.py.threads import released_on_fork
 from velocity.py.transaction import Transaction
 
 T = TypeVar("T")
 S = TypeVar("S", bound="Store")
 
-_making = threading.Lock()  # held while collections are made: two cannot build one index at once
+_making = released_on_fork(threading.Lock())  # held while collections are created
 ATTEMPTS_MAX = 1000  # of one step: each means that another writer's step was done
 
 

@@ -9,6 +9,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from velocity.py.expressions.values import fail, kind_of
+from velocity.py.interrupts import reraise_interrupt
 
 UTC = "UTC"
 _OFFSET = re.compile(r"([+-])(\d\d):?(\d\d)?")
@@ -43,7 +44,8 @@ def _named(name: str) -> tzinfo | None:
         return timezone.utc
     try:
         return offset_of(name) or ZoneInfo(name)
-    except (ValueError, OSError, KeyError):
+    except (ValueError, OSError, KeyError) as error:
+        reraise_interrupt(error)
         return None
 
 

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import socket
-import threading
-from contextlib import AbstractContextManager
+import _socket
+from contextlib import AbstractContextManager, closing
 from typing import Any
 
 from velocity._core.engine import Engine, write_backup
 from velocity._core.errors import UnavailableError
+from velocity.py.threads import BackgroundThread, native_lock
 
 PIECE = 1 << 20  # bytes sent at a time
+INTERRUPTED = "the backup was interrupted by a shutdown or failover of the server. Start it again"
 
 
 class BackupStream:
@@ -21,18 +22,17 @@ class BackupStream:
     ) -> None:
         """source: gives the engine while the backup is written."""
         self._source, self._before = source, before
-        self._reader, self._writer = socket.socketpair()
+        self._reader, self._writer = _socket.socketpair()  # blocking, also under gevent
         self._count = 0  # of the documents written
         self._stopped = False
-        self._closing = threading.Lock()
+        self._closing = native_lock()
         self._summary: dict[str, Any] | None = None
         self._error: Exception | None = None
-        self._thread = threading.Thread(target=self._write, name="velocity-backup", daemon=True)
-        self._thread.start()
+        self._thread = BackgroundThread("velocity-backup", self._write)
 
     def _write(self) -> None:
         try:
-            with self._writer, self._source as engine:
+            with closing(self._writer), self._source as engine:
                 self._summary = write_backup(
                     engine, self._writer.fileno(), "a client", self._before, self._tell
                 )
@@ -47,7 +47,9 @@ class BackupStream:
     def read(self) -> tuple[bytes, int, dict[str, Any] | None]:
         """The next bytes, the count of documents so far, and at the end, with no bytes, what the
         backup says of itself: None when it has to be written anew."""
-        data = self._reader.recv(PIECE)
+        data = b"" if self._stopped else self._reader.recv(PIECE)
+        if self._stopped:  # `close` discards bytes
+            raise UnavailableError(INTERRUPTED, "not-applied")
         if data:
             return data, self._count, None
         self._thread.join()

@@ -11,12 +11,12 @@ from itertools import takewhile
 from typing import Any
 
 from velocity._core.engine import QueryResult, Scan, fitted_fields, remove_expired
-from velocity._core.errors import NotFoundError, QueryError
+from velocity._core.errors import NotFoundError, UnavailableError
 from velocity.py.collection import Collection
 from velocity.py.database import VelocityDB
 from velocity.py.judging import refuse_unstorable
 from velocity.py.query_arguments import checked_count
-from velocity.py.server.backups import BackupStream
+from velocity.py.server.backups import INTERRUPTED, BackupStream
 from velocity.py.server.lingering import linger
 from velocity.py.watch import ChangeEvent, Watch
 
@@ -164,14 +164,18 @@ def _changes(
     if session.watch is None or since != session.place:
         if session.watch is not None:
             session.watch.close()
+        after = since
         if type(since) is tuple:
             sequence, position = since
-            since = sequence if position is None else ChangeEvent("update", "", None, 0, *since)
-        session.watch, session.watched = ServedWatch(collection, filter, since), collection
+            after = sequence if position is None else ChangeEvent("update", "", None, 0, *since)
+        session.watch, session.watched = ServedWatch(collection, filter, after), collection
     watch = session.watch
+    start = watch._reader.sequence
     first = watch.next(min(float(seconds), WAIT_MOST))
     events = [] if first is None else [first, *watch._events]
     read = watch._reader.sequence
+    if watch.closed:  # by a stopping server, which discards the events that were read
+        return [], start, (start, None) if since is None else since
     session.place = read, None
     if events and events[-1].sequence > read:  # a part of a large batch
         session.place = events[-1].sequence, events[-1].position
@@ -187,7 +191,7 @@ def _begin_backup(db: VelocityDB, session: Session, before: dict[str, Any] | Non
 
 def _backup(db: VelocityDB, session: Session) -> tuple[bytes, int, dict[str, Any] | None]:
     if session.backup is None:
-        raise QueryError("no backup was begun on this connection")
+        raise UnavailableError(INTERRUPTED, "not-applied")
     return session.backup.read()
 
 

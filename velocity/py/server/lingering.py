@@ -3,17 +3,18 @@ after a client's connection has ended, so that it can come back and go on where 
 
 from __future__ import annotations
 
-import threading
 from typing import Any
 
 from velocity._core.engine import ChangeReader
 from velocity._core.errors import VelocityError
+from velocity._core.waiting import Wait
 from velocity.py.collection import Collection
+from velocity.py.threads import BackgroundThread, native_lock
 
 LINGER = 10.0  # seconds
 
-_kept: dict[Any, tuple[ChangeReader, threading.Timer]] = {}  # by engine
-_lock = threading.Lock()  # guards it
+_kept: dict[Any, Wait] = {}  # by engine: ends the lingering early
+_lock = native_lock()  # guards it
 
 
 def linger(collection: Collection) -> None:
@@ -25,18 +26,17 @@ def linger(collection: Collection) -> None:
         reader = ChangeReader(collection)
     except VelocityError:  # it is closed, say
         return
-    timer = threading.Timer(LINGER, _end, (engine, reader))
-    timer.daemon = True
+    replaced = Wait()
     with _lock:
-        before, _kept[engine] = _kept.get(engine), (reader, timer)
-        timer.start()
+        before, _kept[engine] = _kept.get(engine), replaced
+    BackgroundThread("velocity-linger", _keep, engine, reader, replaced)
     if before is not None:
-        before[1].cancel()
-        before[0].stop()
+        before.end()
 
 
-def _end(engine: Any, reader: ChangeReader) -> None:
+def _keep(engine: Any, reader: ChangeReader, replaced: Wait) -> None:
+    replaced.wait(LINGER)
     with _lock:
-        if engine in _kept and _kept[engine][0] is reader:
+        if _kept.get(engine) is replaced:
             del _kept[engine]
     reader.stop()

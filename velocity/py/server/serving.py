@@ -7,26 +7,27 @@ process's Python. All else is called here, on threads that come and go with the 
 from __future__ import annotations
 
 import atexit
+import contextlib
 import logging
 import os
-import threading
 import weakref
 from collections.abc import Callable, Sequence
-from mmap import mmap
 from types import TracebackType
 
 from velocity._core.engine import Answers, Request, SocketServer
 from velocity._core.errors import UnavailableError, VelocityError
+from velocity._core.waiting import Wait
 from velocity.py.database import VelocityDB
 from velocity.py.server.calls import answer, answer_documents
 from velocity.py.server.extra import Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import PATIENCE, ThreadServer, join_soon
+from velocity.py.threads import BackgroundThread, native_lock
 from velocity.py.tls import TLSConfig
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME
-from velocity.py.wire.greeting import STOPS, check_hello, welcome
+from velocity.py.wire.greeting import STOP_NOTICE, check_hello, welcome
 from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
@@ -34,16 +35,16 @@ logger = logging.getLogger("velocity")
 ENDED = 0  # the kind of what tells that a connection has ended
 THREADS_MAX = 256  # that answer calls at once
 IDLE = 5.0  # seconds without a call after which a thread ends, but for the last
+REGISTRATION = 1.0  # seconds that the start of a thread is waited for
 
 
 def _refusals() -> tuple[bytes, ...]:
     """What the core says by itself: in the order of server_refusal (serve/server.h)."""
     texts = (
-        (STOPS, "not-applied"),
         ("what came is no request of VelocityDB", "not-applied"),
         ("the server has no memory for this: try again later", "unknown"),
     )
-    return tuple(encoded(error_data(UnavailableError(*each))) for each in texts)
+    return STOP_NOTICE, *(encoded(error_data(UnavailableError(*each))) for each in texts)
 
 
 class Server:
@@ -55,7 +56,7 @@ class Server:
         addresses: Sequence[Address],
         tls: TLSConfig | None = None,
         patience: float = PATIENCE,
-        marks: mmap | None = None,
+        marks: memoryview | None = None,
     ) -> None:
         """marks: where the core notes what it has begun and written for each connection."""
         self._db = db
@@ -63,9 +64,9 @@ class Server:
         self._pid = os.getpid()
         self._listeners: list[Listener] = []
         self._secured: list[ThreadServer] = []  # TLS ends in Python
-        self._threads: set[threading.Thread] = set()
+        self._threads: dict[Wait, BackgroundThread] = {}
         self._sessions: dict[int, Session] = {}  # by connection
-        self._lock = threading.Lock()  # guards the threads
+        self._lock = native_lock()  # guards the threads
         self._answers = Answers(db._engine)
         sockets = []
         try:
@@ -129,21 +130,24 @@ class Server:
             session.close()  # which ends calls that wait
         self._core.join()
         with self._lock:
-            threads = list(self._threads)
+            threads = list(self._threads.values())
         join_soon(threads)
 
     def _start(self, work: Callable[..., None], *args: object) -> None:
+        registered = Wait()
+
         def run() -> None:
             try:
+                self._core.register_thread()
+                registered.end()
                 work(*args)
             finally:
                 with self._lock:
-                    self._threads.discard(thread)
+                    del self._threads[registered]
 
-        thread = threading.Thread(target=run, name="velocity-serve", daemon=True)
         with self._lock:
-            self._threads.add(thread)
-            thread.start()  # `close` joins all that it finds
+            self._threads[registered] = BackgroundThread("velocity-serve", run)
+        registered.wait(REGISTRATION)
 
     def _answer_short(self) -> None:
         """Answer what must not wait behind calls: greetings, and what has no answer."""
@@ -156,8 +160,9 @@ class Server:
     def _greet(self, request: Request) -> tuple[int, bytes]:
         try:
             check_hello(request.payload)
-            place = {"place": request.connection >> 32} if self._marked else {}
-            about = welcome(self._db, mailboxes=True, **place)
+            place, turn = divmod(request.connection, 1 << 32)
+            mark = {"place": place, "turn": turn} if self._marked else {}
+            about = welcome(self._db, mailboxes=True, **mark)
         except VelocityError as error:
             return ERROR, encoded(error_data(error))
         self._sessions[request.connection] = Session()
@@ -167,7 +172,8 @@ class Server:
         """Answer calls until there was none for some seconds, or until the end."""
         while (request := self._core.take(timeout=-1 if idle is None else idle)) is not None:
             if self._core.behind and len(self._threads) < THREADS_MAX:
-                self._start(self._answer_calls, IDLE)
+                with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
+                    self._start(self._answer_calls, IDLE)
             session = self._sessions.get(request.connection)
             if session is None:
                 continue  # the client has gone

@@ -13,6 +13,7 @@ import socket
 import stat
 
 from velocity._core.errors import StorageError
+from velocity.py.files import retry_interrupted
 from velocity.py.wire.addresses import Address, reachable
 
 BACKLOG = 512  # connections that wait to be accepted
@@ -43,7 +44,7 @@ class Listener:
 
     def _found(self) -> tuple[int, int]:
         with reachable(str(self._path)) as usable:
-            there = os.lstat(usable)
+            there = retry_interrupted(os.lstat, usable)
         return there.st_dev, there.st_ino
 
     def remove_file(self) -> None:
@@ -51,7 +52,7 @@ class Listener:
         with contextlib.suppress(OSError):
             if self._path and self._found() == self._file:
                 with reachable(self._path) as usable:
-                    os.unlink(usable)
+                    retry_interrupted(os.unlink, usable)
 
 
 def _listening(address: Address) -> socket.socket:
@@ -74,14 +75,14 @@ def _listening_at_path(path: str) -> socket.socket:
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
             with contextlib.suppress(FileNotFoundError):
-                os.unlink(first)
+                retry_interrupted(os.unlink, first)
             listener.bind(first)
             try:
                 _as_directory(first, os.path.dirname(path) or ".")
                 listener.listen(BACKLOG)
-                os.rename(first, usable)
+                retry_interrupted(os.rename, first, usable)
             except BaseException:
-                os.unlink(first)
+                retry_interrupted(os.unlink, first)
                 raise
         except BaseException:
             listener.close()
@@ -92,7 +93,7 @@ def _listening_at_path(path: str) -> socket.socket:
 def _refuse_taken(path: str, usable: str) -> None:
     """Only a socket that nobody listens on may be replaced."""
     try:
-        if not stat.S_ISSOCK(os.lstat(usable).st_mode):
+        if not stat.S_ISSOCK(retry_interrupted(os.lstat, usable).st_mode):
             raise StorageError(errno.EEXIST, f"unix:{path}: there is a file of that name already")
     except FileNotFoundError:
         return
@@ -109,9 +110,9 @@ def _refuse_taken(path: str, usable: str) -> None:
 
 def _as_directory(path: str, directory: str) -> None:
     """Give a socket the owner and the mode of its directory."""
-    wanted = os.stat(directory)
-    os.chmod(path, stat.S_IMODE(wanted.st_mode) & 0o666)
-    there = os.stat(path)
+    wanted = retry_interrupted(os.stat, directory)
+    retry_interrupted(os.chmod, path, stat.S_IMODE(wanted.st_mode) & 0o666)
+    there = retry_interrupted(os.stat, path)
     if (there.st_uid, there.st_gid) != (wanted.st_uid, wanted.st_gid):
         with contextlib.suppress(PermissionError):  # the directory's own rules still hold
-            os.chown(path, wanted.st_uid, wanted.st_gid)
+            retry_interrupted(os.chown, path, wanted.st_uid, wanted.st_gid)

@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from velocity._core.engine import Answers
-from velocity._core.errors import UnavailableError
 from velocity.py.database import VelocityDB
 from velocity.py.server.calls import answer, answer_documents
 from velocity.py.server.extra import Session
 from velocity.py.server.served import Served
+from velocity.py.threads import BackgroundThread
 from velocity.py.tls import TLSConfig
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import (
@@ -27,13 +27,14 @@ from velocity.py.wire.frames import (
     CALL,
     ERROR,
     HELLO,
+    MULTIPLEX,
     PEER,
     READ,
     WELCOME,
     Channel,
     FrameError,
 )
-from velocity.py.wire.greeting import HELLO_MAX, STOPS, check_hello, welcome
+from velocity.py.wire.greeting import HELLO_MAX, STOP_NOTICE, check_hello, welcome
 from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
@@ -43,17 +44,11 @@ GRACE = 5.0  # the same, once the server stops
 CONNECTIONS_MAX = 1000  # each has a thread
 
 
-def join_soon(threads: Iterable[threading.Thread]) -> None:
+def join_soon(threads: Iterable[threading.Thread | BackgroundThread]) -> None:
     """Wait for threads that answer calls. A call that takes long ends when the database closes."""
     end = time.monotonic() + GRACE
     for thread in threads:
         thread.join(max(0, end - time.monotonic()))
-
-
-def _refusal() -> tuple[int, bytes]:
-    """What a client is told when the server stops: nobody has looked at its request. As the answer
-    to no request it is about what comes from then on."""
-    return ERROR, encoded(error_data(UnavailableError(STOPS, "not-applied")))
 
 
 class Gathering(Protocol):
@@ -86,7 +81,7 @@ class ThreadServer:
         self._listener = listener
         self._tls = None if tls is None else tls.for_server()
         if tls is not None:
-            db._certificates |= {os.fspath(tls.cert), os.fspath(tls.ca)}
+            db._certificates |= {os.path.abspath(tls.cert), os.path.abspath(tls.ca)}
         self._patience = patience
         self._connections: dict[socket.socket, threading.Thread] = {}
         self._shared: set[Served] = set()
@@ -109,7 +104,7 @@ class ThreadServer:
         with self._lock:
             shared = list(self._shared)
         for channel in shared:
-            channel.say(*_refusal())
+            channel.say(ERROR, STOP_NOTICE)
         self._end(socket.SHUT_RD)
         with self._lock:
             threads = {self._thread, *self._connections.values()} - self._nodes
@@ -165,7 +160,7 @@ class ThreadServer:
                         self._shared.discard(channel)
                     self._clients.discard(channel)
                     if self._closed and channel.greeted and channel.settle(GRACE):
-                        channel.say(*_refusal())
+                        channel.send(0, ERROR, STOP_NOTICE)
         except EOFError:
             pass  # the client has gone
         except OSError as error:
@@ -210,7 +205,7 @@ class ThreadServer:
 
     def _answer(self, channel: Served, request: int, payload: bytes, session: Session) -> None:
         gathering = self._gathering
-        if request > 1 and channel.plain and not channel.shared:
+        if request == MULTIPLEX and channel.plain and not channel.shared:
             channel.shared = True
             with self._lock:
                 self._shared.add(channel)
@@ -222,4 +217,5 @@ class ThreadServer:
                 gathering.go()
             if gathered:
                 return
-        channel.send(request, *(_refusal() if closed else answer(self._db, payload, session)))
+        reply = (ERROR, STOP_NOTICE) if closed else answer(self._db, payload, session)
+        channel.send(request, *reply)

@@ -1,32 +1,47 @@
 """What a fork of the owner gets: the same handles, served by its parent from then on.
 
-The objects stay, for the program holds them, and become others: their class changes. Methods that
-it bound before ask the handle's `_moved`.
+The program holds the objects, so they stay and their class changes. That happens when the fork is
+detected, at the latest in the first call. That call, and methods that were bound before the fork,
+are forwarded.
 """
 
 from __future__ import annotations
 
 import functools
 import gc
-import os
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from operator import attrgetter
 from types import FunctionType
 from typing import Any
 
+from velocity._core.engine import after_fork, detect_fork
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.collection import Collection
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
+from velocity.py.shared.joining import SharedDatabase, SharedPool, anchored
 
-_MAPPING = (
-    "__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__repr__", "__setitem__",
+_SPECIAL = (
+    "__arrow_c_stream__", "__contains__", "__delitem__", "__enter__", "__getitem__", "__iter__",
+    "__len__", "__repr__", "__setitem__",
 )  # fmt: skip
 
 # By the engine's handle, which lives for as long as the database or one of its collections does.
-_owners: weakref.WeakKeyDictionary[Any, tuple[weakref.ref[VelocityDB], Config]] = (
+_owners: weakref.WeakKeyDictionary[Any, tuple[weakref.ref[VelocityDB], Config, Config]] = (
     weakref.WeakKeyDictionary()
 )
+
+
+class OwnDatabase(VelocityDB):
+    """A handle in the process that owns the directory: calls are as fast as without sharing."""
+
+    _kind: type[VelocityDB] = VelocityDB  # what it is to the program
+    _leave: weakref.finalize[Any, Any]
+
+    def close(self) -> None:
+        super().close()
+        self._leave()
 
 
 def become(db: VelocityDB, kind: type[VelocityDB]) -> None:
@@ -40,7 +55,11 @@ def become(db: VelocityDB, kind: type[VelocityDB]) -> None:
 
 def note_owner(db: VelocityDB) -> None:
     """Let forks of this process go on with the handle."""
-    _owners[db._engine] = weakref.ref(db), db.config
+    _owners[db._engine] = weakref.ref(db), db.config, anchored(db.config)
+
+
+class InheritedDatabase(SharedDatabase):
+    """A database handle of the parent, in a fork."""
 
 
 class InheritedCollection(Collection):
@@ -60,45 +79,64 @@ def _remote(name: str) -> Any:
     return call
 
 
-def _following(method: Callable[..., Any]) -> Any:
-    """The method, for handles that may be in a fork by the time it is called."""
+def _forwarded(name: str, own: Any, moved: Callable[[Any], Any]) -> Any:
+    """A method or property for handles that may be in a fork by the time it is used. moved: given
+    the handle, what takes its calls in a fork, or None."""
+    if isinstance(own, property):
 
-    @functools.wraps(method)
-    def call(self: Collection, /, *args: Any, **kwargs: Any) -> Any:
-        if self._moved is None:
-            return method(self, *args, **kwargs)
-        return getattr(self._moved, method.__name__)(*args, **kwargs)
+        def get(self: Any) -> Any:
+            detect_fork()
+            target = moved(self)
+            return own.__get__(self) if target is None else getattr(target, name)
+
+        return property(get, doc=own.__doc__)
+
+    @functools.wraps(own)
+    def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        detect_fork()
+        if (target := moved(self)) is None:
+            return own(self, *args, **kwargs)
+        return getattr(target, name)(*args, **kwargs)
 
     return call
 
 
-for _name in dir(Collection):
-    if _name in _MAPPING or not _name.startswith("_"):
-        setattr(InheritedCollection, _name, _remote(_name))
-    _method = getattr(Collection, _name)
-    # The core's methods look for themselves, and `add` calls one of them.
-    if isinstance(_method, FunctionType) and _name[0] != "_" and _name != "add":
-        setattr(Collection, _name, _following(_method))
+def _as_client(db: VelocityDB) -> Any:
+    """The methods of SharedDatabase, without those of a program's subclass: they have run."""
+    return super(InheritedDatabase, db) if isinstance(db, InheritedDatabase) else None
 
 
-def _after_fork() -> None:
-    from velocity.py.shared.joining import SharedDatabase
+def _public(kind: type) -> Iterator[tuple[str, Any]]:
+    for name in dir(kind):
+        if name in _SPECIAL or not name.startswith("_"):
+            yield name, getattr(kind, name)
 
-    for engine, (held, config) in [each for each in _owners.items() if not each[0].closed]:
-        db = held()
+
+for _name, _own in list(_public(Collection)):
+    setattr(InheritedCollection, _name, _remote(_name))
+    # The core's methods detect a fork themselves, and `add` calls one of them.
+    if isinstance(_own, (FunctionType, property)) and _name != "add":
+        setattr(Collection, _name, _forwarded(_name, _own, attrgetter("_moved")))
+for _name, _own in list(_public(OwnDatabase)):
+    if isinstance(_own, (FunctionType, property)):
+        setattr(OwnDatabase, _name, _forwarded(_name, _own, _as_client))
+
+
+@after_fork
+def _become_clients() -> None:
+    for engine, (held, config, absolute) in list(_owners.items()):
+        if engine.closed:
+            continue
+        db: Any = held()
         if db is None:  # the program has kept collections alone
-            db = object.__new__(SharedDatabase)
+            db = object.__new__(VelocityDB)
             handles = [each for each in gc.get_referrers(engine) if isinstance(each, Collection)]
         else:
             handles = list(db._handles.values())
-            become(db, SharedDatabase)
-            vars(db).clear()
-        SharedDatabase.__init__(db, config)  # type: ignore[arg-type]
+        # Each class changes last: from then on other threads no longer wait in detect_fork.
+        SharedDatabase.__init__(db, config, SharedPool(absolute))
+        become(db, InheritedDatabase)
         for handle in handles:
-            name, number = handle.name, handle._number
-            handle._moved = RemoteCollection(db, name, number)  # type: ignore[arg-type]
+            handle._moved = RemoteCollection(db, handle.name, handle._number)
             handle.__class__ = InheritedCollection
     _owners.clear()
-
-
-os.register_at_fork(after_in_child=_after_fork)

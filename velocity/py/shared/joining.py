@@ -5,11 +5,12 @@ The process that misses the owner first takes its place, and is served by itself
 
 from __future__ import annotations
 
-import contextlib
 import os
 import time
 import weakref
 from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
 
 from velocity._core.errors import (
     ConfigError,
@@ -18,24 +19,33 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity.py.client.connection import BROKEN, SILENCE, Connection
 from velocity.py.client.database import RemoteDatabase
-from velocity.py.client.pool import BROKEN, Connection, Pool
+from velocity.py.client.pool import Pool
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
-from velocity.py.shared.marks import Marks
+from velocity.py.interrupts import reraise_interrupt
+from velocity.py.shared.marks import MarkFile, current_marks
 from velocity.py.shared.service import own, socket_of
 from velocity.py.wire.addresses import Address
 
 PAUSE = 0.01  # seconds between two looks for an owner
 
 
+def anchored(config: Config) -> Config:
+    """The settings with an absolute data_dir."""
+    return replace(config, data_dir=os.path.abspath(str(config.data_dir)))
+
+
 class SharedPool(Pool):
     """Connections to the owner of a directory, whichever process that is."""
 
     def __init__(self, config: Config) -> None:
-        super().__init__([socket_of(str(config.data_dir))], config.timeout)
-        self._config = config
-        self.directory: str = os.path.abspath(str(config.data_dir))
+        """config.data_dir is absolute: the program may change its working directory."""
+        self.directory: str = str(config.data_dir)
+        super().__init__([socket_of(self.directory)], config.timeout)
+        self._config = replace(config, create=False)  # a failover never starts an empty database
+        self._marks: MarkFile | None = None  # of the owner that was connected to last
         self._owned_by = 0  # the pid of the process that owns it through this
         self._leave: Callable[[], object] = int
 
@@ -43,9 +53,13 @@ class SharedPool(Pool):
         super().close()
         self._leave()
 
-    def join(self, end: float) -> Connection:
-        """A connection to the owner. Raises what a broken one does."""
-        connection = self._open(self.addresses[0], max(end - time.monotonic(), 0.01))
+    def join(self, end: float) -> Connection | None:
+        """A connection to the owner. None: no owner answers."""
+        try:
+            connection = self._open(self.addresses[0], max(end - time.monotonic(), 0.01))
+        except BROKEN as error:
+            reraise_interrupt(error)
+            return None
         theirs, ours = connection.about["storage_mode"], self._config.storage_mode.value
         if theirs != ours:
             connection.close()
@@ -57,52 +71,54 @@ class SharedPool(Pool):
 
     def _open(self, address: Address, timeout: float) -> Connection:
         connection = super()._open(address, timeout)
-        # Without marks less is known, that is all. `velocity serve` keeps none.
-        with contextlib.suppress(OSError, ValueError, KeyError):
-            marks = Marks(self.directory, connection.about["instance"], connection.about["place"])
-            own = weakref.proxy(connection)  # which closes as soon as nobody has it
-            connection.had_no_effect = lambda: self._had_no_effect(own, marks)
+        about, marks = connection.about, self._marks
+        if "turn" in about:  # `velocity serve` keeps no marks
+            if marks is None or marks.instance != connection.instance:
+                marks = self._marks = current_marks(self.directory)
+            if marks is not None and marks.instance == connection.instance:
+                slot = about["place"], about["turn"]
+                connection.had_no_effect = partial(self._had_no_effect, marks, *slot)
         return connection
 
-    def _had_no_effect(self, connection: Connection, marks: Marks) -> bool:
-        """Whether the owner was killed before the last request of a connection was applied."""
+    def _had_no_effect(self, marks: MarkFile, slot: int, turn: int, request: int) -> bool:
+        """Whether the owner was killed before it applied the request."""
         try:
             another = self._connect(time.monotonic() + self.timeout)
         except VelocityError:
             return False
         self.keep(another)
-        if another.about["instance"] == connection.about["instance"]:
-            return False  # it may still be at it
-        return marks.tell_no_effect(connection.asked)
+        if another.instance == marks.instance:
+            return False  # it may still be executing the request
+        return marks.proves_no_effect(slot, turn, request)
 
     def _connect(self, end: float, only: Address | None = None) -> Connection:
         """A connection to the owner, which may be this process from now on."""
-        while True:
-            try:
-                return self.join(end)
-            except BROKEN:
-                pass
+        while (connection := self.join(end)) is None:
             if self.closed:
                 raise DatabaseClosedError("the database is closed: open it again")
             try:
-                self._take_over()
-                continue
+                if self._take_over():
+                    end = time.monotonic() + max(self.timeout, SILENCE)  # recovery took its time
+                    continue
+                cause = f"{self.directory}: this process owns the database"
             except DatabaseLockedError as error:
-                if time.monotonic() >= end:
-                    raise UnavailableError(
-                        f"{error}, and does not answer", "not-applied"
-                    ) from None
+                cause = str(error)
+            if time.monotonic() >= end:
+                raise UnavailableError(f"{cause}, and does not answer", "not-applied")
             time.sleep(PAUSE)
+        return connection
 
-    def _take_over(self) -> None:
-        """Own the directory. Raises DatabaseLockedError when another process does."""
+    def _take_over(self) -> bool:
+        """Own the directory. False: this pool does already. Raises DatabaseLockedError when
+        another process does."""
         service = own(self._config)
         with self._lock:
             if self._owned_by != os.getpid() and not self.closed:
                 self._owned_by = os.getpid()
                 self._leave = weakref.finalize(self, service.leave)  # also when it is forgotten
-                return
+                return True
         service.leave()
+        return False
 
 
 class SharedDatabase(RemoteDatabase):
@@ -113,7 +129,7 @@ class SharedDatabase(RemoteDatabase):
     _way = "its path"
 
     def __init__(self, config: Config, pool: SharedPool | None = None) -> None:
-        super().__init__(pool or SharedPool(config), config.default)
+        RemoteDatabase.__init__(self, pool or SharedPool(anchored(config)), config.default)
         self._settings = config
 
     def __repr__(self) -> str:

@@ -1,84 +1,107 @@
-"""What the file SHARED says of requests whose owner was killed: whether they were applied.
+"""The file SHARED, which proves that a request to a killed owner had no effect.
 
-The owner notes there for each connection how many requests it has begun, and the sequence of what
-the last one wrote (write/mark.h). The next owner makes a new file and notes which sequence it has
-found to be the last. The old file stays in the memory of those that were served.
+For each connection the owner's core records the latest request and the sequence of its first write
+(write/mark.h). The next owner replaces the file, and records the last sequence that it recovered.
+Clients keep the old file open. docs/formats.md has the layout.
 """
 
 from __future__ import annotations
 
 import contextlib
+import errno
+import logging
 import mmap
 import os
 import struct
+import weakref
+
+from velocity._core.engine import MARK_SIZE, MARK_SLOTS, read_mark
+from velocity._core.errors import StorageError
+from velocity.py.files import retry_interrupted
+from velocity.py.interrupts import reraise_interrupt
+
+logger = logging.getLogger("velocity")
 
 NAME = "SHARED"
 MAGIC = b"VELSHAR1"
-HEADER = 4096  # bytes, before the marks
-MARK = struct.Struct("<QQ48x")  # requests begun, sequence of what the last one wrote
-MARKS = 10_000  # as many connections as a server takes
-_OWNER = struct.Struct("<16sQ")  # an earlier owner, and the last sequence that was found after it
-_OWNERS = (HEADER - 32) // _OWNER.size
+HEADER = 4096  # bytes before the marks
+SIZE = HEADER + MARK_SLOTS * MARK_SIZE
+_HEAD = struct.Struct("<8s16s8x")  # magic, the owner's instance
+_OWNER = struct.Struct("<16sQ")  # an earlier owner, and the last sequence recovered after it
+_OWNERS = (HEADER - _HEAD.size) // _OWNER.size
 
 
-def make_marks(directory: str, instance: bytes, recovered: int) -> mmap.mmap:
-    """Begin a new file, as the owner with this name. recovered: the last sequence that it found."""
-    path = os.path.join(directory, NAME)
-    ended: list[tuple[bytes, int]] = []
-    with contextlib.suppress(OSError, ValueError):
-        before = open_marks(directory)
-        ended = [(before[8:24], recovered), *_owners(before)][:_OWNERS]
-        before.close()
-    with open(f"{path}.tmp", "w+b") as file:
-        os.fchmod(file.fileno(), os.stat(directory).st_mode & 0o666)
-        file.truncate(HEADER + MARKS * MARK.size)
-        marks = mmap.mmap(file.fileno(), 0)
-    marks[:24] = MAGIC + instance
-    marks[32 : 32 + len(ended) * _OWNER.size] = b"".join(_OWNER.pack(*each) for each in ended)
-    os.replace(f"{path}.tmp", path)
-    return marks
+class MarkFile:
+    """The file of one owner, open for reading."""
 
+    def __init__(self, directory: str) -> None:
+        """Open the current file. Raises OSError, or ValueError if it is corrupt."""
+        self._directory = directory
+        self._fd = os.open(os.path.join(directory, NAME), os.O_RDONLY)
+        weakref.finalize(self, os.close, self._fd).atexit = False
+        header = os.pread(self._fd, HEADER, 0)
+        if not header.startswith(MAGIC) or os.fstat(self._fd).st_size != SIZE:
+            raise ValueError(f"{NAME} is corrupt")
+        self.instance: bytes = _HEAD.unpack_from(header)[1]
+        owners = (_OWNER.unpack_from(header, _HEAD.size + n * _OWNER.size) for n in range(_OWNERS))
+        self.recovered = {instance: sequence for instance, sequence in owners if any(instance)}
 
-def open_marks(directory: str) -> mmap.mmap:
-    """The marks of the present owner, to be read. Raises OSError, ValueError."""
-    with open(os.path.join(directory, NAME), "rb") as file:
-        marks = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
-    if marks[:8] != MAGIC or len(marks) != HEADER + MARKS * MARK.size:
-        raise ValueError("it is no file of marks")
-    return marks
-
-
-def _owners(marks: mmap.mmap) -> list[tuple[bytes, int]]:
-    """Earlier owners, the last one first, each with the last sequence that the next one found."""
-    found = [_OWNER.unpack_from(marks, 32 + n * _OWNER.size) for n in range(_OWNERS)]
-    return [each for each in found if any(each[0])]
-
-
-class Marks:
-    """What the owner notes for one connection."""
-
-    def __init__(self, directory: str, instance: bytes, place: int) -> None:
-        """Raises OSError or ValueError when the owner with this name has no such file."""
-        self._directory, self._instance, self._place = directory, instance, place
-        self._marks = open_marks(directory)
-        if self._marks[8:24] != instance:
-            raise ValueError("the file is another owner's")
-        self._before = self._read()[0]
-
-    def _read(self) -> tuple[int, int]:
-        """(requests begun, sequence of what the last one wrote first, or 0)."""
-        begun, sequence = MARK.unpack_from(self._marks, HEADER + self._place * MARK.size)
-        return begun, sequence
-
-    def tell_no_effect(self, asked: int) -> bool:
-        """Whether the last of so many requests was not applied. Requires: the owner has ended, and
-        there is another."""
-        begun, sequence = self._read()
-        if begun - self._before < asked or not sequence:
-            return True
-        try:
-            with open_marks(self._directory) as marks:
-                found = dict(_owners(marks)).get(self._instance)
-        except (OSError, ValueError):
+    def proves_no_effect(self, slot: int, turn: int, request: int) -> bool:
+        """Whether the last request of a connection was not applied. Requires: another owner has
+        taken the place of this file's."""
+        data = os.pread(self._fd, MARK_SIZE, HEADER + slot * MARK_SIZE)
+        marked_turn, marked_request, sequence, changed_catalog = read_mark(data)
+        if marked_turn != turn:  # another connection has overwritten the mark
             return False
-        return found is not None and sequence > found
+        if marked_request != request:
+            return True
+        if changed_catalog:
+            return False
+        if not sequence:
+            return True
+        current = current_marks(self._directory)
+        return current is not None and sequence > current.recovered.get(self.instance, sequence)
+
+
+def current_marks(directory: str) -> MarkFile | None:
+    """None: there is no usable file, and more outcomes are unknown."""
+    try:
+        return MarkFile(directory)
+    except (OSError, ValueError) as error:
+        reraise_interrupt(error)
+        return None
+
+
+def create_marks(directory: str, instance: bytes, recovered: int) -> memoryview | None:
+    """Replace the file, as a new owner that has recovered the log up to this sequence. Returns the
+    marks for the core, or None if the disk is full. Raises StorageError."""
+    path = os.path.join(directory, NAME)
+    before = current_marks(directory)
+    earlier = {} if before is None else {before.instance: recovered, **before.recovered}
+    earlier.pop(instance, None)  # an engine that stayed open is served again
+    owners = b"".join(_OWNER.pack(*each) for each in list(earlier.items())[:_OWNERS])
+    try:
+        with open(f"{path}.tmp", "w+b") as file:
+            os.fchmod(file.fileno(), os.stat(directory).st_mode & 0o666)
+            # Every byte is written: a store into a hole raises SIGBUS once the disk is full.
+            file.write((_HEAD.pack(MAGIC, instance) + owners).ljust(SIZE, b"\0"))
+            file.flush()
+            mapping = mmap.mmap(file.fileno(), SIZE)
+        retry_interrupted(os.replace, f"{path}.tmp", path)
+    except OSError as error:
+        with contextlib.suppress(OSError):
+            os.unlink(f"{path}.tmp")
+        reraise_interrupt(error)
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+            raise StorageError(
+                error.errno,
+                f"{path}: cannot be created and mapped: {error.strerror}. share=True requires a "
+                "writable local file system that supports shared mappings",
+            ) from None
+        logger.warning(
+            "%s: the disk is full. If this process is killed, the outcome of every write in flight "
+            "will be unknown",
+            path,
+        )
+        return None
+    return memoryview(mapping)[HEADER:]

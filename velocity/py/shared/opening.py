@@ -4,27 +4,14 @@ from __future__ import annotations
 
 import time
 import weakref
-from typing import Any
 
 from velocity._core.errors import DatabaseLockedError
-from velocity.py.client.pool import BROKEN
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.opening import OtherSettingsError
-from velocity.py.shared.inherited import become, note_owner
-from velocity.py.shared.joining import PAUSE, SharedDatabase, SharedPool
+from velocity.py.shared.inherited import OwnDatabase, become, note_owner
+from velocity.py.shared.joining import PAUSE, SharedDatabase, SharedPool, anchored
 from velocity.py.shared.service import own
-
-
-class OwnDatabase(VelocityDB):
-    """A handle in the process that owns the directory: calls are as quick as without others."""
-
-    _kind: type[VelocityDB] = VelocityDB  # what it is to the program
-    _leave: weakref.finalize[Any, Any]
-
-    def close(self) -> None:
-        super().close()
-        self._leave()
 
 
 def begin(db: VelocityDB, config: Config) -> None:
@@ -37,23 +24,20 @@ def begin(db: VelocityDB, config: Config) -> None:
             raise
         except DatabaseLockedError as error:
             locked = error
-        pool = SharedPool(config)
-        try:
-            pool.keep(pool.join(end))
-        except BROKEN:
-            if time.monotonic() >= end:
-                raise DatabaseLockedError(
-                    f"{locked}. That process does not share it, or stands still", locked.pid
-                ) from None
-            time.sleep(PAUSE)
-        else:
+        pool = SharedPool(anchored(config))
+        if (connection := pool.join(end)) is not None:
+            pool.keep(connection)
             become(db, SharedDatabase)
-            SharedDatabase.__init__(db, config, pool)  # type: ignore[arg-type]
-            return None
+            return SharedDatabase.__init__(db, config, pool)  # type: ignore[arg-type]
+        if time.monotonic() >= end:
+            raise DatabaseLockedError(
+                f"{locked}. That process does not share it, or stands still", locked.pid
+            )
+        time.sleep(PAUSE)
 
 
 def _own(db: VelocityDB, config: Config) -> None:
-    service = own(config)
+    service = own(anchored(config))
     become(db, OwnDatabase)
     try:
         db._open(config)

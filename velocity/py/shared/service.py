@@ -6,26 +6,27 @@ Whoever gets the lock of the directory owns it; nothing else decides that.
 from __future__ import annotations
 
 import os
-import threading
 import weakref
 from typing import Any
 
-from velocity._core.engine import recovered_sequence
+from velocity._core.engine import after_fork, detect_fork, recovered_sequence
+from velocity._core.waiting import Wait
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
-from velocity.py.shared.marks import make_marks
+from velocity.py.shared.marks import create_marks
+from velocity.py.threads import native_lock
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.greeting import instance_of
 
 SOCKET = "velocity.sock"
 
 _services: weakref.WeakKeyDictionary[Any, Service] = weakref.WeakKeyDictionary()  # by engine
-_lock = threading.RLock()  # guards _services and their users; a finalizer may come at any time
+_lock = native_lock()  # guards _services and their users; a finalizer may come at any time
 
 
 def socket_of(directory: str) -> Address:
     """Where the owner of a directory is reached."""
-    return address_of(f"unix:{os.path.join(os.path.abspath(directory), SOCKET)}")
+    return address_of(f"unix:{os.path.join(directory, SOCKET)}")
 
 
 class Service:
@@ -36,10 +37,10 @@ class Service:
 
         self.pid = os.getpid()
         self.users = 0  # 0 again: it ends
-        self.ended = threading.Event()
+        self.ended = Wait()
         self._db = db  # a handle of its own
         directory = str(db.config.data_dir)
-        marks = make_marks(directory, instance_of(db), recovered_sequence(db._engine))
+        marks = create_marks(directory, instance_of(db), recovered_sequence(db._engine))
         self._server = Server(db, [socket_of(directory)], marks=marks)
 
     def leave(self) -> None:
@@ -56,12 +57,13 @@ class Service:
                 _services.pop(self._db._engine.root, None)
             self._db.close()
         finally:
-            self.ended.set()
+            self.ended.end()
 
 
 def own(config: Config) -> Service:
     """Own the directory, and serve it. Each user leaves the service once. Raises
-    DatabaseLockedError when another process owns it."""
+    DatabaseLockedError when another process owns it. config.data_dir is absolute."""
+    detect_fork()
     while True:
         db = object.__new__(VelocityDB)
         db._open(config)
@@ -81,12 +83,8 @@ def own(config: Config) -> Service:
         db.close()
         if not ends:
             return service
-        service.ended.wait()
+        service.ended.wait(-1)
+        service.ended.end()  # for the next thread that waits
 
 
-def _after_fork() -> None:
-    global _services, _lock
-    _services, _lock = weakref.WeakKeyDictionary(), threading.RLock()
-
-
-os.register_at_fork(after_in_child=_after_fork)
+after_fork(_services.clear)

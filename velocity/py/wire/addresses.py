@@ -34,6 +34,10 @@ class Address(NamedTuple):
         except ValueError:  # a name, which may come to mean another machine
             return False
 
+    def anchored(self) -> Address:
+        """The same address, whatever the working directory becomes."""
+        return self if self.path is None else self._replace(path=os.path.abspath(self.path))
+
     def refuse_open(self, tls: object, insecure: bool) -> None:
         """Raise ConfigError when others could read along."""
         if not (self.stays_here or tls or insecure):

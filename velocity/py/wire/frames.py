@@ -15,6 +15,7 @@ from velocity._core.errors import UnavailableError
 
 HELLO, WELCOME, ERROR, CALL, RESULT, CANCEL, PEER, MAILBOX = range(1, 9)
 READ, APPLY = 16, 17  # of documents; the core answers them
+MULTIPLEX = 2  # a request with this id announces concurrent requests on its connection
 MORE = 1  # flag: another piece of this message follows
 
 MAGIC = b"VELWIRE1"

@@ -7,8 +7,9 @@ import struct
 import weakref
 from typing import Any
 
+from velocity._core.errors import UnavailableError
 from velocity.py.database import VelocityDB
-from velocity.py.wire.errors import error_of
+from velocity.py.wire.errors import error_data, error_of
 from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError
 from velocity.py.wire.values import decoded, encoded
 
@@ -17,6 +18,7 @@ _WELCOME = struct.Struct("<HH")  # protocol, zero
 
 HELLO_MAX = 4096  # bytes: who has not said HELLO yet is trusted with no more
 STOPS = "the server stops: connect again, or to another"
+STOP_NOTICE = encoded(error_data(UnavailableError(STOPS, "not-applied")))  # payload of an ERROR
 
 _instances: weakref.WeakKeyDictionary[Any, bytes] = weakref.WeakKeyDictionary()  # by engine
 
@@ -50,6 +52,7 @@ def welcome(db: VelocityDB, **more: Any) -> bytes:
         "pid": os.getpid(),
         "calls_only": hasattr(db, "execute_replicated"),  # its core lacks replicated documents
         "storage_mode": db.config.storage_mode.value,
+        "final_notice": True,  # an ERROR with id 0 comes after the replies to all begun requests
         **more,
     }
     return _WELCOME.pack(PROTOCOL, 0) + encoded(about)

@@ -6,7 +6,7 @@ something open between calls (scans, watches, transactions) has calls of its own
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from velocity.py.collection import Collection
@@ -61,8 +61,12 @@ READS = {
 
 
 def only_reads(method: str, arguments: Iterable[Any]) -> bool:
-    """Whether a call changes nothing: a pipeline does that ends with $out or $merge."""
+    """Whether a call changes nothing: a pipeline only if it visibly has no $out or $merge."""
     if method != "aggregate":
         return method in READS
-    lasts = [each[-1] for each in arguments if isinstance(each, (list, tuple)) and each]
-    return not any(name in last for last in lasts for name in ("$out", "$merge"))
+    pipelines = [each for each in arguments if isinstance(each, (list, tuple))]
+    return bool(pipelines) and all(
+        isinstance(stage, Mapping) and "$out" not in stage and "$merge" not in stage
+        for pipeline in pipelines
+        for stage in pipeline
+    )

@@ -36,11 +36,14 @@ from velocity.py.schema import FieldType, Schema
 from velocity.py.search import SearchHit
 from velocity.py.staleness import Stale, stale
 from velocity.py.watch import ChangeEvent
+from velocity.py.wire.arguments import Verbatim, shielded_call
 from velocity.py.wire.frames import MESSAGE_MAX
 
 _NOTHING = {"NaTType", "NAType", "datetime64", "MaskedConstant"}  # what others have for no value
 _ONE_FIELD = b"\1\0\0"  # begins a message of one field without a name
 PIECE = 8 << 20  # bytes: what is longer than a document goes in pieces
+
+EncodeCall = Callable[[tuple[Any, ...], dict[str, Any]], bytes]
 
 _RECORDS = {
     kind.__name__: kind
@@ -87,11 +90,12 @@ def encoded(
     return message_encode(message, _mark_with(default), most)
 
 
-def call_encoder(fields: dict[str, Any], default: Default | None, most: int) -> CallEncoder:
-    """For the calls that have these fields beside their arguments. A call that nobody can read
+def call_encoder(fields: dict[str, Any], default: Default | None, most: int) -> EncodeCall:
+    """Encodes the calls that have these fields beside their arguments. A call that nobody can read
     raises an error where it is encoded. The arguments come last: what is nested too deep ends a
     message."""
-    return CallEncoder(fields, _mark_with(default), decoded, most)
+    encode = CallEncoder(fields, _mark_with(default), decoded, most).encode
+    return encode if default is None else lambda args, kwargs: encode(*shielded_call(args, kwargs))
 
 
 def encoded_plain(message: dict[str, Any]) -> bytes:
@@ -124,6 +128,8 @@ def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
         return ["choice", kind.__name__, value.value]
     if is_dataclass(value) and _RECORDS.get(kind.__name__) is kind:
         named = {field.name: getattr(value, field.name) for field in fields(value)}
+        if default is not None:
+            _, named = shielded_call((), named)
         return ["record", kind.__name__, named]
     ours = plain(value, default)
     if ours is not value:
@@ -133,7 +139,7 @@ def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
     if isinstance(value, Mapping):
         return ["object", [[name, item] for name, item in value.items()]]
     if isinstance(value, timedelta):
-        return ["duration", value.days, value.seconds, value.microseconds]
+        return _mark_duration(value)
     if isinstance(value, Iterator):
         return ["value", list(value)]
     if isinstance(value, datetime):
@@ -157,6 +163,10 @@ def _mark_result(value: QueryResult) -> list[Any]:
     return ["result", value.has_more, total, *([value.documents] if packed is None else packed)]
 
 
+def _mark_duration(value: timedelta) -> list[Any]:
+    return ["duration", value.days, value.seconds, value.microseconds]
+
+
 def _mark_time(value: datetime) -> list[Any]:
     return ["time", value.isoformat()]  # without a zone
 
@@ -173,6 +183,7 @@ def _pieces(value: bytes) -> list[bytes]:
 _MARKS: dict[type, Callable[[Any], list[Any]]] = {
     tuple: lambda value: ["tuple", list(value)],
     set: lambda value: ["set", list(value)],
+    Verbatim: lambda value: _mark_duration(value.duration),
     Document: _mark_document,
     QueryResult: _mark_result,
     Stale: lambda value: ["stale", *value],

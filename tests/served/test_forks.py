@@ -1,0 +1,195 @@
+"""Handles keep working in a fork, whether or not Python's fork hooks run."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import threading
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+
+import pytest
+
+import velocity
+from support.children import run_in_fork
+from support.owner import Owner
+from support.waiting import DEADLINE, join, run_async, wait_until_set
+from velocity.py import filtered_writes, ids, metadata
+
+# uWSGI forks from C, with or without the GIL.
+FORKS = {"os": os.fork, "libc": ctypes.PyDLL(None).fork, "libc-without-gil": ctypes.CDLL(None).fork}
+
+
+@pytest.fixture(params=FORKS)
+def in_fork(request):
+    def run(call):
+        assert run_in_fork(call, FORKS[request.param]) == ""
+
+    return run
+
+
+@pytest.fixture(params=["owner", "client"])
+def directory(request, tmp_path):
+    """Of which this process is to be the owner, or a client."""
+    with ExitStack() as stack:
+        if request.param == "client":
+            stack.enter_context(Owner(tmp_path / "data", share=True))
+        yield tmp_path / "data"
+
+
+@pytest.fixture
+def db(directory):
+    with velocity.open(directory, share=True, timeout=DEADLINE) as db:
+        db.create_collection("users").put_many((f"u{n}", {"n": n}) for n in range(4))
+        yield db
+
+
+@dataclass
+class Numbered:
+    n: int
+
+
+def commit(db):
+    with db.transaction() as tx:
+        tx.put("users", "t", {"n": tx.count("users")})
+    return True
+
+
+def test_any_call_may_be_the_first_in_a_fork(db, in_fork):
+    users, get = db["users"], db.get
+    typed = db.collection("users", Numbered)
+    for first in (
+        lambda: users["u1"]["n"] == 1,
+        lambda: "u1" in users and "none" not in users,
+        lambda: len(users) >= 4,
+        lambda: "u1" in list(users),
+        lambda: users.__setitem__("new", {"n": 9}) is None,
+        lambda: users.__delitem__("new") is None,
+        lambda: users.put("u0", {"n": 0}),
+        lambda: users.add({"n": 5}),
+        lambda: users.find_one({"n": 2}).id == "u2",
+        lambda: users.count({"n": 2}) == 1,
+        lambda: users.change_count,
+        lambda: users.indexes == [] and users.schema is None,
+        lambda: typed.get("u3").n == 3,
+        lambda: get("users", "u3")["n"] == 3,
+        lambda: "users" in db and db["users"].name == "users",
+        lambda: db.owner != os.getpid(),
+        lambda: db.stats().documents,
+        lambda: commit(db),
+        lambda: db.close() is None,
+    ):
+
+        def check(first=first):
+            assert first()
+
+        in_fork(check)
+    assert "t" in users
+
+
+def test_a_fork_does_not_use_the_connections_of_its_parent(tmp_path, in_fork):
+    with Owner(tmp_path / "data", share=True), velocity.connect(f"unix:{tmp_path}/data/velocity.sock") as db:
+        users = db.create_collection("users")
+        users.put("a", {"n": 1})
+        inherited = db._pool._idle[-1]
+
+        def child():
+            assert users["a"]["n"] == users.find_one()["n"] == 1
+            assert not inherited.open
+
+        in_fork(child)
+        assert users["a"]["n"] == 1 and db._pool._idle == [inherited]
+
+
+def test_asyncio_handles(directory, in_fork):
+    async def prepare():
+        db = await velocity.aio.open(directory, share=True, timeout=DEADLINE)
+        users = await db.create_collection("users")
+        await users.put("a", {"n": 1})
+        return db, users
+
+    async def child():
+        assert await users.count() == (await users.get("a"))["n"] == 1
+        await db.close()
+
+    db, users = run_async(prepare())
+    try:
+        in_fork(lambda: run_async(child()))
+    finally:
+        run_async(db.close())
+
+
+@contextmanager
+def another_thread_in(block):
+    """block: takes a function, and calls it at the point where the thread is to stay."""
+    arrived, leave = threading.Event(), threading.Event()
+
+    def stay():
+        arrived.set()
+        wait_until_set(leave)
+
+    thread = threading.Thread(target=block, args=(stay,))
+    thread.start()
+    wait_until_set(arrived)
+    try:
+        yield
+    finally:
+        leave.set()
+        join(thread)
+
+
+def test_locks_that_another_thread_holds(db, in_fork):
+    users = db["users"]
+
+    def hold(stay):
+        with ids._lock, metadata._changing, filtered_writes._upserting:
+            stay()
+
+    def child():
+        with velocity.open() as own:
+            c = own.create_collection("c")
+            c.create_index("n")
+            assert c.update_where({"n": 1}, {"$set": {"m": 2}}, upsert=True) == 1
+
+    with another_thread_in(hold):
+        in_fork(lambda: users.add({}))
+        in_fork(child)
+
+
+def test_watches_and_scans_that_another_thread_is_reading(tmp_path, in_fork):
+    with Owner(tmp_path / "data", share=True), velocity.open(tmp_path / "data", share=True) as db:
+        users = db.create_collection("users")
+        with users.watch() as watch:
+            users.put("a", {})
+            scan = users.scan()
+
+            def hold(stay):
+                with watch._lock, watch._reader._lock, scan._lock:
+                    stay()
+
+            def read_watch():
+                assert watch.next(DEADLINE).id == "a"
+
+            with another_thread_in(hold):
+                in_fork(read_watch)
+                in_fork(lambda: next(scan))
+
+
+def test_a_result_that_another_thread_is_computing(db, in_fork):
+    pause = []
+
+    @db.memoize(collection="results")
+    def double(n):
+        if pause:
+            pause.pop()()
+        return 2 * n
+
+    def compute(stay):
+        pause.append(stay)
+        double(4)
+
+    def child():
+        assert double(4) == 8
+
+    with another_thread_in(compute):
+        in_fork(child)

@@ -1,0 +1,59 @@
+"""Under gevent's monkey patching nothing blocks the other greenlets for good."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+import pytest
+
+from support.waiting import DEADLINE
+
+pytestmark = pytest.mark.skipif(find_spec("gevent") is None, reason="gevent is not installed")
+
+PATCH = "from gevent import monkey; monkey.patch_all()\n"
+IMPORT = "import velocity, velocity.py.shared.opening, velocity.py.server.serving\n"
+PROGRAM = """
+import gevent, sys
+
+def exercise(db, reader):
+    c = db.create_collection("c", if_not_exists=True)
+    c.put("a", {"n": 0})
+    reader.refresh()
+    with reader["c"].watch() as watch:
+        watching = gevent.spawn(lambda: [next(watch).document["n"] for _ in range(20)])
+        gevent.sleep(0)
+        calls = [gevent.spawn(c.update, "a", {"$inc": {"n": 1}}) for _ in range(20)]
+        calls += [gevent.spawn(c.create_index, "n") for _ in range(3)]
+        gevent.joinall([watching, *calls], raise_error=True)
+    assert watching.value == list(range(1, 21))
+    db.backup("backup.vdb")
+
+with velocity.open("data", share=True) as db:
+    exercise(db, db)
+    with velocity.open("data", read_only=True) as reader:
+        exercise(db, reader)
+    with velocity.connect("unix:data/velocity.sock") as remote:
+        exercise(remote, remote)
+
+tls = velocity.TLSConfig(*(f"{sys.argv[1]}/{name}" for name in ("ca.pem", "node.pem", "node.key")))
+for secure in (None, tls):
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0", tls=secure) as server:
+        with velocity.connect(*server.addresses, tls=secure) as remote:
+            exercise(remote, remote)
+
+try:
+    velocity.open("node", cluster=velocity.ClusterConfig("a", "127.0.0.1:0"))
+except velocity.ConfigError as error:
+    print(error)
+"""
+
+
+@pytest.mark.parametrize("start", [PATCH + IMPORT, IMPORT + PATCH], ids=["patched-first", "imported-first"])
+def test_sharing_following_serving_and_watching(tmp_path, start):
+    command = [sys.executable, "-c", start + PROGRAM, Path(__file__).with_name("certificates")]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE)
+    assert done.returncode == 0 and "Traceback" not in done.stderr, done.stderr
+    assert "a cluster node cannot run under gevent" in done.stdout

@@ -1,0 +1,227 @@
+"""A request is resent only with proof that it had no effect, and a reply reaches only its caller."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import sys
+import threading
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, nullcontext
+
+import pytest
+
+import velocity
+from support.owner import Owner
+from support.serving import Raw
+from support.waiting import DEADLINE, eventually, join
+from velocity._core.engine import ConnectionState
+from velocity.py import filtered_writes
+from velocity.py.client.connection import Connection
+from velocity.py.server.backups import BackupStream
+from velocity.py.wire.frames import CALL, ERROR, RESULT, framed
+from velocity.py.wire.greeting import STOP_NOTICE
+from velocity.py.wire.values import encoded
+
+# Makes the owner kill itself before or after it executes the first call that contains `word`.
+DIE = """
+import os, signal
+from velocity.py.server import serving
+execute = serving.answer
+def answer(db, payload, session):
+    if {word!r} in payload and not {after}:
+        os.kill(os.getpid(), signal.SIGKILL)
+    reply = execute(db, payload, session)
+    if {word!r} in payload:
+        os.kill(os.getpid(), signal.SIGKILL)
+    return reply
+serving.answer = answer
+"""
+MERGE = {"$merge": {"into": "c", "whenMatched": [{"$set": {"n": {"$add": ["$n", 1]}}}]}}
+# By a word of its request: a call, and whether the database shows it exactly once.
+CALLS = {
+    b"$inc": (lambda db: db["c"].update("a", {"$inc": {"n": 1}}), lambda db: db["c"]["a"]["n"] == 1),
+    b"$merge": (lambda db: db["c"].aggregate(iter([MERGE])), lambda db: db["c"]["a"]["n"] == 1),
+    b"_create_collection": (lambda db: db.create_collection("new"), lambda db: "new" in db),
+    b"drop_collection": (lambda db: db.drop_collection("c"), lambda db: "c" not in db),
+    b"drop_index": (lambda db: db["c"].drop_index("n_1"), lambda db: db["c"].indexes == []),
+}
+
+
+@pytest.fixture
+def owner(tmp_path):
+    with Owner(tmp_path / "data", share=True) as owner:
+        owner.do('c = db.create_collection("c"); c.put("a", {"n": 0}); c.create_index("n")')
+        yield owner
+
+
+@pytest.fixture
+def db(owner, tmp_path):
+    with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:
+        yield db
+
+
+@pytest.mark.parametrize("word", CALLS)
+def test_a_call_is_resent_if_the_owner_was_killed_before_it_wrote(owner, db, word):
+    call, applied_once = CALLS[word]
+    owner.do(DIE.format(word=word, after=False))
+    call(db)
+    assert applied_once(db) and db.owner == os.getpid()
+
+
+@pytest.mark.parametrize("word", CALLS)
+def test_a_call_is_not_resent_if_the_owner_was_killed_after_it_wrote(owner, db, word):
+    call, applied_once = CALLS[word]
+    owner.do(DIE.format(word=word, after=True))
+    with pytest.raises(velocity.UnavailableError) as caught:
+        call(db)
+    assert caught.value.outcome == "unknown" and applied_once(db)
+
+
+def is_in(function_name):
+    """Whether a thread of this process is in the function."""
+    stacks = (traceback.walk_stack(top) for top in sys._current_frames().values())
+    return any(frame.f_code.co_name == function_name for stack in stacks for frame, _ in stack)
+
+
+def test_a_put_that_the_owner_never_took_is_resent(owner, db):
+    c = db["c"]
+    c.put("a", {"n": 1})
+    mailbox = db._pool._idle[-1].mailbox
+    owner.pause()
+    sent = mailbox.count
+    with ThreadPoolExecutor(1) as pool:
+        version = pool.submit(c.put, "a", {"n": 2})
+        eventually(lambda: mailbox.count > sent)
+        owner.stop(signal.SIGKILL)
+        assert version.result(DEADLINE) == 3
+
+
+def test_the_stop_notice_follows_the_replies_to_what_was_begun(tmp_path):
+    """Clients, also those that give every request the id 1, resend whatever has no reply by then."""
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        server = velocity.serve(db, f"unix:{tmp_path}/s")
+        upsert = {
+            "method": "update_where", "collection": ["c", c._number],
+            "args": [{"k": 1}, {"$inc": {"n": 1}}], "kwargs": {"upsert": True},
+        }  # fmt: skip
+        closing = threading.Thread(target=server.close)
+        with Raw(server.addresses[0]) as busy, Raw(server.addresses[0]) as idle:
+            busy.greet()
+            idle.greet()
+            with filtered_writes._upserting:  # holds the call inside the server
+                busy.send(1, CALL, encoded(upsert))
+                eventually(lambda: is_in("update_where"))
+                closing.start()
+                assert idle.channel.receive() == (0, ERROR, STOP_NOTICE)
+                busy.send(5, CALL, encoded(upsert))
+            assert busy.channel.receive()[:2] == (1, RESULT)
+            assert busy.channel.receive() == (0, ERROR, STOP_NOTICE)
+        join(closing)
+        assert [each["n"] for each in c.scan()] == [1]
+
+
+@pytest.fixture
+def connection_that_receives():
+    """Makes a client's connection whose peer has sent these frames. None: the first request's id."""
+
+    def make(*frames, **about):
+        ours, theirs = map(sockets.enter_context, socket.socketpair())
+        connection = Connection(ours, "peer", int)
+        connection.about = {"instance": b"", **about}
+        first = ConnectionState().next_request()
+        for request, kind, payload in frames:
+            theirs.sendall(framed(first if request is None else request, kind, payload))
+        theirs.shutdown(socket.SHUT_WR)
+        return connection
+
+    with ExitStack() as sockets:
+        yield make
+
+
+def test_a_reply_with_another_id_is_never_returned(connection_that_receives):
+    connection = connection_that_receives((77, RESULT, b"foreign"))
+    assert connection.ask(CALL, b"", reads=True) is None
+    connection = connection_that_receives((77, RESULT, b"foreign"))
+    with pytest.raises(velocity.UnavailableError, match="reply to request 77") as caught:
+        connection.ask(CALL, b"", reads=False)
+    assert caught.value.outcome == "unknown" and not connection.open
+
+
+def test_the_notice_of_an_older_server_proves_nothing(connection_that_receives):
+    notice = (0, ERROR, STOP_NOTICE)
+    connection = connection_that_receives(notice, (None, RESULT, b"done"))
+    assert connection.ask(CALL, b"", reads=False).payload == b"done"
+    connection = connection_that_receives(notice)
+    with pytest.raises(velocity.UnavailableError, match="unknown"):
+        connection.ask(CALL, b"", reads=False)
+
+
+@pytest.mark.parametrize("request_id", [0, None])
+def test_a_request_that_a_stopping_server_rejects_may_be_resent(connection_that_receives, request_id):
+    connection = connection_that_receives((request_id, ERROR, STOP_NOTICE), final_notice=True)
+    assert connection.ask(CALL, b"", reads=False) is None
+
+
+def test_a_transaction_conflicts_across_a_failover(owner, db):
+    """The new owner must not arrive at the old one's change count again."""
+    owner.do('db.create_collection("seats")')
+    with pytest.raises(velocity.ConflictError), db.transaction() as tx:
+        assert tx.count("seats") == 0
+        owner.do('db["seats"].put("bob", {}); db.close()')
+        tx.insert("seats", "ada", {})
+    assert list(db["seats"]) == ["bob"]
+
+
+def test_change_counts_rise_across_restarts(tmp_path):
+    counts = []
+    for _ in range(3):
+        with velocity.open(tmp_path) as db:
+            c = db.create_collection("c", if_not_exists=True)
+            counts.append(c.change_count)
+            c.put("a", {})
+            counts.append(c.change_count)
+    assert counts == sorted(set(counts))
+
+
+def test_the_file_of_marks_has_no_holes(owner, tmp_path):
+    """A store into a hole raises SIGBUS on a full disk."""
+    with open(tmp_path / "data" / "SHARED", "rb") as file:
+        assert os.lseek(file.fileno(), 0, os.SEEK_HOLE) == os.fstat(file.fileno()).st_size
+
+
+@pytest.mark.parametrize("content", [b"", b"VELSHAR1", None])
+def test_without_its_marks_a_lost_write_is_unknown(owner, tmp_path, content):
+    (tmp_path / "data" / "SHARED").unlink()
+    if content is not None:
+        (tmp_path / "data" / "SHARED").write_bytes(content)
+    owner.do(DIE.format(word=b"$inc", after=True))
+    with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:
+        with pytest.raises(velocity.UnavailableError, match="unknown"):
+            db["c"].update("a", {"$inc": {"n": 1}})
+        assert db["c"]["a"]["n"] == 1
+
+
+def test_a_watch_has_no_gap_while_servers_stop_under_load(tmp_path):
+    address = f"unix:{tmp_path}/s"
+    with velocity.open(tmp_path / "data") as db:
+        c, server = db.create_collection("c"), velocity.serve(db, address)
+        with velocity.connect(address, timeout=DEADLINE) as remote, remote["c"].watch() as watch, ThreadPoolExecutor(1) as pool:
+            seen = pool.submit(lambda: [watch.next(DEADLINE).id for _ in range(20 * 200)])
+            for first in range(0, 20 * 200, 200):
+                for n in range(first, first + 200):
+                    c.put(str(n), {})
+                server.close()
+                server = velocity.serve(db, address)
+            assert seen.result(DEADLINE) == [str(n) for n in range(20 * 200)]
+
+
+def test_a_backup_that_a_stopping_server_cuts_off_is_not_reported_complete():
+    with velocity.open() as db:
+        stream = BackupStream(nullcontext(db._engine), None)
+        stream.close()
+        with pytest.raises(velocity.UnavailableError, match="the backup was interrupted"):
+            stream.read()

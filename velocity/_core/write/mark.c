@@ -1,0 +1,40 @@
+/* mark.c: see mark.h. */
+#include "write/mark.h"
+
+uint32_t marked_threads;
+
+static __thread vel_mark *current;
+
+void mark_connect(vel_mark *m, uint32_t turn) {
+    if (!m) return;
+    atomic_set_release(&m->turn, turn);
+    atomic_set_release(&m->request, 0);
+}
+
+void mark_begin(vel_mark *m, uint32_t request) {
+    if (!m) return;
+    atomic_set_release(&m->seq, 0);
+    atomic_set_release(&m->catalog, 0);
+    atomic_set_release(&m->request, request);
+    atomic_set_release(&m->taken, atomic_get_relaxed(&m->taken) + 1);
+}
+
+void mark_enter(vel_mark *m) {
+    if (m && !current) __atomic_fetch_add(&marked_threads, 1, __ATOMIC_RELAXED);
+    if (m) current = m;
+}
+
+void mark_leave(void) {
+    if (current) __atomic_fetch_sub(&marked_threads, 1, __ATOMIC_RELAXED);
+    current = NULL;
+}
+
+void mark_frame(uint64_t seq) {
+    if (current && !atomic_get_relaxed(&current->seq)) atomic_set_release(&current->seq, seq);
+}
+
+void mark_catalog(void) {
+    if (!current) return;
+    atomic_set_release(&current->catalog, 1);
+    atomic_set_release(&current->seq, 1);  /* older clients read only this: already in the log */
+}

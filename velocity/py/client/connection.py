@@ -1,0 +1,200 @@
+"""One connection of a client, with one request in flight at a time.
+
+Every request has an id, and only a reply with that id is accepted. A write is resent only with
+proof that it had no effect: docs/wire.md lists the proofs.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Callable
+from typing import Any
+
+from velocity._core.engine import ConnectionState, Mailbox, has_input
+from velocity._core.errors import UnavailableError, VelocityError
+from velocity.py.interrupts import reraise_interrupt
+from velocity.py.wire.addresses import Address, reachable
+from velocity.py.wire.frames import ERROR, MAILBOX, Channel, FrameError, Message
+from velocity.py.wire.greeting import STOP_NOTICE
+
+SILENCE = 1.0  # seconds without a reply until the server is probed
+# A connection whose peer has vanished fails after half a minute. Seconds, seconds, probes:
+KEEPALIVE = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
+BROKEN = (OSError, EOFError, FrameError)  # whoever catches these calls reraise_interrupt
+
+
+class Connection(Channel):
+    """A connection to a server. probe: raises UnavailableError if the server is unresponsive."""
+
+    def __init__(self, connected: socket.socket, text: str, probe: Callable[[], object]) -> None:
+        super().__init__(connected)
+        self.text = text  # the address
+        self.state = ConnectionState()
+        self.waits = False  # a reply is outstanding on the socket
+        self.open = True
+        self.silence = SILENCE
+        self.about: dict[str, Any] = {}  # the server's WELCOME
+        self.instance, self.calls_only = b"", False  # fields of it that every call reads
+        self.gathers = False  # the server accepts concurrent writes on one connection
+        self.mailbox: Mailbox | None = None  # faster than the socket
+        self.quick = False  # no TLS, and whether it has a mailbox is known
+        # Given a request's id after the connection was lost: whether it provably had no effect.
+        self.had_no_effect: Callable[[int], bool] = lambda request: False
+        self.probe = probe
+
+    def _receive_some(self, size: int) -> bytes:
+        """Wait for as long as the server is alive: a call may take longer than the timeout."""
+        while True:
+            try:
+                return super()._receive_some(size)
+            except TimeoutError as error:
+                self._check_silence(error)
+            try:
+                self.still_there()
+            except UnavailableError:
+                if not self.has_ended():  # otherwise the reply may have arrived during the probe
+                    raise
+
+    def write(self, frames: bytes | memoryview) -> None:
+        """Likewise. If it raises, not all was sent."""
+        rest = memoryview(frames)
+        while rest:
+            try:
+                rest = rest[self.socket.send(rest) :]
+            except TimeoutError as error:
+                self._check_silence(error)
+                self.probe()
+
+    def _check_silence(self, error: TimeoutError) -> None:
+        """Raise the error unless it is the socket's own timeout, after the handshake."""
+        reraise_interrupt(error)
+        if not self.about or error.errno is not None:
+            raise error
+
+    def still_there(self) -> None:
+        """Called when a reply is late. Raises UnavailableError if the server is gone or
+        unresponsive, in which case it may still execute the request."""
+        try:
+            self.probe()
+        except UnavailableError as error:
+            raise unknown_outcome(reason(error)) from None
+
+    def find_mailbox(self) -> Mailbox | None:
+        """Memory shared with the server, if it is on this machine and has some to give. Raises
+        BROKEN."""
+        if self.quick:
+            return self.mailbox
+        self.quick = True
+        if not self.about.get("mailboxes") or self.socket.family != socket.AF_UNIX:
+            return None
+        self.waits = True  # also if a signal interrupts this
+        request = self.state.next_request()
+        self.send(request, MAILBOX, b"")
+        flags = getattr(socket, "MSG_CMSG_CLOEXEC", 0)  # macOS has neither it nor mailboxes
+        received, descriptors, _, _ = socket.recv_fds(self.socket, 64, 1, flags)
+        self.put_back(received)
+        try:
+            if self.receive()[:2] != (request, MAILBOX):
+                raise FrameError("the server is shutting down")
+            self.waits = False
+            for each in descriptors:
+                self.mailbox = Mailbox(each, self.socket.fileno(), min(self.silence, SILENCE))
+        finally:
+            for each in descriptors:
+                os.close(each)
+        return self.mailbox
+
+    def ask(self, kind: int, payload: bytes, reads: bool, sent: bool = False) -> Message | None:
+        """The reply to a request. None: the connection is closed, and the request may be resent.
+
+        reads: it changes nothing. sent: it is in flight already. Raises UnavailableError if it may
+        have taken effect.
+        """
+        try:
+            if not sent:
+                self.send(self.state.next_request(), kind, payload)
+                sent = True
+            reply = self._receive_reply()
+        except BaseException as error:  # also KeyboardInterrupt: the reply may still arrive
+            self.close()
+            if not isinstance(error, (*BROKEN, UnavailableError)):
+                raise
+            reraise_interrupt(error)
+            if not sent:
+                return None
+            if not isinstance(error, BROKEN):  # the server is unresponsive
+                raise
+            if reads or self.had_no_effect(self.state.request):
+                return None
+            raise unknown_outcome(reason(error)) from None
+        if reply is None:
+            self.close()
+        return reply
+
+    def _receive_reply(self) -> Message | None:
+        """None: the server reports that it will not execute the request."""
+        while True:
+            reply = self.receive()
+            if reply.request == self.state.request:
+                return None if reply.kind == ERROR and reply.payload == STOP_NOTICE else reply
+            if reply.request != 0:
+                raise FrameError(f"got the reply to request {reply.request}, which is not open")
+            if self.about.get("final_notice"):  # older servers send it while they still execute
+                return None
+
+    def close(self) -> None:
+        self.open, self.mailbox = False, None
+        super().close()
+
+    def has_ended(self) -> bool:
+        """Whether the server has closed the connection, or has sent something."""
+        return has_input(self.socket.fileno())
+
+
+def connected_to(address: Address, timeout: float) -> socket.socket:
+    """A socket that is connected to the address."""
+    if address.path is None:
+        connected = socket.create_connection((address.host, address.port), timeout)
+        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for name, value in KEEPALIVE.items():  # not every system has them
+            if hasattr(socket, name):
+                connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+        return connected
+    connected = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    try:
+        connected.settimeout(timeout)
+        with reachable(address.path) as path:
+            connected.connect(path)
+    except BaseException:
+        connected.close()
+        raise
+    return connected
+
+
+def unknown_outcome(cause: str) -> UnavailableError:
+    return UnavailableError(
+        f"the connection ended before the answer came ({cause}): whether the call took effect is "
+        "unknown; read before you repeat it",
+        "unknown",
+    )
+
+
+def unanswered(connection: Connection) -> UnavailableError:
+    """For a call that was resent until its timeout."""
+    return UnavailableError(
+        f"{connection.text}: connections end before an answer comes: look at what the server logs",
+        "not-applied",
+    )
+
+
+def reason(error: BaseException) -> str:
+    """Why a connection failed, for a message."""
+    if isinstance(error, FileNotFoundError):
+        return "there is no such socket"
+    if isinstance(error, ConnectionRefusedError):
+        return "nobody listens there"
+    if isinstance(error, VelocityError):
+        return str(error)
+    return getattr(error, "strerror", None) or str(error) or type(error).__name__

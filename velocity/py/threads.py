@@ -1,0 +1,109 @@
+"""Threads and locks that keep working under gevent or eventlet, and in a forked child.
+
+Monkey patching turns threads into greenlets, and a greenlet that waits in the core stops all the
+others. So background work runs in native threads, and shares only native locks with the program.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+import weakref
+from collections.abc import Callable
+from importlib.machinery import BuiltinImporter
+from importlib.util import module_from_spec
+from typing import Any, TypeVar
+
+from velocity._core.engine import after_fork
+
+L = TypeVar("L")
+
+POLL = 0.005  # seconds between two polls of a greenlet
+
+
+def _unpatched_thread_module() -> Any:
+    """A private instance of `_thread`. Monkey patching changes only the one in sys.modules."""
+    spec = BuiltinImporter.find_spec("_thread")
+    assert spec is not None
+    module = module_from_spec(spec)
+    BuiltinImporter.exec_module(module)
+    return module
+
+
+_native = _unpatched_thread_module()
+_background: set[int] = set()  # ids of the native threads that were started under monkey patching
+_locks: weakref.WeakSet[Any] = weakref.WeakSet()  # that a child resets
+
+
+def _is_patched() -> bool:
+    patched: bool = threading.get_ident() != _native.get_ident()
+    return patched
+
+
+def in_greenlet() -> bool:
+    """Whether the caller shares its thread with other greenlets, so that it must not block."""
+    return _is_patched() and _native.get_ident() not in _background
+
+
+def wait_cooperatively(wait: Callable[[float], bool], seconds: float) -> bool:
+    """Return wait(seconds), which blocks its thread. A greenlet polls instead."""
+    if not in_greenlet():
+        return wait(seconds)
+    end = time.monotonic() + seconds
+    while not wait(0.0):
+        if time.monotonic() >= end:
+            return False
+        time.sleep(POLL)
+    return True
+
+
+class BackgroundThread:
+    """A native daemon thread that starts at once. Raises RuntimeError if it cannot."""
+
+    def __init__(self, name: str, work: Callable[..., object], *args: object) -> None:
+        self._thread: threading.Thread | None = None
+        if _is_patched():
+            self._running = _native.allocate_lock()
+            self._running.acquire()
+            _native.start_new_thread(self._run_native, (work, args))
+        else:
+            self._thread = threading.Thread(target=work, args=args, name=name, daemon=True)
+            self._thread.start()
+
+    def _run_native(self, work: Callable[..., object], args: tuple[object, ...]) -> None:
+        _background.add(_native.get_ident())
+        try:
+            work(*args)
+        finally:
+            _background.discard(_native.get_ident())
+            self._running.release()
+
+    def join(self, timeout: float | None = None) -> None:
+        """Wait until the thread has exited, at most `timeout` seconds."""
+        if self._thread is not None:
+            self._thread.join(timeout)
+        elif self._running.acquire(timeout=-1 if timeout is None else timeout):
+            self._running.release()
+
+
+def native_lock() -> Any:
+    """A lock for code that does not yield to other greenlets while it holds it. It is reentrant,
+    because a signal handler may run in the holder's thread, and is released in a forked child."""
+    lock = _native.RLock()
+    _locks.add(lock)
+    return lock
+
+
+def released_on_fork(lock: L) -> L:
+    """Have a forked child release a lock of `threading`, since its holder is not there. For locks
+    that are held during I/O or calls to the program, where a greenlet may yield."""
+    if not _is_patched():  # greenlets survive a fork
+        _locks.add(lock)
+    return lock
+
+
+@after_fork
+def _reset() -> None:
+    _background.clear()
+    for lock in list(_locks):
+        lock._at_fork_reinit()
