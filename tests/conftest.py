@@ -116,6 +116,7 @@ LONG = (
     "test_a_killed_restore_can_be_run_again",
     "test_killed_while_opening",
     "test_flask_that_reloads",
+    "test_web_servers_under_faults",
     "test_process_models.py::test_celery",
     "test_built_while_others_write",
     "test_content_arguments.py",
