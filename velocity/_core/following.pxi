@@ -71,6 +71,8 @@ cdef void follow_local_owner(Engine root) noexcept:
     cdef vel_status status
     cdef Engine owner
     cdef uint32_t applied
+    if engine_usable(root.e):
+        return  # closed, or inherited by a fork, in which the follower's lock may be held
     with cython.critical_section(root):
         owner, applied = root._local_owner, root._catalog_changes
     cdef uint32_t made = atomic_get_acquire(&owner._catalog_changes)
