@@ -13,11 +13,10 @@ import pytest
 import velocity
 from support.children import run_in_fork
 from support.owner import Owner
-from support.waiting import DEADLINE, join, run_async, wait_until_set
+from support.waiting import DEADLINE, join, repeat_until, run_async, wait_until_set
 from velocity.py import filtered_writes, ids, metadata
 
-# uWSGI forks from C, with or without the GIL.
-FORKS = {"os": os.fork, "libc": ctypes.PyDLL(None).fork, "libc-without-gil": ctypes.CDLL(None).fork}
+FORKS = {"os": os.fork, "libc": ctypes.PyDLL(None).fork}  # the second runs no hooks of Python
 
 
 @pytest.fixture(params=FORKS)
@@ -193,3 +192,25 @@ def test_a_result_that_another_thread_is_computing(db, in_fork):
 
     with another_thread_in(compute):
         in_fork(child)
+
+
+FORK_WITHOUT_GIL = """
+import ctypes, os
+from support.waiting import waitpid
+fork = ctypes.CDLL(None).fork
+for n in range(20):
+    if (pid := fork()) == 0:
+        os._exit(db["c"].put(f"child{n}", {}) != 1)
+    assert waitpid(pid)[1] == 0
+"""
+
+
+def test_a_busy_owner_that_forks_without_the_gil(tmp_path):
+    """As the master of uWSGI does. A child hangs if a server thread held the GIL at that moment."""
+    with Owner(tmp_path, share=True) as owner, velocity.open(tmp_path, share=True, timeout=DEADLINE) as db:
+        c = db.create_collection("c")
+        c.put_many((str(n), {"n": n}) for n in range(200))
+        owner.start(FORK_WITHOUT_GIL)
+        for _ in repeat_until(lambda: "child19" in c):
+            c.aggregate([{"$project": {"twice": {"$add": ["$n", "$n"]}}}])
+        owner.ended()

@@ -15,9 +15,6 @@ cdef extern from "log/pins.h" nogil:
     void pin_move(int pin, uint64_t seq)
     void pin_close "file_close"(int pin)
 
-cdef extern from "heap/epoch.h" nogil:
-    uint64_t fork_generation
-
 
 @cython.final
 @cython.no_gc_clear
