@@ -10,7 +10,7 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.clusters import Cluster, free_ports  # noqa: E402
-from support.waiting import eventually  # noqa: E402
+from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 
 
@@ -92,3 +92,14 @@ def test_without_the_extra(monkeypatch):
     monkeypatch.setitem(sys.modules, "pysyncobj", None)  # which Python takes for one that is not installed
     with pytest.raises(velocity.ConfigError, match=r'pip install "\.\[cluster\]"'):
         ClusterConfig("n1", "127.0.0.1:9")
+
+
+def test_a_node_keeps_its_directory_when_the_working_directory_changes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    cluster = ClusterConfig("n1", f"127.0.0.1:{free_ports(1)[0]}")
+    with VelocityDB(Config("node", cluster=cluster, timeout=DEADLINE)) as db:
+        db.create_collection("users", consistency="strong").put("a", {})
+        (tmp_path / "elsewhere").mkdir()
+        monkeypatch.chdir("elsewhere")
+        assert db.backup(tmp_path / "backup.vdb").documents == 1
+    assert list((tmp_path / "elsewhere").iterdir()) == []

@@ -80,8 +80,9 @@ class ClusterDatabase(VelocityDB):
                 f"begins with {voters}"
             )
         super().__init__(config)
+        self._directory = os.path.abspath(config.data_dir)  # the program may call chdir
         try:
-            tidy(config.data_dir)
+            tidy(self._directory)
             take_over(self, super().list_collections(), cluster)
             settings = {
                 "storage_mode": config.storage_mode, "cache_size": config.cache_size,
@@ -90,7 +91,7 @@ class ClusterDatabase(VelocityDB):
             }  # fmt: skip
             listener = Listener(address_of(cluster.listen))
             try:
-                self._node = Node(cluster, config.data_dir, config.replication_factor, settings)
+                self._node = Node(cluster, self._directory, config.replication_factor, settings)
             except BaseException:
                 listener.socket.close()
                 raise
@@ -181,7 +182,7 @@ class ClusterDatabase(VelocityDB):
         self._node.barrier(self.config.timeout)
         if session.backup is not None:
             session.backup.close()
-        source = together(self._all_engines(), str(self.config.data_dir))
+        source = together(self._all_engines(), self._directory)
         session.backup = BackupStream(source, None)
 
     def flush(self) -> None:
