@@ -68,20 +68,17 @@ def test_a_limited_write_returns_zero_only_when_nothing_matches(expiring):
     assert len(sessions) == 0
 
 
-@pytest.mark.parametrize("written", [False, True])
-def test_expiry_is_no_conflict_for_a_transaction_that_searched_but_a_write_is(written):
+def test_expiry_is_a_conflict_for_a_transaction_that_searched():
+    """It may have relied on what it found, such as a lease."""
     with velocity.open() as db:
         sessions = db.create_collection("sessions")
-        sessions.put("brief", USERS, ttl=0.05)
         transaction = db.transaction()
-        transaction.count("sessions")
-        transaction.put("sessions", "counted", {})
-        if written:
-            sessions.put("other", USERS)
-        eventually(lambda: sessions.change_count == 2 + written)
-        with pytest.raises(velocity.ConflictError) if written else nullcontext():
+        sessions.put("brief", USERS, ttl=0.5)
+        transaction.put("sessions", "counted", {"count": transaction.count("sessions")})
+        counted = transaction.get("sessions", "counted")["count"]
+        eventually(lambda: sessions.change_count == 2)
+        with pytest.raises(velocity.ConflictError) if counted else nullcontext():
             transaction.commit()
-        assert ("counted" in sessions) != written
 
 
 @pytest.mark.parametrize("name", ["update_where", "delete_where", "batch update", "$merge"])

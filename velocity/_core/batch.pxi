@@ -2,7 +2,7 @@
 
 cdef extern from "db/write.h" nogil:
     enum:
-        REQUIRE_PRESENT_OR_SKIP
+        REQUIRE_PRESENT_OR_SKIP, REQUIRE_UNWRITTEN
 
 cdef extern from "value/record.h" nogil:
     uint32_t record_measure(vel_record *r)
@@ -107,8 +107,10 @@ cdef class _Batch:
     cdef int add_op(self, object kind, CollectionBase c, object id, object fields, object ttl,
                     object expected) except -1:
         cdef vel_write *w
-        if kind == "unchanged":
+        if kind == "unchanged" or kind == "unwritten":
             w = self.add(c, None, WRITE_UNCHANGED, REQUIRE_NONE, None, None)
+            if kind == "unwritten":  # expiry and eviction do not count
+                w.require = REQUIRE_UNWRITTEN
             w.expected_stamp = expected
             return 0
         if kind == "put":

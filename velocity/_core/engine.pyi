@@ -89,7 +89,7 @@ class Engine:
         never), "merge" (as another database has it, whatever the schema says; ttl: its version,
         when it was created, when it expires), "delete" (absent is fine; returns 1 when there was
         one, else 0), "check" (writes nothing, returns 0), "unchanged" (id None; the expected stamp
-        is a change_count since which only expiry and eviction may have occurred; returns 0).
+        is the change_count; returns 0), "unwritten" (the same, but ignores expiry and eviction).
         "update_if_present", and likewise rewrite, replace, delete: skipped (0) if it is gone.
         Expected stamp: the document's `_stamp`, 0 for "must be absent". Later ops see the effects
         of earlier ones; expected stamps are compared with the state before the batch.

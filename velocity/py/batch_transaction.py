@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 class BatchTransaction(Transaction):
     """A transaction that tolerates the removal of documents which it has only found by filters."""
 
+    _search_check = "unwritten"
+
     def __init__(self, db: VelocityDB) -> None:
         super().__init__(db)
         self._matched: dict[tuple[str, str], int] = {}  # the stamps of those documents

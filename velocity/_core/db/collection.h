@@ -18,9 +18,9 @@ typedef struct vel_collection {
     /* Constant after creation. */
     uint32_t id;              /* never used again after a drop */
     uint32_t index;           /* in vel_engine.collections */
-    uint8_t level;            /* consistency: 0 local .. 3 strong */
     char *name;               /* UTF-8, NUL-terminated */
     uint32_t name_size;       /* bytes */
+    uint8_t level;            /* consistency: 0 local .. 3 strong */
     vel_names *names;
     /* Guarded by commit_lock; `dropped`, `documents` and `change_count` are read with atomics. */
     vel_table table;
@@ -44,14 +44,14 @@ typedef struct vel_collection {
     uint64_t asked_changes;    /* change_count when columns were last considered; atomic */
     uint64_t change_count;    /* rises by one with each operation applied */
     struct vel_rules *rules;         /* what documents must be like; NULL: anything */
+    struct index_list *indexes;  /* NULL: none */
+    uint64_t names_charged;   /* bytes of names counted in the slab's budget */
     /* While a batch reserves: the slots it needs here, and the place of their hashes. */
     size_t batch_slots, batch_at;
     bool batch_placed;
-    struct index_list *indexes;  /* NULL: none */
-    uint64_t names_charged;   /* bytes of names counted in the slab's budget */
     /* The ids in order, once a scan has asked for them (ids.h). */
+    bool ids_complete;        /* the tree has been built */
     vel_btree ids;            /* root 0: none */
-    bool ids_complete;        /* it has been built */
     uint64_t ids_brought;     /* atomic: ids that came into it, or may have, since open */
     pthread_mutex_t ids_lock; /* held by who builds it */
     /* Columns kept beside the records (column_cache.h), and for them the tags of the documents that

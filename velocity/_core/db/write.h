@@ -14,7 +14,8 @@ typedef enum {
 } vel_write_kind;
 typedef enum {
     REQUIRE_NONE, REQUIRE_ABSENT, REQUIRE_PRESENT,
-    REQUIRE_PRESENT_OR_SKIP  /* with WRITE_IF_STAMP: skip the operation if the document is gone */
+    REQUIRE_PRESENT_OR_SKIP, /* with WRITE_IF_STAMP: skip the operation if the document is gone */
+    REQUIRE_UNWRITTEN        /* with WRITE_UNCHANGED: expiry and eviction do not count */
 } vel_require;
 enum {
     WRITE_KEEP_EXPIRY = 1,   /* a present document keeps its expiry */
@@ -24,7 +25,7 @@ enum {
                               * WRITE_UNCHANGED a change_count */
     WRITE_IF_EXPIRY = 16,    /* the record's expiry is expected_stamp, passed or not */
     WRITE_AUTOMATIC = 32,    /* a removal by expiry or eviction: a condition that fails skips only
-                              * this operation, and WRITE_UNCHANGED ignores it */
+                              * this operation, and REQUIRE_UNWRITTEN ignores it */
     WRITE_NO_DEFAULTS = 64,  /* fields that are missing stay so, or are refused as required */
     WRITE_NEW_STAMP = 128    /* of a WRITE_RECORD: its time of change is that of the batch */
 };

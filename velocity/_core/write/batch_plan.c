@@ -376,7 +376,10 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
     if (w->collection->dropped) {
         unmet = UNMET_DROPPED;
     } else if (w->kind == WRITE_UNCHANGED) {
-        if (collection_written(w->collection, (uint64_t)w->expected_stamp)) unmet = UNMET_UNCHANGED;
+        uint64_t since = (uint64_t)w->expected_stamp;
+        if (w->require == REQUIRE_UNWRITTEN ? collection_written(w->collection, since)
+                                            : w->collection->change_count != since)
+            unmet = UNMET_UNCHANGED;
     } else {
         if ((status = load_current(b, w, p))) return status;
         if ((status = ids_bring(b->e, w, p, b->nonblock, b->error))) return status;

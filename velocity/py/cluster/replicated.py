@@ -186,7 +186,7 @@ class ReplicatedDatabase(RemoteDatabase):
             call = {**head, "kwargs": kwargs, "args": list(args)}
             found = execute(self._node.replica.db, call, session)
             return Stale(lag, found) if lag and line else stale(lag, found)
-        if method == "_apply" and any(op[0] == "unchanged" for op in args[0]):
+        if method == "_apply" and any(op[0] in ("unchanged", "unwritten") for op in args[0]):
             raise ConsistencyError(
                 "a transaction on replicated collections reads documents by id: scans, finds and "
                 "counts are for local ones"

@@ -35,7 +35,7 @@ class Spanning:
         logged = [op for op in ops if isinstance(op[1], RemoteCollection)]
         others = [op for op in ops if not isinstance(op[1], RemoteCollection)]
         for kind, collection, *_ in others:
-            if kind in ("check", "unchanged"):
+            if kind in ("check", "unchanged", "unwritten"):
                 raise ConsistencyError(
                     f"collection {collection.name!r} is eventual: a transaction only writes there"
                 )
