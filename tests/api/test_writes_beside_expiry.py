@@ -8,7 +8,7 @@ from contextlib import nullcontext
 import pytest
 
 import velocity
-from support.waiting import eventually
+from support.waiting import eventually, join
 from velocity import BatchOperation
 
 USERS, MARK = {"role": "user"}, {"$set": {"marked": True}}
@@ -63,8 +63,7 @@ def test_a_write_of_all_matches_does_not_wait_for_expiry_to_end(expiring, name):
 
 def test_a_limited_write_returns_zero_only_when_nothing_matches(expiring):
     sessions = expiring["sessions"]
-    while sessions.delete_where(USERS, limit=6000):
-        pass
+    eventually(lambda: sessions.delete_where(USERS, limit=6000) == 0, every=0)
     assert len(sessions) == 0
 
 
@@ -100,5 +99,5 @@ def test_documents_that_are_evicted_during_the_call_are_skipped(name):
             WRITES[name](db)
         finally:
             done.set()
-            thread.join()
+            join(thread)
         assert sessions.count({"marked": None}) == 0

@@ -9,6 +9,7 @@ import sys
 import pytest
 
 import velocity
+from support.programs import Program
 from support.waiting import DEADLINE, eventually
 
 COUNT = 300
@@ -31,7 +32,7 @@ def owner(tmp_path):
     """A process that owns tmp_path/data. When its input ends, it overwrites a document and exits."""
     command = [sys.executable, "-c", OWNER, tmp_path / "data", tmp_path / "ready"]
     with open(tmp_path / "output", "w") as output:
-        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=output, stderr=output)
+        process = Program(command, stdin=subprocess.PIPE, stdout=output, stderr=output)
     try:
         eventually((tmp_path / "ready").exists)
         yield process
@@ -49,7 +50,7 @@ def read(watch, count):
 def test_history_survives_a_failover(ending, status, successor, owner, tmp_path):
     data = tmp_path / "data"
     with velocity.open(data, share=True, timeout=DEADLINE) as db, db["users"].watch() as watch:
-        owner.communicate(ending, timeout=DEADLINE)
+        owner.communicate(ending)
         assert owner.returncode == status
         if successor == "consumer":
             db.compact()
