@@ -89,6 +89,29 @@ def test_a_follower_that_was_stopped(tmp_path):
             reader.do(f'assert db.list_collections() == [*(f"c{{n}}" for n in range({round} + 1)), "users"]')
 
 
+READ_UNTIL_NEW = """
+from support.waiting import repeat_until
+users, ids = db["users"], [str(n) for n in range(0, 20_000, 1999)]
+for _ in repeat_until(lambda: all(users[id]["round"] for id in ids)):
+    rounds = [users[id]["round"] for id in ids + ids]
+    assert rounds == sorted(rounds), rounds
+"""
+
+
+def test_catching_up_after_a_compaction_is_one_step(tmp_path):
+    """Also on free-threaded builds, where no GIL keeps the readers out."""
+    write = 'db["users"].put_many((str(n), {"round": %d}) for n in range(20_000))'
+    with Owner(tmp_path) as owner:
+        owner.do('db.create_collection("users"); ' + write % 0)
+        with Owner(tmp_path, read_only=True) as reader:
+            reader.pause()
+            for _ in range(2):
+                owner.do(write % 1 + "; db.compact()")
+            reader.start(READ_UNTIL_NEW)
+            reader.stop(signal.SIGCONT)
+            reader.ended()
+
+
 def test_beside_a_full_disk(tmp_path):
     with Owner(tmp_path / "data", flush_interval=10) as owner:
         owner.do(OVERWRITE)

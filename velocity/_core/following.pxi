@@ -30,10 +30,17 @@ cdef extern from "Python.h" nogil:
     void PyGILState_Release(PyGILState_STATE state)
 
 
+cdef extern from "python/gil.h" nogil:
+    void gil_block_calls()
+    void gil_unblock_calls()
+
+
 cdef int hold_readers(int held) noexcept nogil:
     """follow_hold: what a program has read it gets with the GIL."""
     if held < 0:
+        gil_block_calls()
         return PyGILState_Ensure()
+    gil_unblock_calls()
     PyGILState_Release(<PyGILState_STATE>held)
     return -1
 

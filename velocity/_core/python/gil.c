@@ -7,7 +7,6 @@ uint32_t gil_wanted;
 
 static pthread_mutex_t lock;   /* guards `turns` */
 static pthread_cond_t turned;
-static uint64_t turns;         /* how often one got it while others waited for that */
 static uint32_t waiting;       /* atomic: threads in gil_wait_turn */
 
 static void begin(void) {
@@ -26,7 +25,24 @@ void gil_init(void) {
 #ifdef VEL_FREE_THREADED
 void gil_want(void) {}
 void gil_got(void) {}
+
+void gil_block_calls(void) { __atomic_fetch_add(&gil_wanted, 1, __ATOMIC_SEQ_CST); }
+
+void gil_unblock_calls(void) {
+    pthread_mutex_lock(&lock);
+    __atomic_fetch_sub(&gil_wanted, 1, __ATOMIC_SEQ_CST);
+    pthread_cond_broadcast(&turned);
+    pthread_mutex_unlock(&lock);
+}
+
+void gil_wait_turn(void) {
+    pthread_mutex_lock(&lock);
+    while (atomic_get_seq(&gil_wanted)) pthread_cond_wait(&turned, &lock);
+    pthread_mutex_unlock(&lock);
+}
 #else
+static uint64_t turns;  /* how often one got it while others waited for that */
+
 void gil_want(void) { __atomic_fetch_add(&gil_wanted, 1, __ATOMIC_SEQ_CST); }
 
 void gil_got(void) {
@@ -37,7 +53,9 @@ void gil_got(void) {
     pthread_cond_broadcast(&turned);
     pthread_mutex_unlock(&lock);
 }
-#endif
+
+void gil_block_calls(void) {}
+void gil_unblock_calls(void) {}
 
 void gil_wait_turn(void) {
     int64_t left = WAIT_NS, end = clock_monotonic_ns() + left;
@@ -51,3 +69,4 @@ void gil_wait_turn(void) {
     __atomic_fetch_sub(&waiting, 1, __ATOMIC_SEQ_CST);
     pthread_mutex_unlock(&lock);
 }
+#endif

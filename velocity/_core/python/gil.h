@@ -19,5 +19,9 @@ void gil_want(void);
 void gil_got(void);
 /* Wait until somebody who wanted the GIL has got it, at most a millisecond. Without the GIL. */
 void gil_wait_turn(void);
+/* Free-threaded builds only: make gil_wait_turn block between these two, which keeps new calls out
+ * as holding the GIL does elsewhere. */
+void gil_block_calls(void);
+void gil_unblock_calls(void);
 
 #endif
