@@ -33,7 +33,8 @@ settings.register_profile(
 settings.load_profile("velocity")
 
 # tantivy has no build for free-threaded interpreters.
-collect_ignore_glob = ["*/test_search*.py"] if sysconfig.get_config_var("Py_GIL_DISABLED") else []
+FREE_THREADED = sysconfig.get_config_var("Py_GIL_DISABLED")
+collect_ignore_glob = ["*/test_search*.py"] if FREE_THREADED else []
 
 # A wheel lacks the extensions that only tests use: with an installed one, what needs them is left out.
 # A source tree has them once it is built, and there their lack is an error.
@@ -193,6 +194,10 @@ def pytest_runtest_call(item):
 
         if reason := refusal(item.config.option.handles, error):
             pytest.skip(f"refused on this level: {reason}")
+        raise
+    except velocity.ConfigError as error:
+        if FREE_THREADED and "requires tantivy" in str(error):
+            pytest.skip("tantivy has no build for free-threaded interpreters")
         raise
 
 

@@ -168,7 +168,7 @@ def test_models_and_structs(users):
     assert users["b"].fields == {"name": "x", "parts": [{"name": "y", "parts": []}]}
 
 
-@pytest.mark.parametrize("nothing", [pandas.NaT, pandas.NA, numpy.datetime64("NaT"), numpy.ma.masked], ids=["NaT", "NA", "datetime64", "masked"])
+@pytest.mark.parametrize("nothing", [pandas.NaT, pandas.NA, numpy.datetime64("NaT", "ns"), numpy.ma.masked], ids=["NaT", "NA", "datetime64", "masked"])
 def test_what_stands_for_nothing_gets_advice(users, nothing):
     with pytest.raises(SchemaError, match=r"deep\.list\[1\]: .* stands for no value: store None"):
         users.put("a", {"deep": {"list": [1, nothing]}})
