@@ -1,4 +1,4 @@
-"""Flags override the environment, which overrides the config file, which overrides the defaults."""
+"""Flags override the config file, which overrides the environment, which overrides the defaults."""
 
 from __future__ import annotations
 
@@ -41,11 +41,13 @@ def test_precedence_of_the_data_directory(flag, variable, file, monkeypatch, cap
     monkeypatch.setenv("VELOCITY_DATA_DIR", "variable" if variable else "")
     arguments = ('data_dir = "file"' if file else "", *(["-d", "flag"] if flag else []))
     if flag or variable or file:
-        assert serve_config(*arguments).data_dir == ("flag" if flag else "variable" if variable else "file")
+        assert serve_config(*arguments).data_dir == ("flag" if flag else "file" if file else "variable")
     else:
         with pytest.raises(ConfigError, match="no data directory given"):
             serve_config(*arguments)
-    assert ("'file' from f.toml is overridden" in capsys.readouterr().err) == (file and (flag or variable))
+    warnings = capsys.readouterr().err
+    assert ("'file' from f.toml is overridden by --data-dir" in warnings) == (file and flag)
+    assert ("'variable' from VELOCITY_DATA_DIR is overridden by f.toml" in warnings) == (variable and file)
 
 
 def test_a_config_file_leaves_the_other_defaults():
@@ -70,12 +72,25 @@ def test_settings_that_imply_a_mode(toml, mode):
     assert serve_config(toml).storage_mode == mode
 
 
-def test_memory_only_never_drops_a_directory_silently(monkeypatch, capsys):
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        (None, "--storage-mode", "memory-only"),
+        ('storage_mode = "memory-only"',),
+        ('evict = true\nmax_memory = "8MB"',),
+        ('data_dir = ":memory:"',),
+    ],
+)
+def test_memory_only_overrides_the_variable_with_a_warning(arguments, monkeypatch, capsys):
     monkeypatch.setenv("VELOCITY_DATA_DIR", "data")
-    with pytest.raises(ConfigError, match="from VELOCITY_DATA_DIR conflicts with .* from f.toml"):
-        serve_config('storage_mode = "memory-only"')
-    assert serve_config(None, "--storage-mode", "memory-only").data_dir is None
+    assert serve_config(*arguments).data_dir is None
     assert "'data' from VELOCITY_DATA_DIR is overridden" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("toml", ['storage_mode = "memory-only"', 'evict = true\nmax_memory = "8MB"'])
+def test_memory_only_in_the_file_conflicts_with_a_directory_flag(toml):
+    with pytest.raises(ConfigError, match="from --data-dir conflicts with memory-only mode from f.toml"):
+        serve_config(toml, "-d", "data")
 
 
 def test_node_flags_override_the_cluster_table_key_by_key():

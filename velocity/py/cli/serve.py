@@ -46,8 +46,8 @@ def add_commands(commands: Any) -> None:
         "--data-dir",
         metavar="DIR",
         default=argparse.SUPPRESS,  # it may stand before the command, too
-        help="the data directory, created if absent (default: $VELOCITY_DATA_DIR); "
-        "either overrides data_dir in --config",
+        help="the data directory, created if absent "
+        "(default: data_dir in --config, else $VELOCITY_DATA_DIR)",
     )
     parser.add_argument(
         "--listen",
@@ -55,9 +55,7 @@ def add_commands(commands: Any) -> None:
         action="append",
         help=f"HOST:PORT or unix:PATH; may be repeated (default: unix:DIR/{SOCKET})",
     )
-    parser.add_argument(
-        "--config", metavar="FILE", help="TOML settings, which flags and environment override"
-    )
+    parser.add_argument("--config", metavar="FILE", help="TOML settings, which flags override")
     modes = [mode.value for mode in StorageMode]
     parser.add_argument(
         "--storage-mode",

@@ -1,4 +1,4 @@
-"""Combines the settings of a command: flags over environment over config file over defaults."""
+"""Combines the settings of a command: flags over config file over environment over defaults."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from velocity.py.levels import StorageMode
 
 DATA_DIR_VARIABLE = "VELOCITY_DATA_DIR"
 
-_FILE, _ENVIRONMENT, _FLAG = range(3)  # in order of precedence
+_ENVIRONMENT, _FILE, _FLAG = range(3)  # in order of precedence
 _TABLES = ("cluster", "cluster.tls")  # combined key by key, under names such as cluster.listen
 
 
@@ -30,19 +30,19 @@ def warn(options: argparse.Namespace, text: str) -> None:
 
 
 class Settings:
-    """The settings given to a command, each with its source. Overriding a setting of the config
-    file prints a warning."""
+    """The settings given to a command, each with its source. Overriding a setting prints a
+    warning, unless a flag overrides the environment."""
 
     def __init__(self, options: argparse.Namespace) -> None:
-        """Read --config, the environment, --data-dir and --storage-mode."""
+        """Read the environment, --config, --data-dir and --storage-mode."""
         self._options = options
         self._given: dict[str, _Given] = {}
+        if options.on_database and (directory := os.environ.get(DATA_DIR_VARIABLE)):
+            self._set("data_dir", _Given(directory, _ENVIRONMENT, DATA_DIR_VARIABLE))
         path = getattr(options, "config", None)
         if path is not None:
             for name, value in _flattened(read_settings(path)):
                 self._set(name, _Given(value, _FILE, path))
-        if options.on_database and (directory := os.environ.get(DATA_DIR_VARIABLE)):
-            self._set("data_dir", _Given(directory, _ENVIRONMENT, DATA_DIR_VARIABLE))
         self.add_flag("data_dir", options.data_dir, "--data-dir")
         self.add_flag("storage_mode", options.storage_mode, "the command line")
 
@@ -59,7 +59,7 @@ class Settings:
 
     def _set(self, name: str, given: _Given) -> None:
         old = self._given.get(name)
-        if old and old.precedence == _FILE and old.value != given.value:
+        if old and _FILE in (old.precedence, given.precedence) and old.value != given.value:
             self.discard(name, given.source)
         self._given[name] = given
 
@@ -96,7 +96,8 @@ class Settings:
 
     def _data_dir_in_memory(self) -> str | None:
         """Reconcile memory-only mode with a data directory: the mode must take precedence."""
-        mode, directory = self._given.get("storage_mode"), self._given.get("data_dir")
+        mode = self._given.get("storage_mode") or self._given.get("evict")
+        directory = self._given.get("data_dir")
         if directory is None:
             return None
         if mode is None or directory.value == IN_MEMORY:
@@ -104,7 +105,7 @@ class Settings:
         if mode.precedence <= directory.precedence:
             raise ConfigError(
                 f"data_dir {directory.value!r} from {directory.source} conflicts with "
-                f"storage_mode 'memory-only' from {mode.source}. Remove one of them"
+                f"memory-only mode from {mode.source}. Remove one of them"
             )
         self.discard("data_dir", "memory-only mode")
         return None
