@@ -218,7 +218,7 @@ def test_an_index_that_cannot_take_a_document_stops_no_node(cluster):
         two["logs"].create_index("s")
     logs.create_index("s")
     logs.create_index("n")
-    join(two._sender)
+    join(two._sender._thread)
     two._sender = Sender(two._node)
     logs.put("a", {"n": 1})
     converged(cluster, {"long": {"s": "x" * 2000}, "a": {"n": 1}})

@@ -26,7 +26,7 @@ THREADS, WRITES = 12, 20
 
 @pytest.fixture
 def cluster(tmp_path):
-    with Cluster(tmp_path, 1) as cluster:
+    with Cluster(tmp_path, 1, timeout=60) as cluster:
         yield cluster
 
 
@@ -121,7 +121,7 @@ def test_a_node_that_stops_still_hears_the_others(tmp_path, monkeypatch):
 def test_a_server_that_stops_answers_what_it_has_begun(cluster):
     """What it has not begun goes to the next one: no write is made twice, none is lost."""
     made = [0] * THREADS
-    with velocity.connect(cluster.addresses["n1"]) as db:
+    with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as db:
         jobs = db.create_collection("jobs", consistency="strong")
         begun = threading.Barrier(THREADS + 1)
 

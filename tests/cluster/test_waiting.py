@@ -86,6 +86,11 @@ def waiting(request):
     loop.close()
 
 
+def current_task():
+    """From Python 3.14, tasks of the pure Python implementation have a registry of their own."""
+    return asyncio.current_task() or asyncio.tasks._py_current_task()
+
+
 async def wait_for(wait):
     await wait
 
@@ -96,7 +101,7 @@ def test_each_task_goes_on_as_itself(waiting):
     async def work(wait):
         own.set(wait)
         await wait
-        return own.get(None), asyncio.current_task()
+        return own.get(None), current_task()
 
     loop, waits, tasks = waiting(work, work, work)
     assert not any(task.done() for task in tasks)
@@ -131,5 +136,5 @@ def test_a_task_that_ends_the_loop_leaves_the_others_for_its_next_run(waiting):
     wake_tasks(loop, waits)
     with pytest.raises(SystemExit):
         loop.run_forever()
-    assert leaving.exception(DEADLINE) and not other.done()
+    assert leaving.exception() and not other.done()  # no deadline: a task's exception() does not wait
     loop.run_until_complete(other)

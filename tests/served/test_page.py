@@ -64,6 +64,10 @@ def test_health_and_counters(page, db):
     assert data(page, "/health") == (200, {"ok": True, "checks": db.health().checks})
     assert data(page, "/stats")[1]["documents"] == 300
     assert [each["name"] for each in data(page, "/collections")[1]] == ["empty", "users"]
+
+
+def test_metrics(page):
+    pytest.importorskip("prometheus_client")
     status, _, body = ask(page, "/metrics")
     assert status == 200 and b"velocity_documents 300.0" in body
 
