@@ -11,7 +11,8 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, until  # noqa: E402
+from support.clusters import Cluster  # noqa: E402
+from support.waiting import eventually  # noqa: E402
 from velocity.py.cluster.entries import Entry  # noqa: E402
 from velocity.py.cluster.members import Members  # noqa: E402
 from velocity.py.cluster.replica import Failure, Replica  # noqa: E402
@@ -127,6 +128,6 @@ def test_eventual_documents_reach_other_nodes_as_they_are(tmp_path):
             for id in "a", "é" * 200:
                 with suppress(velocity.SchemaError):
                     logs.put(id, fields, ttl=3600 if id == "a" else None)
-                until(lambda: "logs" in other and state(other) == state(one), 60)
+                eventually(lambda: "logs" in other and state(other) == state(one))
         assert logs["a"].version > 20
-        until(lambda: not other._node.state.merger.batches, 60)
+        eventually(lambda: not other._node.state.merger.batches)

@@ -14,10 +14,7 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.clusters import ROOT, free_ports  # noqa: E402
 from support.programs import Program  # noqa: E402
-from support.waiting import (
-    DEADLINE,  # noqa: E402
-    eventually,  # noqa: E402
-)
+from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity import ClusterConfig, Config, TLSConfig, VelocityDB  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
 

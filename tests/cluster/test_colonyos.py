@@ -11,10 +11,10 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from support.clusters import ROOT, Cluster, until  # noqa: E402
+from support.clusters import ROOT, Cluster  # noqa: E402
 from support.colony_node import COLONY, TYPE, claims  # noqa: E402
 from support.programs import Program  # noqa: E402
-from support.waiting import join  # noqa: E402
+from support.waiting import eventually, join  # noqa: E402
 from velocity.py.colonyos import (  # noqa: E402
     Colony,
     ColonyOSAdapter,
@@ -41,7 +41,7 @@ def test_no_process_is_given_out_twice(tmp_path):
     try:
         one, two = cluster.start("n1"), cluster.start("n2")
         assert child.stdout.readline() == "ready\n"
-        until(one.cluster.leader, 120)
+        eventually(one.cluster.leader)
         first = ColonyOSAdapter(one)
         assert {name: one[name].consistency for name in LAYOUTS} == {
             name: layout.level for name, layout in LAYOUTS.items()

@@ -11,12 +11,9 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
+from support.clusters import Cluster, disk_stands_still  # noqa: E402
 from support.nodes import Nodes  # noqa: E402
-from support.waiting import (
-    DEADLINE,  # noqa: E402
-    join,  # noqa: E402
-)
+from support.waiting import DEADLINE, eventually, join  # noqa: E402
 from velocity import BatchOperation, ConsistencyError  # noqa: E402
 from velocity.py.cluster import entries, node  # noqa: E402
 from velocity.py.cluster.members import Members  # noqa: E402
@@ -47,7 +44,7 @@ def all_have(databases, want):
         found = {id: fields for id, (_, fields) in states[0].items()}
         return found == want and all(state == states[0] for state in states)
 
-    until(equal, 120)
+    eventually(equal)
 
 
 def test_the_newest_write_stays_on_all_nodes(cluster):
@@ -72,7 +69,7 @@ def test_the_newest_write_stays_on_all_nodes(cluster):
         assert len(client["logs"]) == 0
     converged(cluster, {})
     notes = [db._node.state.eventual.notes("logs") for db in cluster.nodes.values()]
-    until(lambda: not any(map(len, notes)), 120)  # nothing is kept of what is gone
+    eventually(lambda: not any(map(len, notes)))  # nothing is kept of what is gone
 
 
 def test_a_node_that_is_cut_off_goes_on(cluster):
@@ -98,7 +95,7 @@ def test_a_node_that_writes_more_than_the_feed_keeps_sends_on(tmp_path):
         converged(cluster, {"a": {}})
         cluster.stop("n2")
         logs.put("b", {})
-        until(lambda: one._node.writes.calls() or not one.cluster.leader())  # its sender waits
+        eventually(lambda: one._node.writes.calls() or not one.cluster.leader())  # its sender waits
         for _ in range(40):
             logs.put("c", {"data": bytes(8 << 20)})
         logs.put("c", {"n": 1})
@@ -133,13 +130,13 @@ def test_documents_larger_than_an_entry(cluster):
     large.put("text", {"text": "x" * (15 << 20)})
     large.put("names", {"list": [{f"a name that is sent each time {n % 9}": n} for n in range(250_000)]})
     large.put("small", {"n": 1})
-    until(lambda: all("small" in db["large"] for db in cluster.nodes.values()), 60)
+    eventually(lambda: all("small" in db["large"] for db in cluster.nodes.values()))
     for db in cluster.nodes.values():
         assert len(db["large"]["text"]["text"]) == 15 << 20
         assert len(db["large"]["names"]["list"]) == 250_000
-        until(lambda own=db._eventual.own: list(own.scan(prefix="piece/")) == [])  # none is kept
+        eventually(lambda own=db._eventual.own: list(own.scan(prefix="piece/")) == [])  # none is kept
     two["large"].delete("text")
-    until(lambda: all("text" not in db["large"] for db in cluster.nodes.values()))
+    eventually(lambda: all("text" not in db["large"] for db in cluster.nodes.values()))
 
 
 def test_what_needs_one_order_is_refused(cluster):
@@ -185,11 +182,11 @@ def test_schemas_hold_on_all_nodes(cluster):
     converged(cluster, {"a": {"n": 1}})
     three["logs"].evolve(schema.add_field("m", velocity.FieldType.INT, default=5, indexed=True))
     converged(cluster, {"a": {"n": 1, "m": 5}})
-    until(lambda: one["logs"].schema == three["logs"].schema, 120)
+    eventually(lambda: one["logs"].schema == three["logs"].schema)
     one["logs"].put("b", {"n": 2})
     converged(cluster, {"a": {"n": 1, "m": 5}, "b": {"n": 2, "m": 5}})
     two.drop_collection("logs")
-    until(lambda: "logs" not in one and "logs" not in three)
+    eventually(lambda: "logs" not in one and "logs" not in three)
     new = one.create_collection("logs", consistency="eventual")
     converged(cluster, {})
     with velocity.connect(cluster.addresses["n1"]) as client:
@@ -206,7 +203,7 @@ def test_texts_are_searched(cluster):
     schema = velocity.Schema("logs").add_field("text", velocity.FieldType.STRING, fulltext=True)
     for level in ("eventual", "strong"):
         one.create_collection(level, schema, consistency=level).put("a", {"text": "A quick start"})
-        until(lambda level=level: [hit.id for hit in two[level].search("start")] == ["a"], 120)
+        eventually(lambda level=level: [hit.id for hit in two[level].search("start")] == ["a"])
 
 
 def test_an_index_that_cannot_take_a_document_stops_no_node(cluster):
@@ -224,7 +221,7 @@ def test_an_index_that_cannot_take_a_document_stops_no_node(cluster):
     converged(cluster, {"long": {"s": "x" * 2000}, "a": {"n": 1}})
     for db in cluster.nodes.values():
         # A node builds its indexes again after it has stored the document.
-        until(lambda db=db: [index.name for index in db["logs"].indexes] == ["n_1"], 120)
+        eventually(lambda db=db: [index.name for index in db["logs"].indexes] == ["n_1"])
         assert db["logs"].find_one({"s": "x" * 2000}).id == "long"
 
 
@@ -262,7 +259,7 @@ def test_methods_of_the_database_are_those_of_the_collection(cluster):
         one.put(level, "a", {"n": 1})
         one.put(level, "b", {"n": 2})
         assert one.delete(level, "a") and [each.id for each in one.scan(level)] == ["b"]
-        until(lambda level=level: all(list(db[level]) == ["b"] for db in cluster.nodes.values()), 120)
+        eventually(lambda level=level: all(list(db[level]) == ["b"] for db in cluster.nodes.values()))
     with pytest.raises(ConsistencyError):
         one.find_one_and_update("eventual", {}, {"$set": {"n": 3}})
 

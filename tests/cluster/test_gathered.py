@@ -11,12 +11,8 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
-from support.waiting import (
-    DEADLINE,  # noqa: E402
-    join,  # noqa: E402
-    waitpid,  # noqa: E402
-)
+from support.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.waiting import DEADLINE, eventually, join, waitpid  # noqa: E402
 from velocity.py.server import threads as server_threads  # noqa: E402
 from velocity.py.wire.frames import CALL, ERROR  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
@@ -62,7 +58,7 @@ def test_each_thread_gets_its_own_answers(cluster):
 
 def test_reads_on_a_follower_share_a_connection_and_see_all(tmp_path):
     with Cluster(tmp_path, 2, timeout=60) as cluster:
-        leader = until(cluster.nodes["n1"].cluster.leader)
+        leader = eventually(cluster.nodes["n1"].cluster.leader)
         (follower,) = set(cluster.nodes) - {leader}
         made = [cluster.nodes[leader].create_collection(level, consistency=level) for level in ("strong", "quorum")]
         with velocity.connect(cluster.addresses[follower], timeout=60) as db:
@@ -111,7 +107,7 @@ def test_a_node_that_stops_still_hears_the_others(tmp_path, monkeypatch):
             jobs = db.create_collection("jobs", consistency="strong")
             with disk_stands_still("/n2/journal/"):
                 written = threads.submit(jobs.put, "a", {})
-                until(one._node.writes.calls)
+                eventually(one._node.writes.calls)
                 stopped = threads.submit(cluster.stop, "n1")
                 join(one._server._thread)
             assert written.result(DEADLINE) == 1

@@ -8,7 +8,8 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from support.clusters import Cluster, until  # noqa: E402
+from support.clusters import Cluster  # noqa: E402
+from support.waiting import eventually  # noqa: E402
 from velocity.py.cluster import journal_disk, node  # noqa: E402
 from velocity.py.cluster.journal import Journal  # noqa: E402
 from velocity.py.cluster.members import Members  # noqa: E402
@@ -54,6 +55,6 @@ def test_large_entries_do_not_pile_up(tmp_path, monkeypatch):
         for n in range(30):
             files.put("a", {"n": n, "data": bytes(30_000)})
         journal = cluster.nodes["n1"]._node._consensus.journal
-        until(lambda: sum(len(row.command) for row in journal.rows) <= 2 * 100_000)
+        eventually(lambda: sum(len(row.command) for row in journal.rows) <= 2 * 100_000)
         cluster.stop("n1")
         assert cluster.start("n1")["files"]["a"]["n"] == 29

@@ -10,7 +10,8 @@ pytest.importorskip("pysyncobj")
 pytest.importorskip("prometheus_client")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, until  # noqa: E402
+from support.clusters import Cluster  # noqa: E402
+from support.waiting import eventually  # noqa: E402
 from velocity.py import alarms  # noqa: E402
 from velocity.py.cli.page.answers import answer  # noqa: E402
 from velocity.py.cluster import roster  # noqa: E402
@@ -20,7 +21,7 @@ def test_a_member_that_is_gone(tmp_path, monkeypatch):
     monkeypatch.setattr(alarms, "LAG", 1.0)
     monkeypatch.setattr(roster, "DEAD", 1.0)
     with Cluster(tmp_path) as cluster:
-        leader = until(lambda: cluster.nodes["n1"].cluster.leader())
+        leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
         jobs = cluster.nodes[leader].create_collection("jobs", consistency="strong")
         away = next(name for name in cluster.nodes if name != leader)
         cluster.stop(away)
@@ -29,29 +30,29 @@ def test_a_member_that_is_gone(tmp_path, monkeypatch):
         def texts():
             return " ".join(db.health().checks["cluster"] for db in cluster.nodes.values())
 
-        until(lambda: texts().count(f"warning: {away} is dead (Connection refused)") == 2)
-        until(lambda: " and lacks the last" in texts())  # on the leader
+        eventually(lambda: texts().count(f"warning: {away} is dead (Connection refused)") == 2)
+        eventually(lambda: " and lacks the last" in texts())  # on the leader
         assert all(db.health().ok for db in cluster.nodes.values())
         leads = next(db for name, db in cluster.nodes.items() if name not in db.cluster.lags())
         shown = {each["node_id"]: each for each in json.loads(answer(leads, "/cluster", {}).body)}
         assert set(shown) == {"n1", "n2", "n3"} and shown[away]["lag"] > 1
         assert [each["role"] for each in shown.values()].count("leader") == 1
         cluster.start(away)
-        until(lambda: all(db.health().checks["cluster"].startswith("ok") for db in cluster.nodes.values()))
+        eventually(lambda: all(db.health().checks["cluster"].startswith("ok") for db in cluster.nodes.values()))
 
 
 def test_what_a_follower_knows(tmp_path, monkeypatch):
     """How far it is behind, and whether the clocks of the nodes agree. Here they are one."""
     with Cluster(tmp_path) as cluster:
-        leader = until(lambda: cluster.nodes["n1"].cluster.leader())
+        leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
         cluster.nodes[leader].create_collection("jobs", consistency="strong")
         name, follower = next(each for each in cluster.nodes.items() if each[0] != leader)
-        until(lambda: follower.cluster.lags().get(name, 9) < 1 and 0 < follower.stats().lag < 1)
-        ahead = until(lambda: (said := follower._node.roster.clocks()) and len(said) == 2 and said)
+        eventually(lambda: follower.cluster.lags().get(name, 9) < 1 and 0 < follower.stats().lag < 1)
+        ahead = eventually(lambda: (said := follower._node.roster.clocks()) and len(said) == 2 and said)
         assert all(-1 < by <= 0 for by in ahead.values())
         assert follower.health().checks["clock"] == "ok"
         with velocity.connect(cluster.addresses[name]) as client:
-            until(lambda: client.stats().collections == 1 and 0 < client.stats().lag < 1)
+            eventually(lambda: client.stats().collections == 1 and 0 < client.stats().lag < 1)
             metrics = {each.name: each.samples for each in follower.metrics().collect()}
         assert metrics["velocity_clients"][0].value == 1 <= metrics["velocity_term"][0].value
         leads = {each.labels["node"]: each.value for each in metrics["velocity_member_leads"]}
@@ -66,7 +67,7 @@ def test_what_a_follower_knows(tmp_path, monkeypatch):
 
 def test_a_weaker_read_says_how_old_it_may_be(tmp_path):
     with Cluster(tmp_path, 2) as cluster:
-        leader = until(lambda: cluster.nodes["n1"].cluster.leader())
+        leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
         name, follower = next(each for each in cluster.nodes.items() if each[0] != leader)
         follower.create_collection("jobs", consistency="strong").put_many({"a": {"n": [1]}, "b": {}}.items())
         newest = follower["jobs"]["a"]
@@ -74,7 +75,7 @@ def test_a_weaker_read_says_how_old_it_may_be(tmp_path):
         with velocity.connect(cluster.addresses[name]) as client:
             handles = follower["jobs"], client["jobs"]
             cluster.stop(leader)
-            lag = until(lambda: (seconds := follower.stats().lag) > 0.2 and seconds)
+            lag = eventually(lambda: (seconds := follower.stats().lag) > 0.2 and seconds)
             for jobs in handles:
                 one, default = jobs.get("a", consistency="local"), [newest]
                 assert (one.fields, one.version, one.modified) == (newest.fields, 1, newest.modified)

@@ -11,11 +11,7 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.clusters import Cluster, free_ports  # noqa: E402
-from support.waiting import (
-    eventually,  # noqa: E402
-    join,  # noqa: E402
-    run_async,  # noqa: E402
-)
+from support.waiting import eventually, join, run_async  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 
 

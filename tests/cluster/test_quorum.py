@@ -10,11 +10,8 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
-from support.waiting import (
-    DEADLINE,  # noqa: E402
-    run_async,  # noqa: E402
-)
+from support.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
 from velocity import BatchOperation  # noqa: E402
 from velocity.py.aio import AsyncVelocityDB  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
@@ -31,11 +28,11 @@ def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):
         one["quorum"].delete("gone")
         monkeypatch.setattr(Timing, "patience", 1000.0)  # nobody stands for election any more
         monkeypatch.setattr(Timing, "patience_max", 1001.0)
-        leader = until(one.cluster.leader)
+        leader = eventually(one.cluster.leader)
         others = [db for name, db in cluster.nodes.items() if name != leader]
         for db in others:
             consensus = db._node._consensus
-            until(lambda it=consensus: it._SyncObj__raftElectionDeadline > it.clock() + 500)
+            eventually(lambda it=consensus: it._SyncObj__raftElectionDeadline > it.clock() + 500)
         cluster.stop(leader)
         for db in others:
             assert db["quorum"]["a"]["n"] == 1
@@ -58,7 +55,7 @@ def test_a_read_on_a_follower_counts_once_for_the_cache(tmp_path):
     with Cluster(tmp_path, 2, storage_mode="persistent", timeout=60) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="quorum").put("a", {})
         cluster.agree()
-        follower = until(lambda: [db for name, db in cluster.nodes.items() if db.cluster.leader() != name])[0]
+        follower = eventually(lambda: [db for name, db in cluster.nodes.items() if db.cluster.leader() != name])[0]
         replica = follower._node.replica.db
 
         def hits_of_a_read():
@@ -66,7 +63,7 @@ def test_a_read_on_a_follower_counts_once_for_the_cache(tmp_path):
             assert follower["jobs"]["a"].version == 1
             return replica.stats().cache_hits - before
 
-        until(lambda: hits_of_a_read() == 1)
+        eventually(lambda: hits_of_a_read() == 1)
 
 
 def ways_to_write(db, client):
@@ -86,7 +83,7 @@ def ways_to_write(db, client):
 
 def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
     with Cluster(tmp_path, quorum_size=3, timeout=60) as cluster, ThreadPoolExecutor(12) as threads:
-        leader = until(cluster.nodes["n1"].cluster.leader)
+        leader = eventually(cluster.nodes["n1"].cluster.leader)
         follower, slow = (name for name in cluster.nodes if name != leader)
         stock = cluster.nodes[leader].create_collection("stock", consistency="quorum")
         jobs = cluster.nodes[leader].create_collection("jobs", consistency="strong")
@@ -96,7 +93,7 @@ def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
             ways = [way for each in zip((leader, follower), clients) for way in ways_to_write(cluster.nodes[each[0]], each[1])]
             with disk_stands_still(f"{slow}/journal"):
                 writes = [threads.submit(way, f"w{n}") for n, way in enumerate(ways)]
-                until(lambda: len(stock) == len(ways))
+                eventually(lambda: len(stock) == len(ways))
                 jobs.put("a", {})
                 assert not any(write.done() for write in writes)
             for write in writes:

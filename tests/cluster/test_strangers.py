@@ -13,13 +13,8 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import free_ports, until  # noqa: E402
-from support.waiting import (
-    DEADLINE,  # noqa: E402
-    accept,  # noqa: E402
-    receive,  # noqa: E402
-    wait_until_closed,
-)
+from support.clusters import free_ports  # noqa: E402
+from support.waiting import DEADLINE, accept, eventually, receive, wait_until_closed  # noqa: E402
 from velocity import ClusterConfig, TLSConfig  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
 
@@ -68,8 +63,8 @@ def test_strangers_are_refused(tmp_path, caplog):
         for stranger in strangers.values():
             caplog.clear()
             say(port, *stranger)
-            until(lambda: "a connection was" in caplog.text)
+            eventually(lambda: "a connection was" in caplog.text)
         with velocity.open(tmp_path / "n2", cluster=ClusterConfig("n2", f"{HOST}:{other}", {"n1": address}, tls=tls("n2"))):
-            until(lambda: "'n2' is no node of this cluster" in caplog.text)
+            eventually(lambda: "'n2' is no node of this cluster" in caplog.text)
         with velocity.connect(address, tls=tls("n2"), timeout=60) as client:
             assert client["jobs"].put("a", {}) == 2

@@ -9,13 +9,9 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, free_ports, until  # noqa: E402
+from support.clusters import Cluster, free_ports  # noqa: E402
 from support.replacing import check, counted  # noqa: E402
-from support.waiting import (
-    DEADLINE,  # noqa: E402
-    join,  # noqa: E402
-    wait_until_closed,
-)
+from support.waiting import DEADLINE, eventually, join, wait_until_closed  # noqa: E402
 from velocity import ClusterConfig  # noqa: E402
 from velocity.py.cluster import node  # noqa: E402
 from velocity.py.server import threads  # noqa: E402
@@ -29,13 +25,13 @@ def cluster(tmp_path):
 
 def test_nodes_rest_while_they_are_led_and_have_applied_all(tmp_path):
     with Cluster(tmp_path, 2, timeout=60) as cluster:
-        leader = until(cluster.nodes["n1"].cluster.leader)
+        leader = eventually(cluster.nodes["n1"].cluster.leader)
         (follower,) = [db._node for name, db in cluster.nodes.items() if name != leader]
         cluster.nodes[leader].create_collection("jobs", consistency="strong").put("a", {})
-        until(lambda: "jobs" in follower.replica.db and "a" in follower.replica.db["jobs"])
-        until(lambda: follower._idle and cluster.nodes[leader]._node._idle)
+        eventually(lambda: "jobs" in follower.replica.db and "a" in follower.replica.db["jobs"])
+        eventually(lambda: follower._idle and cluster.nodes[leader]._node._idle)
         cluster.stop(leader)
-        until(lambda: not follower._idle)
+        eventually(lambda: not follower._idle)
 
 
 def test_all_nodes_have_one_state(cluster):
@@ -58,7 +54,7 @@ def test_all_nodes_have_one_state(cluster):
     with three.transaction() as tx:
         tx.update("jobs", "a", {"seen": tx.get("jobs", "x").version})
     assert one["jobs"]["a"]["seen"] == 1
-    until(lambda: "brief" not in one["jobs"])
+    eventually(lambda: "brief" not in one["jobs"])
     assert ("jobs", "a") in cluster.agree()
     assert len(one["jobs"]) == 52
 
@@ -130,7 +126,7 @@ def test_a_node_that_was_away_gets_a_snapshot(tmp_path, monkeypatch):
         for n in range(120):
             items.put(f"i{n % 30}", {"n": n})
         back = cluster.start(away)
-        until(lambda: "items" in back and len(back["items"]) == 30)
+        eventually(lambda: "items" in back and len(back["items"]) == 30)
         cluster.agree()
         back["items"].put("new", {})
         assert "new" in one["items"]
@@ -217,7 +213,7 @@ def test_calls_that_wait_do_not_keep_a_node(tmp_path, monkeypatch):
 
             thread = threading.Thread(target=write)
             thread.start()
-            until(one._node.writes.calls)
+            eventually(one._node.writes.calls)
             cluster.stop("n1")
             join(thread)
             assert errors == ["unknown"]
@@ -269,7 +265,7 @@ def test_handles_outlast_a_snapshot(tmp_path):
         one = cluster.nodes["n1"]
         jobs = one.create_collection("jobs", consistency="strong")
         jobs.put("a", {})
-        until(lambda: jobs["a"].version and jobs._here is not None)  # which is read under a lease
+        eventually(lambda: jobs["a"].version and jobs._here is not None)  # which is read under a lease
         with one._node._driving:
             one._node.replica.db.backup(tmp_path / "snapshot")
             one._node.replica.install(str(tmp_path / "snapshot"))

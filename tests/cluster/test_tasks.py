@@ -10,8 +10,8 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, disk_stands_still, until  # noqa: E402
-from support.waiting import run_async  # noqa: E402
+from support.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.waiting import eventually, run_async  # noqa: E402
 from velocity import aio  # noqa: E402
 from velocity.py.aio import AsyncVelocityDB  # noqa: E402
 from velocity.py.mirror import Runner  # noqa: E402
@@ -55,7 +55,7 @@ def test_many_are_in_flight_and_each_gets_its_own_answer(tmp_path, client):
                 first = asyncio.create_task(db.put("jobs", "a", {}))
                 await asyncio.to_thread(waits.wait)
                 given_up, *tasks = [asyncio.create_task(work(jobs, f"j{n}")) for n in range(TASKS)]
-                await asyncio.to_thread(until, lambda: len(node.writes.calls()) > TASKS)
+                await asyncio.to_thread(eventually, lambda: len(node.writes.calls()) > TASKS)
                 given_up.cancel()
             await asyncio.gather(first, *tasks)
             assert await jobs.keys() == ["a", "j0"]

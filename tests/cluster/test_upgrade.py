@@ -9,9 +9,10 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, until  # noqa: E402
+from support.clusters import Cluster  # noqa: E402
 from support.other_release import MARK  # noqa: E402
 from support.replacing import check, counted  # noqa: E402
+from support.waiting import eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 from velocity.py.cluster.members import MEMBERS, unpack_members  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
@@ -37,7 +38,7 @@ def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
             nodes.start(name, speaks=NEWER)
             counting.go_on()
         for name in nodes.processes:
-            until(lambda name=name: any(log_of(nodes, name)[1]), 120)
+            eventually(lambda name=name: any(log_of(nodes, name)[1]))
             entries, newer = log_of(nodes, name)
             lists = [at for at, entry in enumerate(entries) if entry[:1] == MEMBERS and unpack_members(entry).version == 2]
             assert newer.index(True) > lists[0]
@@ -61,8 +62,8 @@ def old_release_is_refused(nodes, monkeypatch):
     # Who was away when the others went on finds out when it meets them.
     says = "node 'n3' speaks version 1 of what nodes say to each other, and the cluster of node 'n1' version 2: upgrade"
     with start("n3", nodes.directory / "before") as late, nodes.connect() as db:
-        until(lambda: says in late.health().checks["cluster"], 120)
-        until(lambda: says in {each.node_id: each.trouble for each in db.cluster.members()}["n3"], 120)
+        eventually(lambda: says in late.health().checks["cluster"])
+        eventually(lambda: says in {each.node_id: each.trouble for each in db.cluster.members()}["n3"])
         assert not late.health().ok and db.health().ok
 
 
@@ -82,4 +83,4 @@ def test_a_call_of_a_newer_release(tmp_path):
             one["jobs"].put("b", {})
         assert error.value.outcome == "not-applied"
         with pytest.raises(velocity.UnavailableError, match="no server answers"):  # clients go to other nodes
-            until(lambda: velocity.connect(cluster.addresses["n1"], timeout=0.1).close())
+            eventually(lambda: velocity.connect(cluster.addresses["n1"], timeout=0.1).close())

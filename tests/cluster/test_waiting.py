@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from support.waiting import DEADLINE, join
+from support.waiting import join
 from velocity._core.waiting import Line, TaskWait, Wait, wake_tasks
 
 

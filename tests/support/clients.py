@@ -6,8 +6,7 @@ import threading
 import time
 
 import velocity
-from support.clusters import until
-from support.waiting import join
+from support.waiting import eventually, join
 
 CLIENTS = 3
 
@@ -59,7 +58,7 @@ class Counting(Clients):
 
     def go_on(self):
         before = len(self.steps)
-        until(lambda: len(self.steps) > before + 10, 120)
+        eventually(lambda: len(self.steps) > before + 10)
 
     def are_in_order(self):
         """No step has a lower version than one that had ended when it began."""

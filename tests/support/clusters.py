@@ -24,10 +24,6 @@ def free_ports(count):
     return ports
 
 
-def until(what, seconds=30):
-    return eventually(what, every=0.01)
-
-
 @contextlib.contextmanager
 def disk_stands_still(part):
     """For files with that in their paths. Gives an event: a sync waits."""
@@ -57,7 +53,7 @@ class Cluster:
     def __enter__(self):
         for name in self.addresses:
             self.start(name)
-        until(lambda: all(db.cluster.leader() for db in self.nodes.values()))
+        eventually(lambda: all(db.cluster.leader() for db in self.nodes.values()))
         return self
 
     def __exit__(self, *error):
@@ -106,6 +102,6 @@ class Cluster:
 
         for db in self.nodes.values():
             db.list_collections()  # waits until it has all
-        first, *others = until(states)
+        first, *others = eventually(states)
         assert all(state == first for state in others)
         return first

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 import velocity
-from support.clusters import free_ports, until
+from support.clusters import free_ports
+from support.waiting import eventually
 from velocity import ClusterConfig
 from velocity.py.client.database import RemoteDatabase
 from velocity.py.cluster.database import ClusterDatabase
@@ -35,7 +36,7 @@ class Clustered(ClusterDatabase):
         try:
             for name in names[1:]:
                 self._others.append(velocity.VelocityDB(node(name, f"{directory}/{name}")))
-            until(self.cluster.leader)
+            eventually(self.cluster.leader)
         except BaseException:
             self.close()
             raise

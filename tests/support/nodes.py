@@ -10,10 +10,10 @@ import sys
 from pathlib import Path
 
 import velocity
-from support.clusters import ROOT, until
+from support.clusters import ROOT
 from support.cut_links import Links
 from support.programs import Program
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, eventually
 
 
 class Nodes:
@@ -101,4 +101,4 @@ class Nodes:
                     said.append(db.cluster.leader())
             return next((name for name in said if name and 2 * said.count(name) > len(self.processes)), None)
 
-        return until(asked, 60)
+        return eventually(asked)

@@ -15,15 +15,14 @@ import time
 
 import velocity
 from support.clients import Counting
-from support.clusters import until
 from support.nodes import Nodes
 from support.registers import Registers, judge, stale_read
-from support.waiting import attempts
+from support.waiting import attempts, eventually
 
 
 def all_seats_are_taken(nodes):
     with nodes.connect() as db:
-        until(lambda: sum(each.role != "learner" for each in db.cluster.members()) == 3, 60)
+        eventually(lambda: sum(each.role != "learner" for each in db.cluster.members()) == 3)
 
 
 def remove(nodes, name):
