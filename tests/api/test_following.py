@@ -72,6 +72,39 @@ def test_who_owns_it(owner, reader, tmp_path):
     assert velocity.open().owner is None
 
 
+@pytest.mark.parametrize("copy_while_open", [False, True])
+@pytest.mark.parametrize("later_writes", [0, 30])
+def test_an_older_copy_in_the_directory_is_reported(copy_while_open, later_writes, tmp_path):
+    data, copy = tmp_path / "data", tmp_path / "copy"
+    db = velocity.open(data)
+    db.create_collection("users").put("kept", {})
+    db.flush() if copy_while_open else db.close()
+    shutil.copytree(data, copy)
+    with velocity.open(data) as again:
+        again["users"].put("lost", {})
+    db.close()
+
+    with velocity.open(data, read_only=True) as reader:
+        for file in data.iterdir():
+            file.unlink()
+        for file in copy.iterdir():
+            file.rename(data / file.name)
+        with velocity.open(data) as db:
+            for n in range(later_writes):
+                db["users"].put(f"new{n}", {})
+        for _ in range(2):  # also once the new history has no segment in common
+            with pytest.raises(velocity.StorageError, match="replaced by an older copy"):
+                reader.refresh()
+            assert not reader.health().ok
+            with velocity.open(data) as db:
+                db["users"].put_many((f"more{n}", {}) for n in range(5))
+                db["users"].put("kept", {})
+                db.compact()
+        assert list(reader["users"]) == ["kept", "lost"]
+    with velocity.open(data, read_only=True) as reader:
+        assert "lost" not in reader["users"]
+
+
 def test_nothing_can_be_written(owner, reader):
     users = reader["users"]
     for write in (

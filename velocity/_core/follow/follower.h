@@ -20,6 +20,7 @@ struct vel_follower {
     vel_buffer window;        /* the frames that were read last */
     vel_manifest manifest;    /* the one that was applied last */
     manifest_file manifest_file;  /* its file; closed: none was applied since opening */
+    bool diverged;            /* the directory has another history than the one applied; final */
     bool syncs;               /* the owner's writes may be undone until they are on disk */
     bool limited;             /* the last read has stopped before a frame that is not on disk */
     int64_t asked;            /* when `syncs` was determined; ns */

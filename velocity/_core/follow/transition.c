@@ -30,6 +30,20 @@ static vel_status find_instant(vel_follower *f, snapshot *s, vel_error *error) {
     return status ? status : VEL_BUSY;
 }
 
+/* Whether a manifest of the same database lacks frames that were applied: the files were replaced
+ * by an older copy, whose log continues with the same sequences and segment ids. */
+static bool is_other_history(const vel_follower *f, const vel_manifest *m) {
+    const vel_segment *own = f->current;
+    if (m->sealed_seq < f->manifest.sealed_seq) return true;
+    if (!own || own->last_seq < own->base_seq) return false;  /* an empty one's id may be reused */
+    for (uint32_t i = 0; i < m->segment_count; i++) {
+        const manifest_segment *s = &m->segments[i];
+        if (s->id != own->id) continue;
+        return s->salt != own->salt || (s->size && s->last_seq < own->last_seq);
+    }
+    return false;
+}
+
 static vel_status take_snapshot(vel_follower *f, snapshot *s, vel_error *error) {
     const vel_directory *in = f->e->directory;
     vel_status status = find_instant(f, s, error);
@@ -38,6 +52,10 @@ static vel_status take_snapshot(vel_follower *f, snapshot *s, vel_error *error) 
     if (memcmp(s->manifest.uuid, f->e->uuid, sizeof s->manifest.uuid))
         return vel_fail(error, VEL_E_IO, ESTALE, in->path, 0,
                         "another database is in its place; open it again");
+    f->diverged = f->diverged || is_other_history(f, &s->manifest);
+    if (f->diverged)
+        return vel_fail(error, VEL_E_IO, ESTALE, in->path, 0,
+                        "the database was replaced by an older copy. Open it again");
     if (s->manifest.durable_seq > s->seq) s->seq = s->manifest.durable_seq;
     if (s->manifest.sealed_seq > s->seq) s->seq = s->manifest.sealed_seq;
     return VEL_OK;
