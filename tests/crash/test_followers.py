@@ -105,8 +105,9 @@ def test_catching_up_after_a_compaction_is_one_step(tmp_path):
         owner.do('db.create_collection("users"); ' + write % 0)
         with Owner(tmp_path, read_only=True) as reader:
             reader.pause()
-            for _ in range(2):
-                owner.do(write % 1 + "; db.compact()")
+            # It can still read the segments that it has open, and applies their batches gradually.
+            for round in (0, 0, 1, 1):
+                owner.do(write % round + "; db.compact()")
             reader.start(READ_UNTIL_NEW)
             reader.stop(signal.SIGCONT)
             reader.ended()
