@@ -3,8 +3,8 @@
     python -m bench.instructions OTHER [--count N]
 
 OTHER is a commit, or a directory that contains a built `velocity` package. Callgrind counts the
-instructions of all threads between two marks that the program sets, so other load on the machine
-does not affect the result. Both versions must be optimized builds for this interpreter.
+instructions between two marks that the program sets. Only the calling thread is compared, because
+background threads run on timers. Both versions must be optimized builds for this interpreter.
 """
 
 import os
@@ -42,17 +42,21 @@ def work(settings: dict[str, object], count: int) -> None:
         os.getppid()
 
 
-def instructions(library: Path, settings: dict[str, object], count: int, parent: Path | None) -> list[float]:
+def instructions(
+    library: Path, settings: dict[str, object], count: int, parent: Path | None, all_threads: bool = False
+) -> list[float]:
     """Per call of each kind, with the package in `library`. The run has a new working directory."""
     program = (
         f"import sys; sys.path[:0] = [{str(library)!r}]; import velocity; sys.path[0] = {str(ROOT)!r}\n"
         f"from bench.instructions import work; work({settings!r}, {count})"
     )
     command = ["valgrind", "-q", "--tool=callgrind", f"--dump-before={MARK}", "--callgrind-out-file=counts"]
+    command += [] if all_threads else ["--separate-threads=yes"]
     with data_folder(parent) as folder:
         environment = {**os.environ, "PYTHONHASHSEED": "0"}
         subprocess.run([*command, sys.executable, "-c", program], cwd=folder, env=environment, check=True)
-        parts = sorted(folder.glob("counts.*"), key=lambda part: int(part.suffix[1:]))[-len(CALLS) :]
+        suffix = "" if all_threads else "-01"
+        parts = [folder / f"counts.{2 + number}{suffix}" for number in range(len(CALLS))]  # the first is the setup
         return [int(re.findall(r"^totals: (\d+)", part.read_text(), re.M)[0]) / count for part in parts]
 
 

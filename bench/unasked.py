@@ -1,6 +1,8 @@
 """What sharing costs an owner whom nobody asks: instructions of its own calls. It needs valgrind.
 
     python -m bench.unasked [--count N]
+
+All threads are counted, those of the server included.
 """
 
 from bench.against import ROOT
@@ -14,7 +16,8 @@ def main(arguments: list[str] | None = None) -> None:
     counts = []
     for share in (False, True):
         say(f"unasked: share={share}")
-        counts.append(instructions(ROOT, {"data_dir": "data", "share": share}, options.count, options.dir))
+        settings = {"data_dir": "data", "share": share}
+        counts.append(instructions(ROOT, settings, options.count, options.dir, all_threads=True))
     print(table(["instructions of a call and its loop", "alone", "share=True", "more"], compared(*counts)))
 
 
