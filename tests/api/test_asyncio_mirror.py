@@ -11,7 +11,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.store import contents
-from support.waiting import run_async
+from support.waiting import DEADLINE, run_async
 from velocity import (
     BatchOperation,
     CASRequest,
@@ -21,6 +21,7 @@ from velocity import (
     DuplicateKeyError,
     NotFoundError,
 )
+from velocity._core import engine
 
 
 @pytest.fixture
@@ -240,21 +241,20 @@ def test_the_loop_is_not_blocked_by_what_waits_for_the_disk(durable):
 
 
 def test_the_loop_turns_while_the_disk_is_awaited(durable):
-    """Each single write is waited for by a thread, so that a ticking task gets its turns between."""
+    """Each sync is held until the event loop has run a callback, which a blocked loop cannot."""
 
     async def main():
-        ticks = 0
+        loop, turned = asyncio.get_running_loop(), []
 
-        async def tick():
-            nonlocal ticks
-            while True:
-                ticks += 1
-                await asyncio.sleep(0)
+        def hold_syncs(point, *_):
+            if point == "sync":
+                turn = threading.Event()
+                loop.call_soon_threadsafe(turn.set)
+                turned.append(turn.wait(DEADLINE / 3))
 
         async with velocity.aio.open(**durable.settings(sync_writes=True)) as db:
             users = await db.create_collection("users")
-            ticker = asyncio.create_task(tick())
-            await asyncio.sleep(0)
+            engine.file_watch(hold_syncs)
             for call in (
                 lambda: users.put("a", {}),
                 lambda: users.insert("b", {}),
@@ -266,10 +266,9 @@ def test_the_loop_turns_while_the_disk_is_awaited(durable):
                 lambda: db.create_collection("more"),
                 lambda: db.drop_collection("more"),
             ):
-                before = ticks
                 await call()
-                assert ticks > before
-            ticker.cancel()
+                assert turned and all(turned)
+            engine.file_watch(None)
 
     run_async(main())
 

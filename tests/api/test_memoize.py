@@ -217,7 +217,8 @@ def test_coroutines(tmp_path, opened):
             return n * n
 
         first = await asyncio.gather(*(square(n % 4) for n in range(12)), return_exceptions=True)
-        assert [n for n in first if isinstance(n, int)] == [0, 1, 4, 0, 1, 4, 9, 0, 1, 4, 9]
+        assert [result for n, result in enumerate(first) if n % 4 != 3] == [0, 1, 4] * 3
+        assert first[3::4].count(9) == 2  # any one of the three callers may get the error
         assert calls == {0: 1, 1: 1, 2: 1, 3: 2}
         assert square.cache_info().currsize == 4
         if opened == "aio":

@@ -398,13 +398,13 @@ def test_close_ends_the_wait_of_another_task(settings):
             users = await db.create_collection("users")
             watch = users.watch()
             waiting = asyncio.create_task(watch.next())
-            while watch._thread is None:
+            while not watch._thread_pid:
                 await asyncio.sleep(0)
             await watch.close()
             assert await waiting is None
             watch = users.watch()
             waiting = asyncio.create_task(watch.next())
-            while watch._thread is None:
+            while not watch._thread_pid:
                 await asyncio.sleep(0)
         with pytest.raises(DatabaseClosedError):
             await waiting

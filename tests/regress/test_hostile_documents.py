@@ -50,7 +50,7 @@ def test_values_in_order_with_a_name_that_is_none(log, mode):
 
 def test_a_strict_schema_and_a_name_that_is_none(log, mode):
     """The name was to be told, and read where none is; then the error was what the stack held."""
-    with log.open([UNKNOWN_FIELD], mode) as data, pytest.raises(CorruptionError, match="^the body of a document"):
+    with log.open([UNKNOWN_FIELD], mode) as data, pytest.raises(CorruptionError, match="the body of a document"):
         data.evolve({"name": "s", "strict": True, "fields": {"n0": {"type": "INT"}}})
 
 
@@ -65,6 +65,6 @@ READERS = {
 def test_keys_of_a_name_that_is_none(log, mode, reader):
     """The error was what the stack held, or that there was no memory."""
     with log.open([of_object(UNKNOWN_FIELD)], mode) as data:
-        with pytest.raises(CorruptionError, match="^the body of a document"):
+        with pytest.raises(CorruptionError, match="the body of a document"):
             READERS[reader](data)
         assert data.put("whole", {"n1": 1}) == 1

@@ -178,8 +178,8 @@ def test_a_call_that_is_interrupted(db, server):
         with velocity.connect(server.addresses[0]) as remote:
             users = remote["users"]
             for n in range(30):
-                signal.setitimer(signal.ITIMER_REAL, 0.0005)
                 try:
+                    signal.setitimer(signal.ITIMER_REAL, 0.0005)
                     while True:
                         users.put("a", {"n": n})
                 except Stop:

@@ -46,11 +46,12 @@ def test_a_file_system_without_it_gets_fsync(macos, tmp_path):
     assert macos["calls"] == ["full", "fsync"]
 
 
-def test_a_failure_is_not_retried_and_reports_the_path(macos, tmp_path):
-    macos["errno"] = errno.EIO
+def test_a_failure_is_not_retried_and_reports_the_path(monkeypatch, tmp_path):
+    """The system call itself fails, because this command has no argument; fsync would succeed."""
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", fcntl.F_SETLK, raising=False)
     with pytest.raises(OSError) as raised:
         sync_directory(tmp_path)
-    assert (raised.value.filename, macos["calls"]) == (str(tmp_path), ["full"])
+    assert (raised.value.filename, raised.value.errno) == (str(tmp_path), errno.EFAULT)
 
 
 def test_no_other_module_calls_fsync():

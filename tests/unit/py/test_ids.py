@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 import time
 
+from support.children import run_in_fork
 from support.waiting import join
 from velocity.py import ids
 
@@ -57,9 +58,12 @@ def test_threads_make_different_ids():
 def test_after_a_fork_the_child_goes_its_own_way(monkeypatch):
     monkeypatch.setattr(time, "time_ns", lambda: 0)
     monkeypatch.setattr(ids, "_last", ids._last)
-    held = ids._lock
-    with held:  # as another thread might at the moment of the fork
-        ids._after_fork()
-        first = ids.new_id()
-    assert ids._lock is not held
-    assert len(first) == 26
+    ids.new_id()
+    last = ids._last
+
+    def child():
+        assert len(ids.new_id()) == 26
+        assert ids._last > last + (1 << ids._STEP_BITS)  # beyond the parent's next id
+
+    with ids._lock:  # as another thread might at the moment of the fork
+        assert run_in_fork(child) == ""
