@@ -73,3 +73,12 @@ def test_a_backup_over_existing_files(durable, tmp_path, backup, then):
     shutil.rmtree(durable.path)
     shutil.copytree(tmp_path / "backup", durable.path)
     assert {document["value"] for document in durable.open()["users"].values()} == {"good"}
+
+
+def test_the_files_of_a_database_are_not_replaced(tmp_path):
+    with velocity.open(tmp_path) as db:
+        db.create_collection("users").put("a", {})
+        for file in list(tmp_path.iterdir()):
+            with pytest.raises(velocity.BackupError, match="is a file of a database"):
+                db.backup(file)
+    assert velocity.verify(tmp_path).ok

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -21,6 +22,7 @@ from velocity.py.files import retry_interrupted, sync_directory, sync_file
 from velocity.py.interrupts import reraise_interrupt
 
 ATTEMPTS_MAX = 5  # at a database whose writers are quicker than the disk
+DATABASE_FILE = re.compile(r"(LOCK|MANIFEST|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)")
 
 Summary = dict[str, Any]  # what a backup says of itself
 Progress = Callable[[int], object]  # gets the count of documents so far
@@ -92,6 +94,9 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
         raise BackupError(f"{path}: is a directory; name a file")
     if os.path.exists(target) and not os.path.isfile(target):
         raise BackupError(f"{path}: is a device or a pipe; name a file")
+    directory, name = os.path.split(target)
+    if DATABASE_FILE.fullmatch(name) and os.path.exists(os.path.join(directory, "MANIFEST")):
+        raise BackupError(f"{path}: is a file of a database. Choose another name")
     partial = f"{target}.partial"
     with reporting_write_errors(path), open(partial, "ab", buffering=0) as out:
         try:
@@ -108,7 +113,7 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
         except BaseException:
             retry_interrupted(os.unlink, partial)
             raise
-        sync_directory(os.path.dirname(target))
+        sync_directory(directory)
 
 
 @contextmanager
