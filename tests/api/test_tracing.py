@@ -7,6 +7,7 @@ import sys
 import pytest
 
 import velocity
+from support.owner import Owner
 from velocity import BatchOperation, ConfigError, DuplicateKeyError
 from velocity.py.collection import Collection
 from velocity.py.tracing import COLLECTION_CALLS, DATABASE_CALLS
@@ -98,3 +99,10 @@ def test_without_the_library(monkeypatch):
     monkeypatch.setitem(sys.modules, "opentelemetry.trace", None)
     with pytest.raises(ConfigError, match=r'pip install "\.\[tracing\]"'):
         velocity.open(tracing=True)
+
+
+def test_a_process_that_is_not_the_owner_makes_spans(spans, tmp_path):
+    with Owner(tmp_path, share=True), velocity.open(tmp_path, share=True, tracing=True) as db:
+        db.create_collection("users").put("a", {})
+        db.flush()
+    assert [span.name for span in spans()] == ["put users", "flush"]

@@ -16,7 +16,8 @@ pytestmark = pytest.mark.skipif(find_spec("gevent") is None, reason="gevent is n
 PATCH = "from gevent import monkey; monkey.patch_all()\n"
 IMPORT = "import velocity, velocity.py.shared.opening, velocity.py.server.serving\n"
 PROGRAM = """
-import gevent, sys
+import gevent, os, sys
+from velocity.py import threads
 
 def exercise(db, reader):
     c = db.create_collection("c", if_not_exists=True)
@@ -43,6 +44,18 @@ for secure in (None, tls):
     with velocity.open() as db, velocity.serve(db, "127.0.0.1:0", tls=secure) as server:
         with velocity.connect(*server.addresses, tls=secure) as remote:
             exercise(remote, remote)
+
+# Both processes have the greenlet whose call is in flight, but only the parent gets the reply.
+with velocity.open("data", share=True), velocity.connect("unix:data/velocity.sock") as remote:
+    with remote["c"].watch() as watch:
+        waiting = gevent.spawn(watch.next, 60)
+        gevent.sleep(0)
+        inherited = [each for each in threads._sockets if each.fileno() >= 0]
+        if (child := os.fork()) == 0:
+            os._exit(any(each.fileno() >= 0 for each in inherited))
+        assert inherited and os.waitpid(child, 0)[1] == 0
+        remote["c"].put("forked", {})
+        assert waiting.get().id == "forked"
 
 try:
     velocity.open("node", cluster=velocity.ClusterConfig("a", "127.0.0.1:0"))

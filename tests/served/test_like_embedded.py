@@ -7,8 +7,10 @@ import os
 import shutil
 import signal
 import socket
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from subprocess import PIPE
 from threading import Timer, get_ident
 from uuid import UUID
 
@@ -16,7 +18,8 @@ import pytest
 
 import velocity
 from support.owner import Owner
-from support.waiting import DEADLINE, run_async
+from support.programs import Program
+from support.waiting import DEADLINE, eventually, run_async
 from velocity import BatchOperation
 
 HOUR = timedelta(hours=1)
@@ -138,6 +141,49 @@ def test_an_exception_of_a_signal_handler_ends_the_wait(owner, db, tmp_path, err
             owner.stop(signal.SIGCONT)
     finally:
         signal.signal(signal.SIGVTALRM, before)
+
+
+def test_a_forgotten_handle_that_a_serving_thread_collects_releases_the_directory(owner, tmp_path):
+    with Owner(tmp_path / "data", share=True) as heir:
+        owner.do("db.close()")
+        heir.do("""
+import gc
+from velocity.py.server import serving
+gc.disable()
+db["c"].put("b", {})
+del db
+execute = serving.answer
+serving.answer = lambda *call: (gc.collect(), execute(*call))[1]
+""")
+        with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:
+            eventually(lambda: db.owner == os.getpid())
+
+
+def test_an_exit_handler_may_write_after_a_failover(owner, tmp_path):
+    program = """
+import atexit, sys, velocity
+db = velocity.open(sys.argv[1], share=True)
+atexit.register(db.put, "c", "last", {})
+print(flush=True)
+sys.stdin.readline()
+db.put("c", "first", {})
+"""
+    with Program([sys.executable, "-c", program, tmp_path / "data"], stdin=PIPE, stdout=PIPE, stderr=PIPE) as heir:
+        heir.stdout.readline()
+        owner.do("db.close()")
+        assert heir.communicate(b"\n") == (b"", b"")
+    with velocity.open(tmp_path / "data") as db:
+        assert "last" in db["c"]
+
+
+def test_a_write_in_flight_when_its_handle_is_closed_is_unknown(owner, tmp_path):
+    with velocity.open(tmp_path / "data", share=True, timeout=0.5) as db, ThreadPoolExecutor(1) as pool:
+        c = db["c"]
+        owner.pause()
+        write = pool.submit(c.update, "a", {"$inc": {"n": 1}})
+        eventually(lambda: not db._pool._idle)
+        db.close()
+        assert write.exception(DEADLINE).outcome == "unknown"
 
 
 def test_a_system_without_the_socket_flags_of_linux(owner, tmp_path, monkeypatch):

@@ -9,11 +9,16 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.children import run_in_fork
+from support.clusters import free_ports
+from support.owner import Owner
 from support.waiting import wait_until_closed
 from velocity import ConfigError, TLSConfig, UnavailableError
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of
+from velocity.py.wire.frames import ERROR
+from velocity.py.wire.greeting import STOP_NOTICE
 
 FILES = Path(__file__).parent / "certificates"
 
@@ -108,3 +113,35 @@ def test_beyond_this_machine_there_is_no_plain_text(text):
 @pytest.mark.parametrize("text", ["127.0.0.1:1", "[::1]:1", "localhost:1", "unix:a/b"])
 def test_within_this_machine_there_is(text):
     address_of(text).refuse_open(None, insecure=False)
+
+
+def test_a_stopping_server_sends_its_notice():
+    """Without it, a write that arrives just then has an unknown outcome."""
+    with serving("node") as address:
+        remote = velocity.connect(address, tls=certificates("node"))
+        (connection,) = remote._pool._idle
+    with remote:
+        assert connection.receive() == (0, ERROR, STOP_NOTICE)
+
+
+def test_a_fork_does_not_keep_the_port():
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0", tls=certificates("node")) as server:
+        with velocity.connect(*server.addresses, tls=certificates("node")) as remote:
+
+            def child():
+                (secured,) = server._secured
+                assert {each.fileno() for each in (secured._listener, *secured._connections)} == {-1}
+
+            assert run_in_fork(child) == ""
+            assert remote.list_collections() == []
+
+
+def test_a_write_is_not_sent_over_a_connection_that_was_lost_while_idle(tmp_path):
+    (port,), tls = free_ports(1), certificates("node")
+    with Owner(tmp_path / "data") as owner:
+        owner.do(f"db.create_collection('c'); velocity.serve(db, '127.0.0.1:{port}', tls=velocity.TLSConfig(*{tuple(map(str, (tls.ca, tls.cert, tls.key)))}))")
+        remote = velocity.connect(f"127.0.0.1:{port}", tls=tls)
+        c = remote["c"]
+        c.put("a", {})
+    with remote, velocity.open(tmp_path / "data") as db, velocity.serve(db, f"127.0.0.1:{port}", tls=tls):
+        assert c.put("a", {}) == 2

@@ -63,7 +63,7 @@ def test_history_is_released_once_every_watch_has_read_it_or_closed(owner, tmp_p
     with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:
         users = db["users"]
         with users.watch() as fast, users.watch() as slow, users.watch() as unread:
-            owner.communicate(b"close", timeout=DEADLINE)
+            owner.communicate(b"close")
             assert read(fast, COUNT) == list(range(COUNT))
             db.compact()
             assert read(slow, COUNT) == list(range(COUNT))

@@ -17,11 +17,17 @@ from velocity._core.errors import DatabaseClosedError, StorageError
 logger = logging.getLogger("velocity")
 
 _open_engines: weakref.WeakSet[Any] = weakref.WeakSet()
+_open_servers: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def close_at_exit(engine: Any) -> None:
     """Close an engine at exit, unless it is closed or forgotten before. It has `owner_pid`."""
     _open_engines.add(engine)
+
+
+def stop_at_exit(server: Any) -> None:
+    """Close a server at exit, before the engines, so that its clients get their replies."""
+    _open_servers.add(server)
 
 
 @atexit.register
@@ -31,6 +37,8 @@ def _close_all() -> None:
         for engine in list(_open_engines):
             if engine.owner_pid == os.getpid():  # a fork is not an owner
                 closing.callback(_close, engine)
+        for server in list(_open_servers):
+            closing.callback(server.close)
 
 
 def _close(engine: Any) -> None:

@@ -1,4 +1,4 @@
-"""Threads and locks that keep working under gevent or eventlet, and in a forked child.
+"""Threads, locks and sockets that stay safe under gevent or eventlet, and in a forked child.
 
 Monkey patching turns threads into greenlets, and a greenlet that waits in the core stops all the
 others. So background work runs in native threads, and shares only native locks with the program.
@@ -33,6 +33,7 @@ def _unpatched_thread_module() -> Any:
 _native = _unpatched_thread_module()
 _background: set[int] = set()  # ids of the native threads that were started under monkey patching
 _locks: weakref.WeakSet[Any] = weakref.WeakSet()  # that a child resets
+_sockets: weakref.WeakSet[Any] = weakref.WeakSet()  # that a child closes
 
 
 def _is_patched() -> bool:
@@ -102,8 +103,17 @@ def released_on_fork(lock: L) -> L:
     return lock
 
 
+def closed_on_fork(socket: L) -> L:
+    """Have a forked child close its copy of a socket. Otherwise it could read its parent's replies,
+    keep its port, and hide its exit from the peer."""
+    _sockets.add(socket)
+    return socket
+
+
 @after_fork
 def _reset() -> None:
     _background.clear()
     for lock in list(_locks):
         lock._at_fork_reinit()
+    for socket in list(_sockets):
+        socket.close()

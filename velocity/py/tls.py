@@ -47,6 +47,10 @@ class TLSConfig:
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.check_hostname = self.check_hostname and not server
         context.verify_mode = ssl.CERT_REQUIRED
+        if server:
+            # A stopping server shuts down reading, and must still be able to send its notice.
+            # Frames carry their length, so a truncation is detected without close_notify.
+            context.options |= getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
         for name in ("ca", "cert", "key"):
             _use(name, getattr(self, name), _read, getattr(self, name))
         _use("ca", self.ca, context.load_verify_locations, self.ca)

@@ -36,12 +36,13 @@ def trace(db: VelocityDB) -> None:
     except ImportError:
         raise ConfigError(missing_extra("tracing", "opentelemetry-api", "tracing")) from None
     spans = functools.partial(_span, library.get_tracer("velocity"), library.StatusCode.ERROR)
-    own = {name: _traced(getattr(Collection, name), name, spans) for name in COLLECTION_CALLS}
-    own |= {name: _traced(getattr(Collection, name), of, spans) for name, of in ITEM_CALLS.items()}
+    plain = db._collection_type
+    own = {name: _traced(getattr(plain, name), name, spans) for name in COLLECTION_CALLS}
+    own |= {name: _traced(getattr(plain, name), of, spans) for name, of in ITEM_CALLS.items()}
     kind = type(db)
     methods = {name: _traced(getattr(kind, name), name, spans) for name in DATABASE_CALLS}
     methods |= {name: _named_first(getattr(kind, name)) for name in COLLECTION_CALLS}
-    collections = type("Collection", (db._collection_type,), {"__slots__": (), **own})
+    collections = type("Collection", (plain,), {"__slots__": (), **own})
     db.__class__ = type(kind.__name__, (kind,), {**methods, "_collection_type": collections})
 
 

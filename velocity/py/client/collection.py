@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import Engine, QueryResult
-from velocity._core.errors import NotFoundError, SchemaError
+from velocity._core.errors import NotFoundError, SchemaError, UnavailableError
 from velocity.py.by_id import ID
 from velocity.py.client.hot import METHODS, Documents
 from velocity.py.client.scan import RemoteScan
@@ -136,8 +136,15 @@ class RemoteCollection(MutableMapping[str, Any]):
         copy = self._empty()
         count = copy.put_arrow(data, id_field, timezone=timezone)
         rows = copy.scan()
+        begun = False
         while chunk := [(row.id, row.fields) for row in islice(rows, CHUNK)]:
-            self._documents.ask("put_many", (chunk,), {})
+            try:
+                self._documents.ask("put_many", (chunk,), {})
+            except UnavailableError as error:
+                if begun:
+                    raise UnavailableError(f"{error}. Some rows were stored", "unknown") from None
+                raise
+            begun = True
         return count
 
     def _empty(self) -> Collection:

@@ -77,7 +77,7 @@ class Connection(Channel):
         unresponsive, in which case it may still execute the request."""
         try:
             self.probe()
-        except UnavailableError as error:
+        except VelocityError as error:  # also if the handle was closed, or a failover has failed
             raise unknown_outcome(reason(error)) from None
 
     def find_mailbox(self) -> Mailbox | None:

@@ -179,10 +179,8 @@ class RemoteDatabase(VelocityDB):
         if_not_exists: bool = False,
     ) -> Collection:
         settings = {"consistency": consistency, "if_not_exists": if_not_exists}
-        self._call("_create_collection", None, (name, schema), settings)
-        if (known := self._remote.get(name)) is not None:
-            known._lease_end = 0.0
-        return self.collection(name)
+        number = self._call("_create_collection", None, (name, schema), settings)
+        return cast(Collection, self._keep_handle(name, number))
 
     def drop_collection(self, name: str) -> None:
         if isinstance(name, str):

@@ -207,6 +207,9 @@ def _answer(connection: Connection, call: HotCall) -> Any:
             connection.close()
         if result is not WAITING:
             return result
+    elif connection.has_ended():  # while it was idle: a write that is sent now would be unknown
+        connection.close()
+        return ENDED
     return _receive(connection, call, sent)
 
 

@@ -6,11 +6,9 @@ process's Python. All else is called here, on threads that come and go with the 
 
 from __future__ import annotations
 
-import atexit
 import contextlib
 import logging
 import os
-import weakref
 from collections.abc import Callable, Sequence
 from types import TracebackType
 
@@ -18,6 +16,7 @@ from velocity._core.engine import Answers, Request, SocketServer
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.waiting import Wait
 from velocity.py.database import VelocityDB
+from velocity.py.exiting import stop_at_exit
 from velocity.py.server.calls import answer, answer_documents
 from velocity.py.server.extra import Session
 from velocity.py.server.sockets import Listener
@@ -85,7 +84,7 @@ class Server:
         self._start(self._answer_short)
         self._start(self._answer_calls, None)
         db._servers.append(self)
-        _servers.add(self)
+        stop_at_exit(self)
 
     def _close_listeners(self) -> None:
         for server in self._secured:
@@ -182,13 +181,3 @@ class Server:
                 request.answer(*answer(self._db, request.payload, session))
             else:
                 request.answer(*answer_documents(self._answers, request.kind, request.payload))
-
-
-_servers: weakref.WeakSet[Server] = weakref.WeakSet()
-
-
-@atexit.register
-def _close_all() -> None:
-    """Before the databases close, so that clients are told."""
-    for server in list(_servers):
-        server.close()

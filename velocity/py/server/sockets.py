@@ -14,6 +14,7 @@ import stat
 
 from velocity._core.errors import StorageError
 from velocity.py.files import retry_interrupted
+from velocity.py.threads import closed_on_fork
 from velocity.py.wire.addresses import Address, reachable
 
 BACKLOG = 512  # connections that wait to be accepted
@@ -25,7 +26,7 @@ class Listener:
     def __init__(self, address: Address) -> None:
         """Raises StorageError when nobody can listen there."""
         try:
-            self.socket = _listening(address)
+            self.socket = closed_on_fork(_listening(address))
         except StorageError:
             raise
         except OSError as error:

@@ -19,7 +19,7 @@ from velocity.py.database import VelocityDB
 from velocity.py.server.calls import answer, answer_documents
 from velocity.py.server.extra import Session
 from velocity.py.server.served import Served
-from velocity.py.threads import BackgroundThread
+from velocity.py.threads import BackgroundThread, closed_on_fork
 from velocity.py.tls import TLSConfig
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import (
@@ -130,7 +130,7 @@ class ThreadServer:
     def _accept(self) -> None:
         while not self._closed:
             try:
-                connection, _ = self._listener.accept()
+                connection = closed_on_fork(self._listener.accept()[0])
             except OSError:
                 continue
             thread = threading.Thread(

@@ -21,6 +21,7 @@ from velocity.py.collection import Collection
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.shared.joining import SharedDatabase, SharedPool, anchored
+from velocity.py.tracing import trace
 
 _SPECIAL = (
     "__arrow_c_stream__", "__contains__", "__delitem__", "__enter__", "__getitem__", "__iter__",
@@ -37,7 +38,7 @@ class OwnDatabase(VelocityDB):
     """A handle in the process that owns the directory: calls are as fast as without sharing."""
 
     _kind: type[VelocityDB] = VelocityDB  # what it is to the program
-    _leave: weakref.finalize[Any, Any]
+    _leave: Callable[[], None]
 
     def close(self) -> None:
         super().close()
@@ -51,6 +52,14 @@ def become(db: VelocityDB, kind: type[VelocityDB]) -> None:
         db.__class__ = kind
     else:
         db.__class__ = type(own.__name__, (own, kind), {"_kind": own})
+
+
+def become_client(db: Any, kind: type[SharedDatabase], config: Config, pool: SharedPool) -> None:
+    """Make a handle one that the owner serves."""
+    SharedDatabase.__init__(db, config, pool)
+    become(db, kind)  # not earlier: from here on other threads do not wait in detect_fork
+    if config.tracing:
+        trace(db)
 
 
 def note_owner(db: VelocityDB) -> None:
@@ -133,10 +142,8 @@ def _become_clients() -> None:
             handles = [each for each in gc.get_referrers(engine) if isinstance(each, Collection)]
         else:
             handles = list(db._handles.values())
-        # Each class changes last: from then on other threads no longer wait in detect_fork.
-        SharedDatabase.__init__(db, config, SharedPool(absolute))
-        become(db, InheritedDatabase)
+        become_client(db, InheritedDatabase, config, SharedPool(absolute))
         for handle in handles:
-            handle._moved = RemoteCollection(db, handle.name, handle._number)
+            handle._moved = db._collection_type(db, handle.name, handle._number)
             handle.__class__ = InheritedCollection
     _owners.clear()

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import time
-import weakref
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -26,7 +25,7 @@ from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.interrupts import reraise_interrupt
 from velocity.py.shared.marks import MarkFile, current_marks
-from velocity.py.shared.service import own, socket_of
+from velocity.py.shared.service import Service, own, socket_of
 from velocity.py.wire.addresses import Address
 
 PAUSE = 0.01  # seconds between two looks for an owner
@@ -46,7 +45,7 @@ class SharedPool(Pool):
         super().__init__([socket_of(self.directory)], config.timeout)
         self._config = replace(config, create=False)  # a failover never starts an empty database
         self._marks: MarkFile | None = None  # of the owner that was connected to last
-        self._owned_by = 0  # the pid of the process that owns it through this
+        self._service: Service | None = None  # that this pool has started by a failover
         self._leave: Callable[[], object] = int
 
     def close(self) -> None:
@@ -113,9 +112,8 @@ class SharedPool(Pool):
         another process does."""
         service = own(self._config)
         with self._lock:
-            if self._owned_by != os.getpid() and not self.closed:
-                self._owned_by = os.getpid()
-                self._leave = weakref.finalize(self, service.leave)  # also when it is forgotten
+            if service is not self._service and not self.closed:
+                self._service, self._leave = service, service.leave_with(self)
                 return True
         service.leave()
         return False

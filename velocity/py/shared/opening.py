@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import time
-import weakref
 
 from velocity._core.errors import DatabaseLockedError
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.opening import OtherSettingsError
-from velocity.py.shared.inherited import OwnDatabase, become, note_owner
+from velocity.py.shared.inherited import OwnDatabase, become, become_client, note_owner
 from velocity.py.shared.joining import PAUSE, SharedDatabase, SharedPool, anchored
 from velocity.py.shared.service import own
 
@@ -27,8 +26,7 @@ def begin(db: VelocityDB, config: Config) -> None:
         pool = SharedPool(anchored(config))
         if (connection := pool.join(end)) is not None:
             pool.keep(connection)
-            become(db, SharedDatabase)
-            return SharedDatabase.__init__(db, config, pool)  # type: ignore[arg-type]
+            return become_client(db, SharedDatabase, config, pool)
         if time.monotonic() >= end:
             raise DatabaseLockedError(
                 f"{locked}. That process does not share it, or stands still", locked.pid
@@ -45,5 +43,5 @@ def _own(db: VelocityDB, config: Config) -> None:
         service.leave()
         raise
     # A program may keep a collection alone. That holds the engine's handle, and so the directory.
-    db._leave = weakref.finalize(db._engine, service.leave)  # type: ignore[attr-defined]
+    db._leave = service.leave_with(db._engine)  # type: ignore[attr-defined]
     note_owner(db)

@@ -6,7 +6,9 @@ Whoever gets the lock of the directory owns it; nothing else decides that.
 from __future__ import annotations
 
 import os
+import threading
 import weakref
+from collections.abc import Callable
 from typing import Any
 
 from velocity._core.engine import after_fork, detect_fork, recovered_sequence
@@ -14,11 +16,12 @@ from velocity._core.waiting import Wait
 from velocity.py.config import Config
 from velocity.py.database import VelocityDB
 from velocity.py.shared.marks import create_marks
-from velocity.py.threads import native_lock
+from velocity.py.threads import BackgroundThread, native_lock
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.greeting import instance_of
 
 SOCKET = "velocity.sock"
+LEAVING = 1.0  # seconds that a finalizer waits for the directory to be released
 
 _services: weakref.WeakKeyDictionary[Any, Service] = weakref.WeakKeyDictionary()  # by engine
 _lock = native_lock()  # guards _services and their users; a finalizer may come at any time
@@ -42,6 +45,24 @@ class Service:
         directory = str(db.config.data_dir)
         marks = create_marks(directory, instance_of(db), recovered_sequence(db._engine))
         self._server = Server(db, [socket_of(directory)], marks=marks)
+
+    def leave_with(self, user: object) -> Callable[[], None]:
+        """Leave when `user` is garbage collected. Returns a function that leaves earlier."""
+        finalizer = weakref.finalize(user, self._leave_forgotten)
+        finalizer.atexit = False  # the program's exit handlers may still use the database
+
+        def leave() -> None:
+            if finalizer.detach():
+                self.leave()
+
+        return leave
+
+    def _leave_forgotten(self) -> None:
+        """The collector may run in one of the threads that `leave` waits for."""
+        if threading.get_ident() == threading.main_thread().ident:
+            self.leave()
+        else:
+            BackgroundThread("velocity-leave", self.leave).join(LEAVING)
 
     def leave(self) -> None:
         """One uses it no longer. With the last one the directory is another's."""

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from velocity._core.errors import UnavailableError
+from velocity.py.threads import closed_on_fork
 
 HELLO, WELCOME, ERROR, CALL, RESULT, CANCEL, PEER, MAILBOX = range(1, 9)
 READ, APPLY = 16, 17  # of documents; the core answers them
@@ -61,7 +62,7 @@ class Channel:
     """Messages over a connected socket. One thread at a time sends, and one receives."""
 
     def __init__(self, connected: socket.socket) -> None:
-        self.socket = connected
+        self.socket = closed_on_fork(connected)
         self.plain = type(connected) is socket.socket  # no TLS
         self._come = bytearray()  # and not looked at yet
         self.begun = False  # a message has come in part
