@@ -41,6 +41,7 @@ logger = logging.getLogger("velocity")
 
 PATIENCE = 60.0  # seconds that a client may stand still in the middle of something
 GRACE = 5.0  # the same, once the server stops
+ACCEPT_WAIT = 0.5  # seconds: on macOS, shutting the listener down does not end an accept
 CONNECTIONS_MAX = 1000  # each has a thread
 
 
@@ -79,6 +80,7 @@ class ThreadServer:
         self._answers = Answers(db._engine)
         self._peers, self._gathering = peers, gathering
         self._listener = listener
+        listener.settimeout(ACCEPT_WAIT)
         self._tls = None if tls is None else tls.for_server()
         if tls is not None:
             db._certificates |= {os.path.abspath(tls.cert), os.path.abspath(tls.ca)}
