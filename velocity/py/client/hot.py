@@ -82,15 +82,15 @@ class Documents(QuickCalls):
             end = pool.resend_until(end, connection)
 
     def confirm(self) -> bool:
-        """Whether the server's core reports that the collection exists. False: it was dropped, or
-        only the server's Python can tell."""
-        if self.known is None:
-            return False
+        """Whether the server reports that the name is still this collection's, asked in the way
+        that its documents are. False also if no document was asked for yet."""
         try:
-            self.ask("get_many", ([],), {})
+            if self._gathered:
+                name, number = self._collection._name, self._collection._number
+                return bool(result_of(self.db._gatherer.exchange(_lookup(name), True)) == number)
+            return self.known is not None and self.ask("get_many", ([],), {}) == []
         except NotFoundError:
             return False
-        return True
 
     def _learn(self, connection: Connection) -> None:
         """The server is a node of a cluster."""
@@ -158,7 +158,7 @@ class Documents(QuickCalls):
         """Begin anew with another server, which has numbers of its own for names. None: the
         connection has ended."""
         name, number = self._collection._name, self._collection._number
-        reply = connection.ask(CALL, encoded({"method": "_collection", "args": [name]}), True)
+        reply = connection.ask(CALL, _lookup(name), True)
         if reply is None:
             return None
         if result_of(reply) != number:
@@ -166,6 +166,11 @@ class Documents(QuickCalls):
         names = RemoteNames(name, number, self.db._engine.default)
         self.known = known = connection.instance, names
         return known
+
+
+def _lookup(name: str) -> bytes:
+    """The call that returns the number of a collection."""
+    return encoded({"method": "_collection", "args": [name]})
 
 
 def result_of(reply: Message) -> Any:
