@@ -80,6 +80,21 @@ def test_a_call_is_not_resent_if_the_owner_was_killed_after_it_wrote(owner, db, 
     assert caught.value.outcome == "unknown" and applied_once(db)
 
 
+def test_an_engine_that_is_served_again_has_new_marks(owner, db):
+    """As when one thread of the owner closes its handle while another opens one."""
+    assert db["c"]["a"]["n"] == 0
+    owner.do("""
+from velocity.py.opening import open_handle
+config, kept = db.config, open_handle(db.config)
+db.close()
+db = velocity.VelocityDB(config)
+""")
+    owner.do(DIE.format(word=b"$inc", after=True))
+    with pytest.raises(velocity.UnavailableError, match="unknown"):
+        db["c"].update("a", {"$inc": {"n": 1}})
+    assert db["c"]["a"]["n"] == 1
+
+
 def is_in(function_name):
     """Whether a thread of this process is in the function."""
     stacks = (traceback.walk_stack(top) for top in sys._current_frames().values())

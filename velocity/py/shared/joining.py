@@ -44,7 +44,6 @@ class SharedPool(Pool):
         self.directory: str = str(config.data_dir)
         super().__init__([socket_of(self.directory)], config.timeout)
         self._config = replace(config, create=False)  # a failover never starts an empty database
-        self._marks: MarkFile | None = None  # of the owner that was connected to last
         self._service: Service | None = None  # that this pool has started by a failover
         self._leave: Callable[[], object] = int
 
@@ -70,13 +69,11 @@ class SharedPool(Pool):
 
     def _open(self, address: Address, timeout: float) -> Connection:
         connection = super()._open(address, timeout)
-        about, marks = connection.about, self._marks
-        if "turn" in about:  # `velocity serve` keeps no marks
-            if marks is None or marks.instance != connection.instance:
-                marks = self._marks = current_marks(self.directory)
-            if marks is not None and marks.instance == connection.instance:
-                slot = about["place"], about["turn"]
-                connection.had_no_effect = partial(self._had_no_effect, marks, *slot)
+        # Opened for each connection: an engine that is served again has a new file.
+        about, marks = connection.about, current_marks(self.directory)
+        if "turn" in about and marks is not None and marks.instance == connection.instance:
+            slot = about["place"], about["turn"]
+            connection.had_no_effect = partial(self._had_no_effect, marks, *slot)
         return connection
 
     def _had_no_effect(self, marks: MarkFile, slot: int, turn: int, request: int) -> bool:
