@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import sys
 import threading
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -25,6 +26,13 @@ def in_fork(request):
         assert run_in_fork(call, FORKS[request.param]) == ""
 
     return run
+
+
+@pytest.fixture
+def waiting_threads(request):
+    """For tests that fork while other threads of Python wait, and start threads in the child."""
+    if sys.version_info >= (3, 13) and request.node.callspec.params["in_fork"] == "libc":
+        pytest.skip("without its hooks, this CPython keeps pointers into the stacks of waiting threads")
 
 
 @pytest.fixture(params=["owner", "client"])
@@ -100,7 +108,7 @@ def test_a_fork_does_not_use_the_connections_of_its_parent(tmp_path, in_fork):
         assert users["a"]["n"] == 1 and db._pool._idle == [inherited]
 
 
-def test_asyncio_handles(directory, in_fork):
+def test_asyncio_handles(directory, in_fork, waiting_threads):
     async def prepare():
         db = await velocity.aio.open(directory, share=True, timeout=DEADLINE)
         users = await db.create_collection("users")
@@ -137,7 +145,7 @@ def another_thread_in(block):
         join(thread)
 
 
-def test_locks_that_another_thread_holds(db, in_fork):
+def test_locks_that_another_thread_holds(db, in_fork, waiting_threads):
     users = db["users"]
 
     def hold(stay):

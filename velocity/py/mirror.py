@@ -86,11 +86,14 @@ class Runner:
 
 
 _runners: weakref.WeakSet[Runner] = weakref.WeakSet()
+_inherited_pools: list[ThreadPoolExecutor] = []
 
 
 @after_fork
 def _restart_runners() -> None:
     for runner in list(_runners):
+        # Freeing a pool would wake its threads, whose stacks a fork without hooks reuses.
+        _inherited_pools.append(runner._executor.pool)
         runner._executor.restart()
         runner.reads_may_wait = True  # a fork reaches the database through a socket, if at all
 
