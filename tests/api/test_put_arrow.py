@@ -197,7 +197,7 @@ def test_a_stream_that_was_consumed_is_rejected():
 
 
 SCANNER = """
-import threading, pyarrow as pa, pyarrow.dataset as ds, velocity
+import os, threading, pyarrow as pa, pyarrow.dataset as ds, velocity
 
 def scanner(ids):
     def batches():  # runs in a thread of Arrow, which the stream's callbacks wait for
@@ -210,7 +210,8 @@ rows = velocity.open().create_collection("rows")
 try:
     rows.put_arrow(scanner(["a", ""]))  # released before its end
 except velocity.VelocityError:
-    print(rows.put_arrow(scanner(["a", "b"])))
+    print(rows.put_arrow(scanner(["a", "b"])), flush=True)
+os._exit(0)  # Arrow may still run the abandoned generator, which breaks the interpreter's shutdown
 """
 
 
