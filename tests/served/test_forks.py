@@ -5,7 +5,9 @@ from __future__ import annotations
 import ctypes
 import os
 import sys
+import sysconfig
 import threading
+import time
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
@@ -17,11 +19,25 @@ from support.owner import Owner
 from support.waiting import DEADLINE, join, repeat_until, run_async, wait_until_set
 from velocity.py import filtered_writes, ids, metadata
 
-FORKS = {"os": os.fork, "libc": ctypes.PyDLL(None).fork}  # the second runs no hooks of Python
+
+def fork_without_hooks():
+    """As from C. A request for the GIL that another thread leaves behind would block the child."""
+    interval = sys.getswitchinterval()
+    sys.setswitchinterval(DEADLINE)
+    time.sleep(0.001)  # releases the GIL to threads that began to wait with the shorter interval
+    if pid := ctypes.PyDLL(None).fork():
+        sys.setswitchinterval(interval)
+    return pid
+
+
+FORKS = {"os": os.fork, "libc": fork_without_hooks}
 
 
 @pytest.fixture(params=FORKS)
 def in_fork(request):
+    if request.param == "libc" and sysconfig.get_config_var("Py_GIL_DISABLED"):
+        pytest.skip("without its hooks, a free-threaded child waits for the threads of its parent")
+
     def run(call):
         assert run_in_fork(call, FORKS[request.param]) == ""
 
