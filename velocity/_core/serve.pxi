@@ -50,10 +50,10 @@ cdef extern from "serve/server.h" nogil:
     void server_join(vel_server *s)
     void server_free(vel_server *s)
 
-cdef extern from "python/host_fork.h" nogil:
-    void host_fork_init()
-    void host_fork_busy()
-    void host_fork_idle()
+cdef extern from "python/pyfork.h" nogil:
+    void pyfork_init()
+    void pyfork_busy()
+    void pyfork_idle()
 
 MARK_SIZE = sizeof(vel_mark)
 MARK_SLOTS = CONNECTIONS_MAX
@@ -200,7 +200,7 @@ cdef class SocketServer:
             status = server_open(&answers.a, fds, count, payloads, ns, noted, &self.s, &error)
         if status:
             raise_status(NULL, status, &error)
-        host_fork_init()
+        pyfork_init()
 
     def __dealloc__(self):
         if self.s != NULL:
@@ -209,9 +209,9 @@ cdef class SocketServer:
             server_free(self.s)
 
     def register_thread(self):
-        """Call it first in a thread that calls `take` (python/host_fork.h)."""
+        """Call it first in a thread that calls `take` (python/pyfork.h)."""
         with nogil:
-            host_fork_busy()
+            pyfork_busy()
 
     def take(self, bint control=False, double timeout=-1.0):
         """The next Request, of those that are short (control) or of the others. None: the time is
@@ -222,9 +222,9 @@ cdef class SocketServer:
         cdef int64_t ns = <int64_t>(timeout * 1e9) if timeout >= 0 else -1
         answers_forget(&self._answers.a)
         with nogil:
-            host_fork_idle()
+            pyfork_idle()
             job = server_take(self.s, lane, ns)
-            host_fork_busy()
+            pyfork_busy()
             gil_want()
         gil_got()
         if job == NULL:

@@ -1,7 +1,7 @@
-/* host_fork.c: see host_fork.h. */
+/* pyfork.c: see pyfork.h. */
 #include <Python.h>
 
-#include "python/host_fork.h"
+#include "python/pyfork.h"
 
 #include "base/base.h"
 
@@ -20,13 +20,13 @@ static void count_idle(void *unused) {
     pthread_mutex_unlock(&lock);
 }
 
-void host_fork_idle(void) {
+void pyfork_idle(void) {
     if (!pthread_getspecific(is_busy)) return;
     pthread_setspecific(is_busy, NULL);
     count_idle(NULL);
 }
 
-void host_fork_busy(void) {
+void pyfork_busy(void) {
     if (pthread_getspecific(is_busy) || pthread_setspecific(is_busy, &busy)) return;
     pthread_mutex_lock(&lock);
     while (forks) pthread_cond_wait(&changed, &lock);
@@ -67,7 +67,7 @@ static void install(void) {
     pthread_atfork(before_fork, in_parent, reset);
 }
 
-void host_fork_init(void) {
+void pyfork_init(void) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, install);
 }

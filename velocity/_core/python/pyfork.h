@@ -1,4 +1,4 @@
-/* host_fork.h: keeps the server's Python threads away from the GIL while a host program forks.
+/* pyfork.h: keeps the server's Python threads away from the GIL while a host program forks.
  *
  * A program that embeds Python, such as the master of uWSGI, may fork without holding the GIL and
  * without Python's fork hooks. If another thread holds the GIL at that moment, the child can never
@@ -6,16 +6,16 @@
  *
  * Threads: any.
  */
-#ifndef VEL_HOST_FORK_H
-#define VEL_HOST_FORK_H
+#ifndef VEL_PYFORK_H
+#define VEL_PYFORK_H
 
 /* Install the fork handlers, once. Call it after a server is open: handlers that were installed
  * later run first, and the others take locks that a busy thread may need. */
-void host_fork_init(void);
-/* The calling thread is about to run Python, until host_fork_idle or its exit. It waits while a
+void pyfork_init(void);
+/* The calling thread is about to run Python, until pyfork_idle or its exit. It waits while a
  * fork is pending. Without the GIL. */
-void host_fork_busy(void);
+void pyfork_busy(void);
 /* The calling thread has released the GIL to wait for work. */
-void host_fork_idle(void);
+void pyfork_idle(void);
 
 #endif
