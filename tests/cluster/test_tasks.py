@@ -66,7 +66,7 @@ def test_many_are_in_flight_and_each_gets_its_own_answer(tmp_path, client):
 def test_without_a_majority_they_end_in_time(tmp_path):
     with Cluster(tmp_path, 2, storage_mode="memory-first", timeout=60) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong")
-    cluster.settings["timeout"] = 0.05
+    cluster.settings["timeout"] = 0.5  # a call that is over before its task waits would not yield
 
     async def main(client):
         async with opened(cluster, client) as (db, _):
