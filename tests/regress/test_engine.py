@@ -22,7 +22,7 @@ from support.faults import fault
 from support.files import segments
 from support.waiting import DEADLINE, eventually, join
 from velocity import BatchOperation, MemoryLimitError, StorageError
-from velocity._core.engine import fault_clear, fault_set, file_watch
+from velocity._core.engine import drop_index, fault_clear, fault_set, file_watch
 from velocity._core.storage import manifest_load
 
 
@@ -308,3 +308,15 @@ def test_two_columns_of_one_field():
         users.put_many((f"u{n}", {"n": n}) for n in range(3))
         first, second = users._columns(["n", "n"])
         assert sorted(first.objects()) == sorted(second.objects()) == [0, 1, 2]
+
+
+def test_a_cached_count_does_not_take_a_removed_index_for_an_empty_one():
+    """Another thread can drop the index, or close the database, after the plan was looked up."""
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.put_many((str(n), {"k": n % 50}) for n in range(5000))
+        name = c.create_index("k")
+        assert [c.count({"k": 3}) for _ in range(3)] == [100] * 3
+        assert c._count_quick({"k": 3}) == 100
+        drop_index(c, name)  # only in the core, so that the plan is still found
+        assert c._count_quick({"k": 3}) is None

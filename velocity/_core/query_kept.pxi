@@ -310,7 +310,7 @@ cdef int append(vel_buffer *to, const void *bytes, size_t size) except -1:
 
 
 cdef uint64_t range_entries(const asked *a, bint *exact) noexcept:
-    """How many entries are in the ranges. Not exact where some are on disk only."""
+    """How many entries are in the ranges. Not exact if some are on disk, or an index is gone."""
     cdef uint64_t all = 0, count
     cdef size_t i, n
     for i in range(a.source_count):
@@ -318,7 +318,7 @@ cdef uint64_t range_entries(const asked *a, bint *exact) noexcept:
             if index_count_range(
                     a.sources[i].index, a.sources[i].ranges[n].begin,
                     a.sources[i].ranges[n].begin_size, a.sources[i].ranges[n].end,
-                    a.sources[i].ranges[n].end_size, &count) == VEL_BUSY:
+                    a.sources[i].ranges[n].end_size, &count) != VEL_OK:
                 exact[0] = False
             all += count
     return all
