@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import threading
 
 import pytest
 
@@ -64,9 +65,20 @@ def test_a_copy_that_was_put_back_gets_a_full_backup(data, tmp_path, copied, the
             db.compact()
     with velocity.open(data) as db:
         assert back_up_again(db, tmp_path).whole
+        assert "not in the recorded history" in caplog.text
         write(db, [1], 8)
         assert db.backup(tmp_path / "wednesday", since=tmp_path / "tuesday").changes == 1
-    assert "not in the recorded history" in caplog.text
+
+
+def test_the_warning_is_logged_by_the_thread_that_makes_the_backup(data, tmp_path, caplog):
+    image(data, tmp_path / "copy")
+    with velocity.open(data) as db:
+        write(db, range(50), -1)
+        db.backup(tmp_path / "monday")
+    with velocity.open(tmp_path / "copy") as db:
+        db.backup(tmp_path / "tuesday", since=tmp_path / "monday")
+        (record,) = [each for each in caplog.records if "recorded history" in each.getMessage()]
+    assert record.thread == threading.get_ident()
 
 
 def test_writes_that_a_reader_backed_up_and_a_power_failure_took(data, tmp_path):

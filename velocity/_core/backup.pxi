@@ -145,11 +145,16 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
             base.collections = <const uint32_t *><const char *>collections
             base.collection_count = len(collections) // sizeof(uint32_t)
     with nogil:
+        reports_keep()
         status = backup_open(&b, engine.e, &base if follows else NULL, &error)
+    try:
+        give_reports()
         if not status:
-            status = backup_write(&b, fd, where, tell, &t, &error)
-    summary = header_dict(&b.out.header, &b.out.end)
-    backup_close(&b)
+            with nogil:
+                status = backup_write(&b, fd, where, tell, &t, &error)
+        summary = header_dict(&b.out.header, &b.out.end)
+    finally:
+        backup_close(&b)
     if status == VEL_NOT_FOUND:
         return None
     raise_told(engine, status, state, &error)
