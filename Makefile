@@ -123,6 +123,7 @@ bench: build wheel $(VENV)/.peers
 lint: build $(VENV)/.dev
 	$(VENV)/bin/ruff check
 	$(VENV)/bin/mypy
+	$(VENV)/bin/lint-imports --no-cache
 
 # The C sources must compile for macOS and for Linux with musl: docs/testing.md.
 portability: $(VENV)/.zig

@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 import velocity
 from bench.cache import mixed
 from bench.data import Access, Zipf, document, document_id
-from velocity.py.sizes import size_of
+from velocity.py.config.sizes import size_of
 
 ROUNDS = 15
 TURN_S = 0.02

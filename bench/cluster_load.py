@@ -23,8 +23,8 @@ import velocity
 from bench.data import document, document_id
 from bench.timing import percentile, together
 from velocity import ClusterConfig, Config, VelocityDB
-from velocity.py.aio import AsyncVelocityDB
-from velocity.py.mirror import Runner
+from velocity.py.aio.database import AsyncVelocityDB
+from velocity.py.runtime.runner import Runner
 
 COUNT = 10_000
 IDS = [document_id(n) for n in range(COUNT)]

@@ -26,7 +26,7 @@ def _table(head: str, rows: Iterable[tuple[str, str, str]]) -> str:
 
 
 def _expressions() -> str:
-    from velocity.py.expressions.families import FAMILIES, OPERATORS
+    from velocity.py.language.expressions.families import FAMILIES, OPERATORS
 
     parts = []
     for family in FAMILIES:
@@ -40,9 +40,9 @@ def _expressions() -> str:
 
 def tables() -> dict[str, str]:
     """Each table by its name."""
-    from velocity.py.aggregate.declared import FILES, STAGES
-    from velocity.py.aggregate.window_functions import WINDOW_FUNCTIONS
-    from velocity.py.expressions.accumulators import ACCUMULATORS
+    from velocity.py.language.aggregate.declared import FILES, STAGES
+    from velocity.py.language.aggregate.window_functions import WINDOW_FUNCTIONS
+    from velocity.py.language.expressions.accumulators import ACCUMULATORS
 
     files = [each.__name__ for each in FILES]
     stages = sorted(STAGES.items(), key=lambda item: files.index(item[1].compile.__module__))

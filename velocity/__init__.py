@@ -64,19 +64,24 @@ from velocity._core.errors import (
     UniqueError,
     VelocityError,
 )
-from velocity.py.backup import BackupReport
-from velocity.py.batch import BatchOperation
+from velocity.py.api.database import VelocityDB, open
+from velocity.py.api.transaction import Transaction
+from velocity.py.backup.create import BackupReport
+from velocity.py.backup.repair import repair
+from velocity.py.backup.restore import restore
+from velocity.py.backup.verify import verify
 from velocity.py.client.connect import connect
-from velocity.py.cluster.config import ClusterConfig, Member
-from velocity.py.collection import Collection
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB, open
-from velocity.py.indexes import IndexInfo
-from velocity.py.levels import Consistency, StorageMode
-from velocity.py.query import Query
-from velocity.py.repair import repair
-from velocity.py.restore import restore
-from velocity.py.results import (
+from velocity.py.config.cluster import ClusterConfig, Member
+from velocity.py.config.settings import Config
+from velocity.py.config.tls import TLSConfig
+from velocity.py.embedded.collection import Collection
+from velocity.py.embedded.watch import Watch
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.enums import Consistency, StorageMode
+from velocity.py.records.index_info import IndexInfo
+from velocity.py.records.operation import BatchOperation
+from velocity.py.records.query import Query
+from velocity.py.records.results import (
     CASRequest,
     Compare,
     Health,
@@ -85,13 +90,9 @@ from velocity.py.results import (
     TransactResult,
     VerifyReport,
 )
-from velocity.py.schema import Field, FieldType, Schema
-from velocity.py.search import SearchHit
-from velocity.py.serve import serve
-from velocity.py.tls import TLSConfig
-from velocity.py.transaction import Transaction
-from velocity.py.verify import verify
-from velocity.py.watch import ChangeEvent, Watch
+from velocity.py.records.search_hit import SearchHit
+from velocity.py.schema.definition import Field, FieldType, Schema
+from velocity.py.server.serve import serve
 
 if TYPE_CHECKING:
     from velocity import aio as aio

@@ -1,6 +1,6 @@
 """asyncio: `await velocity.aio.open(...)` has the methods of VelocityDB as coroutines."""
 
-from velocity.py.aio import (
+from velocity.py.aio.database import (
     AsyncCollection,
     AsyncTransaction,
     AsyncVelocityDB,
@@ -8,7 +8,7 @@ from velocity.py.aio import (
     open,
     verify,
 )
-from velocity.py.aio_watch import AsyncWatch
+from velocity.py.aio.watch import AsyncWatch
 
 __all__ = [
     "AsyncCollection",

@@ -16,8 +16,8 @@ import velocity
 from support.waiting import DEADLINE
 from velocity import TLSConfig
 from velocity._core import engine
-from velocity.py import alarms
-from velocity.py.certificate import certificate_end
+from velocity.py.monitoring import alarms
+from velocity.py.monitoring.certificate import certificate_end
 
 CERTIFICATES = os.path.join(os.path.dirname(__file__), "..", "served", "certificates")
 GIB = 1 << 30

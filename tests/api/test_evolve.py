@@ -13,7 +13,7 @@ from support.files import image
 from support.store import Store, contents
 from support.threads import run_threads
 from velocity import NotFoundError, Schema, SchemaError, StorageError, UniqueError
-from velocity.py.metadata import change_metadata, read_metadata
+from velocity.py.embedded.metadata import change_metadata, read_metadata
 
 NOON = datetime(2026, 1, 31, 12, tzinfo=timezone.utc)
 OLD = Schema("people").add_field("name", "string", required=True)

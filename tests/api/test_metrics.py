@@ -11,7 +11,7 @@ import pytest
 
 import velocity
 from velocity import ConfigError
-from velocity.py.metrics import COUNTERS, GAUGES
+from velocity.py.monitoring.metrics import COUNTERS, GAUGES
 
 DOCS = Path(__file__).parents[2] / "docs" / "monitoring"
 prometheus_client = pytest.importorskip("prometheus_client")

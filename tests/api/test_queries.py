@@ -12,8 +12,8 @@ import velocity
 import velocity.aio
 from support.waiting import run_async
 from velocity import NotFoundError, Query, QueryError, QueryResult
-from velocity.py.collection import Collection
-from velocity.py.plan import Planner
+from velocity.py.embedded.collection import Collection
+from velocity.py.embedded.planner.plan import Planner
 
 
 @pytest.fixture

@@ -27,8 +27,8 @@ VALUES = [None, 1, 2, 3, 3.0, 3.5, 4, 5, 6, float("nan"), float("inf"), -1, "", 
 @pytest.fixture(params=["v", "-v"])
 def filled(request, monkeypatch):
     """An index before any scan."""
-    monkeypatch.setattr("velocity.py.plan.COST_FETCH", 0)
-    monkeypatch.setattr("velocity.py.plan.COST_SEEK", 0)
+    monkeypatch.setattr("velocity.py.embedded.planner.plan.COST_FETCH", 0)
+    monkeypatch.setattr("velocity.py.embedded.planner.plan.COST_SEEK", 0)
 
     def fill(values):
         c = velocity.open().create_collection("c")
@@ -64,7 +64,7 @@ def test_several_conditions_on_a_field(filled, condition, lists):
 
 def test_null_and_lists_with_nothing_at_the_path(monkeypatch):
     """Seen once: the index has such a list under null, and the filter does not match it."""
-    monkeypatch.setattr("velocity.py.plan.COST_FETCH", 0)
+    monkeypatch.setattr("velocity.py.embedded.planner.plan.COST_FETCH", 0)
     values = {"empty": [], "list": [{"x": 1}], "object": {"x": 2}, "null": {"x": None}, "bare": [{}]}
     c = velocity.open().create_collection("c")
     c.put_many((id, {"a": value}) for id, value in values.items())

@@ -9,7 +9,7 @@ import sys
 import velocity
 from support.children import spawn
 from support.files import cut, image, segments, used_size
-from velocity.py import opening
+from velocity.py.embedded import opening
 
 
 def texts(caplog, level):

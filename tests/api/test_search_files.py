@@ -13,7 +13,7 @@ from support.faults import fault
 from support.searching import declare, found
 from support.threads import run_threads
 from velocity import StorageError
-from velocity.py.search import SearchIndex
+from velocity.py.embedded.search.index import SearchIndex
 
 
 def fill(db, count=200):

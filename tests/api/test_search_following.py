@@ -12,8 +12,8 @@ import velocity
 from support.owner import Owner
 from support.searching import found
 from support.waiting import waitpid
-from velocity.py import search_followed
-from velocity.py.search import SearchIndex
+from velocity.py.embedded.search import follower as search_followed
+from velocity.py.embedded.search.index import SearchIndex
 
 FILL = """
 from support.searching import declare
@@ -87,7 +87,7 @@ def test_it_is_made_anew_where_that_cannot_be_used(owner, left, builds, tmp_path
 
 def test_what_a_killed_process_has_left_goes(owner, left, tmp_path):
     with Owner(tmp_path / "data", read_only=True) as reader:
-        reader.do(f"from velocity.py import search_followed; search_followed.MEMORY = {str(left)!r}")
+        reader.do(f"from velocity.py.embedded.search import follower as search_followed; search_followed.MEMORY = {str(left)!r}")
         reader.do('assert len(db["articles"].search("word7", limit=100)) == 20')
         reader.stop(signal.SIGKILL)
     (killed,) = left.iterdir()

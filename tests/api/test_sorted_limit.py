@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 import velocity
-from velocity.py.plan import Planner
+from velocity.py.embedded.planner.plan import Planner
 
 COUNT = 20_000
 RARE = 40  # orders of each small customer

@@ -9,8 +9,8 @@ import pytest
 import velocity
 from support.owner import Owner
 from velocity import BatchOperation, ConfigError, DuplicateKeyError
-from velocity.py.collection import Collection
-from velocity.py.tracing import COLLECTION_CALLS, DATABASE_CALLS
+from velocity.py.api.tracing import COLLECTION_CALLS, DATABASE_CALLS
+from velocity.py.embedded.collection import Collection
 
 trace = pytest.importorskip("opentelemetry.sdk.trace")
 

@@ -13,10 +13,10 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
-from velocity.py.cluster.entries import Entry  # noqa: E402
-from velocity.py.cluster.members import Members  # noqa: E402
-from velocity.py.cluster.replica import Failure, Replica  # noqa: E402
-from velocity.py.dictated import dictate  # noqa: E402
+from velocity.py.cluster.raft.entries import Entry  # noqa: E402
+from velocity.py.cluster.raft.members import Members  # noqa: E402
+from velocity.py.cluster.state.replica import Failure, Replica  # noqa: E402
+from velocity.py.values.clock import fixed_time  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
 
 
@@ -93,7 +93,7 @@ def applied(path, entries):
             if index == 2:
                 messages[0] = encoded(calls[0])
             replica.apply(index, 1, Entry(1, index, index, time, messages), members)
-        with dictate(2000):
+        with fixed_time(2000):
             found = {each.id: (each.version, each._times, each.fields) for each in replica.db["c"].scan()}
     return [type(each.error) if isinstance(each, Failure) else each for each in replies], found
 

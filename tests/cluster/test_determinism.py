@@ -12,9 +12,9 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.clusters import Cluster  # noqa: E402
 from velocity import BatchOperation  # noqa: E402
-from velocity.py.cluster.entries import Entry  # noqa: E402
-from velocity.py.cluster.members import Members  # noqa: E402
-from velocity.py.cluster.replica import Failure, Replica  # noqa: E402
+from velocity.py.cluster.raft.entries import Entry  # noqa: E402
+from velocity.py.cluster.raft.members import Members  # noqa: E402
+from velocity.py.cluster.state.replica import Failure, Replica  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
 
 THEN = datetime(2001, 1, 1, tzinfo=timezone.utc)  # the time of the log's entries

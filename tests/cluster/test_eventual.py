@@ -15,11 +15,12 @@ from support.clusters import Cluster, disk_stands_still  # noqa: E402
 from support.nodes import Nodes  # noqa: E402
 from support.waiting import DEADLINE, eventually, join  # noqa: E402
 from velocity import BatchOperation, ConsistencyError  # noqa: E402
-from velocity.py.cluster import entries, node  # noqa: E402
-from velocity.py.cluster.members import Members  # noqa: E402
-from velocity.py.cluster.outbox import Outbox  # noqa: E402
-from velocity.py.cluster.sender import Sender  # noqa: E402
-from velocity.py.cluster.state import State  # noqa: E402
+from velocity.py.cluster.node import node  # noqa: E402
+from velocity.py.cluster.node.sender import Sender  # noqa: E402
+from velocity.py.cluster.raft import entries
+from velocity.py.cluster.raft.members import Members  # noqa: E402
+from velocity.py.cluster.state.machine import State  # noqa: E402
+from velocity.py.cluster.state.outbox import Outbox  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
 
 

@@ -53,7 +53,7 @@ def test_each_thread_gets_its_own_answers(cluster):
         together(work)
         assert not wrong
         assert jobs["shared"]["n"] == sum(counts)
-        assert db._gatherer._shared is not None, "no thread waited for another"
+        assert db._multiplexer._shared is not None, "no thread waited for another"
 
 
 def test_reads_on_a_follower_share_a_connection_and_see_all(tmp_path):

@@ -10,9 +10,10 @@ pytest.importorskip("pysyncobj")
 
 from support.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
-from velocity.py.cluster import journal_disk, node  # noqa: E402
-from velocity.py.cluster.journal import Journal  # noqa: E402
-from velocity.py.cluster.members import Members  # noqa: E402
+from velocity.py.cluster.node import log_store as journal_disk  # noqa: E402
+from velocity.py.cluster.node import node
+from velocity.py.cluster.raft.log import Journal  # noqa: E402
+from velocity.py.cluster.raft.members import Members  # noqa: E402
 from velocity.py.simulation.disks import LogDisk  # noqa: E402
 
 MEMBERS = Members(("n1",))

@@ -12,9 +12,9 @@ pytest.importorskip("prometheus_client")
 import velocity  # noqa: E402
 from support.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
-from velocity.py import alarms  # noqa: E402
 from velocity.py.cli.page.answers import answer  # noqa: E402
-from velocity.py.cluster import roster  # noqa: E402
+from velocity.py.cluster.node import peers as roster  # noqa: E402
+from velocity.py.monitoring import alarms  # noqa: E402
 
 
 def test_a_member_that_is_gone(tmp_path, monkeypatch):

@@ -13,10 +13,10 @@ import velocity  # noqa: E402
 from support.clusters import Cluster, disk_stands_still  # noqa: E402
 from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
 from velocity import BatchOperation  # noqa: E402
-from velocity.py.aio import AsyncVelocityDB  # noqa: E402
+from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
-from velocity.py.cluster.timing import Timing  # noqa: E402
-from velocity.py.mirror import Runner  # noqa: E402
+from velocity.py.cluster.raft.timing import Timing  # noqa: E402
+from velocity.py.runtime.runner import Runner  # noqa: E402
 
 
 def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):

@@ -13,7 +13,7 @@ from support.clusters import Cluster, free_ports  # noqa: E402
 from support.replacing import check, counted  # noqa: E402
 from support.waiting import DEADLINE, eventually, join, wait_until_closed  # noqa: E402
 from velocity import ClusterConfig  # noqa: E402
-from velocity.py.cluster import node  # noqa: E402
+from velocity.py.cluster.node import node  # noqa: E402
 from velocity.py.server import threads  # noqa: E402
 
 

@@ -13,8 +13,8 @@ import velocity  # noqa: E402
 from support.clusters import Cluster, disk_stands_still  # noqa: E402
 from support.waiting import eventually, run_async  # noqa: E402
 from velocity import aio  # noqa: E402
-from velocity.py.aio import AsyncVelocityDB  # noqa: E402
-from velocity.py.mirror import Runner  # noqa: E402
+from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402
+from velocity.py.runtime.runner import Runner  # noqa: E402
 
 TASKS = 100
 

@@ -14,7 +14,7 @@ from support.other_release import MARK  # noqa: E402
 from support.replacing import check, counted  # noqa: E402
 from support.waiting import eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
-from velocity.py.cluster.members import MEMBERS, unpack_members  # noqa: E402
+from velocity.py.cluster.raft.members import MEMBERS, unpack_members  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
 
 NEWER = 1, 2

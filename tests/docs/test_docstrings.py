@@ -11,7 +11,7 @@ import pytest
 import velocity
 
 
-@pytest.mark.parametrize("name", ["velocity", "velocity.py.collection", "velocity.py.schema"])
+@pytest.mark.parametrize("name", ["velocity", "velocity.py.embedded.collection", "velocity.py.schema.definition"])
 def test_examples_are_right(name):
     module = importlib.import_module(name)
     result = doctest.testmod(module)

@@ -15,7 +15,7 @@ import pytest
 
 from support.waiting import DEADLINE
 from velocity import Config
-from velocity.py.operators import _OPERATORS
+from velocity.py.language.operators import _OPERATORS
 
 ROOT = Path(__file__).parents[2]
 PAGES = ["README.md", *sorted(str(p.relative_to(ROOT)) for p in ROOT.glob("docs/*.md"))]

@@ -9,9 +9,9 @@ from contextlib import closing
 import velocity
 from support.serving import MailCaller
 from velocity._core.engine import WAITING, Answers, Merge, RemoteNames
-from velocity.py.cluster.entries import Entry
-from velocity.py.cluster.members import Members
-from velocity.py.cluster.replica import Replica
+from velocity.py.cluster.raft.entries import Entry
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.replica import Replica
 from velocity.py.wire.frames import Channel, FrameError
 from velocity.py.wire.values import decoded, encoded, unspelled
 

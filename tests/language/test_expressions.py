@@ -8,7 +8,7 @@ import pytest
 
 import velocity
 from support import language_expressions as cases
-from velocity.py.expressions.families import OPERATORS
+from velocity.py.language.expressions.families import OPERATORS
 
 CASES = [(name, *case) for name, given in cases.EXPRESSIONS.items() for case in given]
 

@@ -9,7 +9,7 @@ import pytest
 import velocity
 from support.language_pipelines import PIPELINES, SALES
 from velocity import QueryError
-from velocity.py.aggregate.declared import STAGES
+from velocity.py.language.aggregate.declared import STAGES
 
 OTHERS = {  # cases of their own, here or in tests/api/test_aggregate.py
     "$match", "$project", "$addFields", "$group", "$sort", "$limit", "$skip", "$unwind", "$count", "$facet", "$lookup",

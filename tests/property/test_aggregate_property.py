@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 
 import velocity
 from support import naive_aggregate as naive
-from velocity.py.aggregate import fast
-from velocity.py.aggregate.registry import Context, compile_stages
-from velocity.py.expressions.compiler import Compiler
+from velocity.py.embedded import group_pushdown as fast
+from velocity.py.language.aggregate.registry import Context, compile_stages
+from velocity.py.language.expressions.compiler import Compiler
 
 NAMES = "abcd"
 times = st.sampled_from(

@@ -17,7 +17,8 @@ import velocity
 from support.children import run_in_fork
 from support.owner import Owner
 from support.waiting import DEADLINE, join, repeat_until, run_async, wait_until_set
-from velocity.py import filtered_writes, ids, metadata
+from velocity.py.embedded import filtered_writes, metadata
+from velocity.py.values import ids
 
 
 def fork_without_hooks():

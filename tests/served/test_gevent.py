@@ -14,10 +14,10 @@ from support.waiting import DEADLINE
 pytestmark = pytest.mark.skipif(find_spec("gevent") is None, reason="gevent is not installed")
 
 PATCH = "from gevent import monkey; monkey.patch_all()\n"
-IMPORT = "import velocity, velocity.py.shared.opening, velocity.py.server.serving\n"
+IMPORT = "import velocity, velocity.py.shared.opening, velocity.py.server.server\n"
 PROGRAM = """
 import gevent, os, sys
-from velocity.py import threads
+from velocity.py.runtime import threads
 
 def exercise(db, reader):
     c = db.create_collection("c", if_not_exists=True)

@@ -6,7 +6,7 @@ import pytest
 
 import velocity
 from velocity import BatchOperation, QueryError
-from velocity.py.wire.methods import only_reads
+from velocity.py.api.methods import only_reads
 
 
 def test_the_language_over_the_wire(served):

@@ -148,7 +148,7 @@ def test_a_forgotten_handle_that_a_serving_thread_collects_releases_the_director
         owner.do("db.close()")
         heir.do("""
 import gc
-from velocity.py.server import serving
+from velocity.py.server import server as serving
 gc.disable()
 db["c"].put("b", {})
 del db

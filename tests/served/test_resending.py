@@ -18,17 +18,17 @@ from support.owner import Owner
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually, join
 from velocity._core.engine import ConnectionState
-from velocity.py import filtered_writes
 from velocity.py.client.connection import Connection
+from velocity.py.embedded import filtered_writes
 from velocity.py.server.backups import BackupStream
 from velocity.py.wire.frames import CALL, ERROR, RESULT, framed
-from velocity.py.wire.greeting import STOP_NOTICE
+from velocity.py.wire.handshake import STOP_NOTICE
 from velocity.py.wire.values import encoded
 
 # Makes the owner kill itself before or after it executes the first call that contains `word`.
 DIE = """
 import os, signal
-from velocity.py.server import serving
+from velocity.py.server import server as serving
 execute = serving.answer
 def answer(db, payload, session):
     if {word!r} in payload and not {after}:
@@ -84,7 +84,7 @@ def test_an_engine_that_is_served_again_has_new_marks(owner, db):
     """As when one thread of the owner closes its handle while another opens one."""
     assert db["c"]["a"]["n"] == 0
     owner.do("""
-from velocity.py.opening import open_handle
+from velocity.py.embedded.opening import open_handle
 config, kept = db.config, open_handle(db.config)
 db.close()
 db = velocity.VelocityDB(config)

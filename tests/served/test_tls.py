@@ -18,7 +18,7 @@ from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import ERROR
-from velocity.py.wire.greeting import STOP_NOTICE
+from velocity.py.wire.handshake import STOP_NOTICE
 
 FILES = Path(__file__).parent / "certificates"
 

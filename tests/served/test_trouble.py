@@ -27,16 +27,17 @@ from support.waiting import (
 )
 from velocity import UnavailableError
 from velocity._core.engine import Answers
+from velocity.py.api.methods import COLLECTION_CALLS
 from velocity.py.client import pool
 from velocity.py.server import threads
-from velocity.py.server.calls import answer, answer_documents
-from velocity.py.server.extra import Session
+from velocity.py.server.dispatch import answer, answer_documents
+from velocity.py.server.session import Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
+from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import APPLY, CALL, ERROR, HELLO, MORE, RESULT, WELCOME, Channel
-from velocity.py.wire.greeting import STOP_NOTICE, check_hello, hello, welcome
-from velocity.py.wire.methods import COLLECTION_CALLS
+from velocity.py.wire.handshake import STOP_NOTICE, check_hello, hello
 from velocity.py.wire.values import encoded
 
 

@@ -9,8 +9,8 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from velocity.py.cluster.journal import Journal  # noqa: E402
-from velocity.py.cluster.members import Members  # noqa: E402
+from velocity.py.cluster.raft.log import Journal  # noqa: E402
+from velocity.py.cluster.raft.members import Members  # noqa: E402
 from velocity.py.simulation.disks import LogDisk, StateDisk  # noqa: E402
 from velocity.py.simulation.site import Quick  # noqa: E402
 

@@ -7,10 +7,10 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 from velocity._core.engine import hold_clock  # noqa: E402
-from velocity.py.cluster import outbox  # noqa: E402
-from velocity.py.cluster.journal import Members  # noqa: E402
-from velocity.py.cluster.merging import Merger  # noqa: E402
-from velocity.py.cluster.pieces import arguments_of  # noqa: E402
+from velocity.py.cluster.raft.log import Members  # noqa: E402
+from velocity.py.cluster.state import outbox  # noqa: E402
+from velocity.py.cluster.state.chunks import arguments_of  # noqa: E402
+from velocity.py.cluster.state.last_write_wins import Merger  # noqa: E402
 from velocity.py.simulation.disks import BrokenPromise  # noqa: E402
 from velocity.py.simulation.eventual import LAYOUT, NAME, Documents, EventualWorld, Merging  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
@@ -39,7 +39,7 @@ def notes_dropped_early(monkeypatch):
 
 
 def older_write_wins(monkeypatch):
-    monkeypatch.setattr("velocity.py.cluster.merging.clock_of", lambda *values: (0, ""))
+    monkeypatch.setattr("velocity.py.cluster.state.last_write_wins.clock_of", lambda *values: (0, ""))
 
 
 @pytest.mark.parametrize("fault", [notes_dropped_early, older_write_wins])

@@ -13,7 +13,7 @@ from typing import Any
 from support.store import Store
 from support.waiting import join, wait_until_set
 from velocity._core import engine
-from velocity.py.server.calls import answer
+from velocity.py.server.dispatch import answer
 
 
 class Held:

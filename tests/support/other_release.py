@@ -8,7 +8,7 @@ from __future__ import annotations
 import sys
 import zlib
 
-from velocity.py.cluster import entries, messages
+from velocity.py.cluster.raft import entries, messages
 
 MARK = b"\xff" * 8  # begins entries; no session is like that
 
@@ -26,7 +26,7 @@ def unpack_entry(data):
 def speak(oldest, newest):
     """Before anything else of the cluster is imported, since others take `unpack` by its name."""
     entries.unpack = unpack_entry
-    from velocity.py.cluster.versions import SPOKEN, Words
+    from velocity.py.cluster.raft.versions import SPOKEN, Words
 
     squeezed = Words(
         lambda message: zlib.compress(messages.pack(message)), lambda data: messages.unpack(zlib.decompress(data)), pack_entry

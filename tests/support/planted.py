@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from velocity.py.cluster.barriers import Barriers
-from velocity.py.cluster.consensus import Consensus
-from velocity.py.cluster.elections import Elections
-from velocity.py.cluster.journal import Journal
-from velocity.py.cluster.library import Peer
-from velocity.py.cluster.membership import Membership
-from velocity.py.cluster.transfer import Transfers
+from velocity.py.cluster.raft.consensus import Consensus
+from velocity.py.cluster.raft.install_snapshot import Transfers
+from velocity.py.cluster.raft.log import Journal
+from velocity.py.cluster.raft.membership import Membership
+from velocity.py.cluster.raft.pre_vote import Elections
+from velocity.py.cluster.raft.read_index import Barriers
+from velocity.py.cluster.raft.syncobj import Peer
 from velocity.py.simulation.disks import StateDisk
 from velocity.py.simulation.site import Quick, Site
 from velocity.py.simulation.world import World

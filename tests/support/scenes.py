@@ -6,7 +6,7 @@ A scene holds on the consensus as it is, and breaks with its fault (planted.py).
 from __future__ import annotations
 
 from support.planted import world_with
-from velocity.py.cluster.members import Members
+from velocity.py.cluster.raft.members import Members
 from velocity.py.simulation.disks import REQUEST, BrokenPromise
 from velocity.py.simulation.site import Site
 from velocity.py.simulation.world import World

@@ -11,8 +11,8 @@ import velocity
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.database import RemoteDatabase
 from velocity.py.cluster.replicated import ReplicatedCollection
-from velocity.py.server.extra import handle_of
-from velocity.py.shared.joining import SharedDatabase
+from velocity.py.server.session import handle_of
+from velocity.py.shared.guest import SharedDatabase
 
 # Parts of a test's name, and why it is left out.
 CORE = "asks the core for what no program asks"

@@ -15,14 +15,14 @@ from support.children import TESTS
 from support.programs import Program
 from support.waiting import DEADLINE, receive
 from velocity._core.engine import AGAIN, MAIL_MOST, WAITING, HotCall, RemoteNames
+from velocity.py.api.database import VelocityDB
 from velocity.py.client.pool import Connection
-from velocity.py.collection import Collection
-from velocity.py.database import VelocityDB
-from velocity.py.server.serving import Server
+from velocity.py.embedded.collection import Collection
+from velocity.py.server.server import Server
 from velocity.py.wire.addresses import address_of, reachable
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.frames import ERROR, HELLO, WELCOME, Channel
-from velocity.py.wire.greeting import hello
+from velocity.py.wire.handshake import hello
 from velocity.py.wire.values import decoded
 
 CALLS = 200  # of the child of count_while_busy

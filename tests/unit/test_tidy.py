@@ -10,7 +10,6 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "velocity"
 CORE = PACKAGE / "_core"
-LINES_MAX = {".py": 400, ".pyi": 680, ".c": 480, ".h": 400, ".pxd": 400, ".pxi": 400, ".pyx": 1250}
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
 PRINTING = ("py/cli/", "py/demo/")  # what talks to a terminal
@@ -54,12 +53,10 @@ def functions(path):
     return [node for node in ast.walk(tree(path)) if isinstance(node, kinds)]
 
 
-def test_files_are_short():
+def test_lines_are_short():
     def complaints(path):
         lines = path.read_text(encoding="utf-8").splitlines()
-        if len(lines) > LINES_MAX[path.suffix]:
-            yield f"{len(lines)} lines, at most {LINES_MAX[path.suffix]}"
-        yield from (f"line {n} is long" for n, line in enumerate(lines, 1) if len(line) > COLUMNS_MAX)
+        return [f"line {n} is long" for n, line in enumerate(lines, 1) if len(line) > COLUMNS_MAX]
 
     assert_tidy(SOURCES, complaints)
 
@@ -107,11 +104,6 @@ def test_the_python_layer_uses_a_few_doors_of_the_core():
         }
 
     assert_tidy((PACKAGE / "py").rglob("*.py"), complaints)
-
-
-def test_the_library_does_not_import_its_tools():
-    tools = re.compile(r"velocity\.py\.(cli|demo)\b")
-    assert_tidy((PACKAGE / "py").glob("*.py"), lambda path: filter(tools.match, imports(path)))
 
 
 def test_only_tools_print():

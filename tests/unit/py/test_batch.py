@@ -7,8 +7,8 @@ import threading
 import pytest
 
 import velocity
-import velocity.py.batch
-import velocity.py.transact
+import velocity.py.api.batch
+import velocity.py.api.transact
 from support.waiting import join
 from velocity import (
     BatchOperation,
@@ -130,7 +130,7 @@ def test_operators_of_rival_batches_add_up(db):
 
 def test_a_rival_between_comparison_and_write(db, monkeypatch):
     """The comparison held when it was read and holds no longer: the other branch is taken."""
-    apply = velocity.py.transact.apply_plain
+    apply = velocity.py.api.transact.apply_plain
     rivals = [7]
 
     def apply_after_rival(*arguments):
@@ -138,7 +138,7 @@ def test_a_rival_between_comparison_and_write(db, monkeypatch):
             db.put("users", "a", {"n": rivals.pop()})
         return apply(*arguments)
 
-    monkeypatch.setattr("velocity.py.transact.apply_plain", apply_after_rival)
+    monkeypatch.setattr("velocity.py.api.transact.apply_plain", apply_after_rival)
     then, otherwise = [op("put", "b", {})], [op("put", "c", {})]
     result = db.transact([Compare("users", "a", fields={"n": 1})], then, otherwise)
     assert not result.succeeded
@@ -147,13 +147,13 @@ def test_a_rival_between_comparison_and_write(db, monkeypatch):
 
 def test_a_rival_that_takes_the_id(db, monkeypatch):
     """What made the batch fail has gone when it is looked for: the first error counts."""
-    perform = velocity.py.batch.perform
+    perform = velocity.py.api.batch.perform
 
     def perform_after_rival(*arguments):
         db.delete("users", "a")
         return perform(*arguments)
 
-    monkeypatch.setattr("velocity.py.batch.perform", perform_after_rival)
+    monkeypatch.setattr("velocity.py.api.batch.perform", perform_after_rival)
     with pytest.raises(DuplicateKeyError, match="'a'"):
         db.batch([op("put", "b", {}), op("insert", "a", {})])
     assert list(db["users"]) == []

@@ -9,7 +9,7 @@ import pytest
 import velocity
 from support.waiting import join
 from velocity import Collection, ConsistencyError, NotFoundError, QueryError
-from velocity.py.collection import CHUNK
+from velocity.py.embedded.collection import CHUNK
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from velocity.py.conditions import conditions_of
+from velocity.py.language.conditions import conditions_of
 
 PREFIXES = {
     "^abc": "abc",

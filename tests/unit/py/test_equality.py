@@ -7,7 +7,7 @@ from datetime import datetime, timedelta, timezone
 import pytest
 
 import velocity
-from velocity.py.equality import copied, fields_match, values_equal
+from velocity.py.values.equality import copied, fields_match, values_equal
 
 NAN = float("nan")
 NOON = datetime(2024, 1, 1, 12, tzinfo=timezone.utc)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import velocity
-from velocity.py.files import sync_directory
+from velocity.py.runtime.files import sync_directory
 
 F_FULLFSYNC = 51  # macOS
 

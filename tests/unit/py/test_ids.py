@@ -7,7 +7,7 @@ import time
 
 from support.children import run_in_fork
 from support.waiting import join
-from velocity.py import ids
+from velocity.py.values import ids
 
 DIGITS = set("0123456789ABCDEFGHJKMNPQRSTVWXYZ")
 

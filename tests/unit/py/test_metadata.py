@@ -17,7 +17,7 @@ from support.store import Store
 from support.strategies import documents
 from support.threads import run_threads
 from velocity import CorruptionError, NotFoundError, SchemaError, StorageError
-from velocity.py.metadata import change_metadata, pack, read_metadata, unpack
+from velocity.py.embedded.metadata import change_metadata, pack, read_metadata, unpack
 
 INDIA = timezone(timedelta(hours=5, minutes=30))
 METADATA = {

@@ -10,7 +10,7 @@ import pytest
 import velocity
 import velocity.aio
 from velocity import Collection, Transaction, VelocityDB
-from velocity.py.signatures import method_signature
+from velocity.py.api.signatures import method_signature
 
 
 def methods(kind):

@@ -8,7 +8,7 @@ from datetime import datetime, timezone
 import pytest
 
 from velocity import QueryError
-from velocity.py.operators import Update, has_operators
+from velocity.py.language.operators import Update, has_operators
 
 START = {"n": 1, "f": 0.5, "s": "x", "o": {"a": 1, "l": [1, {"b": 2}]}, "l": [1, 2], "z": None}
 

@@ -8,6 +8,7 @@ from dataclasses import asdict
 from typing import Any
 
 from velocity._core.engine import directory_owner
+from velocity.py.backup.verify import verify
 from velocity.py.cli.common import (
     add_command,
     add_database,
@@ -17,7 +18,6 @@ from velocity.py.cli.common import (
     open_database,
 )
 from velocity.py.cli.text import print_result
-from velocity.py.verify import verify
 
 
 def add_commands(commands: Any) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
+from velocity.py.backup.repair import repair
+from velocity.py.backup.restore import restore
 from velocity.py.cli.admin import human_size
 from velocity.py.cli.common import (
     Progress,
@@ -15,8 +17,6 @@ from velocity.py.cli.common import (
     open_database,
 )
 from velocity.py.cli.text import print_result
-from velocity.py.repair import repair
-from velocity.py.restore import restore
 
 
 def add_commands(commands: Any) -> None:

@@ -12,12 +12,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common import InputError, add_command, add_json
 from velocity.py.cli.settings import Settings
 from velocity.py.cli.text import dump_json, load_fields
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
-from velocity.py.levels import StorageMode
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import StorageMode
 
 SEED = 20_051_120
 BAR = 24  # columns, for so many decades of calls a second:

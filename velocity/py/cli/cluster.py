@@ -9,7 +9,7 @@ from velocity.py.cli.certificates import checked_host, make_certificates
 from velocity.py.cli.common import InputError, add_command, add_json, add_served, connect_to
 from velocity.py.cli.table import on_terminal, print_table
 from velocity.py.cli.text import dump_json, print_result
-from velocity.py.cluster.config import checked_name
+from velocity.py.config.cluster import checked_name
 
 
 def add_commands(commands: Any) -> None:

@@ -16,7 +16,7 @@ from velocity.py.cli.common import (
 )
 from velocity.py.cli.table import on_terminal, print_table
 from velocity.py.cli.text import dump_json
-from velocity.py.collection import Collection
+from velocity.py.embedded.collection import Collection
 
 
 def add_commands(commands: Any) -> None:

@@ -10,14 +10,14 @@ from typing import IO, Any, TextIO
 from tqdm import tqdm
 
 from velocity._core.errors import DatabaseLockedError, NotFoundError
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.settings import Settings, warn
 from velocity.py.client.connect import connect
 from velocity.py.client.connection import connected_to
-from velocity.py.collection import Collection
-from velocity.py.database import VelocityDB
-from velocity.py.levels import StorageMode
-from velocity.py.shared.service import SOCKET
-from velocity.py.tls import TLSConfig
+from velocity.py.config.tls import TLSConfig
+from velocity.py.embedded.collection import Collection
+from velocity.py.records.enums import StorageMode
+from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import address_of
 
 MANIFEST = "MANIFEST"  # what makes a directory a data directory

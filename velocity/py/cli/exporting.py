@@ -14,7 +14,6 @@ from contextlib import contextmanager, suppress
 from typing import IO, Any
 
 from velocity._core.document import Document
-from velocity.py.by_id import ID
 from velocity.py.cli.common import (
     InputError,
     Progress,
@@ -31,8 +30,9 @@ from velocity.py.cli.formats.names import format_of
 from velocity.py.cli.formats.written import ONE_EACH, write
 from velocity.py.cli.schema_lines import schema_line
 from velocity.py.cli.text import to_plain
-from velocity.py.collection import Collection
-from velocity.py.files import retry_interrupted, sync_file
+from velocity.py.embedded.collection import Collection
+from velocity.py.language.id_field import ID
+from velocity.py.runtime.files import retry_interrupted, sync_file
 
 
 def add_commands(commands: Any) -> None:

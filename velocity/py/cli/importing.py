@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, cast
 
 from velocity._core.errors import StorageError, VelocityError
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common import (
     MANIFEST,
     DamageError,
@@ -36,8 +37,7 @@ from velocity.py.cli.schema_lines import create_collection, is_schema_line
 from velocity.py.cli.spelling import Spelling
 from velocity.py.cli.tally import FAULTS_SHOWN, Incoming, Place, Tally
 from velocity.py.cli.text import WRAPPERS, Wrappers, from_plain, parse_time, print_result
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
+from velocity.py.config.settings import Config
 
 BATCH = 1000  # documents that are stored together
 LINE = {"collection", "id", "fields", "expires", "version", "created", "modified"}  # its fields

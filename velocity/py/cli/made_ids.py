@@ -16,8 +16,8 @@ from contextlib import suppress
 from hashlib import blake2b
 from typing import IO
 
-from velocity.py.files import retry_interrupted, sync_directory, sync_file
-from velocity.py.ids import encode
+from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
+from velocity.py.values.ids import encode
 
 _RANDOM_BITS = 80
 _STEP_BITS = 32  # between two ids, so that one does not tell the next

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from velocity.py.cli.common import InputError
 from velocity.py.cli.settings import Settings
-from velocity.py.tls import TLSConfig
+from velocity.py.config.tls import TLSConfig
 
 
 def add_node(parser: argparse.ArgumentParser) -> None:

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common import InputError
 from velocity.py.cli.text import from_plain, to_plain
-from velocity.py.collection import Collection
-from velocity.py.database import VelocityDB
+from velocity.py.embedded.collection import Collection
 
 _KEYS = {"collection", "consistency", "schema", "indexes"}
 _INDEX_KEYS = {"fields", "unique", "where", "name"}

@@ -13,6 +13,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common import (
     DEFAULT_MODE,
     InputError,
@@ -25,12 +26,11 @@ from velocity.py.cli.common import (
 from velocity.py.cli.node import add_node, apply_node_flags
 from velocity.py.cli.settings import Settings, warn
 from velocity.py.cli.text import print_result
-from velocity.py.config import IN_MEMORY, Config
-from velocity.py.database import VelocityDB
-from velocity.py.levels import StorageMode
-from velocity.py.serve import checked_addresses, serve
-from velocity.py.shared.service import SOCKET
-from velocity.py.tls import TLSConfig
+from velocity.py.config.settings import IN_MEMORY, Config
+from velocity.py.config.tls import TLSConfig
+from velocity.py.records.enums import StorageMode
+from velocity.py.server.serve import checked_addresses, serve
+from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import address_of
 
 SLOW_QUERY = 0.1  # seconds

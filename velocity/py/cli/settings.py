@@ -10,8 +10,8 @@ from dataclasses import fields
 from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError
-from velocity.py.config import IN_MEMORY, Config, read_settings
-from velocity.py.levels import StorageMode
+from velocity.py.config.settings import IN_MEMORY, Config, read_settings
+from velocity.py.records.enums import StorageMode
 
 DATA_DIR_VARIABLE = "VELOCITY_DATA_DIR"
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 from velocity._core.errors import NotFoundError, UnavailableError
-from velocity.py.calls import quantile
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.admin import human_size
 from velocity.py.cli.common import (
     add_command,
@@ -21,7 +21,7 @@ from velocity.py.cli.common import (
 )
 from velocity.py.cli.table import on_terminal, print_table
 from velocity.py.cli.text import dump_json
-from velocity.py.database import VelocityDB
+from velocity.py.embedded.call_stats import quantile
 
 CLEAR = "\x1b[H\x1b[J"
 AROUND = 9  # lines that are no collections, calls or slow queries

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import IO, TYPE_CHECKING
 
-from velocity.py.backup import BackupReport, Progress, Summary, make_backup
+from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
 from velocity.py.client.pool import Line
 
 if TYPE_CHECKING:

@@ -14,15 +14,16 @@ from typing import TYPE_CHECKING, Any, cast
 from velocity._core.document import Document
 from velocity._core.engine import Engine, QueryResult
 from velocity._core.errors import NotFoundError, SchemaError, UnavailableError
-from velocity.py.by_id import ID
-from velocity.py.client.hot import METHODS, Documents
+from velocity.py.api.methods import COLLECTION
+from velocity.py.api.signatures import method_signature
+from velocity.py.client.fast_path import METHODS, Documents
 from velocity.py.client.scan import RemoteScan
 from velocity.py.client.watch import RemoteWatch
-from velocity.py.collection import _REQUIRED, Collection, _Items, _Values
-from velocity.py.signatures import method_signature
-from velocity.py.staleness import stale
-from velocity.py.watch import ChangeEvent, Watch
-from velocity.py.wire.methods import COLLECTION
+from velocity.py.embedded.collection import _REQUIRED, Collection, _Items, _Values
+from velocity.py.embedded.watch import Watch
+from velocity.py.language.id_field import ID
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.staleness import stale
 
 if TYPE_CHECKING:
     from velocity.py.client.database import RemoteDatabase

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from velocity._core.foreign import Default
-from velocity.py.database import VelocityDB
-from velocity.py.tls import TLSConfig
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.tls import TLSConfig
 
 
 def connect(

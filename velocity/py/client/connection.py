@@ -13,10 +13,10 @@ from typing import Any
 
 from velocity._core.engine import ConnectionState, Mailbox, has_input
 from velocity._core.errors import UnavailableError, VelocityError
-from velocity.py.interrupts import reraise_interrupt
+from velocity.py.runtime.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.frames import ERROR, MAILBOX, Channel, FrameError, Message
-from velocity.py.wire.greeting import STOP_NOTICE
+from velocity.py.wire.handshake import STOP_NOTICE
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
 # A connection whose peer has vanished fails after half a minute. Seconds, seconds, probes:

@@ -15,25 +15,25 @@ from typing import Any, cast
 
 from velocity._core.errors import ConfigError, DatabaseClosedError
 from velocity._core.foreign import Default
-from velocity.py.backup import BackupReport
+from velocity.py.api.cluster import Cluster
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import DATABASE, only_reads
+from velocity.py.api.transaction import Transaction
+from velocity.py.backup.create import BackupReport
 from velocity.py.client.backup import backup
 from velocity.py.client.collection import RemoteCollection
-from velocity.py.client.gathered import Gatherer
-from velocity.py.client.hot import result_of
+from velocity.py.client.fast_path import result_of
+from velocity.py.client.multiplexer import Multiplexer
 from velocity.py.client.pool import Line, Pool
 from velocity.py.client.transaction import RemoteTransaction
-from velocity.py.cluster.cluster import Cluster
-from velocity.py.collection import Collection
-from velocity.py.config import NAME_LEASE, Config, seconds_setting
-from velocity.py.database import VelocityDB
-from velocity.py.levels import Consistency
-from velocity.py.schema import Schema
-from velocity.py.tls import TLSConfig, tls_setting
-from velocity.py.transaction import Transaction
+from velocity.py.config.settings import NAME_LEASE, Config, seconds_setting
+from velocity.py.config.tls import TLSConfig, tls_setting
+from velocity.py.embedded.collection import Collection
+from velocity.py.records.enums import Consistency
+from velocity.py.schema.definition import Schema
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
-from velocity.py.wire.methods import DATABASE, only_reads
 from velocity.py.wire.values import encoded
 
 
@@ -78,7 +78,7 @@ class RemoteDatabase(VelocityDB):
     def __init__(self, pool: Pool, default: Default | None = None) -> None:
         self._engine = cast(Any, RemoteEngine(self, default))
         self._pool = pool
-        self._gatherer = Gatherer(pool)
+        self._multiplexer = Multiplexer(pool)
         self._remote: dict[str, RemoteCollection] = {}
         self._writes: Any = Writes()  # in velocity.aio one for all threads
 
@@ -94,7 +94,7 @@ class RemoteDatabase(VelocityDB):
     def close(self) -> None:
         """End the connections. The database itself stays open where it is served. Idempotent."""
         self._pool.close()
-        self._gatherer.close()
+        self._multiplexer.close()
 
     def _call(
         self,

@@ -22,12 +22,12 @@ from velocity.py.client.connection import (
     reason,
     unanswered,
 )
-from velocity.py.interrupts import reraise_interrupt
-from velocity.py.threads import native_lock
-from velocity.py.tls import TLSConfig
+from velocity.py.config.tls import TLSConfig
+from velocity.py.runtime.interrupts import reraise_interrupt
+from velocity.py.runtime.threads import native_lock
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.frames import HELLO, Message
-from velocity.py.wire.greeting import hello, read_welcome
+from velocity.py.wire.handshake import hello, read_welcome
 
 SILENCE_MOST = 3600.0  # seconds without a reply until the server is probed, at most
 SILENCE_SHORT = 0.1  # the same for a timeout below SILENCE

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import detect_fork
-from velocity.py.threads import released_on_fork
+from velocity.py.runtime.threads import released_on_fork
 
 if TYPE_CHECKING:
     from velocity.py.client.collection import RemoteCollection

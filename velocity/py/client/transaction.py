@@ -6,8 +6,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from velocity.py.api.transaction import Op, Transaction
 from velocity.py.client.scan import RemoteScan
-from velocity.py.transaction import Op, Transaction
 
 
 class RemoteTransaction(Transaction):

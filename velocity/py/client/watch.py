@@ -17,8 +17,9 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import HistoryPin
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.client.pool import Line
-from velocity.py.threads import released_on_fork
-from velocity.py.watch import ChangeEvent, Watch
+from velocity.py.embedded.watch import Watch
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.runtime.threads import released_on_fork
 
 if TYPE_CHECKING:
     from velocity.py.client.collection import RemoteCollection

@@ -17,42 +17,42 @@ from velocity._core.errors import (
     DuplicateKeyError,
     NotFoundError,
 )
-from velocity.py.alarms import clocks_alarm, members_alarm
-from velocity.py.backup import BackupReport
-from velocity.py.batch import BatchOperation
+from velocity.py.api.cluster import Cluster
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import DATABASE_CALLS
+from velocity.py.api.transaction import Transaction
+from velocity.py.backup.create import BackupReport
 from velocity.py.client.pool import Line
-from velocity.py.cluster.cluster import Cluster
-from velocity.py.cluster.collections import LocalCollection
-from velocity.py.cluster.config import ClusterConfig
-from velocity.py.cluster.eventual import EventualCollection, refuse_unique
-from velocity.py.cluster.gathering import Gathering
-from velocity.py.cluster.joining import join, refuse_another
-from velocity.py.cluster.links import serve_peer
-from velocity.py.cluster.members import OWN
-from velocity.py.cluster.node import Node
-from velocity.py.cluster.operations import Operations
+from velocity.py.cluster.admin import Operations
+from velocity.py.cluster.backup import backup_node, refuse_since, tidy, together
+from velocity.py.cluster.bootstrap import take_over
+from velocity.py.cluster.node.batching import Gathering
+from velocity.py.cluster.node.join import join, refuse_another
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.sender import Sender
+from velocity.py.cluster.node.transport import serve_peer
+from velocity.py.cluster.raft.members import OWN
 from velocity.py.cluster.replicated import ReplicatedDatabase, collections_of
-from velocity.py.cluster.reports import checks_of, counters_of
-from velocity.py.cluster.sender import Sender
 from velocity.py.cluster.spanning import Spanning
-from velocity.py.cluster.takeover import take_over
+from velocity.py.cluster.state.collections import LocalCollection
+from velocity.py.cluster.state.eventual import EventualCollection, refuse_unique
+from velocity.py.cluster.status import checks_of, counters_of
 from velocity.py.cluster.transaction import EitherTransaction
-from velocity.py.cluster.whole_backup import backup_node, refuse_since, tidy, together
-from velocity.py.collection import Collection
-from velocity.py.config import Config, consistency_setting
-from velocity.py.database import VelocityDB
-from velocity.py.levels import Consistency
-from velocity.py.results import Compare, Stats, TransactResult
-from velocity.py.schema import Schema
+from velocity.py.config.cluster import ClusterConfig
+from velocity.py.config.settings import Config, consistency_setting
+from velocity.py.embedded.collection import Collection
+from velocity.py.monitoring.alarms import clocks_alarm, members_alarm
+from velocity.py.records.enums import Consistency
+from velocity.py.records.operation import BatchOperation
+from velocity.py.records.results import Compare, Stats, TransactResult
+from velocity.py.runtime.threads import in_greenlet
+from velocity.py.schema.definition import Schema
 from velocity.py.server.backups import BackupStream
-from velocity.py.server.extra import EXTRA, Session, handle_of
+from velocity.py.server.session import EXTRA, Session, handle_of
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
-from velocity.py.threads import in_greenlet
-from velocity.py.transaction import Transaction
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import Channel
-from velocity.py.wire.methods import DATABASE_CALLS
 
 
 class ClusterDatabase(VelocityDB):

@@ -12,28 +12,29 @@ from velocity._core.document import Document
 from velocity._core.errors import ConsistencyError, DatabaseClosedError, UnavailableError
 from velocity._core.foreign import Default
 from velocity._core.waiting import Call, TaskWait, steady_clock
-from velocity.py.batch import BatchOperation
+from velocity.py.api.methods import READS
+from velocity.py.api.signatures import method_signature
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.database import RemoteDatabase
-from velocity.py.client.hot import WRITES, Documents, as_method
+from velocity.py.client.fast_path import WRITES, Documents, as_method
 from velocity.py.client.pool import Line, Pool
-from velocity.py.cluster.node import CALL_MAX, Node
-from velocity.py.cluster.replica import Failure
-from velocity.py.collection import Collection
-from velocity.py.config import Config
-from velocity.py.levels import Consistency
-from velocity.py.projections import returned_part
-from velocity.py.results import Compare
-from velocity.py.server.calls import execute, refuse_unknown
-from velocity.py.server.extra import Session, handle_of
-from velocity.py.signatures import method_signature
-from velocity.py.staleness import Stale, stale
-from velocity.py.watch import ChangeEvent, Watch
-from velocity.py.wire.methods import READS
+from velocity.py.cluster.node.node import CALL_MAX, Node
+from velocity.py.cluster.state.replica import Failure
+from velocity.py.config.settings import Config
+from velocity.py.embedded.collection import Collection
+from velocity.py.embedded.watch import Watch
+from velocity.py.language.projections import returned_part
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.enums import Consistency
+from velocity.py.records.operation import BatchOperation
+from velocity.py.records.results import Compare
+from velocity.py.records.staleness import Stale, stale
+from velocity.py.server.dispatch import execute, refuse_unknown
+from velocity.py.server.session import Session, handle_of
 from velocity.py.wire.values import EncodeCall, call_encoder
 
 if TYPE_CHECKING:
-    from velocity.py.mirror import Runner
+    from velocity.py.runtime.runner import Runner
 
 # These choose among matches. The calling node finds candidates, so the others need not search.
 CHOOSING, LIMITED = {"find_one_and_delete", "find_one_and_update"}, {"delete_where", "update_where"}

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConsistencyError
+from velocity.py.api.transaction import Op, Transaction
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.transaction import RemoteTransaction
-from velocity.py.transaction import Op, Transaction
 
 if TYPE_CHECKING:
     from velocity.py.cluster.database import ClusterDatabase

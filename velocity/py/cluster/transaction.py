@@ -7,7 +7,7 @@ from types import TracebackType
 from typing import Any
 
 from velocity._core.errors import ConsistencyError
-from velocity.py.transaction import Transaction
+from velocity.py.api.transaction import Transaction
 
 
 class EitherTransaction:

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from velocity._core.document import Document
 from velocity._core.engine import PreparedClaim
 from velocity._core.errors import NotFoundError
+from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import UNREGISTERED
 from velocity.py.colonyos.graph_steps import parents_output, resolve_graph
 from velocity.py.colonyos.heard import Heard, heard_of
@@ -27,9 +28,8 @@ from velocity.py.colonyos.process_steps import claimed
 from velocity.py.colonyos.store import Data, Step, check_text, now
 from velocity.py.colonyos.stored_processes import process_of
 from velocity.py.colonyos.types.process import Process
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
-from velocity.py.levels import Consistency
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import Consistency
 
 OUTSIDE_OF_GRAPHS = {"processgraphid": ""}
 

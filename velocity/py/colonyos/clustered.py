@@ -11,8 +11,8 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.cluster.spanning import SpanningTransaction
-from velocity.py.collection import Collection
 from velocity.py.colonyos.store import Step, now
+from velocity.py.embedded.collection import Collection
 
 
 class ClusterStep(Step, SpanningTransaction):

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from velocity.py.colonyos.constants import ZERO_TIME
-from velocity.py.levels import Consistency
-from velocity.py.schema import FieldType, Schema
+from velocity.py.records.enums import Consistency
+from velocity.py.schema.definition import FieldType, Schema
 
 INT, FLOAT, BOOL, TIME = FieldType.INT, FieldType.FLOAT, FieldType.BOOL, FieldType.TIME
 STRING, ARRAY, OBJECT = FieldType.STRING, FieldType.ARRAY, FieldType.OBJECT

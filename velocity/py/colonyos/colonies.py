@@ -20,7 +20,7 @@ from velocity.py.colonyos.store import (
     insert_once,
 )
 from velocity.py.colonyos.types.identity import Colony
-from velocity.py.ids import new_id
+from velocity.py.values.ids import new_id
 
 # What belongs to a colony besides generators, processes and attributes, which take others with
 # them; blueprints belong to a namespace.

@@ -26,7 +26,7 @@ from velocity.py.colonyos.store import (
     now,
 )
 from velocity.py.colonyos.types.identity import Allocations, Capabilities, Executor
-from velocity.py.ids import new_id
+from velocity.py.values.ids import new_id
 
 _REGISTERED = {"state": {"$ne": UNREGISTERED}}
 

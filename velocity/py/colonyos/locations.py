@@ -16,7 +16,7 @@ from velocity.py.colonyos.store import (
     insert_once,
 )
 from velocity.py.colonyos.types.identity import Location
-from velocity.py.ids import new_id
+from velocity.py.values.ids import new_id
 
 
 class Locations(Store):

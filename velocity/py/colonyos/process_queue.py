@@ -14,7 +14,7 @@ from typing import Any, cast
 from velocity._core.document import object_of
 from velocity._core.engine import PreparedClaim
 from velocity._core.errors import DuplicateKeyError
-from velocity.py.batch import BatchOperation
+from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.process_candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
@@ -27,9 +27,9 @@ from velocity.py.colonyos.process_steps import CLAIMED_AT, STEP, taken_by
 from velocity.py.colonyos.store import Data, NodeOfCluster, Store, check_text, insert_once, now
 from velocity.py.colonyos.stored_processes import process_of
 from velocity.py.colonyos.types.process import Process
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
-from velocity.py.levels import Consistency
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import Consistency
+from velocity.py.records.operation import BatchOperation
 
 CLAIMS_MAX = 1024  # kept prepared
 SIZES_MAX = (*[RESOURCE_MAX] * 3, *[COUNT_MAX] * 3)  # of an executor that states none

@@ -26,18 +26,18 @@ from velocity._core.errors import (
     SchemaError,
     UniqueError,
 )
-from velocity.py.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.transaction import Transaction
 from velocity.py.colonyos.collections import LAYOUTS, Layout
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.heard import Heard
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.sequence import sequence_of
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
-from velocity.py.levels import Consistency
-from velocity.py.steps import uninterrupted
-from velocity.py.threads import released_on_fork
-from velocity.py.transaction import Transaction
+from velocity.py.config.settings import Config
+from velocity.py.embedded.collection import Collection
+from velocity.py.records.enums import Consistency
+from velocity.py.runtime.threads import released_on_fork
+from velocity.py.runtime.uninterrupted import uninterrupted
 
 T = TypeVar("T")
 S = TypeVar("S", bound="Store")

@@ -12,7 +12,6 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError, VelocityError
-from velocity.py.collection import Collection
 from velocity.py.colonyos import process_steps as steps
 from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
@@ -44,6 +43,7 @@ from velocity.py.colonyos.store import (
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.types.spec import Conditions, FunctionSpec, WorkflowSpec
+from velocity.py.embedded.collection import Collection
 
 
 class Workflows(Store):

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from velocity._core.document import Document
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
+from velocity.py.api.database import VelocityDB
+from velocity.py.backup.verify import verify
+from velocity.py.config.settings import Config
 from velocity.py.demo.report import WorkerResult
-from velocity.py.levels import StorageMode
-from velocity.py.verify import verify
+from velocity.py.records.enums import StorageMode
 
 FAULTS_SHOWN = 10
 

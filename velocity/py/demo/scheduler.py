@@ -15,8 +15,8 @@ from typing import Any
 
 import velocity
 from velocity._core.errors import ConfigError
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.settings import Config
 from velocity.py.demo.jobs import Job, TraceError, made_jobs, trace_jobs
 from velocity.py.demo.latency import Latencies
 from velocity.py.demo.proof import prove

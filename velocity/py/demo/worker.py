@@ -19,12 +19,12 @@ import threading
 import time
 from typing import Any
 
-from velocity.py.batch import BatchOperation
-from velocity.py.collection import Collection
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.settings import Config
 from velocity.py.demo.latency import Latencies
-from velocity.py.results import Compare
+from velocity.py.embedded.collection import Collection
+from velocity.py.records.operation import BatchOperation
+from velocity.py.records.results import Compare
 
 REPORT_INTERVAL = 0.02  # seconds
 CONTESTED = 50  # one job in so many is tried by every thread

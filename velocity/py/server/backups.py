@@ -8,7 +8,7 @@ from typing import Any
 
 from velocity._core.engine import Engine, write_backup
 from velocity._core.errors import UnavailableError
-from velocity.py.threads import BackgroundThread, native_lock
+from velocity.py.runtime.threads import BackgroundThread, native_lock
 
 PIECE = 1 << 20  # bytes sent at a time
 INTERRUPTED = "the backup was interrupted by a shutdown or failover of the server. Start it again"

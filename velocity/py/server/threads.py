@@ -15,12 +15,13 @@ from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from velocity._core.engine import Answers
-from velocity.py.database import VelocityDB
-from velocity.py.server.calls import answer, answer_documents
-from velocity.py.server.extra import Session
-from velocity.py.server.served import Served
-from velocity.py.threads import BackgroundThread, closed_on_fork
-from velocity.py.tls import TLSConfig
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.tls import TLSConfig
+from velocity.py.runtime.threads import BackgroundThread, closed_on_fork
+from velocity.py.server.connection import Served
+from velocity.py.server.dispatch import answer, answer_documents
+from velocity.py.server.session import Session
+from velocity.py.server.welcome import welcome
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import (
     APPLY,
@@ -34,7 +35,7 @@ from velocity.py.wire.frames import (
     Channel,
     FrameError,
 )
-from velocity.py.wire.greeting import HELLO_MAX, STOP_NOTICE, check_hello, welcome
+from velocity.py.wire.handshake import HELLO_MAX, STOP_NOTICE, check_hello
 from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")

@@ -5,12 +5,12 @@ from __future__ import annotations
 import time
 
 from velocity._core.errors import DatabaseLockedError
-from velocity.py.config import Config
-from velocity.py.database import VelocityDB
-from velocity.py.opening import OtherSettingsError
-from velocity.py.shared.inherited import OwnDatabase, become, become_client, note_owner
-from velocity.py.shared.joining import PAUSE, SharedDatabase, SharedPool, anchored
-from velocity.py.shared.service import own
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.settings import Config
+from velocity.py.embedded.opening import OtherSettingsError
+from velocity.py.shared.fork import OwnerDatabase, become, become_client, note_owner
+from velocity.py.shared.guest import PAUSE, SharedDatabase, SharedPool, anchored
+from velocity.py.shared.owner import own
 
 
 def begin(db: VelocityDB, config: Config) -> None:
@@ -36,7 +36,7 @@ def begin(db: VelocityDB, config: Config) -> None:
 
 def _own(db: VelocityDB, config: Config) -> None:
     service = own(anchored(config))
-    become(db, OwnDatabase)
+    become(db, OwnerDatabase)
     try:
         db._open(config)
     except BaseException:

@@ -9,9 +9,9 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from velocity.py.cluster.consensus import DATA
-from velocity.py.cluster.journal import Kept, Row
-from velocity.py.cluster.members import Members
+from velocity.py.cluster.raft.consensus import DATA
+from velocity.py.cluster.raft.log import Kept, Row
+from velocity.py.cluster.raft.members import Members
 
 REQUEST = struct.Struct("<IIBi")  # client, its request's number, key, amount to add
 

@@ -11,13 +11,13 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from velocity._core.engine import Engine, hold_clock
-from velocity.py.cluster.eventual import EventualConfig, EventualDatabase, clock_of
-from velocity.py.cluster.journal import Row
-from velocity.py.cluster.members import Members
-from velocity.py.cluster.merging import Merger, made
-from velocity.py.cluster.outbox import MARK, Outbox, Parcel
-from velocity.py.cluster.pieces import arguments_of
-from velocity.py.levels import StorageMode
+from velocity.py.cluster.raft.log import Row
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.chunks import arguments_of
+from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, clock_of
+from velocity.py.cluster.state.last_write_wins import Merger, made
+from velocity.py.cluster.state.outbox import MARK, Outbox, Parcel
+from velocity.py.records.enums import StorageMode
 from velocity.py.simulation.disks import BrokenPromise, Step
 from velocity.py.simulation.site import Site
 from velocity.py.simulation.world import World

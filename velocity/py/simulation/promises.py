@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
-from velocity.py.cluster.members import Members
+from velocity.py.cluster.raft.members import Members
 from velocity.py.simulation.disks import REQUEST, BrokenPromise
 from velocity.py.simulation.site import Site
 

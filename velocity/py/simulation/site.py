@@ -6,9 +6,9 @@ import random
 from collections.abc import Callable
 from typing import Any
 
-from velocity.py.cluster.consensus import Consensus
-from velocity.py.cluster.journal import Journal
-from velocity.py.cluster.members import Members
+from velocity.py.cluster.raft.consensus import Consensus
+from velocity.py.cluster.raft.log import Journal
+from velocity.py.cluster.raft.members import Members
 from velocity.py.simulation.disks import LogDisk, StateDisk
 
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from velocity.py.cluster.members import Members
-from velocity.py.cluster.timing import Timing
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.timing import Timing
 from velocity.py.simulation.disks import REQUEST, BrokenPromise
 from velocity.py.simulation.promises import Promises, pick
 from velocity.py.simulation.site import Site

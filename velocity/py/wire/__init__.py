@@ -1,1 +1,1 @@
-"""What client and server agree on: frames, values, errors, addresses, and what can be called."""
+"""The network protocol: frames, values, errors, addresses, the handshake."""

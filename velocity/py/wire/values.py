@@ -26,16 +26,16 @@ from velocity._core.engine import (
 )
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, plain
-from velocity.py.batch import BatchOperation
-from velocity.py.equality import copied
-from velocity.py.indexes import IndexInfo
-from velocity.py.levels import Consistency, StorageMode
-from velocity.py.query import Query
-from velocity.py.results import CASRequest, Compare, Health, Stats, TransactResult
-from velocity.py.schema import FieldType, Schema
-from velocity.py.search import SearchHit
-from velocity.py.staleness import Stale, stale
-from velocity.py.watch import ChangeEvent
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.enums import Consistency, StorageMode
+from velocity.py.records.index_info import IndexInfo
+from velocity.py.records.operation import BatchOperation
+from velocity.py.records.query import Query
+from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
+from velocity.py.records.search_hit import SearchHit
+from velocity.py.records.staleness import Stale, stale
+from velocity.py.schema.definition import FieldType, Schema
+from velocity.py.values.equality import copied
 from velocity.py.wire.arguments import Verbatim, shielded_call
 from velocity.py.wire.frames import MESSAGE_MAX
 

@@ -12,7 +12,7 @@ from contextlib import ExitStack
 from typing import IO, Any, cast
 
 from velocity.py.cli.common import DamageError, InputError
-from velocity.py.extras import missing_extra
+from velocity.py.runtime.extras import missing_extra
 
 CHUNK = 1 << 16  # bytes read at a time
 START = 4096  # bytes that identify a format

@@ -28,8 +28,8 @@ from velocity.py.cli.formats.markup import write_list
 from velocity.py.cli.formats.opened import needs
 from velocity.py.cli.formats.tables import quoted
 from velocity.py.cli.text import dump_json, to_plain
-from velocity.py.collection import Collection
-from velocity.py.columns import array_of
+from velocity.py.embedded.collection import Collection
+from velocity.py.embedded.columns import array_of
 
 ONE_EACH = ("csv", "tsv", "parquet", "arrow", "bson", "yaml")  # files that hold one collection
 

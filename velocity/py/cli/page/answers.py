@@ -8,11 +8,11 @@ from dataclasses import asdict
 from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError, NotFoundError, QueryError, SchemaError
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.collections import described as described_collection
 from velocity.py.cli.common import InputError
 from velocity.py.cli.documents import described
 from velocity.py.cli.text import dump_json, load_fields
-from velocity.py.database import VelocityDB
 
 DOCUMENTS_MAX = 200  # in one answer
 BYTES_MAX = 4 << 20  # of one answer; the first document is there however large it is

@@ -19,9 +19,9 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from velocity._core.errors import ConfigError, StorageError, VelocityError
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.page.answers import ANSWERS, Answer, answer, refusal
 from velocity.py.cli.page.connections import Connections
-from velocity.py.database import VelocityDB
 from velocity.py.wire.addresses import Address
 
 logger = logging.getLogger("velocity")

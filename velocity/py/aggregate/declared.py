@@ -1,8 +1,0 @@
-"""All stages: importing this module declares them. It is not imported before a pipeline comes."""
-
-from velocity.py.aggregate import densify, group, lookup, outputs, reshape, stages, window
-from velocity.py.aggregate.registry import STAGES
-
-__all__ = ["FILES", "STAGES"]
-
-FILES = (stages, reshape, group, lookup, window, densify, outputs)

@@ -1,0 +1,30 @@
+"""AsyncCluster: `db.cluster` of velocity.aio."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from velocity.py.aio.wrappers import Mirror
+from velocity.py.aio.wrappers import waits as _wait
+from velocity.py.api.cluster import Cluster
+from velocity.py.config.cluster import Member
+
+
+class AsyncCluster(Mirror[Cluster]):
+    """The nodes that are one database; its methods are coroutines."""
+
+    __slots__ = ()
+
+    members = _wait(Cluster.members)
+    leader = _wait(Cluster.leader)
+    add_node = _wait(Cluster.add_node)
+    remove_node = _wait(Cluster.remove_node)
+    leave = _wait(Cluster.leave)
+
+    async def on_change(self, callback: Callable[[Member], object]) -> None:
+        """As Cluster.on_change; the event loop calls callback(member)."""
+        loop = asyncio.get_running_loop()
+        await self._runner.wait(
+            self._sync.on_change, lambda member: loop.call_soon_threadsafe(callback, member)
+        )

@@ -1,0 +1,119 @@
+"""A watch for asyncio: `async for event in users.watch()`.
+
+Reading runs where the database's calls run. Waiting can last for ever, so it must not take one of
+those threads. A thread of the watch does it, which is started when there is nothing to read for the
+first time. All waiting tasks share one future, which this thread answers.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import time
+from collections.abc import AsyncIterator, Callable, Coroutine
+from queue import SimpleQueue
+from types import TracebackType
+from typing import Any
+
+from velocity._core.engine import ChangeReader
+from velocity._core.errors import VelocityError
+from velocity.py.embedded.watch import Watch
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.runtime.shutdown import check_main_thread
+from velocity.py.runtime.threads import BackgroundThread
+
+WAIT = 1.0  # seconds: a wait looks at the main thread this often
+
+_Run = Callable[[Callable[[], int | None]], Coroutine[Any, Any, int | None]]
+_Question = tuple[int, "asyncio.Future[None]"]  # is there anything after this sequence?
+
+
+class AsyncWatch(AsyncIterator[ChangeEvent]):
+    """The changes of a collection, for an `async for` loop; see Collection.watch.
+
+    A task that is cancelled while it waits loses nothing. Close it, or use `async with`.
+    """
+
+    def __init__(self, watch: Watch, run: _Run) -> None:
+        self._watch = watch
+        self._run = run
+        self._questions: SimpleQueue[_Question | None] = SimpleQueue()
+        self._answer: asyncio.Future[None] | None = None  # to the last question
+        self._thread_pid = 0  # of the process in which the thread runs
+
+    def __del__(self) -> None:
+        self._end()
+
+    async def __aenter__(self) -> AsyncWatch:
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        self._end()
+
+    def __aiter__(self) -> AsyncWatch:
+        return self
+
+    async def __anext__(self) -> ChangeEvent:
+        event = await self.next()
+        if event is None:
+            raise StopAsyncIteration
+        return event
+
+    @property
+    def closed(self) -> bool:
+        return self._watch.closed
+
+    async def next(self, timeout: float | None = None) -> ChangeEvent | None:
+        """As Watch.next."""
+        deadline = None if timeout is None else time.monotonic() + timeout
+        while not self._watch.closed:
+            for event in self._watch._events:
+                return event
+            sequence = await self._run(self._watch._read_on)
+            if sequence is not None:
+                check_main_thread()
+                left = None if deadline is None else deadline - time.monotonic()
+                if left is not None and left <= 0:
+                    return None
+                await self._wait(sequence, left)
+        return None
+
+    async def _wait(self, sequence: int, timeout: float | None) -> None:
+        """Wait until there may be something after `sequence`, at most `timeout` seconds."""
+        loop = asyncio.get_running_loop()
+        if self._thread_pid != os.getpid():
+            self._thread_pid, self._questions, self._answer = os.getpid(), SimpleQueue(), None
+            BackgroundThread("velocity-watch", _answer, self._watch._reader, self._questions)
+        answer = self._answer
+        if answer is None or answer.done() or answer.get_loop() is not loop:
+            answer = self._answer = loop.create_future()
+            self._questions.put((sequence, answer))
+        if self._watch.closed:  # the thread may have ended before the question, or missed the end
+            self._questions.put(None)
+        else:
+            await asyncio.wait([answer], timeout=timeout)
+
+    async def close(self) -> None:
+        """End the watch, also while another task waits. Idempotent."""
+        self._end()
+
+    def _end(self) -> None:
+        self._watch.close()
+        self._questions.put(None)
+
+
+def _answer(reader: ChangeReader, questions: SimpleQueue[_Question | None]) -> None:
+    """Answer each question when there may be something to read."""
+    while question := questions.get():
+        sequence, answer = question
+        with contextlib.suppress(VelocityError):  # who reads on will be told
+            while not reader.wait(sequence, WAIT):
+                check_main_thread()
+        with contextlib.suppress(RuntimeError):  # the loop has ended
+            answer.get_loop().call_soon_threadsafe(answer.set_result, None)

@@ -1,0 +1,1 @@
+"""What programs hold: the database, transactions, batches, typed collections."""

@@ -1,0 +1,189 @@
+"""Batches: operations of any collections, applied all or not at all."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.document import Document
+from velocity._core.errors import (
+    ConflictError,
+    DuplicateKeyError,
+    NotFoundError,
+    QueryError,
+    SchemaError,
+    VelocityError,
+)
+from velocity._core.foreign import plain
+from velocity.py.api.batch_transaction import BatchTransaction
+from velocity.py.api.transaction import Op
+from velocity.py.language.id_field import ID
+from velocity.py.language.updates import Change, read_update
+from velocity.py.language.upsert import equalities, new_document
+from velocity.py.records.operation import BatchOperation
+from velocity.py.values.equality import is_object
+from velocity.py.values.ids import new_id
+
+if TYPE_CHECKING:
+    from velocity.py.api.database import VelocityDB
+
+WRITES = ("insert", "put", "update", "replace", "delete")
+
+
+def checked(operations: Iterable[BatchOperation], kinds: tuple[str, ...]) -> list[BatchOperation]:
+    """The operations as a list, each whole; errors name the position, from 0."""
+    if not isinstance(operations, Iterable):
+        kind = type(operations).__name__
+        raise QueryError(f"operations: an iterable of BatchOperation is wanted, not {kind}")
+    result = list(operations)
+    for position, operation in enumerate(result):
+        try:
+            _check(operation, kinds)
+        except VelocityError as error:
+            raise at_position(error, position) from None
+    return result
+
+
+def _check(operation: BatchOperation, kinds: tuple[str, ...]) -> None:
+    if not isinstance(operation, BatchOperation):
+        raise QueryError(f"wants a BatchOperation, not {type(operation).__name__}")
+    kind = operation.kind
+    if kind not in kinds:
+        raise QueryError(f"{kind!r} is no kind; allowed: {', '.join(kinds)}")
+    if not isinstance(operation.collection, str):
+        raise QueryError(f"{kind}: collection wants a name, not {operation.collection!r}")
+    if operation.filter is not None:
+        _check_filter(operation)
+    elif not isinstance(operation.id, str):
+        raise SchemaError(f"{kind}: id wants a string, not {operation.id!r}")
+    elif operation.limit is not None or operation.upsert:
+        raise QueryError(f"{kind}: limit and upsert stand beside a filter")
+    if operation.array_filters is not None and kind != "update":
+        raise QueryError(f"{kind}: takes no array_filters")
+    if kind == "update" and isinstance(operation.fields, (list, tuple)):
+        return
+    if kind in ("delete", "get"):
+        if operation.fields is not None or operation.ttl is not None:
+            raise QueryError(f"{kind}: takes neither fields nor ttl")
+    elif not is_object(operation.fields) and not is_object(plain(operation.fields)):
+        raise SchemaError(f"{kind}: fields wants an object, not {type(operation.fields).__name__}")
+
+
+def _check_filter(operation: BatchOperation) -> None:
+    if operation.kind not in ("update", "replace", "delete"):
+        raise QueryError(f"{operation.kind}: takes an id, and no filter")
+    if operation.id is not None:
+        raise QueryError(f"{operation.kind}: takes either an id or a filter")
+    if operation.upsert and operation.kind == "delete":
+        raise QueryError("delete: takes no upsert")
+
+
+def at_position(error: VelocityError, position: int) -> VelocityError:
+    """The same error, saying which operation it is about."""
+    text = str(error)
+    error.args = (f"operation {position}: {text}",)
+    return error
+
+
+def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[int]:
+    """Apply all operations. Returns the version of each; for a delete 1 if the document existed,
+    else 0; with a filter the number of documents."""
+    batch = checked(operations, WRITES)
+    if any(op.reads for op in batch):
+        return _apply_reading(db, batch)
+    return apply_plain(db, batch, [])
+
+
+def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -> list[int]:
+    """Apply operations that read nothing, if the checks hold. Otherwise ConflictError."""
+    position = 0
+
+    def ops() -> Iterator[Op]:
+        nonlocal position
+        for op in batch:
+            yield op.kind, db.collection(op.collection), op.id, op.fields, op.ttl, None
+            position += 1
+
+    try:
+        return db._engine.apply(chain(checks, ops()))[len(checks) :]
+    except (NotFoundError, DuplicateKeyError) as error:
+        if position < len(batch):
+            raise at_position(error, position) from None
+        perform(BatchTransaction(db), batch)  # raises the same, at its position
+        raise  # what stood in the way has gone since
+    except (SchemaError, QueryError) as error:
+        raise at_position(error, position) from None
+
+
+def _apply_reading(db: VelocityDB, batch: list[BatchOperation]) -> list[int]:
+    """Apply a batch with update operators or filters. They need the old documents, so this is a
+    transaction, which is run again while others interfere."""
+    while True:
+        transaction = BatchTransaction(db)
+        versions = [int(result) for result in perform(transaction, batch)]
+        try:
+            return transaction.commit_results(versions)
+        except ConflictError:
+            continue
+
+
+def perform(transaction: BatchTransaction, operations: list[BatchOperation]) -> list[Any]:
+    """Run operations in a transaction; each one's result."""
+    results = []
+    for position, op in enumerate(operations):
+        try:
+            results.append(_perform(transaction, op, position))
+        except VelocityError as error:
+            raise at_position(error, position) from None
+    return results
+
+
+def _perform(transaction: BatchTransaction, op: BatchOperation, position: int) -> Any:
+    if op.filter is not None:
+        return _perform_on_found(transaction, op, op.filter, position)
+    id = op.id or ""
+    transaction.require(op.collection, id)
+    if op.kind == "get":
+        return transaction.get(op.collection, id)
+    if op.kind == "delete":
+        return transaction.delete(op.collection, id)
+    if op.kind == "update":
+        return transaction._change(op.collection, id, _change_of(op), op.ttl)
+    write = getattr(transaction, op.kind)
+    return write(op.collection, id, op.fields, ttl=op.ttl)
+
+
+def _lifetime(document: Document) -> float:
+    return math.inf if document.expires is None else document.expires.timestamp()
+
+
+def _change_of(op: BatchOperation) -> Change:
+    return read_update(plain(op.fields), plain(op.filter), plain(op.array_filters))
+
+
+def _perform_on_found(
+    transaction: BatchTransaction, op: BatchOperation, filter: Mapping[str, Any], position: int
+) -> int:
+    with transaction.writing_matches(position, op.collection, filter, op.limit) as found:
+        change = _change_of(op) if op.kind == "update" else None
+        for document in found:
+            if op.kind == "delete":
+                transaction.delete(op.collection, document.id)
+            elif change is not None:
+                transaction._change(op.collection, document.id, change, op.ttl)
+            else:
+                transaction.replace(op.collection, document.id, op.fields, ttl=op.ttl)
+    if found and (op.upsert or len(found) == op.limit):  # 0 must mean that nothing matches
+        transaction.require(op.collection, max(found, key=_lifetime).id)
+    if found or not op.upsert:
+        return len(found)
+    if change is not None:
+        new = new_document(plain(filter), change)
+        id, fields = new.id, new.fields
+    else:
+        id, fields = equalities(plain(filter)).get(ID) or new_id(), op.fields
+    transaction.insert(op.collection, id, fields, ttl=op.ttl)
+    transaction.require(op.collection, id)
+    return 1

@@ -1,0 +1,63 @@
+"""The transaction of a batch whose operations read documents.
+
+Documents that a filter has matched may expire or be evicted before the commit. That is no conflict:
+their writes are skipped, and are not counted. Any write by others to a collection that was searched
+is a conflict, as in every transaction.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.document import Document
+from velocity.py.api.transaction import Transaction
+
+if TYPE_CHECKING:
+    from velocity.py.api.database import VelocityDB
+
+
+class BatchTransaction(Transaction):
+    """A transaction that tolerates the removal of documents which it has only found by filters."""
+
+    _search_check = "unwritten"
+
+    def __init__(self, db: VelocityDB) -> None:
+        super().__init__(db)
+        self._matched: dict[tuple[str, str], int] = {}  # the stamps of those documents
+        self._origins: dict[int, int] = {}  # position of a write -> that of its batch operation
+
+    def require(self, collection: str, id: str) -> None:
+        """Make the commit depend on a document that an operation names by its id."""
+        self._matched.pop((collection, id), None)
+
+    @contextmanager
+    def writing_matches(
+        self, position: int, collection: str, filter: Mapping[str, Any], limit: int | None
+    ) -> Iterator[list[Document]]:
+        """Give the matches of the batch operation at a position; the block writes each of them."""
+        found = self.find(collection, filter, limit=limit).documents
+        for document in found:
+            if (collection, document.id) not in self._read:
+                self._remember(collection, document)
+                self._matched[collection, document.id] = document._stamp
+        first = len(self._ops)
+        yield found
+        self._origins.update(dict.fromkeys(range(first, len(self._ops)), position))
+
+    def commit_results(self, results: list[Any]) -> list[Any]:
+        """Commit, and return the results of the batch operations less the skipped documents."""
+        optional = {}
+        for at, position in self._origins.items():
+            kind, handle, id, fields, ttl, _ = self._ops[at]
+            if stamp := self._matched.get((handle.name, id or "")):
+                self._ops[at] = f"{kind}_if_present", handle, id, fields, ttl, stamp
+                optional[at] = position
+        for key in self._matched:
+            del self._read[key]  # its writes check the stamp
+        written = self._commit()
+        for at, position in optional.items():
+            if not written[at]:
+                results[position] -= 1
+        return results

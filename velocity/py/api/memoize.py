@@ -1,0 +1,283 @@
+"""db.memoize: keeps the results of a function in a collection, under its arguments.
+
+A caller that finds no result takes the turn for its id. Others that want the same result wait until
+that turn ends.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import os
+import pickle
+import threading
+import weakref
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, Protocol, TypeVar, overload
+
+from velocity._core.codec import Codec
+from velocity._core.errors import (
+    ConfigError,
+    DuplicateKeyError,
+    MemoryLimitError,
+    SchemaError,
+    VelocityError,
+)
+from velocity._core.foreign import TimeToLive, plain
+from velocity.py.api.memoize_ids import ids_of
+from velocity.py.runtime.threads import native_lock
+
+if TYPE_CHECKING:
+    from velocity.py.api.database import VelocityDB
+
+P = ParamSpec("P")
+T = TypeVar("T")
+R = TypeVar("R", covariant=True)
+
+_RESULT = "result"  # the field
+_OVER: Future[None] = Future()
+_OVER.set_result(None)
+
+
+class CacheInfo(NamedTuple):
+    """What cache_info() of a memoized function returns, as functools has it."""
+
+    hits: int
+    misses: int
+    maxsize: int | None  # None: the database has the limit
+    currsize: int
+
+
+class Memoized(Protocol, Generic[P, R]):
+    """A function whose results are kept."""
+
+    @property
+    def __wrapped__(self) -> Callable[P, R]: ...
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    def __get__(self, instance: Any, owner: Any = None) -> Callable[..., R]: ...
+    def cache_info(self) -> CacheInfo: ...
+    def cache_clear(self) -> None: ...
+
+
+class _Turn(NamedTuple):
+    owner: object  # the thread or task that computes the result
+    over: Future[None]
+    pid: int
+
+
+class _Memory:
+    """The results of one function."""
+
+    def __init__(
+        self,
+        db: VelocityDB,
+        function: Callable[..., Any],
+        ttl: TimeToLive | None,
+        collection: str | None,
+        key: Callable[..., Any] | None,
+    ) -> None:
+        self.name = getattr(function, "__qualname__", type(function).__name__)
+        if function.__module__ is not None:
+            self.name = f"{function.__module__}.{self.name}"
+        self.ttl = ttl
+        self.key = key
+        self.results = _collection_for(db, self.name, collection)
+        self.hits = self.misses = 0
+        self.ended = 0  # turns, ever
+        self.lock = native_lock()  # of all that follows and the counts
+        self.turns: dict[str, _Turn] = {}
+
+    def ids_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
+        if self.key is not None:
+            args, kwargs = (self.key(*args, **kwargs),), {}
+        try:
+            return ids_of(args, kwargs)
+        except (pickle.PickleError, TypeError, AttributeError, ValueError, RecursionError) as error:
+            raise TypeError(
+                f"{self.name}: its arguments cannot be told apart ({error}); give memoize a "
+                "function that makes a key of them: key=lambda ...: ..."
+            ) from error
+
+    def found(self, ids: list[str]) -> list[Any]:
+        """The result, in a list; an empty one: there is none."""
+        for id in ids:
+            document = self.results.get(id)
+            if document is not None:
+                with self.lock:
+                    self.hits += 1
+                return [document[_RESULT]]
+        return []
+
+    def take_turn(self, id: str, ended: int, owner: object) -> Future[None] | None:
+        """None: the owner is to compute the result and end the turn. Else look for it again when
+        this is over. ended: turns, before it was looked for."""
+        with self.lock:
+            turn = self.turns.get(id)
+            if turn is not None and turn.pid != os.getpid():  # inherited by a fork: it never ends
+                turn = None
+            if turn is not None and turn.owner == owner:
+                raise RecursionError(f"{self.name}: calls itself with the same arguments")
+            if turn is not None:
+                return turn.over
+            if self.ended != ended:
+                return _OVER
+            self.turns[id] = _Turn(owner, Future(), os.getpid())
+            self.misses += 1
+            return None
+
+    def end_turn(self, id: str) -> None:
+        with self.lock:
+            over = self.turns.pop(id).over
+            self.ended += 1
+        over.set_result(None)
+
+    def keep(self, id: str, result: Any) -> Any:
+        """Store a result; returns what later calls will get, without a read that stats() counts."""
+        fields = plain({_RESULT: result}, self.results._engine.default)
+        try:
+            self.results.put(id, fields, ttl=self.ttl)
+        except MemoryLimitError:
+            return result  # too large to be kept
+        except SchemaError as error:
+            raise SchemaError(f"{self.name}: its result cannot be kept: {error}") from None
+        codec = Codec()
+        return codec.decode(codec.encode(fields))[_RESULT]
+
+    def info(self) -> CacheInfo:
+        size = len(self.results)
+        with self.lock:
+            return CacheInfo(self.hits, self.misses, None, size)
+
+    def clear(self) -> None:
+        self.results.clear()
+        with self.lock:
+            self.hits = self.misses = 0
+
+
+def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
+    if collection is not None:
+        return db.create_collection(collection, if_not_exists=True)
+    if db._engine.writes_may_wait:
+        raise ConfigError(
+            f"collection: None is not possible for {name}, since its results outlive this program; "
+            "allowed: the name of a collection for them"
+        )
+    number = 1
+    while True:  # functions may have the same name, and must not have each other's results
+        try:
+            return db.create_collection(name if number == 1 else f"{name} {number}")
+        except DuplicateKeyError:
+            number += 1
+
+
+def _call(memory: _Memory, function: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        ids = memory.ids_of(args, kwargs)
+        id = ids[0]
+        while True:
+            ended = memory.ended
+            if found := memory.found(ids):
+                return found[0]
+            over = memory.take_turn(id, ended, threading.get_ident())
+            if over is None:
+                break
+            over.result()
+        try:
+            return memory.keep(id, function(*args, **kwargs))
+        finally:
+            memory.end_turn(id)
+
+    return call
+
+
+def _coroutine(
+    memory: _Memory, function: Callable[..., Any], may_wait: bool
+) -> Callable[..., Coroutine[Any, Any, Any]]:
+    import asyncio  # slow to load, and there already where it is needed
+
+    async def run(call: Callable[..., Any], *args: Any) -> Any:
+        return await asyncio.to_thread(call, *args) if may_wait else call(*args)
+
+    @functools.wraps(function)
+    async def call(*args: Any, **kwargs: Any) -> Any:
+        ids = memory.ids_of(args, kwargs)
+        id = ids[0]
+        while True:
+            ended = memory.ended
+            if found := await run(memory.found, ids):
+                return found[0]
+            over = memory.take_turn(id, ended, asyncio.current_task())
+            if over is None:
+                break
+            # Who is cancelled leaves the turn to the others.
+            await asyncio.shield(asyncio.wrap_future(over))
+        try:
+            return await run(memory.keep, id, await function(*args, **kwargs))
+        finally:
+            memory.end_turn(id)
+
+    return call
+
+
+@overload
+def memoize(self: object, function: Callable[P, T], /) -> Memoized[P, T]: ...
+@overload
+def memoize(
+    self: object,
+    /,
+    *,
+    ttl: TimeToLive | None = None,
+    collection: str | None = None,
+    key: Callable[..., Any] | None = None,
+) -> Callable[[Callable[P, T]], Memoized[P, T]]: ...
+def memoize(
+    self: object,
+    function: Any = None,
+    /,
+    *,
+    ttl: TimeToLive | None = None,
+    collection: str | None = None,
+    key: Callable[..., Any] | None = None,
+) -> Any:
+    """A decorator that keeps the results of a function or coroutine here, by its arguments.
+
+    ttl: how long, in seconds or as a timedelta. collection: its name, which a database with a
+    directory needs; functions that name the same one share results. key: takes the arguments and
+    returns what tells them apart.
+    """
+    db: Any = getattr(self, "_sync", self)  # of velocity.aio: the one behind it
+    if function is None:
+        return lambda function: _memoized(db, function, ttl, collection, key)
+    return _memoized(db, function, ttl, collection, key)
+
+
+def _memoized(
+    db: VelocityDB,
+    function: Any,
+    ttl: TimeToLive | None,
+    collection: str | None,
+    key: Callable[..., Any] | None,
+) -> Any:
+    if not callable(function) or isinstance(function, type):
+        raise TypeError(f"memoize: wants a function, not {function!r}")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"memoize: {function!r} is a generator, which is used up; return a list")
+    memory = _Memory(db, function, ttl, collection, key)
+    call: Any
+    if inspect.iscoroutinefunction(function):
+        call = _coroutine(memory, function, db._engine.writes_may_wait)
+    else:
+        call = _call(memory, function)
+    call.cache_info, call.cache_clear = memory.info, memory.clear
+    if collection is None:
+        weakref.finalize(call, _forget, db, memory.results.name).atexit = False
+    return call
+
+
+def _forget(db: VelocityDB, name: str) -> None:
+    """The function is gone, and its results were nobody else's."""
+    with suppress(VelocityError):
+        db.drop_collection(name)

@@ -1,0 +1,159 @@
+"""Backups: a database in one file, or what has changed in it since an earlier one.
+
+The core writes the stream and reads it (docs/formats.md). Here it gets into a file that is there
+whole or not at all.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import re
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import IO, Any
+
+from velocity._core.engine import BackupReader, Engine, write_backup
+from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
+from velocity.py.config.settings import path_setting
+from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
+from velocity.py.runtime.interrupts import reraise_interrupt
+
+ATTEMPTS_MAX = 5  # at a database whose writers are quicker than the disk
+DATABASE_FILE = re.compile(r"(LOCK|MANIFEST|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)")
+
+Summary = dict[str, Any]  # what a backup says of itself
+Progress = Callable[[int], object]  # gets the count of documents so far
+
+
+@dataclass(frozen=True)
+class BackupReport:
+    """documents: how many the database has. changes: how many documents, and deletions of some, the
+    file holds. whole: it needs no earlier backup. size: bytes of the file."""
+
+    documents: int
+    changes: int
+    whole: bool
+    size: int
+
+
+def backup(
+    engine: Engine,
+    file: str | os.PathLike[str],
+    since: str | os.PathLike[str] | None = None,
+    progress: Progress | None = None,
+) -> BackupReport:
+    """VelocityDB.backup."""
+
+    def write(out: IO[bytes], path: str, before: Summary | None) -> Summary | None:
+        return write_backup(engine, out.fileno(), path, before, progress)
+
+    return make_backup(file, since, write)
+
+
+def make_backup(
+    file: str | os.PathLike[str],
+    since: str | os.PathLike[str] | None,
+    write: Callable[[IO[bytes], str, Summary | None], Summary | None],
+) -> BackupReport:
+    """Write a backup to a new file, and put it in its place when it is whole and on disk. `write`
+    gets the open file, its path and the earlier backup to go on from. It returns None if the backup
+    has to be written anew."""
+    path = path_setting("file", file)
+    before = None if since is None else read_summary(path_setting("since", since))
+    with new_file(path) as out:
+        if before is not None and _is_backup(path, before["id"]):
+            raise BackupError(f"{path}: a backup cannot take the place of the one it goes on from")
+        for _ in range(ATTEMPTS_MAX):
+            try:
+                summary = write(out, path, before)
+            except BackupError as error:  # the engine has the earlier backup's header, not its path
+                if since is None:
+                    raise
+                raise BackupError(f"{os.fsdecode(since)}: {error}") from None
+            if summary is not None:
+                size = os.fstat(out.fileno()).st_size
+                return BackupReport(
+                    summary["documents"], summary["records"], summary["whole"], size
+                )
+            out.seek(0)
+            os.ftruncate(out.fileno(), 0)
+        raise UnavailableError(
+            f"{path}: the database changes faster than it can be written there", "not-applied"
+        )
+
+
+@contextmanager
+def new_file(path: str) -> Iterator[IO[bytes]]:
+    """A file to write, which takes the place of `path` at the end, synced. A failure leaves what
+    was there. What a killed process has left is overwritten."""
+    target = os.path.realpath(path)  # a link stays one
+    if os.path.isdir(target):
+        raise BackupError(f"{path}: is a directory; name a file")
+    if os.path.exists(target) and not os.path.isfile(target):
+        raise BackupError(f"{path}: is a device or a pipe; name a file")
+    directory, name = os.path.split(target)
+    if DATABASE_FILE.fullmatch(name) and os.path.exists(os.path.join(directory, "MANIFEST")):
+        raise BackupError(f"{path}: is a file of a database. Choose another name")
+    partial = f"{target}.partial"
+    with reporting_write_errors(path), open(partial, "ab", buffering=0) as out:
+        try:
+            fcntl.flock(out, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise BackupError(f"{path}: is being written by another process") from None
+        try:
+            os.ftruncate(out.fileno(), 0)
+            yield out
+            sync_file(out.fileno(), partial)
+            with suppress(FileNotFoundError):
+                retry_interrupted(shutil.copymode, target, partial)
+            retry_interrupted(os.replace, partial, target)
+        except BaseException:
+            retry_interrupted(os.unlink, partial)
+            raise
+        sync_directory(directory)
+
+
+@contextmanager
+def reporting_write_errors(path: str) -> Iterator[None]:
+    """Raise errors of the operating system as a StorageError that includes the path."""
+    try:
+        yield
+    except OSError as error:
+        reraise_interrupt(error)
+        if isinstance(error, StorageError):
+            raise
+        raise StorageError(error.errno, f"{path}: cannot be written: {error.strerror}") from None
+
+
+@contextmanager
+def open_backup(path: str) -> Iterator[BackupReader]:
+    """Read a backup. Raises CorruptionError when it is none, or damaged."""
+    try:
+        file = open(path, "rb")
+    except OSError as error:
+        reraise_interrupt(error)
+        raise StorageError(error.errno, f"{path}: cannot be read: {error.strerror}") from None
+    with file:
+        yield BackupReader(file, path)
+
+
+def read_summary(path: str) -> Summary:
+    """Return the header and totals of a backup, and the ids of its collections."""
+    with open_backup(path) as reader:
+        return {**reader.summary, "collections": collection_ids(reader)}
+
+
+def collection_ids(reader: BackupReader) -> list[int]:
+    """Return the ids that the collections of a backup had in its database."""
+    return [number for number, *_ in reader.collections()]
+
+
+def _is_backup(path: str, id: bytes) -> bool:
+    """Whether this backup is in the file."""
+    try:
+        return bool(read_summary(path)["id"] == id)
+    except (CorruptionError, StorageError):
+        return False

@@ -1,0 +1,78 @@
+"""repair: saves what can be read of a damaged database into a new one.
+
+The core writes what it finds as a backup (salvage.h), which is restored.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from velocity._core.engine import BackupReader, salvage
+from velocity._core.errors import (
+    BackupError,
+    ConfigError,
+    DatabaseLockedError,
+    StorageError,
+)
+from velocity.py.backup.create import Progress
+from velocity.py.backup.restore import fill, is_done, new_directory
+from velocity.py.config.settings import path_setting
+from velocity.py.records.results import RepairReport
+from velocity.py.runtime.interrupts import reraise_interrupt
+
+
+def repair(
+    damaged: str | os.PathLike[str],
+    data_dir: str | os.PathLike[str],
+    *,
+    progress: Progress | None = None,
+) -> RepairReport:
+    """Save what can be read of a damaged data directory into a new database; change nothing in it.
+
+    data_dir: must be empty or absent. A document whose newest version is damaged may come back as
+    it was before. Raises BackupError when data_dir is not empty.
+    """
+    source = os.path.abspath(path_setting("damaged", damaged))
+    target = os.path.abspath(path_setting("data_dir", data_dir))
+    with _not_in_use(source):
+        within = os.path.realpath(source)
+        if os.path.commonpath([within, os.path.realpath(target)]) == within:
+            raise BackupError(f"{target}: a database is not repaired in its place; name another")
+        return _repaired(source, target, progress)
+
+
+def _repaired(source: str, target: str, progress: Progress | None) -> RepairReport:
+    with new_directory(target):
+        is_done(target, b"")  # raises when it is not empty
+        with tempfile.TemporaryFile(dir=target) as file:
+            _, lost = salvage(source, file.fileno(), target, progress)
+            documents = fill(target, [(source, BackupReader(file, source))], progress)
+    return RepairReport(not lost, documents, [_described(*each) for each in lost])
+
+
+@contextmanager
+def _not_in_use(path: str) -> Iterator[None]:
+    """Keep others from opening the damaged database meanwhile."""
+    try:
+        directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    except (FileNotFoundError, NotADirectoryError):
+        raise ConfigError(f"{path}: there is no database") from None
+    except OSError as error:
+        reraise_interrupt(error)
+        raise StorageError(error.errno, f"{path}: {error.strerror}") from None
+    try:
+        fcntl.flock(directory, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        yield
+    except BlockingIOError:
+        raise DatabaseLockedError(f"{path}: is open in a process; close it there first") from None
+    finally:
+        os.close(directory)
+
+
+def _described(file: str, begin: int, end: int, collection: str | None, id: str | None) -> str:
+    where = f"{file}: bytes {begin} to {end}" if end else file
+    return where if id is None else f"{collection}: {id!r} ({where})"

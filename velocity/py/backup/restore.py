@@ -1,0 +1,199 @@
+"""restore: makes a database of backups.
+
+It makes the database in a directory within the new one and checks it there. Then it moves the files
+up, the manifest last. Until the manifest is there, nobody takes the directory for a database, and a
+second restore begins anew.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import shutil
+import stat
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from typing import Any
+
+from velocity._core.engine import BackupReader, CollectionBase, Engine, make_directory
+from velocity._core.errors import (
+    BackupError,
+    CorruptionError,
+    DatabaseLockedError,
+)
+from velocity.py.backup.create import Progress, collection_ids, open_backup, reporting_write_errors
+from velocity.py.backup.verify import verify
+from velocity.py.config.settings import path_setting
+from velocity.py.embedded.collection import Collection
+from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
+
+WORK = "restore.tmp"  # in the new directory: where the database is made
+STATE = "restore.state"  # beside it, until all is done: which backup, which files move up
+CACHE = 128 << 20  # bytes
+
+Path = str | os.PathLike[str]
+Chain = list[tuple[str, BackupReader]]  # with their paths, for errors
+
+
+def restore(
+    backups: Path | Iterable[Path], data_dir: Path, *, progress: Progress | None = None
+) -> int:
+    """Make a database from a backup, or from a chain of backups in their order.
+
+    data_dir: must be empty or absent. A restore that was killed can be run again. Everything is
+    checked before it returns the count of documents. Raises BackupError when the backups do not
+    belong together or the directory is not empty; CorruptionError for damage.
+    """
+    named = [backups] if isinstance(backups, (str, bytes, os.PathLike)) else list(backups)
+    paths = [path_setting("backups", path) for path in named]
+    target = os.path.abspath(path_setting("data_dir", data_dir))
+    if not paths:
+        raise BackupError("backups: names no file")
+    with ExitStack() as stack:
+        chain = [(path, stack.enter_context(open_backup(path))) for path in paths]
+        _check_chain(chain)
+        while any(reader.summary["whole"] for _, reader in chain[1:]):
+            chain.pop(0)  # a later one needs none before it
+        with new_directory(target):
+            return fill(target, chain, progress)
+
+
+def fill(target: str, chain: Chain, progress: Progress | None) -> int:
+    """Make the database of a chain of backups; how many documents it has. Requires:
+    new_directory."""
+    last = chain[-1][1].summary
+    documents: int = last["documents"]
+    if not is_done(target, last["id"]):
+        documents = _make(chain, os.path.join(target, WORK), progress)
+        _move_up(target, last["id"])
+    _remove(target, WORK)
+    _remove(target, STATE)
+    return documents
+
+
+def _check_chain(chain: Chain) -> None:
+    """Raise BackupError unless each goes on from the one before it."""
+    first, reader = chain[0]
+    if not reader.summary["whole"]:
+        raise BackupError(
+            f"{first}: holds only what changed since an earlier backup; name that one before it"
+        )
+    for (earlier, before), (path, after) in zip(chain, chain[1:], strict=False):
+        if after.summary["before"] != before.summary["id"]:
+            raise BackupError(f"{path}: does not go on from {earlier}")
+
+
+@contextmanager
+def new_directory(target: str) -> Iterator[None]:
+    """Hold the new directory, so that nobody can open a database in it meanwhile. After a failure
+    it has what it had before."""
+    existed = os.path.isdir(target)
+    make_directory(target)
+    directory = os.open(target, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        with reporting_write_errors(target):
+            yield
+    except BlockingIOError:
+        raise DatabaseLockedError(f"{target}: is in use by another process") from None
+    except BaseException:
+        _remove(target, WORK)
+        if not existed and not retry_interrupted(os.listdir, target):
+            retry_interrupted(os.rmdir, target)
+        raise
+    finally:
+        os.close(directory)
+
+
+def _remove(directory: str, name: str) -> None:
+    """Remove a file, or a directory with what is in it, if it is there."""
+    path = os.path.join(directory, name)
+    with suppress(FileNotFoundError):
+        is_directory = stat.S_ISDIR(retry_interrupted(os.lstat, path).st_mode)
+        retry_interrupted(shutil.rmtree if is_directory else os.unlink, path)
+
+
+def is_done(target: str, id: bytes) -> bool:
+    """Whether a restore of the same backup was killed when all was in its place. Else remove what a
+    killed one has left. BackupError when the directory holds anything else."""
+    there = set(retry_interrupted(os.listdir, target)) - {WORK, STATE, f"{STATE}.tmp"}
+    state: dict[str, Any] = {"id": "", "files": []}
+    with suppress(FileNotFoundError), open(os.path.join(target, STATE), encoding="utf-8") as file:
+        state = json.load(file)
+    if "MANIFEST" in there and state["id"] == id.hex():
+        return True
+    if "MANIFEST" in there or there - set(state["files"]):
+        raise BackupError(f"{target}: is not empty; name an empty or a new directory")
+    for name in (*there, WORK, STATE):
+        _remove(target, name)
+    return False
+
+
+def _make(chain: Chain, path: str, progress: Progress | None) -> int:
+    """Make the database in a directory of its own, and check it; how many documents it has."""
+    make_directory(path)
+    last = chain[-1][1]
+    engine = Engine(path, bounded=True, cache_size=CACHE)
+    try:
+        collections: dict[int, CollectionBase] = {}
+        for number, name, level, metadata in last.collections():
+            engine.create_collection(name, level, metadata)
+            collections[number] = Collection(engine, name)
+        _load([reader for _, reader in chain], engine, collections, progress)
+        counters = engine.stats()
+        found, wanted = counters["documents"] + counters["expired"], last.summary["documents"]
+    finally:
+        engine.close()
+    report = verify(path)
+    if report.errors or found < wanted:
+        raise CorruptionError(
+            f"{chain[-1][0]}: what was restored is not whole: "
+            + (report.errors or [f"{found} documents instead of {wanted}"])[0]
+        )
+    return int(counters["documents"])
+
+
+def _load(
+    readers: list[BackupReader],
+    engine: Engine,
+    collections: dict[int, CollectionBase],
+    progress: Progress | None,
+) -> None:
+    """Apply the backups in order. collections: by their ids in the last one."""
+    steps = []
+    for reader in reversed(readers):
+        # A collection that one backup lacks is written in full by the next one that has it.
+        present = set(collection_ids(reader))
+        collections = {number: to for number, to in collections.items() if number in present}
+        steps.append((reader, collections))
+        # The latest field names apply: an earlier backup can hold names that no document used,
+        # whose numbers went to other names after a crash.
+        if reader is not readers[0]:
+            reader.load_names(collections)
+    done = 0
+    for reader, targets in reversed(steps):
+        reader.load(engine, targets, _from(done, progress))
+        done += reader.summary["records"]
+
+
+def _from(done: int, progress: Progress | None) -> Progress | None:
+    """The same progress, told by one who begins to count anew."""
+    return progress and (lambda count: progress(done + count))
+
+
+def _move_up(target: str, id: bytes) -> None:
+    """Move the files of the database to their place, the manifest last."""
+    work, state = os.path.join(target, WORK), os.path.join(target, STATE)
+    names = sorted(retry_interrupted(os.listdir, work), key=lambda name: name == "MANIFEST")
+    with open(f"{state}.tmp", "w", encoding="utf-8") as file:
+        json.dump({"id": id.hex(), "files": names}, file)
+        file.flush()
+        sync_file(file.fileno(), file.name)
+    retry_interrupted(os.replace, f"{state}.tmp", state)
+    sync_directory(target)
+    for name in names:
+        if name == "MANIFEST":
+            sync_directory(target)
+        retry_interrupted(os.rename, os.path.join(work, name), os.path.join(target, name))
+    sync_directory(target)

@@ -1,0 +1,62 @@
+"""verify: reads and checks everything in a data directory or a backup. It changes nothing."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from velocity._core.engine import verify_directory
+from velocity._core.errors import CorruptionError, DatabaseLockedError
+from velocity.py.backup.create import open_backup
+from velocity.py.config.settings import path_setting
+from velocity.py.records.results import VerifyReport
+from velocity.py.runtime.interrupts import reraise_interrupt
+
+PARTS = "eventual", "journal", "replicated"  # of a cluster's node
+ATTEMPTS_MAX = 20  # at a database that is written to
+
+
+def verify(path: str | os.PathLike[str]) -> VerifyReport:
+    """Read and check everything in a data directory, or in the file of a backup; change nothing.
+    The directory's database may be open.
+
+    Raises ConfigError when there is none; DatabaseLockedError when it is open and its files change
+    faster than they can be read.
+    """
+    directory = path_setting("path", path)
+    if os.path.isfile(directory):
+        return _verify_backup(directory)
+    parts = [os.path.join(directory, part) for part in PARTS]
+    there = [part for part in parts if os.path.exists(os.path.join(part, "MANIFEST"))]
+    reports = [_verify_directory(part) for part in (directory, *there)]
+    errors = [error for report in reports for error in report.errors]
+    return VerifyReport(not errors, sum(report.records for report in reports), errors)
+
+
+def _verify_directory(directory: str) -> VerifyReport:
+    before = None
+    # What is being written, or goes meanwhile, looks like damage for a moment. What is damaged
+    # still is when it is read again, under the same manifest.
+    for _ in range(ATTEMPTS_MAX):
+        records, errors = verify_directory(directory)
+        now = _manifest(directory), errors
+        if not errors or before == now:
+            return VerifyReport(not errors, records, errors)
+        before = now
+    raise DatabaseLockedError(f"{directory}: is written to faster than it can be read")
+
+
+def _verify_backup(path: str) -> VerifyReport:
+    try:
+        with open_backup(path) as reader:
+            return VerifyReport(True, reader.check(), [])
+    except CorruptionError as error:
+        return VerifyReport(False, 0, [str(error)])
+
+
+def _manifest(directory: str) -> bytes:
+    try:
+        return Path(directory, "MANIFEST").read_bytes()
+    except OSError as error:  # which is among the errors
+        reraise_interrupt(error)
+        return b""

@@ -1,0 +1,74 @@
+"""What is done with a cluster's members on a node: `db.cluster` there, and calls of clients."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from velocity._core.errors import ConfigError, NotFoundError, QueryError
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.transport import Refusal
+from velocity.py.config.cluster import checked_name
+from velocity.py.wire.addresses import address_of
+
+
+class Operations:
+    def __init__(self, node: Node, timeout: float) -> None:
+        self._node, self._timeout = node, timeout
+        self._known: dict[str, Callable[..., Any]] = {
+            "members": self.members, "leader": lambda: node.leader, "lags": node.lags,
+            "add": self.add, "remove": self.remove, "leave": self.leave,
+            "number": lambda: node.replica.members.cluster,  # which tells it from other clusters
+        }  # fmt: skip
+
+    def __call__(self, what: str, *args: Any) -> Any:
+        if what not in self._known:
+            raise QueryError(f"this node knows no {what[:80]!r} of a cluster")
+        return self._known[what](*args)
+
+    def members(self) -> list[dict[str, Any]]:
+        node = self._node
+        found = node.roster.describe(node.members, node.leader, node.links.trouble)
+        return [vars(member) for member in found]
+
+    def add(self, name: str, about: dict[str, Any]) -> dict[str, Any]:
+        """Returns where the members are."""
+        address = about["address"]
+        address_of(address)
+        if "speaks" in about:  # else it is not there yet
+            try:
+                self._node.roster.version_with(name, about)
+            except Refusal as refusal:
+                raise ConfigError(str(refusal)) from None
+        checked_name(name)
+        self._node.barrier(self._timeout)
+        self._check(name, address)
+        self._node.agree("add", name, about, self._timeout)
+        self._check(name, address)  # somebody else may have been quicker
+        return {member["node_id"]: member["address"] for member in self.members()}
+
+    def _check(self, name: str, address: str) -> None:
+        """It waits for nobody: a node that was added must not hear that it was not."""
+        if name in self._node.replica.members.left:
+            raise ConfigError(
+                f"{name!r} was a node of this cluster and has left: take another name"
+            )
+        for member in self.members():
+            if (member["node_id"] == name) != (member["address"] == address):
+                raise ConfigError(
+                    f"node {member['node_id']!r} is in the cluster already, at {member['address']}"
+                )
+
+    def remove(self, name: str) -> None:
+        self._node.barrier(self._timeout)
+        members = self._node.replica.members
+        if name in members.left:
+            return
+        if name not in members.all:
+            raise NotFoundError(f"there is no node {name!r}; there are {', '.join(members.all)}")
+        if members.voters == (name,):
+            raise ConfigError(f"node {name!r} is the only one that votes: it has to stay")
+        self._node.agree("remove", name, {}, self._timeout)
+
+    def leave(self) -> None:
+        self.remove(self._node.name)

@@ -1,0 +1,73 @@
+"""The backup of a node: its own collections and the replicated ones, in one file.
+
+Restored it is a single node's directory, which may become the first node of a cluster.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import tempfile
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from glob import escape as glob_escape
+from glob import glob
+
+from velocity._core.engine import CollectionBase, Engine
+from velocity._core.errors import BackupError
+from velocity.py.api.database import VelocityDB
+from velocity.py.backup.create import BackupReport, backup, open_backup
+from velocity.py.cluster.raft.members import is_own
+from velocity.py.config.settings import Config, path_setting
+from velocity.py.embedded.collection import Collection
+from velocity.py.records.enums import StorageMode
+from velocity.py.runtime.files import retry_interrupted
+
+PREFIX = ".backup-"  # begins the names of directories that are there while one is made
+
+
+@contextmanager
+def together(engines: Iterable[Engine], directory: str) -> Iterator[Engine]:
+    """One database of what these have. It takes room for two more copies in the directory."""
+    with tempfile.TemporaryDirectory(prefix=PREFIX, dir=directory) as work:
+        settings = Config(os.path.join(work, "all"), storage_mode=StorageMode.PERSISTENT)
+        with VelocityDB(settings) as db:
+            for engine in engines:
+                _add(db, engine, os.path.join(work, "part"))
+            yield db._engine
+
+
+def tidy(directory: str) -> None:
+    """Remove what a process has left there that was killed."""
+    for left in glob(f"{glob_escape(directory)}/{PREFIX}*"):
+        shutil.rmtree(left, ignore_errors=True)
+
+
+def refuse_since(since: object) -> None:
+    if since is not None:
+        raise BackupError("since: the backup of a cluster's node is always whole: leave it out")
+
+
+def backup_node(
+    engines: Iterable[Engine],
+    file: str | os.PathLike[str],
+    since: str | os.PathLike[str] | None,
+    progress: Callable[[int], object] | None,
+) -> BackupReport:
+    """VelocityDB.backup."""
+    refuse_since(since)
+    path = os.path.abspath(path_setting("file", file))
+    with together(engines, os.path.dirname(path)) as engine:
+        return backup(engine, path, None, progress)
+
+
+def _add(db: VelocityDB, engine: Engine, part: str) -> None:
+    backup(engine, part)
+    with open_backup(part) as reader:
+        collections: dict[int, CollectionBase] = {}
+        for number, name, level, metadata in reader.collections():
+            if not is_own(name):
+                db._engine.create_collection(name, level, metadata)
+                collections[number] = Collection(db._engine, name)
+        reader.load(db._engine, collections)
+    retry_interrupted(os.unlink, part)

@@ -1,0 +1,1 @@
+"""A running node: its threads, its connections and its disk around the consensus."""

@@ -1,0 +1,39 @@
+"""How threads, tasks and clients get the replies to their calls of a node."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable
+
+from velocity._core.waiting import Call, Line, answer_calls, wake_tasks
+from velocity.py.cluster.state.replica import Failure, Reply
+from velocity.py.server.connection import Served
+from velocity.py.server.dispatch import reply_of
+
+
+class Replies:
+    """Gives each call one reply, the first. Any thread."""
+
+    def __init__(self, awake: Callable[[], object]) -> None:
+        """awake: called when all threads that got theirs run."""
+        self.line = Line(awake)
+        self._lock = threading.Lock()  # of `answered`
+
+    def give(self, calls: Iterable[Call], replies: Iterable[Reply]) -> None:
+        """Those of one place go together."""
+        with self._lock:
+            places = answer_calls(calls, replies)
+        for place, there in places.items():
+            if place is None:
+                self.line.wake([call.request for call in there])
+            elif isinstance(place, Served):
+                for call in there:
+                    place.owe(call.request, *answer_of(call.reply))
+                place.flush()
+            else:
+                wake_tasks(place, [call.request for call in there])
+
+
+def answer_of(reply: Reply) -> tuple[int, bytes]:
+    """The kind of the frame that tells it to a client, and its payload."""
+    return reply_of(reply.error, failed=True) if type(reply) is Failure else reply_of(reply)

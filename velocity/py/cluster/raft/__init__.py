@@ -1,0 +1,1 @@
+"""Raft: the replicated log, elections and membership. It knows no documents."""

@@ -1,0 +1,100 @@
+"""pysyncobj as the consensus needs it, in a copy of its own: a program that uses the library itself
+finds it unchanged.
+
+Its clock and its journal are replaced there.
+"""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import importlib.util
+import sys
+import threading
+import time
+import zlib
+from collections.abc import Callable
+from typing import Any
+
+from velocity._core.errors import ConfigError
+from velocity.py.runtime.extras import missing_extra
+
+VERSION = "0.3.17"
+SOURCE = "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"  # SHA-256 of syncobj.py
+
+
+def _private_copy() -> Any:
+    try:
+        found = importlib.util.find_spec("pysyncobj.syncobj")
+    except ModuleNotFoundError:
+        found = None
+    if found is None or found.origin is None:
+        raise ConfigError(missing_extra("a cluster", "pysyncobj", "cluster"))
+    with open(found.origin, "rb") as source:
+        if hashlib.sha256(source.read()).hexdigest() != SOURCE:
+            raise ConfigError(
+                f"a cluster works with pysyncobj {VERSION} only, which it was proved with: "
+                f"pip install pysyncobj=={VERSION}"
+            )
+    # Its relative imports need a name inside of the package.
+    spec = importlib.util.spec_from_file_location("pysyncobj._of_velocity", found.origin)
+    assert spec is not None and spec.loader is not None
+    module = importlib.util.module_from_spec(spec)
+    sys.modules[spec.name] = module
+    spec.loader.exec_module(module)
+    return module
+
+
+class _Turn(threading.local):
+    """Whose clock the library reads."""
+
+    clock: Callable[[], float] = staticmethod(time.monotonic)
+
+
+turn = _Turn()
+library: Any = _private_copy()
+library.monotonicTime = lambda: turn.clock()
+library.createJournal = lambda journal: journal  # the setting `journalFile` carries our object
+
+
+class _Peer(library.Node, int):  # type: ignore[misc]
+    """A node's name as the library wants it. It is also the number that is its hash: that gives the
+    same order in every run, and costs no call of Python."""
+
+    __hash__ = int.__hash__
+
+    def __new__(cls, name: str) -> _Peer:
+        return int.__new__(cls, zlib.crc32(name.encode()))
+
+
+Peer = functools.cache(_Peer)
+
+
+class NoDump:
+    """Takes the place of the library's own snapshots, which are switched off."""
+
+    def checkSerializing(self) -> tuple[int, None]:
+        return 1, None  # "still busy"
+
+    def getTransmissionData(self, node: Any) -> None:
+        return None
+
+    def cancelTransmisstion(self, node: Any) -> None:
+        pass
+
+
+class NoPoller:
+    def poll(self, timeout: float) -> None:
+        pass
+
+
+class Gate(library.Transport):  # type: ignore[misc]
+    """Everything that the library sends passes here."""
+
+    def __init__(self, send: Callable[[str, dict[str, Any]], None]) -> None:
+        library.Transport.__init__(self, None, None, [])
+        self._pass = send
+
+    def send(self, node: Any, message: dict[str, Any]) -> bool:
+        self._pass(node.id, message)
+        return True

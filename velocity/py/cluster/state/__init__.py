@@ -1,0 +1,1 @@
+"""The state machine: the documents that the log is applied to."""

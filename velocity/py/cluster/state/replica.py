@@ -1,0 +1,287 @@
+"""The replicated collections of one node: an engine of their own, which only the log changes.
+
+So it is the same on all nodes, down to versions and times. Each batch also stores how far the log
+is applied. After a crash the node goes on from there with the entries of its journal.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NamedTuple
+
+from velocity._core.engine import Marker, QuickApply, has_expired
+from velocity._core.errors import (
+    CorruptionError,
+    DatabaseClosedError,
+    MemoryLimitError,
+    NotFoundError,
+    QueryError,
+    StorageError,
+    VelocityError,
+)
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import COLLECTION_CALLS
+from velocity.py.backup.restore import restore
+from velocity.py.cluster.raft.consensus import DATA
+from velocity.py.cluster.raft.entries import Entry, unpack
+from velocity.py.cluster.raft.log import Row
+from velocity.py.cluster.raft.members import OWN, Members
+from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import Consistency
+from velocity.py.runtime.files import retry_interrupted, sync_directory
+from velocity.py.server.dispatch import execute, refuse_unknown
+from velocity.py.server.session import Session
+from velocity.py.values.clock import fixed_time
+from velocity.py.wire.values import decoded
+
+AT = "at"  # the document in OWN that says how far the log is applied
+MEMBERS = "members"  # the document with the cluster's members as of there
+MERGE = "_merge"  # the method of calls that are about eventual collections
+ARRANGING = {"_create_collection", "create_index", "drop_collection", "drop_index", "evolve"}
+BY_ID = {"compare_and_swap", "delete", "insert", "put", "replace", "update"}
+SESSIONS_MAX = 1000  # lives of nodes that are remembered, the newest
+
+# What only this node runs into. It must stop, for the others have applied the entry.
+FATAL = (CorruptionError, DatabaseClosedError, MemoryLimitError, StorageError, MemoryError)
+
+
+class Failure(NamedTuple):
+    """The reply to a call that has raised an error."""
+
+    error: Exception
+
+
+Reply = Any  # what a call gives, or a Failure
+
+
+def may_change(call: dict[str, Any], name: str, id: str) -> bool:
+    """Whether a call may be about a document."""
+    if call["method"] == MERGE:
+        return False
+    named = call.get("collection", [name])[0] == name
+    return bool(named and (call["method"] not in BY_ID or call["args"][:1] in ([id], [])))
+
+
+class _Life(NamedTuple):
+    """What is known of a session: the numbers of its entries from floor on."""
+
+    floor: int
+    seen: set[int]
+    clock: int  # when the last one came
+
+
+class ReplicaConfig(Config):
+    """Settings of the engine whose writes come from the log. The journal has them on disk."""
+
+    def engine_settings(self) -> dict[str, Any]:
+        return {**super().engine_settings(), "dictated": True, "sync_writes": False}
+
+
+class ReplicaDatabase(VelocityDB):
+    _collection_type = ReplicaCollection
+
+
+def is_merge(call: bytes) -> bool:
+    return call.find(MERGE.encode(), 0, 16) >= 0  # where each call has its method
+
+
+def _read(call: bytes) -> Any:
+    """A call, but without the thousands of writes that a merge has."""
+    return {"method": MERGE} if is_merge(call) else decoded(call)
+
+
+class Replica:
+    """A part of the machine of a node's consensus (state/machine.py)."""
+
+    def __init__(
+        self,
+        directory: str,
+        settings: dict[str, Any],
+        members: Members,
+        start: int,
+        applied: Callable[[Entry, list[Reply]], None],
+    ) -> None:
+        """settings: of Config. members, start: of a cluster that begins now. applied: gets each
+        entry that took effect, and the replies to its calls."""
+        self._directory, self._settings, self._hears = directory, settings, applied
+        self._session = Session()
+        self.rearranged = False  # collections, schemas or indexes have changed
+        self._open()
+        if AT not in self._own:
+            self._store((start, 0), members)
+        self._load()
+
+    def _open(self) -> None:
+        if not os.path.exists(self._directory) and os.path.exists(f"{self._directory}.old"):
+            # install was interrupted between its two renames
+            retry_interrupted(os.rename, f"{self._directory}.old", self._directory)
+        with fixed_time(1):  # what a crash left to be done is done
+            self.db = ReplicaDatabase(ReplicaConfig(self._directory, **self._settings))
+            self._own = self.db.create_collection(OWN, if_not_exists=True)
+        self._marker = Marker(self._own, AT)
+        methods = {name: COLLECTION_CALLS[name] for name in BY_ID}
+        self._quick = QuickApply(self._marker, methods, self.db._handles, _read, _failed)
+
+    def close(self) -> None:
+        self._session.close()
+        self.db.close()
+
+    def _load(self) -> None:
+        at = self._own[AT].fields
+        self.applied = at["index"], at["term"]
+        self.members = Members.of(self._own[MEMBERS].fields)
+        self._clock: int = at["clock"]  # the time of the newest call
+        self._begun: int = at["calls"]  # how many calls of the next entry have taken effect
+        self._sessions = {
+            int(each.id[1:], 16): _Life(each["floor"], set(each["seen"]), each["clock"])
+            for each in self._own.scan(prefix="s")
+        }
+
+    def _state(self, calls: int = 0) -> dict[str, Any]:
+        index, term = self.applied
+        return {"index": index, "term": term, "clock": self._clock, "calls": calls}
+
+    def _store(self, applied: tuple[int, int], members: Members, clock: int = 1) -> None:
+        self.applied, self.members, self._clock = applied, members, clock
+        with fixed_time(clock):
+            self._own.put(MEMBERS, members.plain())
+            self._own.put(AT, self._state())
+
+    def clear(self, names: Iterable[str]) -> None:
+        """Remove the documents that collections had before the cluster, as the only node."""
+        for name in names:
+            with fixed_time(self._clock):
+                self.db.collection(name).clear()
+
+    # --- applying ---
+
+    def apply(self, index: int, term: int, entry: Entry | None, members: Members) -> None:
+        fresh = entry is not None and (self._begun > 0 or not self.knows(*entry[:2]))
+        replies = self._execute(entry) if entry is not None and fresh else []
+        self.applied, self._begun = (index, term), 0
+        writes: list[tuple[Any, ...]] = [("put", self._own, AT, self._state(), None, None)]
+        if members != self.members:
+            self.members = members
+            writes.append(("put", self._own, MEMBERS, members.plain(), None, None))
+        if entry is not None and fresh:
+            writes += self._remember(entry)
+        with fixed_time(self._clock):
+            self.db._engine.apply(writes)
+        if entry is not None and fresh:
+            self._hears(entry, replies)
+
+    def knows(self, session: int, number: int) -> bool:
+        """Whether that entry was applied before: a node sends it again when it is not sure."""
+        life = self._sessions.get(session)
+        return life is not None and (number < life.floor or number in life.seen)
+
+    def _remember(self, entry: Entry) -> list[tuple[Any, ...]]:
+        """The writes that store that the entry is known."""
+        life = self._sessions.get(entry.session) or _Life(0, set(), 0)
+        seen = {number for number in (*life.seen, entry.number) if number >= entry.floor}
+        self._sessions[entry.session] = _Life(entry.floor, seen, self._clock)
+        stored = {"floor": entry.floor, "seen": sorted(seen), "clock": self._clock}
+        writes: list[tuple[Any, ...]] = [
+            ("put", self._own, f"s{entry.session:016x}", stored, None, None)
+        ]
+        if len(self._sessions) > SESSIONS_MAX:
+            oldest = min(self._sessions, key=lambda each: (self._sessions[each].clock, each))
+            del self._sessions[oldest]
+            writes.append(("delete", self._own, f"s{oldest:016x}", None, None, None))
+        return writes
+
+    def _execute(self, entry: Entry) -> list[Reply]:
+        """Execute the calls that have not taken effect yet."""
+        replies: list[Reply] = [None] * self._begun
+        self._clock = max(entry.time, self._clock)
+        while True:
+            state = self._state(len(replies))
+            self._quick.run(entry.calls, state, replies)
+            self._clock = state["clock"]
+            if len(replies) == len(entry.calls):
+                return replies
+            call = _read(entry.calls[len(replies)])
+            self._clock += 1
+            self._marker.set(self._state(len(replies) + 1))
+            try:
+                with fixed_time(self._clock):
+                    replies.append(self._answer(call))
+            finally:
+                self._marker.set(None)
+
+    def _answer(self, call: dict[str, Any]) -> Reply:
+        if call["method"] == MERGE:
+            return None
+        try:
+            refuse_unknown(call["method"], call.get("collection"))
+        except QueryError:  # a node of a newer release has let it through, and has it take effect
+            raise CorruptionError(
+                f"a newer release wrote {call['method']!r} into the log: upgrade this node"
+            ) from None
+        self.rearranged = self.rearranged or call["method"] in ARRANGING
+        try:
+            return execute(self.db, call, self._session)
+        except Exception as error:
+            return _failed(error)
+
+    # --- what else the consensus asks ---
+
+    def touched(self, document: Any, rows: Sequence[Row]) -> tuple[int, int] | None:
+        """document: a collection's name and an id."""
+        for row in reversed(rows):
+            if row.command[:1] == DATA:
+                calls = map(decoded, unpack(row.command[1:]).calls)
+                if any(may_change(call, *document) for call in calls):
+                    return row.term, row.at
+        return None
+
+    def one_document(self, name: str, id: Any) -> tuple[str, str] | None:
+        """What a read by id is about, if its collection is a quorum one."""
+        try:
+            collection = self.db.collection(name)
+        except NotFoundError:
+            return None
+        if not isinstance(id, str) or collection.consistency is not Consistency.QUORUM:
+            return None
+        # What is no id must raise here, not on all nodes. The document itself is left alone, or the
+        # cache would take it for one that is read often.
+        self._own.get(id)
+        return name, id
+
+    def state_of(self, document: Any) -> int:
+        name, id = document
+        found = self.db[name].get(id) if name in self.db else None
+        return 0 if found is None else found._stamp
+
+    def flush(self) -> None:
+        self.db.flush()
+
+    def has_expired(self) -> bool:
+        return has_expired(self.db._engine)
+
+    def install(self, backup: str) -> None:
+        """Have the state of a backup instead. A crash leaves the old state or the new one."""
+        fresh = f"{self._directory}.new"
+        shutil.rmtree(fresh, ignore_errors=True)
+        restore(backup, fresh)
+        self.close()
+        old = f"{self._directory}.old"
+        retry_interrupted(os.rename, self._directory, old)
+        retry_interrupted(os.rename, fresh, self._directory)
+        sync_directory(os.path.dirname(self._directory))
+        retry_interrupted(shutil.rmtree, old)
+        self._session = Session()
+        self._open()
+        self._load()
+
+
+def _failed(error: Exception) -> Failure:
+    """The reply, if all nodes come to it; else it is raised."""
+    if isinstance(error, FATAL) or not isinstance(
+        error, (VelocityError, ValueError, TypeError, LookupError)
+    ):
+        raise error
+    return Failure(error.with_traceback(None))

@@ -1,0 +1,103 @@
+"""The state of a node as a backup, in pieces, for one that lacks too much of the log."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import shutil
+import struct
+import threading
+from collections.abc import Sequence
+from typing import Any
+
+from velocity.py.api.database import VelocityDB
+from velocity.py.backup.create import open_backup
+from velocity.py.runtime.files import retry_interrupted
+
+logger = logging.getLogger("velocity")
+
+PIECE = 1 << 20  # bytes
+_SIZE = struct.Struct("<Q")  # of a part, before it
+
+
+def _read_at(path: str, own: str, document: str) -> tuple[int, int]:
+    """How far a backup has the log."""
+    with open_backup(path) as reader, VelocityDB() as memory:
+        found = memory.create_collection(own)
+        numbers = [number for number, name, *_ in reader.collections() if name == own]
+        reader.load(memory._engine, {numbers[0]: found})
+        at = found[document]
+        return at["index"], at["term"]
+
+
+class Snapshot(Sequence[bytes]):
+    """Backups that a thread makes, one behind the other. parts: of each the database, and the
+    collection and document that say how far it has the log."""
+
+    def __init__(self, parts: Sequence[tuple[VelocityDB, str, str]], path: str) -> None:
+        self._parts, self._path = parts, path
+        self.at: tuple[int, int] | None = None  # index and term; None: it is being made
+        self.failed = False
+        self._size = 0
+        threading.Thread(target=self._make, name="velocity-snapshot", daemon=True).start()
+
+    def _make(self) -> None:
+        try:
+            self._write()
+        except Exception as error:  # a full disk, or the database was closed
+            self.failed = True
+            logger.warning("%s: a snapshot for another node failed: %s", self._path, error)
+
+    def _write(self) -> None:
+        places = []
+        part = f"{self._path}.part"
+        with open(self._path, "wb") as file:
+            for db, own, document in self._parts:
+                db.backup(part)
+                db.flush()  # what another node has of this one's writes must not be lost here
+                places.append(_read_at(part, own, document))
+                file.write(_SIZE.pack(os.path.getsize(part)))
+                with open(part, "rb") as backup:
+                    shutil.copyfileobj(backup, file)
+                retry_interrupted(os.unlink, part)
+            self._size = file.tell()
+        self.at = min(places)  # what a part has beyond it is not applied again
+
+    def __len__(self) -> int:
+        return max(1, -(-self._size // PIECE))
+
+    def __getitem__(self, part: Any) -> Any:
+        with open(self._path, "rb") as file:
+            file.seek(part * PIECE)
+            return file.read(PIECE)
+
+
+class Inbox:
+    """The pieces of a snapshot that comes."""
+
+    def __init__(self, path: str) -> None:
+        self.path = path
+        self._count = 0
+        with contextlib.suppress(FileNotFoundError):
+            retry_interrupted(os.unlink, path)
+
+    def __len__(self) -> int:
+        return self._count
+
+    def parts(self) -> list[str]:
+        """The backups, each in a file of its own."""
+        paths: list[str] = []
+        with open(self.path, "rb") as file:
+            while head := file.read(_SIZE.size):
+                paths.append(f"{self.path}.{len(paths)}")
+                (left,) = _SIZE.unpack(head)
+                with open(paths[-1], "wb") as part:
+                    while left:
+                        left -= part.write(file.read(min(left, PIECE)))
+        return paths
+
+    def append(self, piece: bytes) -> None:
+        with open(self.path, "ab") as file:
+            file.write(piece)
+        self._count += 1

@@ -1,0 +1,1 @@
+"""The settings of a database, of TLS and of a cluster."""

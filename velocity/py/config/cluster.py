@@ -1,0 +1,105 @@
+"""ClusterConfig: who belongs to a cluster, and where they are."""
+
+from __future__ import annotations
+
+import importlib.util
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from velocity._core.errors import ConfigError
+from velocity.py.config.tls import TLSConfig, tls_setting
+from velocity.py.runtime.extras import missing_extra
+from velocity.py.wire.addresses import address_of
+from velocity.py.wire.values import encoded
+
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}", re.ASCII)
+METADATA_MAX = 16 << 10  # bytes
+
+
+@dataclass(frozen=True)
+class ClusterConfig:
+    """Makes a process one node of a cluster.
+
+    node_id: its name, which no other node ever had. listen: the address where it serves nodes and
+    clients. peers: the other nodes' addresses by their names; all nodes name the same ones when the
+    cluster begins. join: the address of any member, for a node that comes later. metadata: what the
+    others shall know of it. tls: certificates; a node's has its name as the common name. insecure:
+    lets nodes talk in plain text beyond this machine.
+    """
+
+    node_id: str
+    listen: str
+    peers: Mapping[str, str] = field(default_factory=dict)
+    join: str | None = None
+    metadata: Mapping[str, Any] = field(default_factory=dict)
+    tls: TLSConfig | None = None
+    insecure: bool = False
+
+    def __post_init__(self) -> None:
+        if importlib.util.find_spec("pysyncobj") is None:
+            raise ConfigError(missing_extra("a cluster", "pysyncobj", "cluster"))
+        if not isinstance(self.peers, Mapping):
+            raise ConfigError(f"cluster: peers: names and addresses are wanted, not {self.peers!r}")
+        for name in (self.node_id, *self.peers):
+            checked_name(name)
+        if self.node_id in self.peers:
+            raise ConfigError(f"cluster: {self.node_id!r} is this node, and among its peers")
+        addresses = [self.listen, *self.peers.values()]
+        for address in [*addresses, *([] if self.join is None else [self.join])]:
+            address_of(address).refuse_open(tls_setting(self.tls), self.insecure)
+            if addresses.count(address) > 1:
+                raise ConfigError(f"cluster: two nodes have the address {address!r}")
+        if self.join == self.listen:
+            raise ConfigError(f"cluster: join: {self.join} is this node: name another one, or none")
+        self._check_metadata()
+
+    def _check_metadata(self) -> None:
+        try:
+            size = len(encoded({"metadata": dict(self.metadata)}))
+        except (TypeError, ValueError) as error:
+            raise ConfigError(f"cluster: metadata: {error}") from None
+        if size > METADATA_MAX:
+            raise ConfigError(f"cluster: metadata: takes {size:,} bytes, at most {METADATA_MAX:,}")
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """Of all nodes, this one included."""
+        return tuple(sorted((self.node_id, *self.peers)))
+
+
+def checked_name(name: object) -> str:
+    """A node's name. Raises ConfigError."""
+    if not isinstance(name, str) or not _NAME.fullmatch(name):
+        raise ConfigError(
+            f"cluster: {name!r} is no name of a node: letters, digits, '.', '_' and '-', at most 63"
+        )
+    return name
+
+
+def cluster_setting(cluster: Any) -> ClusterConfig:
+    """As it was given, or made of a table of settings. Raises ConfigError."""
+    if isinstance(cluster, ClusterConfig):
+        return cluster
+    if not isinstance(cluster, Mapping):
+        raise ConfigError(f"cluster: {cluster!r} is not possible; allowed: a ClusterConfig")
+    tls = cluster.get("tls")
+    try:
+        made = {**cluster, "tls": TLSConfig(**tls)} if isinstance(tls, Mapping) else cluster
+        return ClusterConfig(**made)
+    except TypeError as error:  # names what is missing, or unknown
+        raise ConfigError(f"cluster: {str(error).partition('() ')[2]}") from None
+
+
+@dataclass(frozen=True)
+class Member:
+    """One node of a cluster. state: alive, suspect, dead or left. role: leader, voter or learner.
+    metadata: as its ClusterConfig says. trouble: why the node that was asked does not reach it."""
+
+    node_id: str
+    address: str
+    state: str
+    role: str
+    metadata: dict[str, Any]
+    trouble: str = field(default="", compare=False)

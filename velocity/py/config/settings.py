@@ -1,0 +1,354 @@
+"""Config: every setting of a database, checked when it is made.
+
+A ConfigError names the field, the value it got and what is allowed. Immutable, so that a database
+can hold on to it.
+"""
+
+from __future__ import annotations
+
+import codecs
+import difflib
+import math
+import os
+import sys
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, fields
+from enum import Enum
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+
+from velocity._core.errors import ConfigError
+from velocity._core.foreign import plain
+from velocity.py.config.sizes import size_of
+from velocity.py.records.enums import Consistency, StorageMode, choices
+
+if sys.version_info >= (3, 11):
+    import tomllib
+else:
+    import tomli as tomllib
+
+if TYPE_CHECKING:
+    from velocity.py.config.cluster import ClusterConfig
+
+_E = TypeVar("_E", bound=Enum)
+
+FLUSH_INTERVAL_MAX = 86_400.0  # seconds: a day
+REPLICAS_MAX = 99
+MEGABYTE = 1 << 20
+# Seconds for which a client trusts its handle of a collection's name. A drop waits that long.
+NAME_LEASE = 0.01
+MEGABYTES_MAX = 1 << 43  # more bytes have no number in the core
+CACHE_SIZE = 100  # megabytes, unless said otherwise
+CACHE_SIZE_MAX = 1 << 50  # bytes: what is more changes nothing
+IN_MEMORY = ":memory:"  # what others call a database that is in memory only
+_PATH_OR_NONE = "a path, or None for memory-only"
+
+
+def _refuse(name: str, value: object, allowed: str) -> NoReturn:
+    raise ConfigError(f"{name}: {value!r} is not possible; allowed: {allowed}")
+
+
+def _cluster(cluster: Any) -> ClusterConfig:
+    from velocity.py.config.cluster import cluster_setting  # it needs this module
+
+    return cluster_setting(cluster)
+
+
+def _enum(kind: type[_E], name: str, value: object) -> _E:
+    try:
+        return kind(value)
+    except ValueError:
+        _refuse(name, value, choices(kind))
+
+
+def _number(name: str, value: object, most: float, allowed: str) -> float:
+    value = plain(value)
+    if isinstance(value, bool) or not isinstance(value, (int, float)):
+        _refuse(name, value, allowed)
+    if not (0 < value <= most) or not math.isfinite(value):
+        _refuse(name, value, allowed)
+    return value
+
+
+def _whole(name: str, value: object, most: int, allowed: str) -> int:
+    value = plain(value)
+    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= most:
+        _refuse(name, value, allowed)
+    return value
+
+
+def path_setting(name: str, value: object, allowed: str = "a path") -> str:
+    """A path as text; ConfigError names the setting."""
+    if not isinstance(value, (str, bytes, os.PathLike)):
+        _refuse(name, value, allowed)
+    path = os.fsdecode(value)
+    if not path or "\0" in path:
+        _refuse(name, value, "a path that is not empty and holds no zero byte")
+    if path[0] == "~" and not os.path.lexists(path.split(os.sep)[0]):
+        return os.path.expanduser(path)
+    return path
+
+
+def _cache_size(value: object) -> float:
+    """Megabytes."""
+    allowed = "a number of megabytes above 0, or text such as '64MB'"
+    size = size_of(value) if isinstance(value, str) else None
+    if size is not None:
+        value = size // MEGABYTE if size % MEGABYTE == 0 else size / MEGABYTE
+    return _number("cache_size", value, MEGABYTES_MAX, allowed)
+
+
+def _max_memory(value: object) -> int:
+    """Bytes."""
+    size = size_of(value) if isinstance(value, str) else None
+    allowed = "a number of bytes, text such as '2GiB', or None"
+    return _whole("max_memory", value if size is None else size, sys.maxsize, allowed)
+
+
+def _flag(name: str, value: object) -> bool:
+    value = plain(value)
+    if not isinstance(value, bool):
+        _refuse(name, value, "True or False")
+    return value
+
+
+def seconds_setting(name: str, value: object) -> float:
+    """Seconds to wait; ConfigError names the setting."""
+    value = plain(value)
+    if isinstance(value, bool) or not isinstance(value, (int, float)) or not value >= 0:
+        _refuse(name, value, "seconds, 0 or more")
+    return value
+
+
+def _directory(value: object) -> str | None:
+    return None if value is None else path_setting("data_dir", value, _PATH_OR_NONE)
+
+
+def _is_memory(directory: str | None, mode: object) -> bool:
+    """Whether a path is no path but the name that others have for memory."""
+    says_so = mode is _BY_DIRECTORY or mode == StorageMode.MEMORY_ONLY
+    return directory == IN_MEMORY and says_so and not os.path.lexists(directory)
+
+
+def _unknown(names: Mapping[str, object], known: list[str]) -> NoReturn:
+    name, value = next(iter(names.items()))
+    close = difflib.get_close_matches(str(name), known, n=1)
+    hint = f" (did you mean {close[0]!r}?)" if close else ""
+    raise ConfigError(
+        f"{name}: unknown setting, got {value!r}{hint}; allowed: {', '.join(known)}"
+    )
+
+
+def consistency_setting(name: str, value: object) -> Consistency:
+    """A level said as enum or string; ConfigError names the setting."""
+    return _enum(Consistency, name, value)
+
+
+def read_settings(path: str) -> dict[str, Any]:
+    """Parse a TOML file without checking its settings. A byte order mark selects the encoding."""
+    try:
+        with open(path_setting("path", path), "rb") as file:
+            data = file.read()
+        is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        return dict(tomllib.loads(data.decode("utf-16" if is_utf16 else "utf-8-sig")))
+    except OSError as error:
+        raise ConfigError(f"{path}: cannot be read: {error.strerror}") from error
+    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+        raise ConfigError(f"{path}: is not TOML: {error}") from error
+
+
+class _ByDirectory:
+    """The default of storage_mode, told apart from None, which is no mode."""
+
+    def __repr__(self) -> str:
+        return "memory-first, or memory-only without a data_dir"
+
+
+_BY_DIRECTORY: Any = _ByDirectory()
+
+
+@dataclass(frozen=True, init=False)
+class Config:
+    """Settings of one database.
+
+    data_dir: the data directory, made when absent; None keeps everything in memory, and so does
+        ":memory:" unless there is a directory of that name. "~" is the home directory likewise.
+    storage_mode: a StorageMode or its string; default memory-first with a data_dir, else
+        memory-only.
+    default_consistency: level of collections that name none.
+    cache_size: megabytes of cache, for hybrid, persistent and read_only; or text: "64MB", "2GiB".
+    max_memory: bytes, or text, for memory-only and memory-first; a write past it raises
+        MemoryLimitError.
+    evict: the documents that are used least go instead: a cache. Needs max_memory and no data_dir.
+    sync_writes: a write returns after fsync; writers that wait together share one.
+    flush_interval: seconds; memory-first and hybrid lose at most this much in a crash.
+    replication_factor, quorum_size: for clusters; None means a majority.
+    cluster: a ClusterConfig makes this process one node of a cluster.
+    create: False: NotFoundError where there is no database, instead of a new one.
+    lock_timeout: seconds to wait for another process that has the directory open.
+    read_only: writes raise ReadOnlyError, and no file is written or made.
+    share: other processes that say the same read and write, too.
+    timeout: seconds that a call waits for another process when share is on.
+    default: takes a value that no document can hold, and returns one that can, as in json.dumps.
+    tracing: calls make spans of OpenTelemetry.
+    slow_query: seconds; queries that take at least this long are logged and kept for
+        slow_queries().
+    """
+
+    # New ones come last: programs match a Config by position.
+    data_dir: str | None
+    storage_mode: StorageMode
+    default_consistency: Consistency
+    cache_size: float
+    max_memory: int | None
+    sync_writes: bool
+    flush_interval: float
+    replication_factor: int
+    quorum_size: int | None
+    cluster: ClusterConfig | None
+    create: bool
+    lock_timeout: float
+    read_only: bool
+    share: bool
+    timeout: float
+    default: Callable[[Any], Any] | None
+    evict: bool
+    tracing: bool
+    slow_query: float | None
+
+    def __init__(
+        self,
+        /,  # so that a setting of that name is refused as any unknown one
+        data_dir: str | bytes | os.PathLike[str] | None = None,
+        *,
+        storage_mode: StorageMode | str = _BY_DIRECTORY,
+        default_consistency: Consistency | str = Consistency.LOCAL,
+        cache_size: float | str = CACHE_SIZE,
+        max_memory: int | str | None = None,
+        evict: bool = False,
+        sync_writes: bool = False,
+        flush_interval: float = 0.05,
+        replication_factor: int = 3,
+        quorum_size: int | None = None,
+        cluster: ClusterConfig | Mapping[str, Any] | None = None,
+        create: bool = True,
+        lock_timeout: float = 0,
+        read_only: bool = False,
+        share: bool = False,
+        timeout: float = 5.0,
+        default: Callable[[Any], Any] | None = None,
+        tracing: bool = False,
+        slow_query: float | None = None,
+        **unknown: NoReturn,
+    ) -> None:
+        if unknown:
+            _unknown(unknown, [field.name for field in fields(self)])
+        if default is not None and not callable(default):
+            _refuse("default", default, "a function of a value, or None")
+        directory = _directory(data_dir)
+        on_disk = sync_writes or read_only or not create  # what else these could mean
+        if _is_memory(directory, storage_mode) and not on_disk:
+            directory = None
+        if storage_mode is _BY_DIRECTORY:
+            storage_mode = StorageMode.MEMORY_FIRST if directory else StorageMode.MEMORY_ONLY
+        mode = _enum(StorageMode, "storage_mode", storage_mode)
+        replicas = f"a whole number from 1 to {REPLICAS_MAX}"
+        replication_factor = _whole(
+            "replication_factor", replication_factor, REPLICAS_MAX, replicas
+        )
+        if quorum_size is not None:
+            allowed = f"None, or 1 to the replication_factor, {replication_factor}"
+            quorum_size = _whole("quorum_size", quorum_size, replication_factor, allowed)
+        settings = {
+            "data_dir": directory,
+            "storage_mode": mode,
+            "default_consistency": consistency_setting("default_consistency", default_consistency),
+            "cache_size": _cache_size(cache_size),
+            "max_memory": None if max_memory is None else _max_memory(max_memory),
+            "evict": _flag("evict", evict),
+            "sync_writes": _flag("sync_writes", sync_writes),
+            "flush_interval": _number(
+                "flush_interval", flush_interval, FLUSH_INTERVAL_MAX,
+                f"seconds above 0, at most {FLUSH_INTERVAL_MAX:.0f}",
+            ),
+            "replication_factor": replication_factor,
+            "quorum_size": quorum_size,
+            "cluster": None if cluster is None else _cluster(cluster),
+            "create": _flag("create", create),
+            "lock_timeout": seconds_setting("lock_timeout", lock_timeout),
+            "read_only": _flag("read_only", read_only),
+            "share": _flag("share", share),
+            "timeout": seconds_setting("timeout", timeout),
+            "default": default,
+            "tracing": _flag("tracing", tracing),
+            "slow_query": None if slow_query is None else seconds_setting("slow_query", slow_query),
+        }
+        for name, value in settings.items():
+            object.__setattr__(self, name, value)
+        self._check_together()
+
+    def _check_together(self) -> None:
+        """What each mode needs and cannot have."""
+        mode = self.storage_mode
+        if mode.durable and self.data_dir is None:
+            _refuse("data_dir", None, f"a path, since storage_mode is {mode.value!r}")
+        if not mode.durable and self.data_dir is not None:
+            _refuse("data_dir", self.data_dir, "None, since storage_mode is 'memory-only'")
+        if self.sync_writes and not mode.durable:
+            _refuse("sync_writes", True, "False, since storage_mode is 'memory-only'")
+        if self.read_only and not mode.durable:
+            _refuse("read_only", True, "False, since storage_mode is 'memory-only'")
+        if self.share and not mode.durable:
+            _refuse("share", True, "False, since storage_mode is 'memory-only'")
+        if self.share and self.read_only:
+            _refuse("share", True, "False, since read_only reads beside the owner by itself")
+        if self.cluster is not None and (not mode.durable or self.share or self.read_only):
+            _refuse("cluster", self.cluster, "None, unless one process has a data_dir for itself")
+        if self.max_memory is not None and mode.bounded:
+            allowed = f"None, since storage_mode is {mode.value!r}: cache_size bounds its memory"
+            _refuse("max_memory", self.max_memory, allowed)
+
+        if self.evict and mode.durable:
+            _refuse("evict", True, f"False, since documents in {self.data_dir} must not get lost: "
+                    "cache_size bounds the memory of hybrid and persistent")
+        if self.evict and self.max_memory is None:
+            _refuse("evict", True, "False, unless max_memory is given, as in max_memory='64MB'")
+
+    @classmethod
+    def from_dict(cls, settings: Mapping[str, Any]) -> Config:
+        """Settings by name, all optional."""
+        if not isinstance(settings, Mapping):
+            raise ConfigError(f"settings: a mapping is wanted, not {type(settings).__name__}")
+        odd = [name for name in settings if not isinstance(name, str)]
+        if odd:
+            raise ConfigError(f"{odd[0]!r}: names of settings are strings")
+        return cls(**settings)
+
+    @classmethod
+    def from_file(cls, path: str | os.PathLike[str], **instead: Any) -> Config:
+        """Settings from a TOML file. A relative data_dir is relative to the working directory.
+
+        instead: settings that go before the file's.
+        """
+        path = path_setting("path", path)
+        settings = read_settings(path)
+        try:
+            return cls.from_dict({**settings, **instead})
+        except ConfigError as error:
+            raise ConfigError(f"{path}: {error}") from None
+
+    def engine_settings(self) -> dict[str, Any]:
+        """The same as keyword arguments of the engine."""
+        bounded = self.storage_mode.bounded or self.read_only  # which keeps what it has read
+        limited = self.storage_mode.bounded or self.cache_size != CACHE_SIZE
+        return {
+            "data_dir": self.data_dir,
+            "create": self.create,
+            "read_only": self.read_only,
+            "bounded": bounded or self.evict,
+            "cache_size": (
+                min(int(self.cache_size * MEGABYTE), CACHE_SIZE_MAX) if bounded and limited else 0
+            ),
+            "max_memory": self.max_memory or 0,
+            "sync_writes": self.sync_writes,
+            "flush_interval": self.flush_interval,
+        }

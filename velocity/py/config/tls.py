@@ -1,0 +1,91 @@
+"""TLSConfig: the certificates by which two processes know each other."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.errors import ConfigError
+from velocity.py.config.settings import path_setting
+
+if TYPE_CHECKING:
+    import ssl  # slow to load, and most programs use none of it
+
+
+@dataclass(frozen=True)
+class TLSConfig:
+    """Files in PEM format. Each side shows `cert` and refuses one that `ca` has not signed.
+
+    ca: certificates of those who may sign. cert: this side's own, with the chain up to `ca`. key:
+    its private key, not encrypted. check_hostname: a client refuses a server whose certificate does
+    not name the host of the address.
+    """
+
+    ca: str | os.PathLike[str]
+    cert: str | os.PathLike[str]
+    key: str | os.PathLike[str]
+    check_hostname: bool = True
+
+    def __post_init__(self) -> None:
+        for name in ("ca", "cert", "key"):
+            path_setting(f"tls: {name}", getattr(self, name))
+
+    def for_server(self) -> ssl.SSLContext:
+        """What a server wraps connections with. Raises ConfigError that names the file."""
+        return self._context(server=True)
+
+    def for_client(self) -> ssl.SSLContext:
+        """What a client wraps connections with. Raises ConfigError that names the file."""
+        return self._context(server=False)
+
+    def _context(self, server: bool) -> ssl.SSLContext:
+        import ssl
+
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
+        context.minimum_version = ssl.TLSVersion.TLSv1_3
+        context.check_hostname = self.check_hostname and not server
+        context.verify_mode = ssl.CERT_REQUIRED
+        if server:
+            # A stopping server shuts down reading, and must still be able to send its notice.
+            # Frames carry their length, so a truncation is detected without close_notify.
+            context.options |= getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
+        for name in ("ca", "cert", "key"):
+            _use(name, getattr(self, name), _read, getattr(self, name))
+        _use("ca", self.ca, context.load_verify_locations, self.ca)
+        _use("key", self.key, context.load_cert_chain, self.cert, self.key, _no_password)
+        return context
+
+
+def tls_setting(tls: Any) -> TLSConfig | None:
+    """As it was given. Raises ConfigError for what is none."""
+    if tls is not None and not isinstance(tls, TLSConfig):
+        raise ConfigError(f"tls: wants a TLSConfig or None, not {type(tls).__name__}")
+    return tls
+
+
+def _use(name: str, path: Any, load: Callable[..., object], *args: Any) -> None:
+    try:
+        load(*args)
+    except _Encrypted:
+        raise ConfigError(f"tls: {name}: {path} is encrypted: store it without a password, for its "
+                          "owner alone to read") from None  # fmt: skip
+    except OSError as error:  # also ssl.SSLError
+        reason = error.strerror if error.filename else "holds no such thing in PEM format"
+        if getattr(error, "reason", None) == "KEY_VALUES_MISMATCH":
+            reason = "is not the key of the certificate"
+        raise ConfigError(f"tls: {name}: {path}: {reason}") from None
+
+
+def _read(path: Any) -> None:
+    with open(path, "rb"):
+        pass
+
+
+class _Encrypted(Exception):
+    """OpenSSL would ask for a password on the terminal."""
+
+
+def _no_password() -> str:
+    raise _Encrypted

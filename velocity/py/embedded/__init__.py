@@ -1,0 +1,1 @@
+"""The database in this process: the Python half of the engine."""

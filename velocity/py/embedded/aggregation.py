@@ -1,0 +1,138 @@
+"""Runs pipelines over a collection.
+
+All stages are compiled before anything is read, and one wrong stage refuses the pipeline. Then
+documents stream through them. What comes first, a $match, a $sort and a $limit, is planned as
+`find` is; counts and many groups are the core's work alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.errors import NotFoundError, QueryError
+from velocity._core.foreign import plain
+from velocity.py.embedded.dry_run import refuse_unstorable_documents
+from velocity.py.embedded.group_pushdown import core_group
+from velocity.py.language.aggregate.group import Group
+from velocity.py.language.aggregate.registry import Context, Stage, compile_stages, run_stages
+from velocity.py.language.aggregate.stages import Count, Limit, Match, Skip, SortStage, TopSort
+from velocity.py.language.expressions.compiler import Compiler
+from velocity.py.language.expressions.sort import Order
+from velocity.py.language.expressions.values import Fields
+from velocity.py.values.equality import copied
+
+if TYPE_CHECKING:
+    from velocity._core.document import Document
+    from velocity.py.embedded.collection import Collection
+
+# Stages that share nothing between documents.
+_GIVE_WHAT_CAME = (Match, SortStage, TopSort, Skip, Limit)
+
+
+class _Collections:
+    """The database as stages use it."""
+
+    def __init__(self, source: Collection) -> None:
+        self._source = source
+
+    def existing(self, name: str) -> Collection | None:
+        try:
+            return self._source._other(name)
+        except NotFoundError:
+            return None
+
+    def check(self, name: str) -> None:
+        self.existing(name)
+
+    def check_output(self, name: str) -> None:
+        self._source._check_output(name)
+
+    def documents(self, name: str, stages: list[Stage]) -> Iterable[Fields]:
+        collection = self.existing(name) if name else None
+        if collection is None:
+            return run_stages(stages, ())
+        found, rest = begin(collection, stages)
+        return run_stages(rest, found)
+
+    def indexed(self, name: str, path: str) -> int:
+        collection = self.existing(name)
+        if collection is None:
+            return 0
+        known = any(
+            index.where is None and index.fields[0].removeprefix("-") == path
+            for index in collection.indexes
+        )
+        return len(collection) if known or path == "_id" else 0
+
+    def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
+        try:
+            return _as_fields(self._source._other(name).find(filter))
+        except NotFoundError:
+            return []
+
+    def create(self, name: str, documents: Mapping[str, Fields]) -> Collection:
+        refuse_unstorable_documents(name, documents)
+        self._source._make(name)
+        return self._source._other(name)
+
+
+def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
+    """The results of a pipeline."""
+    context = Context(Compiler(""), _Collections(collection))
+    try:
+        stages = compile_stages(context, plain(pipeline, collection._engine.default))
+    except RecursionError:
+        raise QueryError("the pipeline is nested too deep") from None
+    found, rest = begin(collection, stages)
+    results = run_stages(rest, found)
+    if all(isinstance(stage, _GIVE_WHAT_CAME) for stage in rest):
+        return list(results)
+    return [copied(document) for document in results]  # nothing in two places
+
+
+def begin(
+    collection: Collection, stages: list[Stage]
+) -> tuple[Iterable[Fields], list[Stage]]:
+    """What the collection gives by itself of the first stages, and those that are left."""
+    rest = list(stages)
+    filter: Any = {}
+    if rest and isinstance(rest[0], Match) and rest[0].alone:
+        filter = rest.pop(0).spec  # type: ignore[attr-defined]  # a Match
+    first = rest[0] if rest else None
+    if isinstance(first, Group):
+        known = core_group(first)
+        if known is not None and collection._reads_much(filter):
+            groups = collection._group(filter or None, *known)
+            if groups is not None:
+                return groups, rest[1:]
+    if isinstance(first, Count):
+        return first.result(collection.count(filter)), rest[1:]
+    order, skip, limit = _taken(rest)
+    if not filter and not order and not skip and limit is None:
+        return _as_fields(collection.values()), rest
+    found = collection._answer(filter, order or None, order, skip, limit)[0]
+    return _as_fields(found), rest
+
+
+def _taken(stages: list[Stage]) -> tuple[Order, int, int | None]:
+    """The order, offset and limit that stages begin with, which are taken out."""
+    order: Order = ()
+    if stages and isinstance(stages[0], TopSort):
+        top = stages.pop(0)
+        return top.sort.order, 0, top.count  # type: ignore[attr-defined]  # a TopSort
+    if stages and isinstance(stages[0], SortStage):
+        order = stages.pop(0).order  # type: ignore[attr-defined]  # a SortStage
+    skip, limit = 0, None
+    if stages and isinstance(stages[0], Skip):
+        skip = stages.pop(0).count  # type: ignore[attr-defined]  # a Skip
+    if stages and isinstance(stages[0], Limit):
+        limit = stages.pop(0).count  # type: ignore[attr-defined]  # a Limit
+    return order, skip, limit
+
+
+def _as_fields(documents: Iterable[Document]) -> Iterator[Fields]:
+    for document in documents:
+        fields = {"_id": document.id, **document.to_dict()}
+        fields["_id"] = document.id  # also where a field has that name
+        yield fields

@@ -1,0 +1,79 @@
+"""How often a database was called, how long that took, and which queries took long."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime, timezone
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.engine import TIME_BOUNDS, Engine, call_times, sync_times, watch_calls
+from velocity._core.errors import VelocityError
+
+if TYPE_CHECKING:
+    from velocity.py.embedded.queries import Queries
+
+logger = logging.getLogger("velocity")
+
+SLOW_KEPT = 100  # queries
+TEXT_MAX = 500  # characters of a filter
+
+
+def calls_of(engines: Iterable[Engine]) -> dict[str, dict[str, Any]]:
+    """The calls to these engines. Counting begins with the first call of this function."""
+    found: dict[str, dict[str, Any]] = {}
+    for engine in engines:
+        watch_calls(engine)
+        calls = call_times(engine)
+        syncs = sync_times(engine)
+        for name, (count, seconds, times) in {**calls, "sync": (sum(syncs[1]), *syncs)}.items():
+            one = found.setdefault(name, {"count": 0, "seconds": 0.0, "times": [0] * len(times)})
+            one["count"] += count
+            one["seconds"] += seconds
+            one["times"] = [a + b for a, b in zip(one["times"], times, strict=True)]
+    return found
+
+
+def quantile(times: Sequence[int], part: float) -> float:
+    """Seconds that this part of the calls took at most, by the counts of `calls`; 0: there were
+    none. Right within a factor of two."""
+    left = part * sum(times)
+    for count, bound in zip(times, (*TIME_BOUNDS, TIME_BOUNDS[-1]), strict=True):
+        if count and left <= count:
+            return float(bound) * (1 + left / count) / 2
+        left -= count
+    return 0.0
+
+
+def tell_slow(collection: Queries, call: str, seconds: float, what: Any, sort: Any) -> None:
+    """Log a query that took long, and keep it. what: its filter, pipeline or text."""
+    plan = _plan(collection, what, sort)
+    text = repr(what)
+    if len(text) > TEXT_MAX:
+        text = f"{text[:TEXT_MAX]}…"
+    ordered = f" sorted by {sort!r}" if sort else ""
+    logger.warning(
+        "slow query: %s.%s(%s)%s took %.3f seconds, %s",
+        collection.name, call, text, ordered, seconds, plan,
+    )
+    collection._engine.root.slow.appendleft(  # type: ignore[attr-defined]  # of an OpenEngine
+        {
+            "time": datetime.now(timezone.utc), "seconds": seconds, "collection": collection.name,
+            "call": call, "query": text, "sort": sort and repr(sort), "plan": plan,
+        }
+    )  # fmt: skip
+
+
+def _plan(collection: Queries, what: Any, sort: Any) -> str:
+    """In words, how such a query finds its documents."""
+    if isinstance(what, list) and what and isinstance(what[0], Mapping):
+        what = what[0].get("$match", {})  # of a pipeline
+    if isinstance(what, str):
+        return "by the words' index"
+    try:
+        plan = collection._plan_of(what, sort)
+    except VelocityError as error:  # it was refused, or the collection dropped
+        return f"no plan: {error}"
+    names = " and ".join(source.index.name for source in plan.sources)
+    by = f"by the index {names}" if names else "by id" if plan.kind == "id" else "by all documents"
+    return f"{by} ({plan.why})" if plan.why else by

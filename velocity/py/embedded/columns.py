@@ -1,0 +1,272 @@
+"""Columns of a collection as numpy arrays, Arrow tables and pandas data frames.
+
+The core lays the values out (column.h) without a Python object per value; here arrays are laid
+over its memory. Rows are in no order, but those of columns taken together belong together. numpy,
+pyarrow and pandas are imported at the first use. Any thread may call.
+"""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime, timedelta
+from typing import Any
+
+from velocity._core.engine import ColumnData, ColumnsBase, Engine, put_rows
+from velocity._core.errors import QueryError, SchemaError
+from velocity.py.embedded.planner.id_lookup import answer_by_id
+from velocity.py.language.expressions.time_zones import UTC, offset_of
+from velocity.py.language.id_field import ID, names_id
+from velocity.py.runtime.extras import missing_extra
+
+NULL, BOOL, INT, FLOAT, STRING, BYTES, TIME = (1 << bit for bit in range(7))
+WIDTH_MAX = 64  # characters of a fixed-width string: a column takes no more than 256 B per row
+
+
+class Columns(ColumnsBase):
+    """The methods of Collection for analysis."""
+
+    __slots__ = ()
+
+    def column(self, path: str, filter: Mapping[str, Any] | None = None) -> Any:
+        """The values at a path of all documents, or of those that match, as a numpy array.
+
+        int64, float64 (also of ints and floats mixed), bool, datetime64[us] (UTC), fixed-width
+        strings, else Python objects; a masked array where the path leads to nothing or None. The
+        path `_id` stands for the ids. Needs numpy. Raises QueryError for an invalid path.
+        """
+        numpy = needed("numpy", "numpy")
+        paths = checked_paths("path", [path])
+        if isinstance(filter, Mapping) and names_id(filter):
+            return self._chosen(filter).column(path)
+        [data] = self._columns(paths, filter)
+        if path.startswith("-") and data.met == NULL:  # else a field has this name
+            raise QueryError(f"path: {path!r}: a column is of one path; to_arrow leaves fields out")
+        return numpy_array(numpy, data)
+
+    def _has_values(self, path: str) -> bool:
+        return self._columns([path], None)[0].met not in (0, NULL)
+
+    def _chosen(self, filter: Mapping[str, Any]) -> Columns:
+        """A collection in memory of the documents that match a filter that speaks of "_id", which
+        the encoded documents do not hold."""
+        engine = Engine()
+        engine.create_collection(self.name, 0)
+        chosen = Columns(engine, self.name)
+        matching = answer_by_id(self, filter, (), 0, None)[0]
+        chosen.put_many((each.id, each.fields) for each in matching)
+        return chosen
+
+    def to_arrow(
+        self, fields: Iterable[str] | None = None, filter: Mapping[str, Any] | None = None
+    ) -> Any:
+        """A pyarrow.Table of all documents, or of those that match: `_id`, and `fields`.
+
+        fields: paths, or top-level fields with a "-" in front to leave out; None: all top-level
+        fields there are. Needs pyarrow. Raises QueryError where values of a column do not go
+        together in Arrow.
+        """
+        pyarrow, numpy = needed("pyarrow", "arrow"), needed("numpy", "arrow")
+        paths, left_out = _wanted_columns(fields, self._has_values)
+        source = self
+        if isinstance(filter, Mapping) and names_id(filter):
+            source, filter = self._chosen(filter), None
+        ids, *rest = source._columns(paths, filter)
+        columns = [ids, *(data for data in rest if data.name != ID)]
+        columns = [data for data in columns if data.name not in left_out]
+        return pyarrow.Table.from_arrays(
+            [arrow_array(numpy, pyarrow, data) for data in columns],
+            names=[data.name for data in columns],
+        )
+
+    def to_pandas(
+        self, fields: Iterable[str] | None = None, filter: Mapping[str, Any] | None = None
+    ) -> Any:
+        """A pandas.DataFrame of what to_arrow gives. Needs pandas and pyarrow."""
+        needed("pandas", "pandas")
+        return self.to_arrow(fields, filter).to_pandas()
+
+    def put_arrow(self, data: Any, id_field: str = ID, *, timezone: str | None = None) -> int:
+        """Insert or replace a document for each row of a table; returns how many.
+
+        data: anything that gives an Arrow stream: a pyarrow, polars or pandas table, the result of
+        a DuckDB query. id_field: the column with the ids, texts or whole numbers; it is stored as a
+        field, too, unless it is `_id`. timezone: of times whose column names none, "UTC" or an
+        offset such as "+02:00". Rows are stored some thousand at a time. Raises SchemaError for
+        what cannot be stored, with the row; those before it may be stored.
+        """
+        if not isinstance(id_field, str):
+            raise SchemaError(f"id_field: a str is wanted, not {type(id_field).__name__}")
+        stream = getattr(_with_index(data), "__arrow_c_stream__", None)
+        if stream is None:
+            raise SchemaError(
+                f"{type(data).__name__} gives no Arrow stream: make it a pyarrow.Table first "
+                "(pandas gives one from version 2.2 on)"
+            )
+        return put_rows(self, stream(), id_field, id_field != ID, _east_us(timezone))
+
+    def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
+        """All documents as an Arrow stream, for readers of the Arrow PyCapsule interface."""
+        return self.to_arrow().__arrow_c_stream__(requested_schema)
+
+
+def _wanted_columns(
+    fields: Any, is_field: Callable[[str], bool]
+) -> tuple[list[str | None] | None, list[str]]:
+    """The paths to read, None for all, and the names of the columns to leave out."""
+    if fields is None:
+        return None, []
+    if isinstance(fields, str) or not isinstance(fields, Iterable):
+        raise QueryError(f"fields: wants a list of paths, not {type(fields).__name__}")
+    named = [ID if path is None else path for path in checked_paths("fields", fields)]
+    if isinstance(fields, Mapping):
+        if not all(isinstance(meaning, (int, float)) for meaning in fields.values()):
+            raise QueryError("fields: a table keeps (1) or leaves out (0); aggregate computes")
+        left_out = [path for path in named if not fields[path]]
+        kept = [path for path in named if fields[path] and path != ID]
+    else:
+        signed = [path for path in named if path.startswith("-") and not is_field(path)]
+        left_out = [path[1:] for path in signed]
+        kept = [path for path in named if path not in signed and path != ID]
+    if kept and left_out not in ([], [ID]):
+        raise QueryError("fields: names either fields to keep or, with '-', to take out")
+    for path in left_out:
+        if "." in path:
+            raise QueryError(f"fields: a table leaves out whole columns, not {path!r}")
+    return None if left_out and not kept else [None, *kept], left_out
+
+
+def _with_index(data: Any) -> Any:
+    """A frame of pandas whose index of ints is a column just if it has a name. Its stream would
+    leave out a named range, and give the former row numbers of a frame that was sorted."""
+    index: Any = getattr(data, "index", None)
+    if len(getattr(index, "names", ())) != 1 or index.dtype.kind != "i" or data.ndim != 2:
+        return data
+    return data.reset_index(drop=index.name is None or index.name in data.columns)
+
+
+def _east_us(timezone: str | None) -> int | None:
+    """How many microseconds the clocks of a zone are before UTC."""
+    if timezone is None or timezone == UTC:
+        return None if timezone is None else 0
+    offset = offset_of(timezone) if isinstance(timezone, str) else None
+    if offset is None:
+        raise SchemaError(
+            f"timezone: {timezone!r} is neither 'UTC' nor an offset such as '+02:00': "
+            "give the column its zone first, where clocks change"
+        )
+    return offset.utcoffset(None) // timedelta(microseconds=1)
+
+
+def needed(module: str, extra: str) -> Any:
+    try:
+        return importlib.import_module(module)
+    except ImportError as error:
+        raise ImportError(f"{error}: {missing_extra('this call', module, extra)}") from error
+
+
+def checked_paths(what: str, paths: Iterable[str]) -> list[str | None]:
+    """Paths as the core takes them: None stands for the ids."""
+    checked: list[str | None] = []
+    for path in paths:
+        if not isinstance(path, str):
+            raise QueryError(f"{what}: a path is a string, not {type(path).__name__}")
+        wanted = None if path == ID else path
+        if wanted in checked:
+            raise QueryError(f"{what}: {path!r} is named twice")
+        checked.append(wanted)
+    return checked
+
+
+def numpy_array(numpy: Any, data: ColumnData) -> Any:
+    array = _plain_array(numpy, data)
+    if not data.met & NULL:
+        return array
+    return numpy.ma.masked_array(array, numpy.frombuffer(data.types, numpy.uint8) == NULL)
+
+
+def _plain_array(numpy: Any, data: ColumnData) -> Any:
+    """The values of all rows. Those of nulls mean nothing."""
+    kinds = data.met & ~NULL
+    if not kinds:
+        return numpy.zeros(data.count)
+    if not kinds & ~(INT | FLOAT):
+        return _numbers(numpy, data, kinds)
+    if kinds == BOOL:
+        return _values(numpy, data) != 0
+    if kinds == TIME:
+        return _values(numpy, data).view("datetime64[us]")
+    if kinds == STRING and data.longest <= WIDTH_MAX:
+        width = max(data.longest, 1)
+        return numpy.frombuffer(data.characters(width), f"U{width}")
+    return numpy.fromiter(data.objects(), object, data.count)
+
+
+def _values(numpy: Any, data: ColumnData) -> Any:
+    return numpy.frombuffer(data.values, numpy.int64, offset=8)
+
+
+def _numbers(numpy: Any, data: ColumnData, kinds: int) -> Any:
+    values = _values(numpy, data)
+    if kinds == INT:
+        return values
+    floats = values.view(numpy.float64)
+    if kinds & INT:
+        ints = numpy.frombuffer(data.types, numpy.uint8) == INT
+        floats[ints] = values[ints]
+    return floats
+
+
+def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
+    """An Arrow array. Values that already have Arrow's layout are not copied."""
+    kinds = data.met & ~NULL
+    if not kinds:
+        return pyarrow.nulls(data.count, pyarrow.large_string() if data.name == ID else None)
+    if kinds & ~(INT | FLOAT) and kinds not in (BOOL, STRING, BYTES, TIME):
+        return array_of(pyarrow, data.name, data.objects())
+    valid = None
+    if data.met & NULL:
+        valid = _bits(numpy, pyarrow, numpy.frombuffer(data.types, numpy.uint8) != NULL)
+    kind, *buffers = _arrow_layout(numpy, pyarrow, data, kinds)
+    return pyarrow.Array.from_buffers(kind, data.count, [valid, *buffers])
+
+
+def array_of(pyarrow: Any, name: str, values: list[Any]) -> Any:
+    """An Arrow array of Python objects. Raises QueryError where they have no type in common."""
+    try:
+        made = pyarrow.array(values)
+        if "timestamp" in str(made.type) or "binary" in str(made.type):
+            _check_alike(values)
+    except (pyarrow.ArrowException, TypeError, ValueError, OverflowError) as error:
+        raise QueryError(f"{name!r}: its values do not go together in Arrow: {error}") from error
+    return made
+
+
+def _check_alike(values: list[Any]) -> None:
+    """Raises TypeError for times among numbers and bytes among texts, which pyarrow would make
+    alike."""
+    kinds = {type(value) for value in values if value is not None}
+    if len(kinds) > 1 and kinds & {datetime, bytes}:
+        raise TypeError("there are " + " and ".join(sorted(kind.__name__ for kind in kinds)))
+    if kinds == {list}:
+        _check_alike([item for value in values if value for item in value])
+    if kinds == {dict}:
+        for name in {name for value in values if value for name in value}:
+            _check_alike([value[name] for value in values if value and name in value])
+
+
+def _arrow_layout(numpy: Any, pyarrow: Any, data: ColumnData, kinds: int) -> list[Any]:
+    """The Arrow type, and its buffers after that of the nulls."""
+    if kinds in (STRING, BYTES):
+        kind = pyarrow.large_string() if kinds == STRING else pyarrow.large_binary()
+        return [kind, pyarrow.py_buffer(data.values), pyarrow.py_buffer(data.text)]
+    if kinds == BOOL:
+        return [pyarrow.bool_(), _bits(numpy, pyarrow, _values(numpy, data) != 0)]
+    if kinds == TIME:
+        return [pyarrow.timestamp("us", "UTC"), pyarrow.py_buffer(_values(numpy, data))]
+    kind = pyarrow.int64() if kinds == INT else pyarrow.float64()
+    return [kind, pyarrow.py_buffer(_numbers(numpy, data, kinds))]
+
+
+def _bits(numpy: Any, pyarrow: Any, flags: Any) -> Any:
+    return pyarrow.py_buffer(numpy.packbits(flags, bitorder="little"))

@@ -1,0 +1,49 @@
+"""distinct: the values that a field has in a collection."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from velocity.py.language.arguments import check_path
+from velocity.py.language.expressions.values import MISSING, leaves
+from velocity.py.language.id_field import ID, names_id
+from velocity.py.values.equality import copied
+from velocity.py.values.ordering import order_key
+
+if TYPE_CHECKING:
+    from velocity.py.embedded.collection import Collection
+
+
+def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | None) -> list[Any]:
+    if not isinstance(field, str):
+        raise TypeError(f"field: wants a path, not {type(field).__name__}")
+    check_path("field", field)
+    filter = collection._plain_filter(filter)
+    found: dict[bytes, Any] = {}
+    for value in _values(collection, field, filter):
+        for item in value if isinstance(value, list) else (value,):
+            found.setdefault(order_key(item), item)
+    return [copied(found[key]) for key in sorted(found)]
+
+
+def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterable[Any]:
+    """The values at a path, mostly each once: the core gathers them where no list is on the way."""
+    if field.partition(".")[0] != ID and not names_id(filter):
+        groups = collection._group(filter or None, field, [field], [])
+        if groups is not None:
+            values = [group[ID] for group in groups]
+            if None not in values:
+                return values
+            there = {"$and": [filter, {field: {"$type": "null"}}]}
+            nothing = [None] if collection.count(there) else []
+            return [value for value in values if value is not None] + nothing
+    return _each(collection, field, filter)
+
+
+def _each(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterator[Any]:
+    parts = field.split(".")
+    for document in collection._all(filter):
+        for leaf in leaves({**document.fields, ID: document.id}, parts):
+            if leaf is not MISSING:
+                yield leaf

@@ -1,0 +1,200 @@
+"""Puts a collection under its schema, when it is opened and when it gets another one.
+
+The schema is part of the collection's metadata (metadata.py). `filling` beside it says that older
+documents may still lack the schema's defaults. If a crash interrupted filling them in, the next
+opening finishes it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from velocity._core.engine import evolve_schema, fill_documents, set_schema
+from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, UniqueError
+from velocity.py.embedded import indexes
+from velocity.py.embedded.metadata import Metadata, change_metadata, read_metadata
+from velocity.py.runtime.threads import native_lock
+from velocity.py.runtime.uninterrupted import uninterrupted
+from velocity.py.schema.definition import Field, FieldType, Schema
+
+# MongoDB's names of the types that a field's values have: one value each, unlike a list's.
+_TYPES = {
+    FieldType.STRING: "string",
+    FieldType.INT: "number",
+    FieldType.FLOAT: "number",
+    FieldType.BOOL: "bool",
+    FieldType.TIME: "date",
+    FieldType.BYTES: "binData",
+    FieldType.OBJECT: "object",
+}
+
+if TYPE_CHECKING:
+    from velocity.py.embedded.collection import Collection
+
+_changing = native_lock()  # one collection at a time is put under a schema
+
+
+def first_metadata(schema: Schema | None) -> Metadata:
+    """The metadata of a new collection with a schema."""
+    if schema is None:
+        return {}
+    indexes = list(_indexes(schema).values())
+    return {"schema": schema.to_dict(), **({"indexes": indexes} if indexes else {})}
+
+
+def make_ready(collection: Collection) -> None:
+    """Put a collection that was just opened or created under its schema, before it is used."""
+    if collection._ready:
+        return
+    if read_metadata(collection):
+        _prepare(collection)
+    else:
+        collection._set_ready()
+
+
+@uninterrupted
+def _prepare(collection: Collection) -> None:
+    with _changing:
+        if collection._ready:
+            return
+        metadata = read_metadata(collection)
+        schema = stored_schema(metadata)
+        if schema is not None:
+            set_schema(collection, schema._compiled())
+        indexes.build(collection)
+        collection._set_ready()
+        if metadata.get("filling"):
+            try:
+                _fill(collection)
+            except (MemoryLimitError, ReadOnlyError, SchemaError, UniqueError):
+                pass  # it stays open to be done: by evolve, or when opened again
+
+
+def stored_schema(metadata: Metadata) -> Schema | None:
+    """The schema that metadata holds."""
+    schema = metadata.get("schema")
+    return None if schema is None else Schema.from_dict(schema)
+
+
+@uninterrupted
+def evolve(collection: Collection, schema: Schema | None) -> None:
+    """Give a live collection another schema. If anything is refused, nothing changes.
+
+    Raises SchemaError that names the first documents which do not fit, UniqueError.
+    """
+    with _changing:
+        before = stored_schema(read_metadata(collection))
+        old, new = _indexes(before), _indexes(schema)
+        # One that is to hold other documents is built beside the old one, under another name.
+        changed = [new[name] for name in new if name in old and new[name] != old[name]]
+        made = _make_indexes(
+            collection,
+            [new[name] for name in new if name not in old]
+            + [{**index, "name": index["name"] + "~"} for index in changed],
+        )
+        dropped = [name for name in old if name not in new]
+        gone = {*dropped, *(index["name"] for index in changed)}
+        kept = [index.name for index in collection.indexes if index.name not in gone]
+        try:
+            _put_under(collection, schema, kept)
+        except BaseException:
+            _drop_indexes(collection, made)
+            raise
+        _drop_indexes(collection, dropped)
+        for index in changed:
+            _drop_indexes(collection, [index["name"]])
+            _make_indexes(collection, [index])
+            _drop_indexes(collection, [index["name"] + "~"])
+        if schema is not None:
+            try:
+                _fill(collection)
+            except (SchemaError, UniqueError) as error:
+                raise type(error)(
+                    f"{error}; the new schema holds, but not all documents are stored as it wants "
+                    "them: change this one and evolve again"
+                ) from error
+
+
+def _put_under(collection: Collection, schema: Schema | None, indexes: list[str]) -> None:
+    """Store the schema and check the documents; SchemaError if some do not fit. indexes: those that
+    will exist."""
+    wrong = evolve_schema(
+        collection,
+        None if schema is None else schema._compiled(),
+        indexes,
+        lambda: change_metadata(collection, lambda m: _keep(m, schema)),
+    )
+    if wrong:
+        raise SchemaError(
+            f"collection {collection.name!r} has documents that do not fit the new schema; "
+            "nothing was changed: " + "; ".join(f"{id!r}: {why}" for id, why in wrong)
+        )
+
+
+def _indexes(schema: Schema | None) -> dict[str, Metadata]:
+    """The indexes that a schema's fields have, by name, as metadata holds them."""
+    found = {}
+    for field in schema or ():
+        if field.indexed or field.unique:
+            name = f"{field.name}_1_unique" if field.unique else f"{field.name}_1"
+            found[name] = {
+                "name": name,
+                "fields": [[field.name, 1]],
+                "unique": field.unique,
+                "where": _where(field),
+            }
+    return found
+
+
+def _where(field: Field) -> Metadata | None:
+    """The filter of a field's index. If the field is unique and may be missing, the index holds
+    only the documents that have it. (The elements of a list may be of any types.)"""
+    if not field.unique or field.required or field.type not in _TYPES:
+        return None
+    return {field.name: {"$type": _TYPES[field.type]}}
+
+
+def _make_indexes(collection: Collection, wanted: list[Metadata]) -> list[str]:
+    """Create the missing indexes and return their names. After a failure none of them is left."""
+    there = {index.name for index in collection.indexes}
+    made: list[str] = []
+    try:
+        for index in wanted:
+            fields = [path for path, _ in index["fields"]]
+            name = collection.create_index(
+                fields, index["unique"], index["where"], index["name"]
+            )
+            if name not in there:
+                made.append(name)
+    except BaseException:
+        _drop_indexes(collection, made)
+        raise
+    return made
+
+
+def _drop_indexes(collection: Collection, names: list[str]) -> None:
+    there = {index.name for index in collection.indexes}
+    for name in names:
+        if name in there:
+            indexes.drop(collection, name)
+
+
+def check_not_of_schema(collection: Collection, name: str) -> None:
+    """Refuse to drop an index that the schema asks for."""
+    if name in _indexes(stored_schema(read_metadata(collection))):
+        raise SchemaError(
+            f"index {name!r} belongs to the schema of collection {collection.name!r}: evolve to "
+            "one whose field is not indexed"
+        )
+
+
+def _keep(metadata: Metadata, schema: Schema | None) -> None:
+    metadata.pop("filling", None)
+    metadata.pop("schema", None)
+    if schema is not None:
+        metadata.update(schema=schema.to_dict(), filling=True)
+
+
+def _fill(collection: Collection) -> None:
+    fill_documents(collection)
+    change_metadata(collection, lambda m: m.pop("filling", None))

@@ -1,0 +1,258 @@
+"""Secondary indexes: naming, creating, dropping, listing, and building them at open.
+
+The collection's metadata has the definitions (metadata.py). The core holds the entries. When a
+database is opened it takes them from the runs, or builds them anew. docs/indexes.md has the rest.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from velocity._core.engine import (
+    CollectionBase,
+    Engine,
+    Index,
+    create_index,
+    create_indexes,
+    drop_index,
+    find_index,
+    forget_plans,
+    index_matches,
+    index_names,
+    is_follower,
+)
+from velocity._core.errors import (
+    MemoryLimitError,
+    NotFoundError,
+    QueryError,
+    SchemaError,
+    UniqueError,
+)
+from velocity._core.foreign import plain
+from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
+from velocity.py.language.id_field import names_id
+from velocity.py.records.index_info import IndexInfo
+from velocity.py.runtime.threads import native_lock
+from velocity.py.runtime.uninterrupted import uninterrupted
+from velocity.py.values.equality import values_equal
+
+FIELDS_MAX = 32
+
+Fields = str | Iterable[str | tuple[str, int]]
+
+# A lock for each index that is being created or dropped, by engine, collection and name.
+_index_locks: weakref.WeakValueDictionary[tuple[int, int, str], Any] = weakref.WeakValueDictionary()
+_index_locks_guard = native_lock()
+_following = native_lock()  # held in follow_indexes
+
+
+def parse_fields(fields: Fields) -> list[tuple[str, int]]:
+    """[(path, 1 or -1)] of "state", ["state", "-priority"] or [("state", 1), ("priority", -1)]."""
+    if isinstance(fields, str):
+        fields = [fields]
+    try:
+        named = list(fields)
+    except TypeError:
+        kind = type(fields).__name__
+        raise SchemaError(f"fields must be a str or a list of str, not {kind}") from None
+    parsed = []
+    for field in named:
+        if isinstance(field, (tuple, list)) and len(field) == 2 and isinstance(field[0], str):
+            path, direction = field
+            field = {1: path, -1: f"-{path}"}.get(direction, field)
+        if not isinstance(field, str):
+            raise SchemaError(f"fields: {field!r:.80} must be a str, not {type(field).__name__}")
+        path = field.removeprefix("-")
+        try:
+            path.encode()
+        except UnicodeEncodeError:
+            raise SchemaError(f"fields: {field!r:.80} must be encodable in UTF-8") from None
+        if path.partition(".")[0] == "_id":
+            raise SchemaError(f"fields: {field!r:.80}: ids are in order without an index")
+        parsed.append((path, -1 if field.startswith("-") else 1))
+    if not 1 <= len(parsed) <= FIELDS_MAX:
+        raise SchemaError(f"fields: an index has 1 to {FIELDS_MAX} fields, not {len(parsed)}")
+    return parsed
+
+
+def default_name(fields: list[tuple[str, int]]) -> str:
+    """As MongoDB names them: state_1_priority_-1."""
+    return "_".join(f"{path}_{direction}" for path, direction in fields)
+
+
+def _definitions(metadata: Metadata) -> list[dict[str, Any]]:
+    definitions: list[dict[str, Any]] = metadata.get("indexes", [])
+    return definitions
+
+
+def _definition(collection: CollectionBase, name: str) -> dict[str, Any] | None:
+    for known in _definitions(read_metadata(collection)):
+        if known["name"] == name:
+            return known
+    return None
+
+
+def _lock_of(collection: CollectionBase, name: str) -> Any:
+    """The lock of an index name, which all handles of the engine share."""
+    key = id(collection._engine.root), collection._number, str(name)
+    with _index_locks_guard:
+        return _index_locks.setdefault(key, native_lock())
+
+
+@uninterrupted
+def create(
+    collection: CollectionBase,
+    fields: Fields,
+    unique: bool,
+    where: Mapping[str, Any] | None,
+    name: str | None,
+) -> str:
+    """Build an index and keep its definition; returns its name."""
+    parsed = parse_fields(fields)
+    if not isinstance(unique, bool):
+        raise SchemaError(f"unique must be a bool, not {type(unique).__name__}")
+    where = plain(where)
+    if where is not None and not isinstance(where, Mapping):
+        raise QueryError(f"where must be a filter, a dict, not {type(where).__name__}")
+    if where is not None and names_id(where):
+        raise QueryError("where: _id: what documents an index has cannot depend on their ids")
+    if name is None:
+        name = default_name(parsed)
+    definition = {"name": name, "fields": parsed, "unique": unique, "where": where or None}
+    with _lock_of(collection, name):
+        _create(collection, definition)
+    return name
+
+
+def _create(collection: CollectionBase, definition: Metadata) -> None:
+    name, where = definition["name"], definition["where"]
+    if not create_index(collection, name, definition["fields"], definition["unique"], where):
+        known = _definition(collection, name)
+        if values_equal(known, unpack(pack(definition))):  # as it would be stored
+            return
+        raise SchemaError(
+            f"collection {collection.name!r} has an index {name!r} with another definition; drop "
+            "it first or choose another name"
+        )
+    try:
+        change_metadata(
+            collection,
+            lambda metadata: metadata.__setitem__(
+                "indexes", [*_definitions(metadata), definition]
+            ),
+        )
+    except BaseException:
+        drop_index(collection, name)
+        raise
+
+
+@uninterrupted
+def drop(collection: CollectionBase, name: str) -> None:
+    """Forget an index. Raises NotFoundError."""
+
+    def remove(metadata: Metadata) -> None:
+        kept = [known for known in _definitions(metadata) if known["name"] != name]
+        if len(kept) == len(_definitions(metadata)):
+            raise NotFoundError(f"collection {collection.name!r} has no index {name!r}")
+        if kept:
+            metadata["indexes"] = kept
+        else:
+            del metadata["indexes"]
+
+    remove(read_metadata(collection))  # raises without waiting for an index that is being built
+    with _lock_of(collection, name):
+        change_metadata(collection, remove)
+        drop_index(collection, name)
+
+
+def _arguments(known: Metadata) -> tuple[str, list[tuple[str, int]], bool, Any]:
+    fields = [(path, direction) for path, direction in known["fields"]]
+    return known["name"], fields, known["unique"], known["where"]
+
+
+def _find(collection: CollectionBase, known: Metadata) -> Index | None:
+    """The index with this definition, if it is ready. A read-only process may still have an earlier
+    one of the same name."""
+    index = find_index(collection, known["name"])
+    if index is None or not is_follower(collection._engine):
+        return index
+    return index if index_matches(index, *_arguments(known)[1:]) else None
+
+
+def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple[Index, Any]]:
+    """The indexes that are ready and their filters, in the order in which they were created.
+
+    build: a read-only process first builds those that it lacks.
+    """
+    failed = None
+    while True:
+        definitions = _definitions(read_metadata(collection))
+        found = [(_find(collection, known), known["where"]) for known in definitions]
+        ready = [(index, where) for index, where in found if index is not None]
+        lacks = len(ready) < len(found) and is_follower(collection._engine)
+        if not (build and lacks) or repr(definitions) == failed:
+            return ready
+        failed = None if follow_indexes(collection) else repr(definitions)
+
+
+def infos(collection: CollectionBase) -> list[IndexInfo]:
+    """The indexes that are ready, in the order in which they were created."""
+    return [
+        IndexInfo(
+            name=index.name,
+            fields=tuple(path if direction > 0 else f"-{path}" for path, direction in index.fields),
+            unique=index.unique,
+            where=where,
+            multikey=index.multikey,
+            entries=index.entries,
+            memory=index.memory,
+        )
+        for index, where in ready_indexes(collection, build=True)
+    ]
+
+
+def stored_indexes(
+    collection: CollectionBase,
+) -> list[tuple[str, list[tuple[str, int]], bool, Any]]:
+    """The indexes that a collection's metadata names, as create_index takes them."""
+    return [_arguments(known) for known in _definitions(read_metadata(collection))]
+
+
+def build(collection: CollectionBase) -> None:
+    """Build the indexes that a collection's metadata names and that are not there."""
+    if is_follower(collection._engine):
+        ready_indexes(collection, build=True)
+        return
+    for definition in stored_indexes(collection):
+        create_index(collection, *definition)
+
+
+def follow_indexes(collection: CollectionBase) -> bool:
+    """In a read-only process, build and drop indexes as the metadata specifies. Return False if one
+    could not be built: memory is short, or the owner has dropped it in the meantime."""
+    complete = True
+    with _following:
+        collection = CollectionBase(collection._engine.root, collection.name)  # it accepts writes
+        definitions = _definitions(read_metadata(collection))
+        kept = {known["name"] for known in definitions if _find(collection, known)}
+        gone = set(index_names(collection)) - kept
+        for name in gone:
+            drop_index(collection, name)
+        for known in definitions:
+            try:
+                if known["name"] not in kept:
+                    create_index(collection, *_arguments(known))
+            except (MemoryLimitError, NotFoundError, SchemaError, UniqueError):
+                complete = False
+        if gone or len(kept) < len(definitions):
+            forget_plans(collection)
+    return complete
+
+
+def build_all(engine: Engine) -> None:
+    """Build the indexes of all collections. Requires: nobody else uses the engine yet."""
+    for name in engine.list_collections():
+        collection = CollectionBase(engine, name)
+        create_indexes(collection, stored_indexes(collection))

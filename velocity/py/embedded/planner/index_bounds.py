@@ -1,0 +1,54 @@
+"""Turns ranges of values into ranges of an index's keys (value_key.h).
+
+A key delimits itself and begins with neither 00 nor FF, so all entries that begin with key k lie in
+[k, k + AFTER). In a descending field a key's bytes are inverted, and its ranges turn around.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from velocity._core.document import KEY_CLASSES, order_key
+from velocity._core.engine import AFTER
+from velocity.py.language.conditions import Bound
+
+Range = tuple[bytes, bytes]  # from, and to, which is not in it
+
+_INVERTED = bytes(range(255, -1, -1))
+
+
+def value_key(value: Any, direction: int) -> bytes:
+    """The key of one value in a field of this direction."""
+    return order_key(value, direction < 0)
+
+
+def range_of(
+    low: Bound | None, high: Bound | None, direction: int, whole: bool = False
+) -> Range | None:
+    """The range of keys between two bounds. One bound may be missing. None if no key can be there.
+    whole: it is of all types, not only of those of the bounds."""
+    first = order_key(low.value) if low else b""
+    last = order_key(high.value) if high else b""
+    begin, end = (b"", AFTER) if whole else _class_of(first or last)
+    if low and high and not whole and not begin <= last[:1] < end:
+        return None  # of two classes: no value lies between
+    if direction < 0:
+        first, last, low, high = (
+            last.translate(_INVERTED), first.translate(_INVERTED), high, low,
+        )
+        if not whole:
+            begin, end = _before(end).translate(_INVERTED), _before(begin).translate(_INVERTED)
+    start = first + (b"" if low and low.included else AFTER) if low else begin
+    stop = last + (AFTER if high and high.included else b"") if high else end
+    return (start, stop) if start < stop else None
+
+
+def _class_of(key: bytes) -> Range:
+    for begin, end in KEY_CLASSES:
+        if begin <= key[:1] < end:
+            return begin, end
+    raise AssertionError(f"{key!r} is no key that is compared")
+
+
+def _before(byte: bytes) -> bytes:
+    return bytes([byte[0] - 1])

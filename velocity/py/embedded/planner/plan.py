@@ -1,0 +1,380 @@
+"""The planner: which index, if any, answers a query at least cost.
+
+An index is a candidate if the filter limits its first fields, or if it has the order of the sort.
+The index itself counts the entries of its ranges, so there are no statistics that could be out of
+date. The unit of costs is one document read by a scan. The weights are measured.
+
+With a limit, an index that has the requested order is *walked* until enough documents match. The
+length of that walk is estimated from the most selective other index, its *rival*. The estimate is
+wrong when the matches lie far down the order, so a long walk is abandoned for the rival.
+
+Source: Selinger et al., Access Path Selection in a Relational Database Management System, 1979.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from itertools import combinations
+from math import log2
+from typing import Any
+
+from velocity._core.engine import Index
+from velocity.py.embedded.planner.index_bounds import Range
+from velocity.py.embedded.planner.index_use import Sort, Usable, Use, use_of
+from velocity.py.language.conditions import Conditions, conditions_of, has_position
+
+INTERSECTED_MAX = 4  # indexes that are tried two by two
+COST_SEEK = 10.0  # finding the first entry of a range
+COST_ENTRY = 0.3  # one entry that is only compared
+COST_FETCH = 5.0  # one entry and its document
+COST_SORT = 4.0  # one document that has to be sorted
+COST_TURN = 0.1  # one entry of merged ranges, for each doubling of their number
+COST_PLAN = 1_000.0  # making a plan: that of an index is mostly kept for all values and numbers
+SLICE = 256  # entries read at a time; then each of the merged ranges is looked up again
+FEW = 2_000  # documents: looking at all of them takes less than making a plan
+MATCHES_RESIDUAL = 0.25  # share of documents that pass conditions no index answers: a guess
+MATCHES_UNKNOWN = 0.1  # the same of a whole filter
+
+_NOT_NULL = (str, int, float, bool, bytes, datetime)
+_TYPES: dict[Any, tuple[type, ...]] = {
+    "string": (str,),
+    "number": (int, float),
+    "bool": (bool,),
+    "date": (datetime,),
+    "binData": (bytes,),
+}
+
+# What a value may be: its types, and bounds, each (value, included), or None.
+End = tuple[Any, bool] | None
+Limited = tuple[tuple[type, ...], End, End]
+
+
+@dataclass(frozen=True)
+class Source:
+    """Some ranges of one index, in its order."""
+
+    index: Index
+    ranges: list[Range]
+    estimate: int  # entries
+    multikey: int  # fields of the index that had lists when this was planned
+    prefixes: list[int] | None  # Use's
+
+
+@dataclass
+class Plan:
+    """How a query is answered."""
+
+    kind: str  # "scan", "index", "union", "intersection"
+    sources: list[Source] = field(default_factory=list)
+    reverse: bool = False
+    ordered: bool = False  # documents come in the order asked for
+    covered: bool = False  # the ranges say all that the filter says
+    multikey: bool = False  # one document may have several entries in the ranges
+    cost: float = 0.0
+    limits: frozenset[str] = frozenset()  # paths whose limits made the ranges
+    equals: int = 0  # leading fields of the index that are limited to single values
+    merged: int = 0  # leading fields in front of the order of merged ranges; 0: none are merged
+    unique: bool = False  # there is one document at most
+    parts: list[Plan] = field(default_factory=list)  # of a union or intersection: one per source
+    most: int = 2**64 - 1  # documents with which the plan still holds
+    keep: bool = False  # the plan is the same for other values in the filter, but for
+    where: dict[str, Limited] = field(default_factory=dict)  # likewise
+    constants: dict[str, Any] = field(default_factory=dict)  # what a partial index is limited to
+    rivals: list[Plan] = field(default_factory=list)  # may be cheaper for other values
+    fallback: Plan | None = None  # takes over when a walk gets too long
+    temporary: bool = False  # it has taken over, and is kept only until the data may have changed
+    why: str = ""
+    candidates: list[dict[str, Any]] = field(default_factory=list)
+
+    @property
+    def estimate(self) -> int:
+        return sum(source.estimate for source in self.sources)
+
+    @property
+    def walks(self) -> bool:
+        """Whether it reads one index until enough documents pass the rest of the filter."""
+        return self.kind == "index" and self.ordered and not self.covered and not self.unique
+
+    def abandoned(self, values: Mapping[str, Any]) -> Plan:
+        """The plan that takes over from this walk, for a filter with these values at its paths."""
+        assert self.fallback is not None
+        own = {path: value for path, value in values.items() if path in self.fallback.limits}
+        return replace(
+            self.fallback,
+            constants=self.fallback.constants | own,
+            temporary=True,
+            why=f"the walk of {self.sources[0].index.name} found too few matches",
+            candidates=self.candidates,
+        )
+
+
+class Planner:
+    """Plans queries of one collection as its indexes are now.
+
+    implies(where, constants): whether all documents with these constant fields pass a partial
+    index's filter.
+    """
+
+    def __init__(
+        self,
+        documents: int,
+        indexes: Sequence[Usable],
+        implies: Callable[[Mapping[str, Any], Mapping[str, Any]], bool],
+    ) -> None:
+        self.documents = documents
+        self.indexes = indexes
+        self.implies = implies
+
+    def plan(
+        self,
+        filter: Mapping[str, Any],
+        conditions: Conditions,
+        sort: Sort,
+        wanted: int | None,
+    ) -> Plan:
+        """The cheapest plan. wanted: documents that are enough."""
+        usable = [
+            (index, plan)
+            for index in self.indexes
+            if (plan := self._by_index(index, filter, conditions, sort, wanted))
+        ]
+        unions = self._unions(filter, conditions, sort, wanted)
+        counted = [*(plan for _, plan in usable), *unions]
+        narrowest = min(counted, key=lambda plan: plan.estimate, default=None)
+        single = []
+        for index, plan in usable:
+            if wanted and narrowest and plan.walks and narrowest.estimate < plan.estimate:
+                share = max(narrowest.estimate, 1) / plan.estimate
+                if share < MATCHES_RESIDUAL:
+                    plan = self._by_index(index, filter, conditions, sort, wanted, share) or plan
+                plan.fallback = narrowest
+            single.append(plan)
+        plans = [self._scan(filter, sort, wanted), *single, *unions]
+        plans += self._intersections(single, sort)
+        best = min(plans, key=lambda plan: plan.cost)
+        if wanted:
+            best.rivals = _rivals(best, single)
+        best.candidates = [
+            {"plan": plan.kind, "index": [source.index.name for source in plan.sources],
+             "cost": round(plan.cost), "entries": plan.estimate, "ordered": plan.ordered}
+            for plan in plans
+        ]
+        best.why = _reason(best, len(plans))
+        return best
+
+    def ranges_alone(self, filter: Mapping[str, Any], conditions: Conditions) -> Plan | None:
+        """A plan whose ranges say all that the filter says, so that entries can be counted without
+        looking at documents: cheaper than any other, however many they are."""
+        plans = (self._by_index(index, filter, conditions, (), None) for index in self.indexes)
+        return next((plan for plan in plans if plan and plan.covered and not plan.multikey), None)
+
+    def _scan(self, filter: Mapping[str, Any], sort: Sort, wanted: int | None) -> Plan:
+        documents = float(self.documents)
+        share = MATCHES_UNKNOWN if filter else 1.0
+        looked = documents
+        if wanted is not None and not sort:
+            looked = min(documents, wanted / share)
+        cost = COST_PLAN + looked + (documents * share * COST_SORT if sort else 0.0)
+        plan = Plan("scan", cost=cost, ordered=not sort, keep=not self.indexes)
+        if self.indexes and self.documents <= FEW:  # with other values one of them may do better
+            plan.keep, plan.most = True, FEW
+        return plan
+
+    def _by_index(
+        self,
+        index: Usable,
+        filter: Mapping[str, Any],
+        conditions: Conditions,
+        sort: Sort,
+        wanted: int | None,
+        residual: float = MATCHES_RESIDUAL,
+    ) -> Plan | None:
+        """residual: the share of its documents that pass conditions it does not answer."""
+        if index.where and not self._implied(index.where, filter, conditions):
+            return None
+        use = use_of(index, conditions, sort)
+        if not use.used and not (sort and use.ordered):
+            return None
+        entries = sum(index.index.count_range(*each) for each in use.ranges)
+        partial = conditions_of(index.where or {})
+        where = partial.constants()
+        implied = {path for path, value in where.items() if _only(conditions, path, value)}
+        limited = _limited(partial, index.where or {}, conditions)
+        covered = (
+            use.exact and conditions.all_exact() and use.used | implied >= set(conditions.paths)
+        )
+        share = 1.0 if covered else residual
+        cost = _cost(use, entries, share, wanted)
+        if use.merged:
+            afterwards = use_of(index, conditions, sort, merge=False)
+            other_cost = _cost(afterwards, entries, share, wanted)
+            if other_cost < cost:
+                use, cost = afterwards, other_cost
+        keep = (
+            use.exact
+            and all(conditions.paths[path].exact for path in use.used | implied)
+            and use.keep
+            and implied | set(limited) >= set(partial.paths)
+            and not partial.alternatives
+            and partial.exact
+        )
+        for path, _ in index.fields[: len(use.values)]:
+            if has_position(path):
+                limited.setdefault(path, (_NOT_NULL, None, None))
+        return Plan(
+            "index",
+            [Source(index.index, use.ranges, entries, use.multikey, use.prefixes)],
+            use.reverse,
+            use.ordered,
+            covered,
+            use.several,
+            cost,
+            limits=frozenset(use.used),
+            equals=len(use.values),
+            merged=use.merged,
+            keep=keep,
+            where=limited,
+            constants={path: where[path] for path in implied},
+            unique=index.unique and len(use.ranges) == 1 and len(use.values) == len(index.fields),
+        )
+
+    def _implied(
+        self, where: Mapping[str, Any], filter: Mapping[str, Any], conditions: Conditions
+    ) -> bool:
+        """Whether each document that the filter can match is in the partial index."""
+        if all(name in filter and _same(filter[name], wanted) for name, wanted in where.items()):
+            return True
+        return self.implies(where, conditions.constants())
+
+    def _unions(
+        self, filter: Mapping[str, Any], conditions: Conditions, sort: Sort, wanted: int | None
+    ) -> list[Plan]:
+        """A plan for each $or whose alternatives all have an index: it reads one after the
+        other."""
+        plans = []
+        for alternatives in conditions.alternatives:
+            parts = [self._best_index(filter, each) for each in alternatives]
+            sources = [source for part in parts if part is not None for source in part.sources]
+            if not parts or None in parts:
+                continue
+            cost = sum(part.cost for part in parts if part is not None)
+            entries = sum(source.estimate for source in sources)
+            if sort:
+                cost += entries * MATCHES_RESIDUAL * COST_SORT
+            found = [part for part in parts if part is not None]
+            keep = len(conditions.alternatives) == 1 and all(part.keep for part in found)
+            plans.append(
+                Plan("union", sources, ordered=not sort, multikey=True, cost=cost, parts=found,
+                     keep=keep)
+            )  # fmt: skip
+        return plans
+
+    def _intersections(self, plans: list[Plan], sort: Sort) -> list[Plan]:
+        """Plans that intersect two indexes. Each must remove many documents of the other."""
+        few = sorted((plan for plan in plans if not plan.unique), key=lambda plan: plan.estimate)
+        found = []
+        for first, second in combinations(few[:INTERSECTED_MAX], 2):
+            if first.limits & second.limits or not first.limits or not second.limits:
+                continue
+            both = first.estimate * second.estimate / max(self.documents, 1)
+            cost = 2 * COST_SEEK + (first.estimate + second.estimate) * COST_ENTRY
+            cost += both * (COST_FETCH + (COST_SORT if sort else 0.0))
+            found.append(
+                Plan(
+                    "intersection",
+                    [*first.sources, *second.sources],
+                    ordered=not sort,
+                    multikey=first.multikey or second.multikey,
+                    cost=cost,
+                    parts=[first, second],
+                    keep=first.keep and second.keep,
+                )
+            )
+        return found
+
+    def _best_index(self, filter: Mapping[str, Any], conditions: Conditions) -> Plan | None:
+        plans = [self._by_index(index, {}, conditions, (), None) for index in self.indexes]
+        return min((plan for plan in plans if plan), key=lambda plan: plan.cost, default=None)
+
+
+def _rivals(best: Plan, plans: list[Plan]) -> list[Plan]:
+    """The plans of single indexes that other values in the filter can make cheaper than the best:
+    for a walk those that limit other fields, and for a plan that sorts the walks."""
+    if best.walks:
+        return [plan for plan in plans if plan.limits - best.limits]
+    if best.kind == "index" and not best.ordered and not best.unique:
+        return [plan for plan in plans if plan.ordered]
+    return []
+
+
+def _cost(use: Use, entries: int, share: float, wanted: int | None) -> float:
+    """The cost of reading its entries, when a share of the documents matches."""
+    ranges = len(use.ranges)
+    looked = float(entries)
+    if wanted is not None and use.ordered:
+        looked = min(looked, wanted / share)
+    cost = COST_SEEK * ranges + looked * COST_FETCH
+    if use.merged:
+        cost += looked * COST_TURN * log2(max(ranges, 2)) + COST_SEEK * ranges * (looked // SLICE)
+    if not use.ordered:
+        cost += entries * share * COST_SORT
+    return cost
+
+
+def _limited(
+    partial: Conditions, where: Mapping[str, Any], conditions: Conditions
+) -> dict[str, Limited]:
+    """Of a partial index's paths that are limited by type or to a range and have one value in the
+    query, what that value may be."""
+    constants = conditions.constants()
+    found: dict[str, Limited] = {}
+    for path, limits in partial.paths.items():
+        if path not in constants:
+            continue
+        if is_type_alone(where.get(path)):
+            found[path] = (_TYPES[where[path]["$type"]], None, None)
+        elif limits.exact and limits.bounded:
+            low, high = (
+                (bound.value, bound.included) if bound else None
+                for bound in (limits.low, limits.high)
+            )
+            value = (low or high or (None, False))[0]
+            types = next((types for types in _TYPES.values() if type(value) in types), ())
+            found[path] = (types, low, high)
+    return found
+
+
+def is_type_alone(condition: Any) -> bool:
+    """Whether a condition asks for one type of a single value and nothing else."""
+    if not isinstance(condition, Mapping) or list(condition) != ["$type"]:
+        return False
+    return isinstance(condition["$type"], str) and condition["$type"] in _TYPES
+
+
+def _same(a: Any, b: Any) -> bool:
+    """Whether two conditions are the same: equal, also in all their types (True is not 1)."""
+    if type(a) is not type(b):
+        return False
+    if isinstance(a, dict):
+        return list(a) == list(b) and all(map(_same, a.values(), b.values()))
+    if isinstance(a, (list, tuple)):
+        return len(a) == len(b) and all(map(_same, a, b))
+    return bool(a == b)
+
+
+def _only(conditions: Conditions, path: str, value: Any) -> bool:
+    limits = conditions.paths.get(path)
+    return limits is not None and limits.equal == [value] and type(limits.equal[0]) is type(value)
+
+
+def _reason(plan: Plan, considered: int) -> str:
+    if plan.kind == "scan":
+        if considered == 1:
+            return "no index fits the filter or the order"
+        return f"reading the whole collection is the cheapest of {considered} plans"
+    parts = ["the ranges say all the filter says" if plan.covered else "the filter is checked, too"]
+    merged = f", {len(plan.sources[0].ranges)} ranges merged" if plan.merged else ""
+    parts.append(f"in the order asked for{merged}" if plan.ordered else "sorted afterwards")
+    return f"least cost of {considered} plans; {', '.join(parts)}"

@@ -1,0 +1,290 @@
+"""The queries of a Collection: find, explain and count.
+
+py/embedded/planner/plan.py makes plans and the core runs them (query.pxi). Simple queries that come
+often do not come here: the core keeps their plans by shape and runs them itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.engine import (
+    COUNTING,
+    IndexGone,
+    QueryBase,
+    QueryResult,
+    walk_budget,
+    watched_query,
+)
+from velocity._core.errors import (
+    NotFoundError,
+    QueryError,
+)
+from velocity._core.filter import Filter
+from velocity.py.embedded.call_stats import tell_slow
+from velocity.py.embedded.indexes import ready_indexes
+from velocity.py.embedded.planner.id_lookup import answer_by_id
+from velocity.py.embedded.planner.index_use import Usable
+from velocity.py.embedded.planner.plan import Plan, Planner, is_type_alone
+from velocity.py.embedded.planner.plan_cache import kept_plan
+from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
+from velocity.py.language.arguments import Sort, checked_count, checked_filter, sort_of
+from velocity.py.language.conditions import Conditions, conditions_of, judges_documents
+from velocity.py.language.id_field import ID, names_id
+from velocity.py.language.operators import Update
+from velocity.py.language.projections import projection_of
+from velocity.py.records.enums import Consistency
+
+INDEX_SHARE = 300  # the core gathers so many documents while one is looked up and made an object
+GATHERED_FEW = 20_000  # documents that it gathers in less time than making a plan takes
+
+Level = Consistency | str | None
+Filters = Mapping[str, Any] | None
+
+
+class Queries(QueryBase):
+    """The queries of Collection. The core has find, find_one and find_one_and_update. It calls the
+    methods with an underscore here when it knows no plan."""
+
+    __slots__ = ()
+
+    def _find(self, filter: Any, sort: Any, limit: Any, offset: Any, fields: Any) -> QueryResult:
+        filter = self._plain_filter(filter)
+        order = sort_of(sort)
+        most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
+        project = projection_of(fields, filter)
+        more = None if most is None else most + 1
+        documents = self._answer(filter, sort, order, skipped, more)[0]
+        has_more = most is not None and len(documents) > most
+        if has_more:
+            del documents[most:]
+        total = None if has_more or (skipped and not documents) else skipped + len(documents)
+        if project is not None:
+            documents = [self._with_fields(each, project(each)) for each in documents]
+        return QueryResult(documents, has_more, total, self, filter)
+
+    def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
+        return checked_filter(filter, self._engine.default)
+
+    def _find_first(self, filter: Any, sort: Any) -> Document | None:
+        if sort is None and type(filter) is dict and len(filter) == 1:
+            id = filter.get(ID)
+            if type(id) is str and id.isascii() and 0 < len(id) <= 1024:  # surely an id
+                found: Document | None = self.get(id)
+                return found
+        documents = self._answer(self._plain_filter(filter), sort, sort_of(sort), 0, 1)[0]
+        return documents[0] if documents else None
+
+    def _answer(
+        self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
+    ) -> tuple[list[Document], int, int, Plan]:
+        """Plan and run: documents, keys and documents looked at, and the plan."""
+        compiled = self._filter(filter) if filter else None
+        if names_id(filter):
+            return self._answer_by_id(filter, order, skip, limit)
+        conditions = conditions_of(filter)
+        while True:
+            version = self._index_version()
+            try:
+                # Not by how many are skipped: pages of one query are to come in one order.
+                plan = self._planner().plan(filter, conditions, order, limit)
+                if plan.kind == "scan" and order and order[0][0] == ID:
+                    return self._answer_by_id(filter, order, skip, limit)
+                documents, keys, examined, plan = self._execute(
+                    plan, compiled, conditions, order, skip, limit
+                )
+            except (IndexGone, NotFoundError):
+                self._check_usable()
+                continue
+            if limit != 0:
+                looked = None if limit is None else skip + limit
+                entries = keys if plan.ordered else plan.estimate
+                self._keep(plan, version, filter, sort, order, entries, looked)
+            return documents, keys, examined, plan
+
+    def _execute(
+        self,
+        plan: Plan,
+        filter: Filter | None,
+        conditions: Conditions,
+        order: Sort,
+        skip: int,
+        limit: int | None,
+    ) -> tuple[list[Document], int, int, Plan]:
+        """Run a plan, or its fallback if the walk gets too long. The first page decides that for
+        all pages, since two plans may order equal documents differently."""
+        keys = examined = 0
+        if plan.fallback is not None:
+            budget = walk_budget(plan.fallback.estimate)
+            documents, keys, examined = self._run(plan, filter, order, 0, limit, budget)
+            if documents is None:
+                plan = plan.abandoned(conditions.constants())
+            elif not skip:
+                return documents, keys, examined, plan
+        documents, more_keys, more_examined = self._run(plan, filter, order, skip, limit)
+        assert documents is not None  # there is no budget
+        return documents, keys + more_keys, examined + more_examined, plan
+
+    def _answer_by_id(
+        self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
+    ) -> tuple[list[Document], int, int, Plan]:
+        documents, looked, way, ordered = answer_by_id(self, filter, order, skip, limit)
+        plan = Plan("id", ordered=ordered, covered=way.exact and not way.rest, why=way.why)
+        return documents, looked, looked, plan
+
+    def explain(
+        self,
+        filter: Filters = None,
+        sort: str | Sequence[Any] | None = None,
+        limit: int | None = None,
+        offset: int = 0,
+    ) -> dict[str, Any]:
+        """Run the query and tell how: the plan, its bounds, and what it read.
+
+        plan: "index", "union", "intersection", "scan", or "id" for a filter that names ids. index:
+        names. bounds: per index, a list of the ranges of keys, in hexadecimal. order: "index" when
+        documents come sorted, "sort" when they had to be, None when no order was asked for. merged:
+        the number of ranges that were read side by side for the order's sake, 0 if none.
+        covered: the bounds say all that the filter says.
+        keys_examined, documents_examined, returned: counted while it ran. estimate: entries the
+        planner expected. why: in words. candidates: the plans that were weighed.
+        """
+        filter = self._plain_filter(filter)
+        order = sort_of(sort)
+        most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
+        documents, keys, examined, plan = self._answer(filter, sort, order, skipped, most)
+        ordering = None if not order else "index" if plan.ordered else "sort"
+        return {
+            "collection": self.name,
+            "plan": plan.kind,
+            "index": [source.index.name for source in plan.sources],
+            "bounds": [
+                [(begin.hex(), end.hex()) for begin, end in source.ranges]
+                for source in plan.sources
+            ],
+            "reverse": plan.reverse,
+            "order": ordering,
+            "merged": len(plan.sources[0].ranges) if plan.merged else 0,
+            "covered": plan.covered,
+            "estimate": plan.estimate,
+            "keys_examined": keys,
+            "documents_examined": examined,
+            "returned": len(documents),
+            "why": plan.why,
+            "candidates": plan.candidates,
+        }
+
+    def count(self, filter: Filters = None, *, consistency: Level = None) -> int:
+        """How many documents there are or, with a filter, how many match."""
+        filter = self._plain_filter(filter)
+        if consistency is not None:
+            self._check_level(consistency, False)
+        if not filter:
+            return len(self)
+        known: int | None = self._count_quick(filter)
+        if known is not None:
+            return known
+        counted: int = watched_query(self, "count", self._count, filter)
+        return counted
+
+    def _count(self, filter: Mapping[str, Any]) -> int:
+        known: int | None = self._count_quick(filter, True)
+        if known is not None:
+            return known
+        compiled = self._filter(filter)
+        if names_id(filter):
+            return len(self._all(filter))
+        conditions = conditions_of(filter)
+        while True:
+            try:
+                version = self._index_version()
+                planner = self._planner()
+                plan = planner.ranges_alone(filter, conditions)
+                found = None if plan is None else self._count_ranges(plan)
+                if plan is None or found is None:
+                    plan = planner.plan(filter, conditions, (), None)
+                    found = self._count_plan(plan, compiled)
+                self._keep(plan, version, filter, COUNTING, (), plan.estimate, None)
+                return found
+            except (IndexGone, NotFoundError):
+                self._check_usable()
+
+    def _reads_much(self, filter: Mapping[str, Any]) -> bool:
+        """Whether the core should look at all documents for this filter: it may, since it names no
+        id, and no index finds the few that match."""
+        if names_id(filter):
+            return False
+        if not filter or len(self) < GATHERED_FEW:
+            return True
+        plan = self._planner().plan(filter, conditions_of(filter), (), None)
+        return plan.kind == "scan" or plan.estimate * INDEX_SHARE > len(self)
+
+    def _all(self, filter: Mapping[str, Any], limit: int | None = None) -> list[Document]:
+        return self._answer(filter, None, (), 0, limit)[0]
+
+    def _tell_slow(
+        self, call: str, seconds: float, what: Any, sort: Any = None, *others: Any
+    ) -> None:
+        """Called by the core after a query that took long."""
+        tell_slow(self, call, seconds, what, sort)
+
+    def _plan_of(self, filter: Any, sort: Any) -> Plan:
+        """The plan of a query, which is not run."""
+        filter = self._plain_filter(filter)
+        if names_id(filter):
+            return Plan("id")
+        return self._planner().plan(filter, conditions_of(filter), sort_of(sort), None)
+
+    def _planner(self) -> Planner:
+        version = self._index_version()
+        known = self._usable.get(None)
+        if known is None or known[0] != version:
+            known = self._usable[None] = (version, _usable_indexes(self))
+        return Planner(len(self), known[1], _implies)
+
+    def _keep(
+        self,
+        plan: Plan,
+        version: int,
+        filter: Mapping[str, Any],
+        sort: Any,
+        order: Sort,
+        examined: int,
+        wanted: int | None,
+    ) -> None:
+        """Let the core answer queries of this shape by the same plan from now on. examined: the
+        entries that were looked at for so many documents wanted."""
+        if not plan.keep or judges_documents(filter):
+            return
+        shape = self._shape(filter, sort, wanted is None)
+        if shape is not None:
+            kept = kept_plan(plan, filter, order, sort is COUNTING)
+            if kept is not None:
+                self._keep_plan(shape, kept, version, examined, wanted)
+
+
+def _usable_indexes(collection: Queries) -> list[Usable]:
+    ready = ready_indexes(collection)
+    return [Usable(index, index.fields, index.unique, where) for index, where in ready]
+
+
+def _implies(where: Mapping[str, Any], constants: Mapping[str, Any]) -> bool:
+    """Whether documents with these constant fields pass a partial index's filter. A condition on a
+    path that has no constant could be failed by any value, so it must not be needed."""
+    conditions = conditions_of(where)
+    # Of a list in a document only one element need have the constant's value: that is enough for
+    # equalities, comparisons and types, but not for what must hold for no element.
+    if conditions.alternatives or not conditions.exact:
+        return False
+    if not set(conditions.paths) <= set(constants):
+        return False
+    for path, limits in conditions.paths.items():
+        if not (limits.exact and limits.usable) and not is_type_alone(where.get(path)):
+            return False
+    flat = {path: value for path, value in constants.items() if path in conditions.paths}
+    try:
+        return bool(Filter(where).matches(Update({"$set": flat}).apply({})))
+    except QueryError:  # of a path and one inside it: only lists have values at both
+        return False

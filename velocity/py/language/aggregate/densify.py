@@ -1,0 +1,131 @@
+"""$densify: documents for the values that lie between those that are there."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime, timezone
+from typing import Any
+
+from velocity.py.language.aggregate.registry import Context, Stage, stage
+from velocity.py.language.expressions.date_units import checked_unit, shifted
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_path,
+    is_nullish,
+    kind_of,
+    value_at,
+    value_key,
+    with_value,
+)
+from velocity.py.values.ordering import is_number
+
+DOCUMENTS_MAX = 500_000  # that one stage makes, as in MongoDB
+
+
+class _Steps:
+    """The values from one to another at equal distances."""
+
+    def __init__(self, context: Context, step: Any, unit: Any) -> None:
+        self._context = context
+        if not is_number(step) or step <= 0 or (unit is not None and step != int(step)):
+            context.fail(f"step: wants a number above 0, whole with a unit, not {step!r:.80}")
+        self._step = step
+        self._unit = None if unit is None else checked_unit(context.place, unit)
+
+    def check(self, value: Any) -> None:
+        if not (is_number(value) if self._unit is None else isinstance(value, datetime)):
+            wanted = "numbers, or times and a unit" if self._unit is None else "times"
+            self._context.fail(f"wants {wanted}, not {kind_of(value)}")
+
+    def at(self, start: Any, number: int) -> Any:
+        if self._unit is None:
+            return start + self._step * number
+        place = self._context.place
+        return shifted(place, start, self._unit, int(self._step) * number, timezone.utc)
+
+
+@stage("$densify", "{field, partitionByFields?, range: {step, unit?, bounds}}")
+def _densify(context: Context, spec: Any) -> Stage:
+    """Documents that have only the field, for each step at which there is none. bounds: "full" from
+    the least to the greatest value of all, "partition" of those in the partition, or a list of
+    two values."""
+    spec = context.compiler.parts(spec, ("field", "range"), ("partitionByFields",))
+    path = checked_path(f"{context.place}: field", spec["field"])
+    names = spec.get("partitionByFields", [])
+    if not isinstance(names, (list, tuple)):
+        context.fail(f"partitionByFields: wants a list of paths, not {kind_of(names)}")
+    by = [checked_path(f"{context.place}: partitionByFields", name) for name in names]
+    inner = context.at("range")
+    wanted = inner.compiler.parts(spec["range"], ("step", "bounds"), ("unit",))
+    steps = _Steps(inner, wanted["step"], wanted.get("unit"))
+    bounds = wanted["bounds"]
+    if isinstance(bounds, (list, tuple)) and len(bounds) == 2:
+        for bound in bounds:
+            steps.check(bound)
+        if bounds[0] > bounds[1]:
+            inner.fail("bounds: wants the lower one first")
+    elif bounds not in ("full", "partition"):
+        inner.fail(f"bounds: wants 'full', 'partition' or a list of two, not {bounds!r:.80}")
+    return _Densify(inner, path, by, steps, bounds)
+
+
+class _Densify:
+    def __init__(
+        self, context: Context, path: list[str], by: list[list[str]], steps: _Steps, bounds: Any
+    ) -> None:
+        self._context = context
+        self._path = path
+        self._by = by
+        self._steps = steps
+        self._bounds = bounds
+
+    def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
+        parts: dict[bytes, list[tuple[Any, Fields]]] = {}
+        rest: list[Fields] = []
+        for document in documents:
+            value = value_at(document, self._path)
+            if is_nullish(value):
+                rest.append(document)
+                continue
+            self._steps.check(value)
+            key = b"".join(value_key(value_at(document, path)) + b"\0" for path in self._by)
+            parts.setdefault(key, []).append((value, document))
+        yield from rest
+        if not self._by and not parts and not isinstance(self._bounds, str):
+            parts[b""] = []  # the range is filled all the same
+        values = [value for part in parts.values() for value, _ in part]
+        made = 0
+        for _, part in sorted(parts.items()):
+            part.sort(key=lambda pair: pair[0])
+            for document, new in self._filled(part, values):
+                made += new
+                if made > DOCUMENTS_MAX:
+                    self._context.fail(f"makes at most {DOCUMENTS_MAX:,} documents")
+                yield document
+
+    def _filled(
+        self, part: list[tuple[Any, Fields]], values: list[Any]
+    ) -> Iterator[tuple[Fields, bool]]:
+        """The documents of a partition and new ones between them."""
+        known = values if self._bounds == "full" else [value for value, _ in part]
+        explicit = not isinstance(self._bounds, str)
+        start, end = self._bounds if explicit else (min(known), max(known))
+        common: Fields = {}
+        for path in self._by:
+            value = value_at(part[0][1], path)
+            if value is not MISSING:
+                common = with_value(common, path, value)
+        number, at = 0, 0
+        while True:
+            wanted = self._steps.at(start, number)
+            while at < len(part) and part[at][0] <= wanted:
+                yield part[at][1], False
+                at += 1
+            if wanted > end or (explicit and wanted == end):
+                break
+            if not at or part[at - 1][0] != wanted:
+                yield with_value(common, self._path, wanted), True
+            number += 1
+        for _, document in part[at:]:
+            yield document, False

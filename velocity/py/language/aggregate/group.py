@@ -1,0 +1,208 @@
+"""Documents gathered by a key: $group $bucket $bucketAuto $sortByCount."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from velocity.py.language.aggregate.registry import Context, Stage, stage
+from velocity.py.language.aggregate.series import check_series, rounded
+from velocity.py.language.aggregate.stages import checked_count
+from velocity.py.language.expressions.accumulators import Accumulated, compile_accumulator
+from velocity.py.language.expressions.registry import Scope
+from velocity.py.language.expressions.states import State
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    checked_name,
+    value_key,
+)
+from velocity.py.values.ordering import is_number
+
+
+class Field(NamedTuple):
+    """One accumulated field: its accumulator as it was written, and compiled."""
+
+    name: str
+    spec: Mapping[str, Any]
+    accumulated: Accumulated
+
+
+def _fields_of(context: Context, spec: Mapping[str, Any]) -> list[Field]:
+    fields = []
+    for name, accumulator in spec.items():
+        if name != "_id":
+            inner = context.at(checked_name(context.place, name)).compiler
+            fields.append(Field(name, accumulator, compile_accumulator(inner, accumulator)))
+    return fields
+
+
+class Gathering:
+    """The accumulated fields of groups."""
+
+    def __init__(self, fields: list[Field], scope: Scope) -> None:
+        self._names = [field.name for field in fields]
+        self._expressions = [field.accumulated.expression for field in fields]
+        self._starts = [field.accumulated.start for field in fields]
+        self._scope = scope
+
+    def begin(self, id: Any) -> list[State]:
+        own = id if isinstance(id, dict) else {"_id": id}
+        return [start(own, self._scope) for start in self._starts]
+
+    def add(self, states: list[State], document: Fields) -> None:
+        scope = self._scope
+        for state, expression in zip(states, self._expressions):
+            state.add(expression(document, scope))
+
+    def result(self, id: Any, states: list[State]) -> Fields:
+        made = {name: state.result() for name, state in zip(self._names, states)}
+        return {"_id": id, **made}
+
+
+@stage("$group", "{_id: expression, name: accumulator, ...}")
+class Group:
+    """A document for each value of the expression; None makes one of all."""
+
+    def __init__(self, context: Context, spec: Any) -> None:
+        fields = checked_mapping(context.place, spec, "an object with _id and accumulators")
+        if "_id" not in fields:
+            context.fail("_id is missing: the expression to group by; None makes one group")
+        self.key_spec = fields["_id"]
+        self._key = context.at("_id").expression(self.key_spec)
+        self._scope = context.scope
+        self.fields = _fields_of(context, fields)
+
+    def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
+        key_of, scope = self._key, self._scope
+        groups: dict[bytes, tuple[Any, list[State]]] = {}
+        gathering = Gathering(self.fields, scope)
+        for document in documents:
+            id = key_of(document, scope)
+            if id is MISSING:
+                id = None
+            key = value_key(id)
+            group = groups.get(key)
+            if group is None:
+                group = groups[key] = id, gathering.begin(id)
+            gathering.add(group[1], document)
+        for id, states in groups.values():
+            yield gathering.result(id, states)
+
+
+@stage("$sortByCount", "expression")
+def _sort_by_count(context: Context, spec: Any) -> Stage:
+    """{_id, count} for each value of the expression, those with most documents first."""
+    if not isinstance(spec, Mapping) and not (isinstance(spec, str) and spec.startswith("$")):
+        context.fail(f"wants a path that begins with '$', or an operator, not {spec!r:.80}")
+    group = Group(context, {"_id": spec, "count": {"$sum": 1}})
+    return lambda documents: sorted(group(documents), key=lambda each: -each["count"])
+
+
+def _bucket_output(context: Context, spec: Mapping[str, Any]) -> list[Field]:
+    output = spec.get("output", {"count": {"$sum": 1}})
+    inner = context.at("output")
+    return _fields_of(inner, checked_mapping(inner.place, output, "an object of accumulators"))
+
+
+@stage("$bucket", "{groupBy, boundaries, default?, output?}")
+def _bucket(context: Context, spec: Any) -> Stage:
+    """A group for each range between two boundaries; `_id` is the lower one, which is in it. What
+    lies outside goes to `default`; without one it is an error."""
+    spec = context.compiler.parts(spec, ("groupBy", "boundaries"), ("default", "output"))
+    boundaries = context.at("boundaries").expression(spec["boundaries"])({}, context.scope)
+    if not isinstance(boundaries, list) or len(boundaries) < 2:
+        context.fail("boundaries: wants a list of two values or more")
+    keys = [value_key(boundary) for boundary in boundaries]
+    if any(low >= high for low, high in zip(keys, keys[1:])):
+        context.fail("boundaries: wants values that ascend")
+    if len({type(each) if not is_number(each) else float for each in boundaries}) > 1:
+        context.fail("boundaries: wants values of one type")
+    default: Any = MISSING
+    if "default" in spec:
+        default = context.at("default").expression(spec["default"])({}, context.scope)
+        if keys[0] <= value_key(default) < keys[-1]:
+            context.fail("default: wants a value outside the boundaries")
+    by, fields = context.at("groupBy").expression(spec["groupBy"]), _bucket_output(context, spec)
+
+    def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
+        gathering = Gathering(fields, context.scope)
+        groups: dict[bytes, tuple[Any, list[State]]] = {}
+        for document in documents:
+            value = by(document, context.scope)
+            key = value_key(value)
+            at = bisect_right(keys, key) - 1
+            id = boundaries[at] if keys[0] <= key < keys[-1] else default
+            if id is MISSING:
+                context.fail(f"{value!r:.80} is outside the boundaries, and there is no default")
+            states = groups.setdefault(value_key(id), (id, gathering.begin(id)))[1]
+            gathering.add(states, document)
+        for _, (id, states) in sorted(groups.items()):
+            yield gathering.result(id, states)
+
+    return bucket
+
+
+@stage("$bucketAuto", "{groupBy, buckets, output?, granularity?}")
+def _bucket_auto(context: Context, spec: Any) -> Stage:
+    """At most so many groups of about the same size; `_id` is {min, max}. granularity: a series of
+    preferred numbers for these bounds: 1-2-5 R5 R10 R20 R40 R80 E6 E12 E24 E48 E96 E192
+    POWERSOF2."""
+    spec = context.compiler.parts(spec, ("groupBy", "buckets"), ("output", "granularity"))
+    if spec.get("output") == {}:
+        spec = {name: part for name, part in spec.items() if name != "output"}
+    count = checked_count(context.at("buckets"), spec["buckets"], 1)
+    by, fields = context.at("groupBy").expression(spec["groupBy"]), _bucket_output(context, spec)
+    series = spec.get("granularity")
+    inner = context.at("granularity")
+    if series is not None:
+        check_series(inner.place, series)
+
+    def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
+        found = [(_or_null(by(each, context.scope)), each) for each in documents]
+        if series is not None and not all(is_number(value) and value >= 0 for value, _ in found):
+            inner.fail("wants numbers from 0 to group by")
+        found.sort(key=lambda pair: value_key(pair[0]))
+        gathering = Gathering(fields, context.scope)
+        for low, high, start, end in _parts([value for value, _ in found], count, series):
+            id = {"min": low, "max": high}
+            states = gathering.begin(id)
+            for _, document in found[start:end]:
+                gathering.add(states, document)
+            yield gathering.result(id, states)
+
+    return bucket
+
+
+def _or_null(value: Any) -> Any:
+    return None if value is MISSING else value
+
+
+def _parts(
+    values: list[Any], count: int, series: str | None
+) -> Iterator[tuple[Any, Any, int, int]]:
+    """Sorted values in so many parts: the bounds of each, and its positions. Equal values are in
+    one part."""
+    size = max(math.floor(len(values) / count + 0.5), 1)
+    start, low = 0, None
+    for number in range(count):
+        if start >= len(values):
+            return
+        end = len(values) if number == count - 1 else min(start + size, len(values))
+        last = values[end - 1]
+        high = last if series is None else rounded(series, last, True)
+        while end < len(values) and (
+            value_key(values[end]) == value_key(last) or (series and values[end] < high)
+        ):
+            end += 1
+        if end < len(values) and (series is None or high == 0):
+            high = values[end] if series is None else rounded(series, values[end], False)
+        if series is None:
+            low = values[start]
+        elif not number:
+            low = rounded(series, values[start], False)
+        yield low, high, start, end
+        start, low = end, high

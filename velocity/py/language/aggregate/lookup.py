@@ -1,0 +1,223 @@
+"""The stages that read other collections: $lookup $graphLookup $unionWith, and $facet."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+from velocity._core.errors import QueryError
+from velocity._core.filter import Filter
+from velocity.py.language.aggregate.joined import Joined, offered
+from velocity.py.language.aggregate.registry import (
+    Context,
+    Stage,
+    compile_stages,
+    run_stages,
+    stage,
+)
+from velocity.py.language.aggregate.stages import checked_count
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    checked_name,
+    checked_path,
+    leaves,
+    with_value,
+)
+from velocity.py.values.ordering import order_key
+
+
+@stage("$facet", "{name: pipeline, ...}")
+def _facet(context: Context, spec: Any) -> Stage:
+    """Several pipelines over the same documents, each in a field of one result."""
+    fields = checked_mapping(context.place, spec, "an object of names and pipelines")
+    if not fields:
+        context.fail("wants one pipeline or more")
+    pipelines = {
+        checked_name(context.place, name): compile_stages(
+            context.at(name)._replace(within="$facet"), stages
+        )
+        for name, stages in fields.items()
+    }
+
+    def facet(documents: Iterable[Fields]) -> Iterator[Fields]:
+        everything = list(documents)
+        yield {name: list(run_stages(stages, everything)) for name, stages in pipelines.items()}
+
+    return facet
+
+
+def other_collection(context: Context, name: Any, what: str) -> str:
+    """The checked name of a collection."""
+    if not isinstance(name, str):
+        context.fail(f"{what}: wants a collection's name, not {name!r}")
+    database = context.database
+    assert database is not None  # such stages are in no update
+    database.check(name)
+    return name
+
+
+@stage("$unionWith", "collection, or {coll, pipeline?}")
+def _union(context: Context, spec: Any) -> Stage:
+    """The documents, and behind them those of another collection, or what a pipeline gives of
+    it."""
+    if not isinstance(spec, Mapping):
+        spec = {"coll": spec}
+    spec = context.compiler.parts(spec, (), ("coll", "pipeline"))
+    inner = context.at("pipeline")._replace(within="$unionWith")
+    stages = compile_stages(inner, spec.get("pipeline", []))
+    database, name = context.database, ""
+    assert database is not None  # it is in no update
+    if "coll" in spec:
+        name = other_collection(context, spec["coll"], "coll")
+
+    def union(documents: Iterable[Fields]) -> Iterator[Fields]:
+        yield from documents
+        yield from database.documents(name, stages)
+
+    return union
+
+
+@stage("$lookup", "{from, localField, foreignField, as, let?, pipeline?}")
+class Lookup:
+    """In `as` a list of the documents of another collection that have an equal value, or that a
+    pipeline gives. A list means its elements; an empty one, or nothing at all, means null. The
+    pipeline may use the variables of `let`. A collection that does not exist is empty."""
+
+    def __init__(self, context: Context, spec: Any) -> None:
+        joins = not isinstance(spec, Mapping) or "pipeline" not in spec
+        fields = context.compiler.parts(
+            spec,
+            ("from", "localField", "foreignField", "as") if joins else ("pipeline", "as"),
+            ("let", "pipeline") if joins else ("from", "localField", "foreignField", "let"),
+        )
+        if ("localField" in fields) is not ("foreignField" in fields):
+            context.fail("wants localField and foreignField, or neither")
+        assert context.database is not None  # it is in no update
+        self._database, self._name = context.database, ""
+        if "from" in fields:
+            self._name = other_collection(context, fields["from"], "from")
+        self._as = checked_path(f"{context.place}: as", fields["as"])
+        self._paths = None
+        if "localField" in fields:
+            self._paths = (
+                checked_path(f"{context.place}: localField", fields["localField"]),
+                checked_path(f"{context.place}: foreignField", fields["foreignField"]),
+            )
+        self._outer = context.scope
+        self._let = self._variables(context, fields.get("let", {}))
+        self._scope: dict[str, Any] = {}
+        inner = context.at("pipeline")._replace(
+            compiler=context.at("pipeline").compiler.knowing(*self._let),
+            scope=self._scope,
+            within="$lookup",
+        )
+        self._stages = compile_stages(inner, fields.get("pipeline", []))
+
+    def _variables(self, context: Context, spec: Any) -> dict[str, Any]:
+        inner = context.at("let").compiler
+        names = checked_mapping(inner.place, spec, "an object of names and expressions")
+        return {inner.variable(name): inner.expression(value) for name, value in names.items()}
+
+    def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
+        read: Callable[[Fields], Iterable[Fields]] | None = None
+        for document in documents:
+            if read is None:  # the other collection is read once, when the first document comes
+                read = self._source()
+            yield with_value(document, self._as, list(read(document)))
+
+    def _source(self) -> Callable[[Fields], Iterable[Fields]]:
+        """What gives the documents that belong to one."""
+        if not self._let and self._paths is None:
+            self._scope.update(self._outer)
+            same = list(self._database.documents(self._name, self._stages))
+            return lambda _document: same
+        if self._paths is None:
+            found = list(self._database.documents(self._name, []))
+            matches: Callable[[Fields], Iterable[Fields]] = lambda _document: found  # noqa: E731
+        else:
+            matches = Joined(self._database, self._name, *self._paths).matches
+        if not self._stages:
+            return matches
+
+        def read(document: Fields) -> Iterable[Fields]:
+            self._scope.update(self._outer)
+            for name, value in self._let.items():
+                self._scope[name] = value(document, self._outer)
+            return run_stages(self._stages, matches(document))
+
+        return read
+
+
+@stage(
+    "$graphLookup",
+    "{from, startWith, connectFromField, connectToField, as, maxDepth?, depthField?, "
+    "restrictSearchWithMatch?}",
+)
+class GraphLookup:
+    """In `as` a list of all documents of a collection that can be reached: from the value of
+    `startWith` to those that have it in connectToField, from their connectFromField to others, and
+    so on."""
+
+    def __init__(self, context: Context, spec: Any) -> None:
+        names = ("from", "startWith", "connectFromField", "connectToField", "as")
+        more = ("maxDepth", "depthField", "restrictSearchWithMatch")
+        fields = context.compiler.parts(spec, names, more)
+        self._scope = context.scope
+        self._start = context.at("startWith").expression(fields["startWith"])
+        self._from, self._to, self._as = (
+            checked_path(f"{context.place}: {name}", fields[name]) for name in names[2:]
+        )
+        self._most = None
+        if "maxDepth" in fields:
+            self._most = checked_count(context.at("maxDepth"), fields["maxDepth"], 0)
+        self._depth = None
+        if "depthField" in fields:
+            self._depth = checked_path(f"{context.place}: depthField", fields["depthField"])
+        inner = context.at("restrictSearchWithMatch")
+        wanted = checked_mapping(inner.place, fields.get(more[2], {}), "a filter")
+        try:
+            self._fits = Filter(wanted).matches
+        except QueryError as error:
+            inner.fail(str(error))
+        assert context.database is not None  # it is in no update
+        self._database = context.database
+        self._name = other_collection(context, fields["from"], "from")
+
+    def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
+        found: list[Fields] = []
+        by_value: dict[bytes, list[int]] | None = None
+        for document in documents:
+            if by_value is None:
+                found = list(filter(self._fits, self._database.documents(self._name, [])))
+                by_value = {}
+                for at, each in enumerate(found):
+                    for key in offered(each, self._to, missing=False):
+                        by_value.setdefault(key, []).append(at)
+            yield with_value(document, self._as, self._reached(document, found, by_value))
+
+    def _reached(
+        self, document: Fields, found: list[Fields], by_value: dict[bytes, list[int]]
+    ) -> list[Fields]:
+        start = self._start(document, self._scope)
+        values = start if isinstance(start, list) else [start]
+        keys = {order_key(value) for value in values if value is not MISSING}
+        depths: dict[int, int] = {}
+        asked: set[bytes] = set()
+        depth = 0
+        while keys and (self._most is None or depth <= self._most):
+            asked |= keys
+            new = {at for key in keys for at in by_value.get(key, ()) if at not in depths}
+            depths.update(dict.fromkeys(sorted(new), depth))
+            keys = {
+                order_key(value)
+                for at in new
+                for leaf in leaves(found[at], self._from)
+                if leaf is not MISSING
+                for value in (leaf if isinstance(leaf, list) else [leaf])
+            } - asked
+            depth += 1
+        if self._depth is None:
+            return [found[at] for at in depths]
+        return [with_value(found[at], self._depth, level) for at, level in depths.items()]

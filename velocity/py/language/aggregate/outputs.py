@@ -1,0 +1,213 @@
+"""The stages that write what comes to them into a collection: $out and $merge."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import ConflictError
+from velocity.py.language.aggregate.lookup import other_collection
+from velocity.py.language.aggregate.registry import (
+    Context,
+    Stage,
+    Target,
+    compile_stages,
+    run_stages,
+    stage,
+)
+from velocity.py.language.expressions.conversions import number_text, time_text
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    checked_path,
+    is_nullish,
+    value_at,
+)
+from velocity.py.values.ids import new_id
+from velocity.py.values.ordering import is_number, order_key
+
+Operation = tuple[Any, ...]  # of the engine
+
+
+def id_text(value: Any) -> str:
+    """The id under which a result is stored: ids are strings, so other values are written as one;
+    an object as JSON."""
+    if value is MISSING:
+        return new_id()
+    if isinstance(value, str):
+        return value
+    if is_number(value):
+        return number_text(value)
+    if isinstance(value, datetime):
+        return time_text(value)
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=id_text)
+
+
+def _split(document: Fields) -> tuple[str, Fields]:
+    fields = {name: value for name, value in document.items() if name != "_id"}
+    return id_text(document.get("_id", MISSING)), fields
+
+
+def _name_of(context: Context, spec: Any, what: str) -> str:
+    """A collection's name, also in an object with db and coll: there is one database."""
+    if isinstance(spec, Mapping):
+        spec = context.compiler.parts(spec, ("coll",), ("db",))["coll"]
+    name = other_collection(context, spec, what)
+    assert context.database is not None
+    context.database.check_output(name)
+    return name
+
+
+@stage("$out", "collection")
+def _out(context: Context, spec: Any) -> Stage:
+    """Replace all documents of a collection by these, in one step; it is made where there is none.
+    The pipeline gives nothing."""
+    name, database = _name_of(context, spec, "collection"), context.database
+    assert database is not None
+
+    def out(documents: Iterable[Fields]) -> list[Fields]:
+        wanted: dict[str, Fields] = {}
+        for id, fields in map(_split, documents):
+            if id in wanted:
+                context.fail(f"two documents have the id {id!r}: $unset _id for new ids")
+            wanted[id] = fields
+        collection = database.existing(name)
+        if collection is None:
+            collection = database.create(name, wanted)
+        gone = [id for id in collection if id not in wanted]
+        collection._engine.apply(
+            [("delete", collection, id, None, None, None) for id in gone]
+            + [("put", collection, id, fields, None, None) for id, fields in wanted.items()]
+        )
+        return []
+
+    return out
+
+
+Change = Callable[[Fields, Fields], Fields | None]  # of the old and the new fields; None: nothing
+
+
+def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> Change:
+    inner = context.at("whenMatched")
+    if isinstance(spec, (list, tuple)):
+        scope: dict[str, Any] = {}
+        known = inner.compiler.knowing("new", *variables)
+        within = inner._replace(compiler=known, scope=scope, database=None, within="$merge")
+        stages = compile_stages(within, spec)
+
+        def change(old: Fields, new: Fields) -> Fields:
+            scope["new"] = new
+            for name, value in variables.items():
+                scope[name] = value(new, context.scope)
+            [made] = run_stages(stages, [old])
+            return made
+
+        return change
+    ways: dict[str, Change] = {
+        "replace": lambda _old, new: new,
+        "merge": lambda old, new: {**old, **new},
+        "keepExisting": lambda _old, _new: None,
+        "fail": lambda old, _new: inner.fail(f"there is a document {old['_id']!r} already"),
+    }
+    if spec not in tuple(ways):
+        inner.fail(f"wants a pipeline, or one of {' '.join(ways)}, not {spec!r:.80}")
+    return ways[spec]
+
+
+def _operation(collection: Target, id: str, fields: Fields, old: Document | None) -> Operation:
+    """The write of a merged document, unless another writer has changed it. A document that expires
+    or is evicted during the merge counts as merged first and removed afterwards."""
+    if old is None:
+        return "insert", collection, id, fields, None, None
+    transient = old.expires is not None or collection._evicts
+    kind = "rewrite_if_present" if transient else "rewrite"
+    return kind, collection, id, fields, None, old._stamp
+
+
+@stage("$merge", "collection, or {into, on?, let?, whenMatched?, whenNotMatched?}")
+class Merge:
+    """Write the documents into a collection, all in one step. on: the id, or fields that tell which
+    document is meant. whenMatched: "merge", "replace", "keepExisting", "fail" or a pipeline, in
+    which the new document is $$new. whenNotMatched: "insert", "discard" or "fail". The pipeline
+    gives nothing."""
+
+    def __init__(self, context: Context, spec: Any) -> None:
+        if not isinstance(spec, Mapping) or "into" not in spec:
+            spec = {"into": spec}
+        names = ("on", "let", "whenMatched", "whenNotMatched")
+        fields = context.compiler.parts(spec, ("into",), names)
+        self._context = context
+        self._name = _name_of(context, fields["into"], "into")
+        on = fields.get("on", "_id")
+        paths = [on] if isinstance(on, str) else on
+        if not isinstance(paths, (list, tuple)) or not paths:
+            context.fail(f"on: wants a path or a list of paths, not {on!r:.80}")
+        self._on = [(path, checked_path(f"{context.place}: on", path)) for path in paths]
+        inner = context.at("let").compiler
+        let = checked_mapping(inner.place, fields.get("let", {}), "an object of expressions")
+        variables = {inner.variable(name): inner.expression(value) for name, value in let.items()}
+        self._change = _when_matched(context, fields.get("whenMatched", "merge"), variables)
+        self._other = fields.get("whenNotMatched", "insert")
+        if self._other not in ("insert", "discard", "fail"):
+            context.fail(f"whenNotMatched: {self._other!r:.80} is none of insert discard fail")
+
+    def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
+        database, found = self._context.database, list(documents)
+        assert database is not None
+        while True:
+            collection = database.existing(self._name)
+            written, stored = self._merged(collection, found)
+            if collection is None:
+                collection = database.create(self._name, written)
+            try:
+                collection._engine.apply(
+                    _operation(collection, id, fields, stored.get(id))
+                    for id, fields in written.items()
+                )
+                return []
+            except ConflictError:  # another writer was between
+                continue
+
+    def _merged(
+        self, collection: Target | None, documents: list[Fields]
+    ) -> tuple[dict[str, Fields], dict[str, Document]]:
+        """By id, the fields to write and the stored documents that they were computed from."""
+        ids: dict[bytes, str] = {}  # which document is meant, by the key of `on`
+        stored: dict[str, Document] = {}
+        written: dict[str, Fields] = {}
+        for document in documents:
+            id, new = _split(document)
+            key, wanted = self._wanted(document)
+            if key not in ids:
+                found = None if collection is None else collection.find_one(wanted)
+                ids[key] = id if found is None else found.id
+                if found is not None:
+                    stored[found.id] = found
+            id = ids[key]
+            if id not in written and id not in stored:
+                if self._other == "fail":
+                    self._context.fail(f"whenNotMatched: there is no document for {id!r}")
+                if self._other == "insert":
+                    written[id] = new
+                continue
+            old = written[id] if id in written else stored[id].to_dict()
+            changed = self._change({**old, "_id": id}, {**new, "_id": id})
+            if changed is not None:
+                written[id] = {name: value for name, value in changed.items() if name != "_id"}
+        return written, stored
+
+    def _wanted(self, document: Fields) -> tuple[bytes, Fields]:
+        """The key of the fields in `on`, and the filter that finds the document with them."""
+        wanted: Fields = {}
+        for path, parts in self._on:
+            value = value_at(document, parts)
+            if path == "_id":
+                value = id_text(value)
+            if is_nullish(value) or isinstance(value, list):
+                self._context.fail(f"on: {path!r}: wants a value in each document that is no list")
+            wanted[path] = {"$eq": value}
+        return order_key(list(wanted.values())), wanted

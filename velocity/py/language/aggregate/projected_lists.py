@@ -1,0 +1,102 @@
+"""Projections that keep a part of a list: $slice, $elemMatch, and `$` for the element found."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from velocity._core.errors import QueryError
+from velocity._core.filter import Filter
+from velocity.py.language.aggregate.registry import FIND, Context
+from velocity.py.language.expressions.lists import checked_list
+from velocity.py.language.expressions.values import MISSING, Fields, value_at
+from velocity.py.language.operators.matched import Matched
+from velocity.py.values.ordering import as_integer, is_integer
+
+Pairs = list[tuple[str, Any]]
+
+
+def is_slice(meaning: Any) -> bool:
+    """Whether it is {"$slice": count} or {"$slice": [skip, count]}. The expression of that name has
+    a list first."""
+    if not isinstance(meaning, Mapping) or list(meaning) != ["$slice"]:
+        return False
+    cut = meaning["$slice"]
+    numbers = cut if isinstance(cut, (list, tuple)) and len(cut) == 2 else [cut]
+    return all(is_integer(as_integer(each)) for each in numbers)
+
+
+def changed_list(context: Context, meaning: Any) -> Callable[[Any], Any] | None:
+    """What $slice or $elemMatch makes of a value; None: it is neither."""
+    if is_slice(meaning):
+        return _cut(context.at("$slice"), meaning["$slice"])
+    if not isinstance(meaning, Mapping) or list(meaning) != ["$elemMatch"]:
+        return None
+    try:
+        fits = Filter({"item": meaning}).matches
+    except QueryError as error:
+        context.fail(str(error))
+
+    def first(value: Any) -> Any:
+        items = value if isinstance(value, list) else []
+        return next(([item] for item in items if fits({"item": [item]})), MISSING)
+
+    return first
+
+
+def _cut(context: Context, wanted: Any) -> Callable[[Any], Any]:
+    if isinstance(wanted, (list, tuple)):
+        skip, count = map(int, wanted)
+        if count < 1:
+            context.fail(f"wants a count from 1, not {count}")
+    else:
+        skip, count = min(int(wanted), 0), abs(int(wanted))
+
+    def cut(items: Any) -> Any:
+        if items is None or (context.within == FIND and not isinstance(items, list)):
+            return items
+        checked_list(context.place, items)
+        start = skip if skip >= 0 else max(len(items) + skip, 0)
+        return items[start : start + count]
+
+    return cut
+
+
+def first_found(
+    context: Context, pairs: Pairs
+) -> tuple[Callable[[Fields], Fields] | None, Pairs]:
+    """What leaves in the list of a path with `.$` only the element that the filter has found, and
+    the paths without it."""
+    positional = [path for path, _ in pairs if path.endswith(".$")]
+    if not positional:
+        return None, pairs
+    [path, *more] = positional
+    if more:
+        context.fail(f"{more[0]!r}: a projection has one $ at most")
+    if not context.found_by:
+        context.fail(f"{path!r}: $ wants a filter in front that names the list")
+    matched, parts = Matched(context.found_by), path.split(".")[:-1]
+
+    def cut(document: Fields) -> Fields:
+        position = matched.position(document, parts)
+        if position is None:
+            if context.within == FIND and not isinstance(value_at(document, parts), list):
+                return document
+            context.fail(f"{path!r}: the filter says nothing about an element of a list")
+        return _only(document, parts, position)
+
+    return cut, [(name.removesuffix(".$"), meaning) for name, meaning in pairs]
+
+
+def _only(fields: Fields, parts: list[str], position: int) -> Fields:
+    """The fields with the first list on the way cut to one element; without it when it is
+    shorter."""
+    name, *rest = parts
+    value = fields.get(name)
+    if isinstance(value, list):
+        if position < len(value):
+            return {**fields, name: [value[position]]}
+        return {other: item for other, item in fields.items() if other != name}
+    if isinstance(value, dict) and rest:
+        return {**fields, name: _only(value, rest, position)}
+    return fields

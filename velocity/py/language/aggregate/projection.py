@@ -1,0 +1,211 @@
+"""$project and $set: a tree of the paths they name, applied to each document.
+
+A path through a list means every element of it that is an object.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from velocity.py.language.aggregate.projected_lists import changed_list, first_found, is_slice
+from velocity.py.language.aggregate.registry import Context
+from velocity.py.language.expressions.registry import Expression, Scope
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    checked_path,
+    fail,
+)
+from velocity.py.language.operators import has_operators
+from velocity.py.values.ordering import is_number
+
+_MANY_FIELDS = "an object of one or more fields"
+
+
+Changed = Callable[[Any], Any]
+
+
+class _Node:
+    """What a projection says about the fields of one object. Each name has one meaning."""
+
+    __slots__ = ("changed", "children", "computed", "computes", "kept")
+
+    def __init__(self) -> None:
+        self.changed: dict[str, Changed] = {}  # kept, but not as they are
+        self.kept: set[str] = set()  # or, in an exclusion, taken out
+        self.computed: dict[str, Expression] = {}
+        self.children: dict[str, _Node] = {}
+        self.computes = False  # anything here or below
+
+    def add(
+        self, place: str, path: str, meaning: Expression | None, changed: Changed | None = None
+    ) -> None:
+        """Add a path. Without an expression or a change it is kept or taken out."""
+        node = self
+        *way, last = checked_path(place, path)
+        for part in way:
+            node.computes |= meaning is not None
+            if part in node.kept or part in node.computed or part in node.changed:
+                fail(place, f"{path!r}: named twice, as a whole and in part")
+            node = node.children.setdefault(part, _Node())
+        node.computes |= meaning is not None
+        named = (node.kept, node.computed, node.changed, node.children)
+        if any(last in names for names in named):
+            fail(place, f"{path!r}: named twice, as a whole and in part")
+        if changed is not None:
+            node.changed[last] = changed
+        elif meaning is None:
+            node.kept.add(last)
+        else:
+            node.computed[last] = meaning
+
+    def include(self, fields: Fields) -> Fields:
+        result = {}
+        for name, value in fields.items():
+            if name in self.kept:
+                result[name] = value
+            elif name in self.children or name in self.changed:
+                inner = self._inner(name, value, _Node._include_value)
+                if inner is not MISSING:
+                    result[name] = inner
+        return result
+
+    def _inner(self, name: str, value: Any, within: Callable[[_Node, Any], Any]) -> Any:
+        """The value of a field that is changed, or that has named fields inside."""
+        if name in self.changed:
+            return self.changed[name](value)
+        return within(self.children[name], value) if name in self.children else value
+
+    def _include_value(self, value: Any) -> Any:
+        if isinstance(value, dict):
+            return self.include(value)
+        if isinstance(value, list):
+            items = (self._include_value(item) for item in value)
+            if self.computes:  # into each element, which `compute` makes an object
+                return [{} if item is MISSING else item for item in items]
+            return [item for item in items if item is not MISSING]
+        return MISSING
+
+    def exclude(self, fields: Fields) -> Fields:
+        return {
+            name: inner
+            for name, value in fields.items()
+            if name not in self.kept
+            and (inner := self._inner(name, value, _Node._exclude_value)) is not MISSING
+        }
+
+    def _exclude_value(self, value: Any) -> Any:
+        if isinstance(value, dict):
+            return self.exclude(value)
+        if isinstance(value, list):
+            return [self._exclude_value(item) for item in value]
+        return value
+
+    def compute(self, fields: Fields, document: Fields, scope: Scope) -> Fields:
+        """The fields with the computed ones, whose expressions see the whole document."""
+        result = dict(fields)
+        for name, expression in self.computed.items():
+            value = expression(document, scope)
+            if value is MISSING:
+                result.pop(name, None)
+            else:
+                result[name] = value
+        for name, child in self.children.items():
+            if child.computes:
+                result[name] = child._compute_value(result.get(name), document, scope)
+        return result
+
+    def _compute_value(self, value: Any, document: Fields, scope: Scope) -> Any:
+        if isinstance(value, list):
+            return [self._compute_value(item, document, scope) for item in value]
+        return self.compute(value if isinstance(value, dict) else {}, document, scope)
+
+
+def _flattened(place: str, spec: Mapping[str, Any], prefix: str = "") -> list[tuple[str, Any]]:
+    """(dotted path, meaning); an object that is no expression stands for paths inside it."""
+    pairs: list[tuple[str, Any]] = []
+    for name, meaning in checked_mapping(place, spec, _MANY_FIELDS).items():
+        path = prefix + name
+        if isinstance(meaning, Mapping) and meaning and not has_operators(meaning):
+            pairs += _flattened(place, meaning, f"{path}.")
+        else:
+            pairs.append((path, meaning))
+    return pairs
+
+
+def compile_add_fields(context: Context, spec: Any) -> Callable[[Fields], Fields]:
+    place, scope = context.place, context.scope
+    pairs = _flattened(place, spec)
+    root = _Node()
+    for path, meaning in pairs:
+        root.add(place, path, context.at(path).expression(meaning))
+    return lambda document: root.compute(document, document, scope)
+
+
+def _is_switch(meaning: Any) -> bool:
+    """Whether a meaning says yes or no rather than what to compute."""
+    return isinstance(meaning, bool) or is_number(meaning)
+
+
+def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
+    place, scope = context.place, context.scope
+    pairs = _flattened(place, spec)
+    if not pairs:
+        fail(place, f"wants {_MANY_FIELDS}")
+    for path, meaning in pairs:
+        if meaning == {}:
+            fail(place, f"{path!r}: an empty object is no expression")
+    before, pairs = first_found(context, pairs)
+    changes = {path: changed_list(context.at(path), meaning) for path, meaning in pairs}
+    others = [(path, meaning) for path, meaning in pairs if path != "_id"]
+    excludes = _excludes(pairs, others)
+    root = _Node()
+    _add_id(context, root, pairs, excludes)
+    for path, meaning in others:
+        change = changes[path]
+        if change is not None:
+            root.add(place, path, None, change)
+        elif not _is_switch(meaning):
+            root.add(place, path, context.at(path).expression(meaning))
+        elif bool(meaning) is excludes:
+            fail(place, f"{path!r}: fields are either kept or taken out, not both; only _id may be")
+        else:
+            root.add(place, path, None)
+    project = root.exclude if excludes else root.include
+    if root.computes:
+        found = before or dict
+        return lambda document: _id_first(root.compute(project(found(document)), document, scope))
+    if before is None:
+        return project
+    return lambda document: project(before(document))
+
+
+def _excludes(pairs: list[tuple[str, Any]], others: list[tuple[str, Any]]) -> bool:
+    """Whether what is not named stays. "_id" may be taken out of an inclusion and kept in an
+    exclusion, and a $slice alone keeps all else. $elemMatch goes with either."""
+    deciding = [meaning for _, meaning in others if not is_slice(meaning)]
+    if others and not deciding:
+        return True
+    plain = [each for each in deciding if not (isinstance(each, Mapping) and "$elemMatch" in each)]
+    meanings = plain or deciding or [meaning for _, meaning in pairs]
+    return all(_is_switch(meaning) and not meaning for meaning in meanings)
+
+
+def _add_id(
+    context: Context, root: _Node, pairs: list[tuple[str, Any]], excludes: bool
+) -> None:
+    # It is kept unless what is in it is named.
+    inside = any(path.startswith("_id.") for path, _ in pairs)
+    meaning = dict(pairs).get("_id", excludes or not inside)
+    if not _is_switch(meaning):
+        root.add(context.place, "_id", context.at("_id").expression(meaning))
+    elif bool(meaning) is not excludes:
+        root.kept.add("_id")
+
+
+def _id_first(fields: Fields) -> Fields:
+    if "_id" in fields and next(iter(fields)) != "_id":
+        return {"_id": fields["_id"], **fields}
+    return fields

@@ -1,0 +1,148 @@
+"""Declares the stages of pipelines: each once, with its argument and the function that compiles it.
+
+The docstring of the function describes the stage in docs/aggregation.md.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol
+
+from velocity.py.language.expressions.compiler import Compiler
+from velocity.py.language.expressions.registry import Expression
+from velocity.py.language.expressions.values import Fields, fail
+
+if TYPE_CHECKING:
+    from velocity._core.document import Document
+
+Stage = Callable[[Iterable[Fields]], Iterable[Fields]]
+
+FIND = "find"  # what a projection is within that is no stage
+
+
+class Target(Protocol):
+    """A collection that $out or $merge writes to."""
+
+    @property
+    def _engine(self) -> Any: ...
+    @property
+    def _evicts(self) -> bool: ...
+    def __iter__(self) -> Iterator[str]: ...
+    def find_one(self, filter: Mapping[str, Any], /) -> Document | None: ...
+
+
+class Database(Protocol):
+    """The other collections, for the stages that use them."""
+
+    def check(self, name: str) -> None:
+        """Refuse what can name no collection. Raises VelocityError."""
+
+    def documents(self, name: str, stages: list[Stage]) -> Iterable[Fields]:
+        """What stages give of a collection, nothing where there is none."""
+
+    def indexed(self, name: str, path: str) -> int:
+        """How many documents a collection has, if an index finds them by the value at a path; else
+        0."""
+
+    def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
+        """The documents of a collection that match."""
+
+    def check_output(self, name: str) -> None:
+        """Raise ConsistencyError if the pipeline may not write to this collection."""
+
+    def existing(self, name: str) -> Target | None:
+        """The collection, if there is one."""
+
+    def create(self, name: str, documents: Mapping[str, Fields]) -> Target:
+        """Create an empty collection for these documents, unless they cannot be stored."""
+
+
+class Context(NamedTuple):
+    """Where a stage stands, and what it may use."""
+
+    compiler: Compiler
+    database: Database | None  # None: in an update
+    scope: Mapping[str, Any] = MappingProxyType({})  # values of the compiler's variables
+    within: str = ""  # the stage or call whose pipeline it is
+    found_by: Mapping[str, Any] | None = None  # the filter that the documents have just met
+
+    @property
+    def place(self) -> str:
+        return self.compiler.place
+
+    def at(self, name: str) -> Context:
+        return self._replace(compiler=self.compiler.at(name))
+
+    def fail(self, reason: str) -> NoReturn:
+        fail(self.place, reason)
+
+    def expression(self, spec: Any) -> Expression:
+        return self.compiler.expression(spec)
+
+
+class Declared(NamedTuple):
+    """One stage as it is looked up and documented."""
+
+    argument: str
+    about: str
+    compile: Callable[[Context, Any], Stage]
+    in_updates: bool
+
+
+STAGES: dict[str, Declared] = {}
+
+
+def stage(name: str, argument: str, *, in_updates: bool = False) -> Callable[[Any], Any]:
+    """Declare a function of the context and the argument, or a class with an instance for each
+    stage."""
+
+    def declare(compile: Any) -> Any:
+        about = (inspect.getdoc(compile) or "").replace("\n", " ")
+        STAGES[name] = Declared(argument, about, compile, in_updates)
+        return compile
+
+    return declare
+
+
+def compile_stages(context: Context, stages: Any) -> list[Stage]:
+    """Compile every stage. A QueryError names the place of a wrong one; positions count from 0."""
+    from velocity.py.language.aggregate.declared import STAGES  # many programs need none
+    from velocity.py.language.aggregate.stages import joined
+
+    if not isinstance(stages, (list, tuple)):
+        context.fail(f"a pipeline is a list of stages, not {type(stages).__name__}")
+    known = [name for name, each in STAGES.items() if each.in_updates or context.database]
+    compiled: list[Stage] = []
+    filter = None
+    for position, spec in enumerate(stages):
+        inner = context.at(f"stage {position}")._replace(found_by=filter)
+        if not isinstance(spec, Mapping) or len(spec) != 1:
+            inner.fail(f"wants an object with one stage: {' '.join(known)}")
+        [(name, argument)] = spec.items()
+        if name not in known:
+            inner.fail(f"{name}: unknown stage; known: {' '.join(known)}")
+        _check_place(inner.at(name), name, position, len(stages))
+        made = STAGES[name].compile(inner.at(name), argument)
+        filter = argument if name == "$match" else None
+        compiled[-1:] = joined(compiled[-1:], made)
+    return compiled
+
+
+def _check_place(context: Context, name: str, position: int, count: int) -> None:
+    if name in ("$out", "$merge"):
+        if context.within:
+            context.fail(f"not inside {context.within}")
+        if position < count - 1:
+            context.fail("wants to be the last stage")
+    if name == "$facet" and context.within == name:
+        context.fail("not inside another $facet")
+    if name == "$documents" and position:
+        context.fail("wants to be the first stage")
+
+
+def run_stages(stages: Iterable[Stage], documents: Iterable[Fields]) -> Iterable[Fields]:
+    for each in stages:
+        documents = each(documents)
+    return documents

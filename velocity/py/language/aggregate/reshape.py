@@ -1,0 +1,151 @@
+"""The stages that make one document of another: $project $set $unset $replaceWith $redact
+$unwind."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+from velocity.py.language.aggregate.projection import compile_add_fields, compile_project
+from velocity.py.language.aggregate.registry import Context, Stage, stage
+from velocity.py.language.expressions.registry import Expression
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    checked_path,
+    kind_of,
+    with_value,
+)
+
+
+def _each(change: Callable[[Fields], Fields]) -> Stage:
+    return lambda documents: map(change, documents)
+
+
+@stage("$project", "{path: 1, 0 or an expression, ...}", in_updates=True)
+def _project(context: Context, spec: Any) -> Stage:
+    """Keep, take out or compute fields. A path through a list means each object in it."""
+    return _each(compile_project(context, spec))
+
+
+@stage("$addFields", "{path: expression, ...}", in_updates=True)
+@stage("$set", "{path: expression, ...}", in_updates=True)
+def _set(context: Context, spec: Any) -> Stage:
+    """Set fields to the values of expressions. $set and $addFields are one."""
+    return _each(compile_add_fields(context, spec))
+
+
+@stage("$unset", "path, or a list of paths", in_updates=True)
+def _unset(context: Context, spec: Any) -> Stage:
+    """Take fields out."""
+    paths = [spec] if isinstance(spec, str) else spec
+    if not isinstance(paths, (list, tuple)) or not paths:
+        context.fail(f"wants a path or a list of paths, not {kind_of(spec)}")
+    for path in paths:
+        checked_path(context.place, path)
+    return _each(compile_project(context, dict.fromkeys(paths, 0)))
+
+
+def _replacing(context: Context, expression: Expression) -> Stage:
+    place, scope = context, context.scope
+
+    def replace(document: Fields) -> Fields:
+        made = expression(document, scope)
+        if not isinstance(made, dict):
+            what = "nothing" if made is MISSING else kind_of(made)
+            place.fail(f"wants an object as the new document, not {what}")
+        return made
+
+    return _each(replace)
+
+
+@stage("$replaceRoot", "{newRoot: expression}", in_updates=True)
+def _replace_root(context: Context, spec: Any) -> Stage:
+    """The value of an expression in place of the document."""
+    return _replacing(context, context.compiler.named(spec, ("newRoot",))["newRoot"])
+
+
+@stage("$replaceWith", "expression", in_updates=True)
+def _replace_with(context: Context, spec: Any) -> Stage:
+    """The same."""
+    return _replacing(context, context.expression(spec))
+
+
+@stage("$redact", "expression")
+def _redact(context: Context, spec: Any) -> Stage:
+    """For the document, and for each object in it: $$KEEP, $$PRUNE to take it out, or $$DESCEND to
+    keep its fields and ask again of the objects in them."""
+    names = ("KEEP", "PRUNE", "DESCEND")
+    answers = {name: object() for name in names}
+    decide = context.compiler.knowing("ROOT", *names).expression(spec)
+
+    def redacted(value: Any, scope: dict[str, Any]) -> Any:
+        if isinstance(value, list):
+            items = (redacted(item, scope) for item in value)
+            return [item for item in items if item is not MISSING]
+        if not isinstance(value, dict):
+            return value
+        answer = decide(value, scope)
+        if answer is answers["KEEP"]:
+            return value
+        if answer is answers["PRUNE"]:
+            return MISSING
+        if answer is not answers["DESCEND"]:
+            context.fail("wants $$KEEP, $$PRUNE or $$DESCEND as the value of its expression")
+        inner = {name: redacted(item, scope) for name, item in value.items()}
+        return {name: item for name, item in inner.items() if item is not MISSING}
+
+    def redact(documents: Iterable[Fields]) -> Iterator[Fields]:
+        for document in documents:
+            kept = redacted(document, {**context.scope, **answers, "ROOT": document})
+            if kept is not MISSING:
+                yield kept
+
+    return redact
+
+
+@stage("$unwind", "path, or {path, preserveNullAndEmptyArrays?, includeArrayIndex?}")
+class Unwind:
+    """A document for each element of a list."""
+
+    def __init__(self, context: Context, spec: Any) -> None:
+        names = ("path", "preserveNullAndEmptyArrays", "includeArrayIndex")
+        fields = {"path": spec} if isinstance(spec, str) else checked_mapping(
+            context.place, spec, f"a path or an object with {' '.join(names)}"
+        )
+        for name in fields:
+            if name not in names:
+                context.fail(f"{name}: unknown; known: {' '.join(names)}")
+        path = fields.get("path")
+        if not isinstance(path, str) or not path.startswith("$"):
+            context.fail(f"path: wants a path that begins with '$', not {path!r}")
+        self._parts = checked_path(context.place, path[1:])
+        self._preserve = fields.get("preserveNullAndEmptyArrays", False)
+        if not isinstance(self._preserve, bool):
+            context.fail(
+                f"preserveNullAndEmptyArrays: wants true or false, not {self._preserve!r}"
+            )
+        index = fields.get("includeArrayIndex")
+        self._index = None
+        if index is not None:
+            self._index = checked_path(f"{context.place}: includeArrayIndex", index)
+
+    def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
+        for document in documents:
+            value: Any = document
+            for part in self._parts:
+                value = value.get(part, MISSING) if isinstance(value, dict) else MISSING
+            if isinstance(value, list) and value:
+                for position, item in enumerate(value):
+                    yield self._numbered(with_value(document, self._parts, item), position)
+            elif value is None or value is MISSING or value == []:
+                if self._preserve:
+                    if value == []:
+                        document = with_value(document, self._parts, MISSING)
+                    yield self._numbered(document, None)
+            else:
+                yield self._numbered(document, None)
+
+    def _numbered(self, document: Fields, position: int | None) -> Fields:
+        return document if self._index is None else with_value(document, self._index, position)

@@ -1,0 +1,63 @@
+"""Series of preferred numbers, to which $bucketAuto rounds its bounds.
+
+Each series has the numbers of one decade, and continues in the others. R40 has no 335, as in
+MongoDB.
+"""
+
+from __future__ import annotations
+
+import math
+from functools import lru_cache
+from typing import Any
+
+from velocity.py.language.expressions.values import fail
+
+_WRITTEN = {
+    "1-2-5": "10 20 50",
+    "R5": "10 16 25 40 63",
+    "R10": "100 125 160 200 250 315 400 500 630 800",
+    "R20": "100 112 125 140 160 180 200 224 250 280 315 355 400 450 500 560 630 710 800 900",
+    "R40": "100 106 112 118 125 132 140 150 160 170 180 190 200 212 224 236 250 265 280 300 315 "
+           "355 375 400 425 450 475 500 530 560 600 630 670 710 750 800 850 900 950",
+    "R80": "103 109 115 122 128 136 145 155 165 175 185 195 206 218 230 243 258 272 290 307 325 "
+           "345 365 387 412 437 462 487 515 545 575 615 650 690 730 775 825 875 925 975",
+    "E6": "10 15 22 33 47 68",
+    "E12": "10 12 15 18 22 27 33 39 47 56 68 82",
+    "E24": "10 11 12 13 15 16 18 20 22 24 27 30 33 36 39 43 47 51 56 62 68 75 82 91",
+}  # fmt: skip
+_COMPUTED = {"E48": 48, "E96": 96, "E192": 192}  # numbers in a decade, at equal ratios
+_POWERS = "POWERSOF2"
+
+
+@lru_cache(maxsize=len(_WRITTEN) + len(_COMPUTED))
+def _numbers(name: str) -> tuple[int, ...]:
+    if name in _WRITTEN:
+        return tuple(map(int, _WRITTEN[name].split()))
+    count = _COMPUTED[name]
+    made = [round(100 * 10 ** (at / count)) for at in range(count)]
+    return tuple(920 if number == 919 else number for number in made)  # as the standard has it
+
+
+def check_series(place: str, name: Any) -> None:
+    known = (*_WRITTEN, *_COMPUTED, _POWERS)
+    if name not in known:
+        fail(place, f"{name!r:.80} is no series; known: {' '.join(known)}")
+
+
+def rounded(name: str, value: float, up: bool) -> float:
+    """The next number of a series that is greater, or less; 0 stays 0."""
+    if value == 0:
+        return value
+    if name == _POWERS:
+        exponent = math.log2(value)
+        return math.ldexp(1, math.floor(exponent) + 1 if up else math.ceil(exponent) - 1)
+    numbers = _numbers(name)
+    decade = math.floor(math.log10(value)) - len(str(numbers[0])) + 1
+    near = [
+        float(number * 10**shift) if shift >= 0 else float(number / 10**-shift)
+        for shift in range(decade - 1, decade + 2)
+        for number in numbers
+    ]
+    if up:
+        return min(number for number in near if number > value)
+    return max(number for number in near if number < value)

@@ -1,0 +1,186 @@
+"""$setWindowFields: fields computed from the documents beside each document; and $fill."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from velocity.py.language.aggregate.registry import Context, Stage, stage
+from velocity.py.language.aggregate.window_bounds import Bounds, checked_output, read_window
+from velocity.py.language.aggregate.window_functions import WINDOW_FUNCTIONS, OfPartition, Partition
+from velocity.py.language.expressions.accumulators import ACCUMULATORS, Accumulated
+from velocity.py.language.expressions.registry import Expression, Scope
+from velocity.py.language.expressions.sort import Sort
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    checked_path,
+    is_nullish,
+    value_at,
+    value_key,
+    with_value,
+)
+
+Outputs = list[tuple[list[str], OfPartition]]
+
+
+class _Partitions:
+    """Documents in partitions, each in an order."""
+
+    def __init__(self, context: Context, key: Expression | None, order: Any) -> None:
+        self._scope = context.scope
+        self._key = key
+        self._order = None if order is None else Sort(f"{context.place}: sortBy", order)
+        self.sorted_by = 0 if order is None else len(order)
+        self._path = next(iter(order)).split(".") if self.sorted_by == 1 else None
+
+    def __call__(self, documents: Iterable[Fields]) -> Iterator[Partition]:
+        parts: dict[bytes, list[Fields]] = {}
+        for document in documents:
+            value = None if self._key is None else self._key(document, self._scope)
+            parts.setdefault(value_key(None if value is MISSING else value), []).append(document)
+        for _, part in sorted(parts.items()):
+            if self._order is None:
+                yield Partition(part, (), [b""] * len(part))
+                continue
+            pairs = [(self._order.key(document), document) for document in part]
+            pairs.sort(key=lambda pair: pair[0])
+            ordered = [document for _, document in pairs]
+            values = [value_at(each, self._path) for each in ordered] if self._path else ()
+            yield Partition(ordered, values, [key for key, _ in pairs])
+
+
+def _with_outputs(partitions: _Partitions, outputs: Outputs) -> Stage:
+    def compute(documents: Iterable[Fields]) -> Iterator[Fields]:
+        for partition in partitions(documents):
+            columns = [(parts, of(partition)) for parts, of in outputs]
+            for at, document in enumerate(partition.documents):
+                for parts, column in columns:
+                    document = with_value(document, parts, column[at])
+                yield document
+
+    return compute
+
+
+@stage("$setWindowFields", "{partitionBy?, sortBy?, output}")
+def _set_window_fields(context: Context, spec: Any) -> Stage:
+    """Fields computed from the documents beside each one, in its partition and order. output:
+    {path: {accumulator or window operator: argument, window: {documents: [from, to]}}}, or {range:
+    [from, to], unit} for values; bounds are numbers, "current" and "unbounded"."""
+    spec = context.compiler.parts(spec, ("output",), ("partitionBy", "sortBy"))
+    key = None
+    if "partitionBy" in spec:
+        key = context.at("partitionBy").expression(spec["partitionBy"])
+    partitions = _Partitions(context, key, spec.get("sortBy"))
+    inner = context.at("output")
+    fields = checked_mapping(inner.place, spec["output"], "an object of paths and operators")
+    outputs = [
+        (checked_path(inner.place, path), _output(inner.at(path), each, partitions.sorted_by))
+        for path, each in fields.items()
+    ]
+    return _with_outputs(partitions, outputs)
+
+
+def _output(context: Context, spec: Any, sorted_by: int) -> OfPartition:
+    spec = checked_output(context, spec)
+    [(name, argument)] = [item for item in spec.items() if item[0] != "window"]
+    inner = context.at(name)
+    if name in WINDOW_FUNCTIONS:
+        known = WINDOW_FUNCTIONS[name]
+        if not sorted_by and name not in ("$covariancePop", "$covarianceSamp", "$locf"):
+            inner.fail("wants a sortBy")
+        if "window" in spec and not known.windowed:
+            inner.fail("takes no window")
+        made = known.compile(inner, argument)
+        if not known.windowed:
+            return made  # type: ignore[no-any-return]
+        bounds = read_window(context.at("window"), spec.get("window"), sorted_by)
+        return lambda partition: [
+            made(partition, start, end) for start, end in bounds(partition.values or partition.keys)
+        ]
+    if name not in ACCUMULATORS:
+        context.fail(f"{name}: unknown; known: {' '.join([*ACCUMULATORS, *WINDOW_FUNCTIONS])}")
+    bounds = read_window(context.at("window"), spec.get("window"), sorted_by)
+    if name in ("$push", "$addToSet", "$first", "$last", "$min", "$max"):
+        argument = [argument]  # here a list is a value, not the list of arguments
+    return _accumulating(ACCUMULATORS[name].compile(inner.compiler, argument), bounds, context)
+
+
+def _accumulating(accumulated: Accumulated, bounds: Bounds, context: Context) -> OfPartition:
+    """What an accumulator gives of each window. A window that only grows is not read again."""
+
+    def compute(partition: Partition) -> list[Any]:
+        scope: Scope = context.scope
+        values = [accumulated.expression(each, scope) for each in partition.documents]
+        results: list[Any] = []
+        before = (0, 0)
+        state = accumulated.start({}, scope)
+        for start, end in bounds(partition.values or partition.keys):
+            if results and (start, end) == before:
+                results.append(results[-1])
+                continue
+            if start != before[0] or end < before[1]:
+                state, before = accumulated.start({}, scope), (start, start)
+            for value in values[before[1] : end]:
+                state.add(value)
+            before = start, end
+            result = state.result()
+            results.append(result.copy() if isinstance(result, (list, dict)) else result)
+        return results
+
+    return compute
+
+
+_METHODS = {"linear": "$linearFill", "locf": "$locf"}
+
+
+@stage("$fill", "{output, sortBy?, partitionBy?, partitionByFields?}")
+def _fill(context: Context, spec: Any) -> Stage:
+    """Values for fields that are null or missing. output: {path: {value: expression}}, or {method:
+    "linear" or "locf"} as $linearFill and $locf."""
+    spec = context.compiler.parts(
+        spec, ("output",), ("sortBy", "partitionBy", "partitionByFields")
+    )
+    by = spec.get("partitionBy")
+    if "partitionByFields" in spec:
+        if by is not None:
+            context.fail("wants either partitionBy or partitionByFields")
+        by = [f"${name}" for name in _names(context.at("partitionByFields"), spec)]
+    key = None if by is None else context.at("partitionBy").expression(by)
+    partitions = _Partitions(context, key, spec.get("sortBy"))
+    inner = context.at("output")
+    fields = checked_mapping(inner.place, spec["output"], "an object of paths and values")
+    outputs = [
+        (checked_path(inner.place, path), _filling(inner.at(path), path, each, partitions))
+        for path, each in fields.items()
+    ]
+    return _with_outputs(partitions, outputs)
+
+
+def _names(context: Context, spec: Mapping[str, Any]) -> Sequence[str]:
+    names = spec["partitionByFields"]
+    if not isinstance(names, (list, tuple)) or not all(isinstance(name, str) for name in names):
+        context.fail(f"wants a list of paths, not {names!r:.80}")
+    return names
+
+
+def _filling(context: Context, path: str, spec: Any, partitions: _Partitions) -> OfPartition:
+    spec = context.compiler.parts(spec, (), ("value", "method"))
+    if ("value" in spec) is ("method" in spec):
+        context.fail("wants either value or method")
+    if "method" in spec:
+        if spec["method"] not in tuple(_METHODS):
+            context.fail(f"method: {spec['method']!r:.80} is none of {' '.join(_METHODS)}")
+        if not partitions.sorted_by and spec["method"] == "linear":
+            context.fail("method: wants a sortBy")
+        made: OfPartition = WINDOW_FUNCTIONS[_METHODS[spec["method"]]].compile(context, f"${path}")
+        return made
+    old, new = context.expression(f"${path}"), context.at("value").expression(spec["value"])
+    scope = context.scope
+
+    def value(document: Fields) -> Any:
+        known = old(document, scope)
+        return new(document, scope) if is_nullish(known) else known
+
+    return lambda partition: [value(each) for each in partition.documents]

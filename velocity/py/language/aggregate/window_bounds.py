@@ -1,0 +1,105 @@
+"""Windows of $setWindowFields: for each document of a partition, those beside it that count.
+
+A window is a number of documents before and behind the current one, or a range of values around its
+own.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import datetime, timezone
+from typing import Any
+
+from velocity.py.language.aggregate.registry import Context
+from velocity.py.language.expressions.date_units import checked_unit, shifted
+from velocity.py.language.expressions.values import kind_of
+from velocity.py.values.ordering import as_integer, is_integer, is_number
+
+Bounds = Callable[[Sequence[Any]], Iterator[tuple[int, int]]]  # of the sorted values: from, to
+
+_WORDS = ("unbounded", "current")
+
+
+def everything(values: Sequence[Any]) -> Iterator[tuple[int, int]]:
+    """The whole partition, for each document."""
+    return iter([(0, len(values))] * len(values))
+
+
+def read_window(context: Context, spec: Any, sorted_by: int) -> Bounds:
+    """sorted_by: the number of fields that the documents are sorted by."""
+    if spec is None:
+        return everything
+    parts = context.compiler.parts(spec, (), ("documents", "range", "unit"))
+    if not parts:
+        return everything
+    if ("documents" in parts) is ("range" in parts):
+        context.fail("wants either documents or range")
+    name = "documents" if "documents" in parts else "range"
+    bounds, inner = parts[name], context.at(name)
+    if not isinstance(bounds, (list, tuple)) or len(bounds) != 2:
+        inner.fail(f"wants a list of two bounds, not {bounds!r:.80}")
+    if list(bounds) != ["unbounded", "unbounded"] and not sorted_by:
+        context.fail("wants a sortBy for these bounds")
+    low, high = (_checked(inner, bound, name == "documents") for bound in bounds)
+    if low is not None and high is not None and low > high:
+        inner.fail(f"the lower bound {low} is above the upper one, {high}")
+    if name == "documents":
+        if "unit" in parts:
+            context.fail("unit: stands beside range only")
+        return lambda values: _by_count(len(values), low, high)
+    if sorted_by != 1:
+        context.fail("range wants a sortBy of one field")
+    unit = None if "unit" not in parts else checked_unit(context.place, parts["unit"])
+    return lambda values: _by_value(inner, values, bounds, unit)
+
+
+def _checked(context: Context, bound: Any, whole: bool) -> Any:
+    """The bound as a number; None: there is none."""
+    if bound in _WORDS:
+        return None if bound == "unbounded" else 0
+    number = as_integer(bound)
+    if not (is_integer(number) if whole else is_number(number)):
+        what = "a whole number" if whole else "a number"
+        context.fail(f"wants {what}, 'current' or 'unbounded', not {bound!r:.80}")
+    return number
+
+
+def _by_count(count: int, low: int | None, high: int | None) -> Iterator[tuple[int, int]]:
+    for at in range(count):
+        start = 0 if low is None else min(max(at + low, 0), count)
+        end = count if high is None else min(max(at + high + 1, start), count)
+        yield start, end
+
+
+def _by_value(
+    context: Context, values: Sequence[Any], bounds: Sequence[Any], unit: str | None
+) -> Iterator[tuple[int, int]]:
+    for value in values:
+        if not (isinstance(value, datetime) if unit else is_number(value)):
+            wanted = "times to sort by" if unit else "numbers to sort by, or a unit and times"
+            context.fail(f"wants {wanted}, not {kind_of(value)}")
+    if values and values[0] > values[-1]:
+        context.fail("wants a sortBy that ascends")
+
+    def moved(value: Any, bound: Any) -> Any:
+        if unit is None:
+            return value + bound
+        return shifted(context.place, value, unit, int(bound), timezone.utc)
+
+    low, high = bounds
+    for at, value in enumerate(values):
+        start = 0 if low == "unbounded" else at
+        end = len(values) if high == "unbounded" else at + 1
+        if low not in _WORDS:
+            start = bisect_left(values, moved(value, low))
+        if high not in _WORDS:
+            end = bisect_right(values, moved(value, high))
+        yield start, max(start, end)
+
+
+def checked_output(context: Context, spec: Any) -> Mapping[str, Any]:
+    """One field of `output`: one operator, and perhaps a window."""
+    if not isinstance(spec, Mapping) or len([name for name in spec if name != "window"]) != 1:
+        context.fail("wants an object with one operator, and perhaps a window")
+    return spec

@@ -1,0 +1,293 @@
+"""Operators of $setWindowFields alone. Those that take a window work on a part of the partition,
+the others on all of it."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Sequence
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
+
+from velocity.py.language.aggregate.registry import Context
+from velocity.py.language.expressions.conversions import EPOCH
+from velocity.py.language.expressions.date_units import UNITS
+from velocity.py.language.expressions.totals import Sum
+from velocity.py.language.expressions.values import MISSING, Fields, is_nullish, kind_of
+from velocity.py.values.ordering import as_integer, is_integer, is_number
+
+
+class Partition(NamedTuple):
+    """Documents that belong together, in their order."""
+
+    documents: Sequence[Fields]
+    values: Sequence[Any]  # of the one field that they are sorted by; else nothing
+    keys: Sequence[bytes]  # of the order: equal ones are of equal documents
+
+
+OfWindow = Callable[[Partition, int, int], Any]  # from and to which document
+OfPartition = Callable[[Partition], Sequence[Any]]  # a value for each document
+
+
+class WindowFunction(NamedTuple):
+    """One operator as it is looked up and documented."""
+
+    argument: str
+    about: str
+    compile: Callable[[Context, Any], Any]
+    windowed: bool
+
+
+WINDOW_FUNCTIONS: dict[str, WindowFunction] = {}
+
+
+def _declare(name: str, argument: str, windowed: bool = False) -> Callable[[Any], Any]:
+    def declare(compile: Any) -> Any:
+        about = (inspect.getdoc(compile) or "").replace("\n", " ")
+        WINDOW_FUNCTIONS[name] = WindowFunction(argument, about, compile, windowed)
+        return compile
+
+    return declare
+
+
+def _check_empty(context: Context, argument: Any) -> None:
+    if argument != {}:
+        context.fail(f"wants an empty object, not {argument!r:.80}")
+
+
+@_declare("$documentNumber", "{}")
+def _document_number(context: Context, argument: Any) -> OfPartition:
+    """The document's position in its partition, from 1."""
+    _check_empty(context, argument)
+    return lambda partition: range(1, len(partition.documents) + 1)
+
+
+@_declare("$rank", "{}")
+def _rank(context: Context, argument: Any) -> OfPartition:
+    """The same, where equal ones have the position of their first."""
+    _check_empty(context, argument)
+
+    def rank(partition: Partition) -> list[int]:
+        ranks: list[int] = []
+        for at, key in enumerate(partition.keys):
+            same = at and key == partition.keys[at - 1]
+            ranks.append(ranks[-1] if same else at + 1)
+        return ranks
+
+    return rank
+
+
+@_declare("$denseRank", "{}")
+def _dense_rank(context: Context, argument: Any) -> OfPartition:
+    """The same without gaps behind equal ones."""
+    _check_empty(context, argument)
+
+    def rank(partition: Partition) -> list[int]:
+        known: dict[bytes, int] = {}
+        return [known.setdefault(key, len(known) + 1) for key in partition.keys]
+
+    return rank
+
+
+@_declare("$shift", "{output, by, default?}")
+def _shift(context: Context, argument: Any) -> OfPartition:
+    """The output of the document so many positions further, or `default`."""
+    parts = context.compiler.parts(argument, ("output", "by"), ("default",))
+    output = context.at("output").expression(parts["output"])
+    other = context.at("default").expression(parts.get("default"))
+    by = as_integer(parts["by"])
+    if not is_integer(by):
+        context.fail(f"by: wants a whole number, not {parts['by']!r:.80}")
+
+    def shift(partition: Partition) -> list[Any]:
+        values = [output(each, context.scope) for each in partition.documents]
+        count = len(values)
+        default = other({}, context.scope)
+        moved = (values[at + by] if 0 <= at + by < count else MISSING for at in range(count))
+        return [default if value is MISSING else value for value in moved]
+
+    return shift
+
+
+@_declare("$expMovingAvg", "{input, N or alpha}")
+def _moving_average(context: Context, argument: Any) -> OfPartition:
+    """The mean in which each number weighs more than those before it: alpha, from 0 to 1, or
+    2 / (N + 1)."""
+    parts = context.compiler.parts(argument, ("input",), ("N", "alpha"))
+    if ("N" in parts) is ("alpha" in parts):
+        context.fail("wants either N or alpha")
+    if "N" in parts:
+        count = as_integer(parts["N"])
+        if not is_integer(count) or count < 1:
+            context.fail(f"N: wants a whole number from 1, not {count!r:.80}")
+        alpha = 2 / (count + 1)
+    else:
+        alpha = parts["alpha"]
+        if not is_number(alpha) or not 0 < alpha < 1:
+            context.fail(f"alpha: wants a number between 0 and 1, not {alpha!r:.80}")
+    source = context.at("input").expression(parts["input"])
+
+    def average(partition: Partition) -> list[Any]:
+        mean: Any = None
+        means = []
+        for document in partition.documents:
+            value = source(document, context.scope)
+            if is_number(value):
+                mean = value if mean is None else value * alpha + mean * (1 - alpha)
+            means.append(mean)
+        return means
+
+    return average
+
+
+@_declare("$locf", "expression")
+def _last_observed(context: Context, argument: Any) -> OfPartition:
+    """The value, or where it is null or missing, the last one before."""
+    source = context.expression(argument)
+
+    def fill(partition: Partition) -> list[Any]:
+        last: Any = None
+        values = []
+        for document in partition.documents:
+            value = source(document, context.scope)
+            last = last if is_nullish(value) else value
+            values.append(last)
+        return values
+
+    return fill
+
+
+def _distance(first: Any, second: Any) -> float:
+    difference = second - first
+    return difference / _MILLISECOND if isinstance(difference, timedelta) else difference
+
+
+_MILLISECOND = timedelta(milliseconds=1)
+
+
+@_declare("$linearFill", "expression")
+def _linear(context: Context, argument: Any) -> OfPartition:
+    """The number, or where it is null or missing, what lies on the line between its neighbours."""
+    source = context.expression(argument)
+
+    def fill(partition: Partition) -> list[Any]:
+        values = [source(each, context.scope) for each in partition.documents]
+        places = _places(context, partition)
+        before: int | None = None
+        for at, value in enumerate(values):
+            if is_nullish(value):
+                values[at] = None
+                continue
+            if not is_number(value):
+                context.fail(f"wants numbers, not {kind_of(value)}")
+            if before is not None and before < at - 1:
+                width = _distance(places[before], places[at])
+                if not width:
+                    context.fail("wants different values to sort by")
+                slope = (value - values[before]) / width
+                for gap in range(before + 1, at):
+                    way = _distance(places[before], places[gap])
+                    values[gap] = values[before] + slope * way
+            before = at
+        return values
+
+    return fill
+
+
+def _places(context: Context, partition: Partition) -> Sequence[Any]:
+    """The values that documents are sorted by, checked to be numbers or times."""
+    if len(partition.values) != len(partition.documents):
+        context.fail("wants a sortBy of one field")
+    kinds = {isinstance(value, datetime) for value in partition.values}
+    for value in partition.values:
+        if not is_number(value) and not isinstance(value, datetime) or len(kinds) > 1:
+            context.fail(f"wants numbers or times to sort by, not {kind_of(value)}")
+    return partition.values
+
+
+def _unit_size(context: Context, unit: Any) -> int:
+    """Milliseconds of a unit that always has the same."""
+    sizes = dict(zip(UNITS[3:], (604_800_000, 86_400_000, 3_600_000, 60_000, 1000, 1)))
+    if unit not in tuple(sizes):
+        context.fail(f"unit: {unit!r:.80} is none of {' '.join(sizes)}")
+    return sizes[unit]
+
+
+def _curve(
+    context: Context, argument: Any
+) -> Callable[[Partition, int, int], list[tuple[float, Any]]]:
+    """Points of a curve: how far along the order, and the value there."""
+    parts = context.compiler.parts(argument, ("input",), ("unit",))
+    source = context.at("input").expression(parts["input"])
+    size = _unit_size(context, parts["unit"]) if "unit" in parts else None
+
+    def points(partition: Partition, start: int, end: int) -> list[tuple[float, Any]]:
+        places = _places(context, partition)[start:end]
+        if places and isinstance(places[0], datetime) is (size is None):
+            context.fail("wants a unit with times to sort by, and none with numbers")
+        found = []
+        for place, document in zip(places, partition.documents[start:end]):
+            value = source(document, context.scope)
+            if isinstance(value, datetime):
+                value = _distance(EPOCH, value)
+            if is_number(value):
+                found.append((_distance(places[0], place) / (size or 1), value))
+        return found
+
+    return points
+
+
+@_declare("$derivative", "{input, unit?}", True)
+def _derivative(context: Context, argument: Any) -> OfWindow:
+    """How much the input changes from the first to the last document of the window, for each step
+    of 1 in the field that is sorted by, or for each unit of time."""
+    points = _curve(context, argument)
+
+    def derivative(partition: Partition, start: int, end: int) -> Any:
+        found = points(partition, start, end)
+        if len(found) < 2 or found[0][0] == found[-1][0]:
+            return None
+        return (found[-1][1] - found[0][1]) / (found[-1][0] - found[0][0])
+
+    return derivative
+
+
+@_declare("$integral", "{input, unit?}", True)
+def _integral(context: Context, argument: Any) -> OfWindow:
+    """The area below the line through the inputs of the window."""
+    points = _curve(context, argument)
+
+    def integral(partition: Partition, start: int, end: int) -> Any:
+        found = points(partition, start, end)
+        if not found:
+            return None
+        return sum((b[0] - a[0]) * (a[1] + b[1]) / 2 for a, b in zip(found, found[1:]))
+
+    return integral
+
+
+def _covariance(name: str, about: str, taken_off: int) -> None:
+    def compile(context: Context, argument: Any) -> OfWindow:
+        left, right = context.compiler.arguments(argument, 2, 2)
+
+        def covariance(partition: Partition, start: int, end: int) -> Any:
+            pairs = [
+                (left(each, context.scope), right(each, context.scope))
+                for each in partition.documents[start:end]
+            ]
+            known = [(a, b) for a, b in pairs if is_number(a) and is_number(b)]
+            if len(known) <= taken_off:
+                return None
+            means = [sum(side) / len(known) for side in zip(*known)]
+            total = Sum()
+            for a, b in known:
+                total.add((a - means[0]) * (b - means[1]))
+            return total.result() / (len(known) - taken_off)
+
+        return covariance
+
+    compile.__doc__ = about
+    _declare(name, "number, number", True)(compile)
+
+
+_covariance("$covariancePop", "The covariance of two numbers in the documents of the window.", 0)
+_covariance("$covarianceSamp", "The same, estimated from them as a sample.", 1)

@@ -1,0 +1,105 @@
+"""Accumulators as expressions: of several values, or of the elements of a list."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from velocity.py.language.expressions.accumulators import ACCUMULATORS, percentiles
+from velocity.py.language.expressions.lists import checked_list, whole
+from velocity.py.language.expressions.registry import Expression, Scope, form, operator
+from velocity.py.language.expressions.states import Largest, Smallest, State
+from velocity.py.language.expressions.totals import Average, Deviation, Sum
+from velocity.py.language.expressions.values import MISSING, Fields, value_key
+
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.compiler import Compiler
+
+
+def _gathered(state: State, values: Any) -> Any:
+    for value in values:
+        state.add(value)
+    return state.result()
+
+
+def _declare(name: str, start: Callable[[], State], about: str) -> None:
+    def compile(compiler: Compiler, argument: Any) -> Expression:
+        arguments = compiler.arguments(argument)
+
+        def accumulate(document: Fields, scope: Scope) -> Any:
+            values = [item(document, scope) for item in arguments]
+            if len(values) == 1 and isinstance(values[0], list):
+                values = values[0]
+            return _gathered(start(), values)
+
+        return accumulate
+
+    compile.__doc__ = about
+    form(name, "...")(compile)
+
+
+_declare("$sum", Sum, "The sum of the numbers among the arguments, or in one that is a list.")
+_declare("$avg", Average, "Their mean, or null without any.")
+_declare("$min", Smallest, "The least argument, or element of one that is a list; null counts not.")
+_declare("$max", Largest, "The greatest.")
+_declare("$stdDevPop", lambda: Deviation(False), "The standard deviation of the numbers.")
+_declare("$stdDevSamp", lambda: Deviation(True), "The same, estimated from them as a sample.")
+
+
+@operator("$first")
+def first(place: str, items: Any) -> Any:
+    """The first element of a list; missing when it is empty."""
+    return checked_list(place, items)[0] if items != [] else MISSING
+
+
+@operator("$last")
+def last(place: str, items: Any) -> Any:
+    """The last element of a list; missing when it is empty."""
+    return checked_list(place, items)[-1] if items != [] else MISSING
+
+
+@operator("$firstN", named=True, nulls=False)
+def first_of(place: str, n: Any, input: Any) -> list[Any]:
+    """The first n elements of a list."""
+    return checked_list(place, input, "a list as input")[: whole(place, n, "n", 1)]
+
+
+@operator("$lastN", named=True, nulls=False)
+def last_of(place: str, n: Any, input: Any) -> list[Any]:
+    """The last n elements of a list."""
+    return checked_list(place, input, "a list as input")[-whole(place, n, "n", 1) :]
+
+
+def _sorted(place: str, n: Any, input: Any, reverse: bool) -> list[Any]:
+    items = [item for item in checked_list(place, input, "a list as input") if item is not None]
+    return sorted(items, key=value_key, reverse=reverse)[: whole(place, n, "n", 1)]
+
+
+@operator("$minN", named=True, nulls=False)
+def least_of(place: str, n: Any, input: Any) -> list[Any]:
+    """The n least elements of a list, null passed over."""
+    return _sorted(place, n, input, False)
+
+
+@operator("$maxN", named=True, nulls=False)
+def greatest_of(place: str, n: Any, input: Any) -> list[Any]:
+    """The n greatest elements of a list, the greatest first."""
+    return _sorted(place, n, input, True)
+
+
+def _share(name: str, median: bool) -> None:
+    def compile(compiler: Compiler, argument: Any) -> Expression:
+        source, start = percentiles(compiler, argument, median)
+
+        def accumulate(document: Fields, scope: Scope) -> Any:
+            value = source(document, scope)
+            return _gathered(start({}, scope), value if isinstance(value, list) else [value])
+
+        return accumulate
+
+    compile.__doc__ = ACCUMULATORS[name].about
+    form(name, ACCUMULATORS[name].arguments)(compile)
+
+
+_share("$median", True)
+_share("$percentile", False)

@@ -1,0 +1,249 @@
+"""Accumulators: what $group, $bucket and $setWindowFields gather from several documents.
+
+Each is declared once. Its compile function turns the argument into an expression, evaluated for
+each document, and into a function that makes the state to which its values are added.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from velocity.py.language.expressions.lists import whole
+from velocity.py.language.expressions.registry import Expression, Scope
+from velocity.py.language.expressions.sort import Sort
+from velocity.py.language.expressions.states import (
+    AddToSet,
+    Best,
+    Extremes,
+    First,
+    Joined,
+    Largest,
+    Last,
+    Merged,
+    Only,
+    Push,
+    Smallest,
+    State,
+)
+from velocity.py.language.expressions.totals import Average, Deviation, Percentiles, Sum
+from velocity.py.language.expressions.values import MISSING, Fields, kind_of
+from velocity.py.values.ordering import is_number
+
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.compiler import Compiler
+
+
+Start = Callable[[Fields, Scope], State]  # of a group: takes the fields of its _id
+
+
+class Accumulated(NamedTuple):
+    """One accumulator with its argument, compiled."""
+
+    expression: Expression
+    start: Start
+
+
+Compile = Callable[["Compiler", Any], Accumulated]
+
+
+class Accumulator(NamedTuple):
+    """One accumulator as it is looked up and documented."""
+
+    arguments: str
+    about: str
+    compile: Compile
+
+
+ACCUMULATORS: dict[str, Accumulator] = {}
+
+
+def accumulator(name: str, arguments: str) -> Callable[[Compile], Compile]:
+    """Declare one that reads its argument by itself."""
+
+    def declare(compile: Compile) -> Compile:
+        about = (inspect.getdoc(compile) or "").replace("\n", " ")
+        ACCUMULATORS[name] = Accumulator(arguments, about, compile)
+        return compile
+
+    return declare
+
+
+def _of_one(name: str, make: Callable[[], State], about: str) -> None:
+    """Declare one whose argument is one expression."""
+
+    def compile(compiler: Compiler, argument: Any) -> Accumulated:
+        if isinstance(argument, (list, tuple)):
+            if len(argument) != 1:
+                compiler.fail(f"wants one expression, not {kind_of(argument)}")
+            [argument] = argument
+        return Accumulated(compiler.expression(argument), lambda _id, _scope: make())
+
+    compile.__doc__ = about
+    accumulator(name, "value")(compile)
+
+
+_of_one("$sum", Sum, "The sum of the numbers; other values are passed over.")
+_of_one("$avg", Average, "Their mean, or null without any.")
+_of_one("$min", Smallest, "The least value in the order of all types, or null.")
+_of_one("$max", Largest, "The greatest.")
+_of_one("$first", First, "The first value, null when it is missing.")
+_of_one("$last", Last, "The last value.")
+_of_one("$push", Push, "A list of all values but missing ones.")
+_of_one("$addToSet", AddToSet, "The same, each value once.")
+_of_one("$stdDevPop", lambda: Deviation(False), "The standard deviation of the numbers.")
+_of_one("$stdDevSamp", lambda: Deviation(True), "The same, estimated from them as a sample.")
+
+
+@accumulator("$count", "{}")
+def _count(compiler: Compiler, argument: Any) -> Accumulated:
+    """How many documents there are."""
+    if argument != {}:
+        compiler.fail(f"wants an empty object, not {argument!r}")
+    return Accumulated(lambda _document, _scope: 1, lambda _id, _scope: Sum())
+
+
+@accumulator("$mergeObjects", "value")
+def _merge(compiler: Compiler, argument: Any) -> Accumulated:
+    """One object with the fields of all; the last of a name counts."""
+    place = compiler.place
+    return Accumulated(compiler.expression(argument), lambda _id, _scope: Merged(place))
+
+
+@accumulator("$concatArrays", "value")
+def _concatenate(compiler: Compiler, argument: Any) -> Accumulated:
+    """One list of the elements of all lists."""
+    place = compiler.place
+    return Accumulated(compiler.expression(argument), lambda _id, _scope: Joined(place, Push()))
+
+
+@accumulator("$setUnion", "value")
+def _unite(compiler: Compiler, argument: Any) -> Accumulated:
+    """The same, each element once."""
+    place = compiler.place
+    return Accumulated(compiler.expression(argument), lambda _id, _scope: Joined(place, AddToSet()))
+
+
+def _number_of(compiler: Compiler, spec: Any) -> Callable[[Fields, Scope], int]:
+    """The n of an accumulator: an expression that may use the fields of the group's _id."""
+    expression, place = compiler.at("n").expression(spec), compiler.place
+    return lambda id, scope: whole(place, expression(id, scope), "n", 1)
+
+
+def _several(name: str, about: str, reverse: bool) -> None:
+    """$firstN and $lastN."""
+
+    def compile(compiler: Compiler, argument: Any) -> Accumulated:
+        spec = compiler.parts(argument, ("n", "input"))
+        source, count = compiler.expression(spec["input"]), _number_of(compiler, spec["n"])
+
+        def pair(document: Fields, scope: Scope) -> tuple[int, Any]:
+            value = source(document, scope)
+            return 0, None if value is MISSING else value
+
+        return Accumulated(pair, lambda id, scope: Best(count(id, scope), reverse))
+
+    compile.__doc__ = about
+    accumulator(name, "{n, input}")(compile)
+
+
+_several("$firstN", "The first n values, missing ones as null.", False)
+_several("$lastN", "The last n values.", True)
+
+
+def _extremes(name: str, about: str, descending: bool) -> None:
+    """$minN and $maxN."""
+
+    def compile(compiler: Compiler, argument: Any) -> Accumulated:
+        spec = compiler.parts(argument, ("n", "input"))
+        count = _number_of(compiler, spec["n"])
+        return Accumulated(
+            compiler.expression(spec["input"]),
+            lambda id, scope: Extremes(count(id, scope), descending),
+        )
+
+    compile.__doc__ = about
+    accumulator(name, "{n, input}")(compile)
+
+
+_extremes("$minN", "The n least values, null and missing passed over.", False)
+_extremes("$maxN", "The n greatest values, the greatest first.", True)
+
+
+def _ranked(name: str, about: str, reverse: bool, one: bool) -> None:
+    """$top $bottom $topN $bottomN."""
+
+    def compile(compiler: Compiler, argument: Any) -> Accumulated:
+        names = ("sortBy", "output") if one else ("n", "sortBy", "output")
+        spec = compiler.parts(argument, names)
+        order = Sort(f"{compiler.place}: sortBy", spec["sortBy"])
+        output = compiler.at("output").expression(spec["output"])
+
+        def pair(document: Fields, scope: Scope) -> tuple[bytes, Any]:
+            value = output(document, scope)
+            return order.key(document), None if value is MISSING else value
+
+        if one:
+            return Accumulated(pair, lambda _id, _scope: Only(Best(1, reverse)))
+        count = _number_of(compiler, spec["n"])
+        return Accumulated(pair, lambda id, scope: Best(count(id, scope), reverse))
+
+    compile.__doc__ = about
+    accumulator(name, "{sortBy, output}" if one else "{n, sortBy, output}")(compile)
+
+
+_ranked("$top", "The output of the first document in an order.", False, True)
+_ranked("$bottom", "The output of the last one.", True, True)
+_ranked("$topN", "A list of the outputs of the first n.", False, False)
+_ranked("$bottomN", "A list of the outputs of the last n.", True, False)
+
+METHODS = ("approximate", "discrete", "continuous")
+
+
+def percentiles(
+    compiler: Compiler, argument: Any, median: bool
+) -> Accumulated:
+    """The input of $median or $percentile, and what makes its state."""
+    spec = compiler.parts(argument, ("input", "method") if median else ("input", "p", "method"))
+    method = spec["method"]
+    if method not in METHODS:
+        compiler.fail(f"method: {method!r:.80} is none of {' '.join(METHODS)}")
+    shares_of = compiler.at("p").expression([0.5] if median else spec["p"])
+
+    def start(_id: Fields, scope: Scope) -> State:
+        shares = shares_of({}, scope)
+        if not isinstance(shares, list) or not shares:
+            compiler.fail(f"p: wants a list of numbers from 0 to 1, not {shares!r:.80}")
+        for share in shares:
+            if not is_number(share) or not 0 <= share <= 1:
+                compiler.fail(f"p: wants numbers from 0 to 1, not {share!r:.80}")
+        state = Percentiles(shares, method == "continuous")
+        return Only(state) if median else state
+
+    if not compiler.variables:
+        start({}, {})  # refuses a wrong p, also where no document comes
+    return Accumulated(compiler.at("input").expression(spec["input"]), start)
+
+
+@accumulator("$median", "{input, method}")
+def _median(compiler: Compiler, argument: Any) -> Accumulated:
+    """The median of the numbers; method: "approximate" or "discrete" for one of them, "continuous"
+    for a value between two."""
+    return percentiles(compiler, argument, True)
+
+
+@accumulator("$percentile", "{input, p, method}")
+def _percentile(compiler: Compiler, argument: Any) -> Accumulated:
+    """For each share of the list p, from 0 to 1, the number below which that share lies."""
+    return percentiles(compiler, argument, False)
+
+
+def compile_accumulator(compiler: Compiler, spec: Any) -> Accumulated:
+    """Of an object with one accumulator and its argument."""
+    if not isinstance(spec, Mapping) or len(spec) != 1:
+        compiler.fail(f"wants an object with one accumulator: {' '.join(ACCUMULATORS)}")
+    [(name, argument)] = spec.items()
+    if name not in ACCUMULATORS:
+        compiler.fail(f"{name}: unknown accumulator; known: {' '.join(ACCUMULATORS)}")
+    return ACCUMULATORS[name].compile(compiler.at(name), argument)

@@ -1,0 +1,186 @@
+"""Compiles expressions, once, into functions from a document to a value.
+
+"$a.b" is a path, "$$name" a variable, an object with one $ name an operator, any other object or
+list is made of expressions, and everything else stands for itself.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from typing import Any, NoReturn
+
+from velocity._core.errors import SchemaError
+from velocity.py.language.expressions.registry import Expression, Scope
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    checked_name,
+    checked_path,
+    fail,
+    value_at,
+)
+from velocity.py.values import clock as dictated
+from velocity.py.values.equality import copied
+from velocity.py.values.ordering import order_key
+
+_DOCUMENT = ("ROOT", "CURRENT")
+_VARIABLE = re.compile(r"(?:[a-z]|[^\x00-\x7f])(?:\w|[^\x00-\x7f])*")
+
+
+class Compiler:
+    """Where an expression stands, for errors, and the variables that it may name."""
+
+    __slots__ = ("now", "place", "variables")
+
+    def __init__(
+        self, place: str, variables: Iterable[str] = (), now: datetime | None = None
+    ) -> None:
+        self.place = place
+        self.variables = frozenset(variables)
+        self.now = dictated.now() if now is None else now
+
+    def at(self, name: str) -> Compiler:
+        """The same, further inside."""
+        return Compiler(f"{self.place}: {name}" if self.place else name, self.variables, self.now)
+
+    def knowing(self, *names: str) -> Compiler:
+        """The same with more variables."""
+        return Compiler(self.place, self.variables.union(names), self.now)
+
+    def fail(self, reason: str) -> NoReturn:
+        fail(self.place, reason)
+
+    def expression(self, spec: Any) -> Expression:
+        """Raises: QueryError."""
+        if isinstance(spec, str):
+            return self._text(spec)
+        if isinstance(spec, Mapping):
+            checked_mapping(self.place, spec, "an expression")
+            if any(name.startswith("$") for name in spec):
+                return self._operator(spec)
+            return self._object(spec)
+        if isinstance(spec, (list, tuple)):
+            elements = [self.expression(item) for item in spec]
+            return lambda document, scope: [
+                _or_null(element(document, scope)) for element in elements
+            ]
+        return self.constant(spec)
+
+    def constant(self, value: Any) -> Expression:
+        """An expression that stands for itself."""
+        if not isinstance(value, re.Pattern):
+            try:
+                order_key(value)
+            except SchemaError as error:
+                self.fail(str(error))
+        own = copied(value)
+        return lambda _document, _scope: own
+
+    def arguments(
+        self, argument: Any, least: int = 0, most: int | None = None
+    ) -> list[Expression]:
+        """The compiled arguments of an operator: a list, or one alone."""
+        items = list(argument) if isinstance(argument, (list, tuple)) else [argument]
+        if len(items) < least or (most is not None and len(items) > most):
+            wanted = f"{least}" if most == least else (
+                f"{least} or more" if most is None else f"{least} to {most}"
+            )
+            several = "" if wanted == "1" else "s"
+            self.fail(f"wants {wanted} argument{several}, not {len(items)}")
+        return [self.expression(item) for item in items]
+
+    def parts(
+        self, argument: Any, required: Sequence[str], optional: Sequence[str] = ()
+    ) -> Mapping[str, Any]:
+        """An argument that is an object with these names, not compiled."""
+        wanted = f"an object with {' '.join((*required, *optional))}"
+        spec = checked_mapping(self.place, argument, wanted)
+        for name in spec:
+            if name not in required and name not in optional:
+                self.fail(f"{name}: wants {wanted}")
+        for name in required:
+            if name not in spec:
+                self.fail(f"{name} is missing: wants {wanted}")
+        return spec
+
+    def named(
+        self, argument: Any, required: Sequence[str], optional: Sequence[str] = ()
+    ) -> dict[str, Expression]:
+        """The same, compiled."""
+        spec = self.parts(argument, required, optional)
+        return {name: self.at(name).expression(item) for name, item in spec.items()}
+
+    def variable(self, name: Any) -> str:
+        """The checked name of a new variable."""
+        if not isinstance(name, str) or not _VARIABLE.fullmatch(name):
+            self.fail(f"{name!r}: a variable's name begins with a small letter, and has letters, "
+                      "digits and _ only")
+        return name
+
+    def _object(self, spec: Mapping[str, Any]) -> Expression:
+        items = {
+            checked_name(self.place, name): self.at(name).expression(inner)
+            for name, inner in spec.items()
+        }
+
+        def make(document: Fields, scope: Scope) -> Fields:
+            made = {name: item(document, scope) for name, item in items.items()}
+            return {name: value for name, value in made.items() if value is not MISSING}
+
+        return make
+
+    def _text(self, text: str) -> Expression:
+        if text.startswith("$$"):
+            variable, *parts = text[2:].split(".")
+            if variable not in _DOCUMENT:
+                return self._variable(text, variable, parts)
+            if variable in self.variables:
+                return self._variable(text, variable, parts)
+            if not parts:
+                return lambda document, _scope: document
+            path = ".".join(parts)
+        elif text.startswith("$"):
+            path = text[1:]
+            if "CURRENT" in self.variables:
+                return self._variable(text, "CURRENT", path.split("."))
+        else:
+            return lambda _document, _scope: text
+        parts = checked_path(self.place, path)
+        if len(parts) == 1:
+            name = parts[0]
+            return lambda document, _scope: document.get(name, MISSING)
+        return lambda document, _scope: value_at(document, parts)
+
+    def _variable(self, text: str, name: str, parts: list[str]) -> Expression:
+        if parts:
+            checked_path(self.place, ".".join(parts))
+        if name == "REMOVE" and not parts:
+            return lambda _document, _scope: MISSING
+        if name == "NOW" and not parts:
+            now = self.now
+            return lambda _document, _scope: now
+        if name not in self.variables:
+            known = ("ROOT", "CURRENT", "NOW", "REMOVE", *sorted(self.variables - {*_DOCUMENT}))
+            listed = " ".join(f"$${each}" for each in known)
+            self.fail(f"{text!r}: unknown variable; known: {listed}")
+        if parts:
+            return lambda _document, scope: value_at(scope[name], parts)
+        return lambda _document, scope: scope[name]
+
+    def _operator(self, spec: Mapping[str, Any]) -> Expression:
+        from velocity.py.language.expressions.families import OPERATORS  # many programs need none
+
+        if len(spec) != 1:
+            self.fail(f"an expression has one operator, not {' '.join(spec)}")
+        [(name, argument)] = spec.items()
+        if name not in OPERATORS:
+            known = " ".join(sorted(OPERATORS))
+            self.fail(f"{name}: unknown expression operator; known: {known}")
+        return OPERATORS[name].compile(self.at(name), argument)
+
+
+def _or_null(value: Any) -> Any:
+    return None if value is MISSING else value

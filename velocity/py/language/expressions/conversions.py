@@ -1,0 +1,254 @@
+"""Conversions from one type to another."""
+
+from __future__ import annotations
+
+import base64
+import math
+import re
+from binascii import unhexlify
+from collections.abc import Callable
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
+
+from velocity._core.errors import QueryError
+from velocity.py.language.expressions.date_parse import parse_time
+from velocity.py.language.expressions.registry import Expression, Scope, form, operator
+from velocity.py.language.expressions.values import Fields, fail, is_nullish, kind_of
+from velocity.py.values.ordering import INT_MAX, INT_MIN, is_number
+
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.compiler import Compiler
+
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_INT32 = range(-(1 << 31), 1 << 31)
+_INT64 = range(INT_MIN, INT_MAX + 1)
+_WHOLE = re.compile(r"[+-]?\d+", re.A)
+_REAL = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?|[+-]?(inf|infinity|nan)", re.I | re.A)
+_OBJECT_ID = re.compile(r"[0-9a-fA-F]{24}")
+
+
+def number_text(value: float) -> str:
+    """A number as MongoDB writes it: 2.0 as 2."""
+    if isinstance(value, int):
+        return str(value)
+    if not math.isfinite(value):
+        return "NaN" if value != value else "Infinity" if value > 0 else "-Infinity"
+    short = f"{value:.15g}"
+    return short if float(short) == value else repr(value)
+
+
+def time_text(value: datetime) -> str:
+    moment = value.astimezone(timezone.utc)
+    return f"{moment:%Y-%m-%dT%H:%M:%S}.{moment.microsecond // 1000:03}Z".rjust(24, "0")
+
+
+def _refuse(place: str, value: Any, what: str) -> Any:
+    fail(place, f"cannot make {what} of {kind_of(value)}")
+
+
+def _milliseconds(value: datetime) -> int:
+    return (value - EPOCH) // timedelta(milliseconds=1)
+
+
+def _as_whole(place: str, value: Any, bounds: range, what: str) -> int:
+    if isinstance(value, str):
+        if not _WHOLE.fullmatch(value):
+            fail(place, f"cannot make {what} of {value!r:.80}: wants digits only")
+        number = int(value)
+    elif isinstance(value, datetime) and bounds is _INT64:
+        number = _milliseconds(value)
+    elif isinstance(value, (bool, int, float)):
+        if not math.isfinite(value):
+            fail(place, f"cannot make {what} of {value}")
+        number = int(value)
+    else:
+        return int(_refuse(place, value, what))
+    if number not in bounds:
+        fail(place, f"{number} does not fit {what} of {32 if bounds is _INT32 else 64} bits")
+    return number
+
+
+def _to_float(place: str, value: Any) -> float:
+    if isinstance(value, str):
+        if not _REAL.fullmatch(value):
+            fail(place, f"cannot make a number of {value!r:.80}")
+        if math.isinf(float(value)) and "inf" not in value.lower():
+            fail(place, f"{value!r:.80} does not fit a float")
+        return float(value)
+    if isinstance(value, datetime):
+        return float(_milliseconds(value))
+    if isinstance(value, (bool, int, float)):
+        return float(value)
+    return float(_refuse(place, value, "a number"))
+
+
+def _to_text(place: str, value: Any) -> str:
+    if isinstance(value, str):
+        return value
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if is_number(value):
+        return number_text(value)
+    if isinstance(value, datetime):
+        return time_text(value)
+    if isinstance(value, bytes):
+        return _FORMATS["base64"][0](value)
+    return str(_refuse(place, value, "a string"))
+
+
+def _to_bool(_place: str, value: Any) -> bool:
+    return bool(value) if isinstance(value, (bool, int, float)) else True
+
+
+def _to_time(place: str, value: Any) -> datetime:
+    if isinstance(value, datetime):
+        return value
+    if isinstance(value, str):
+        return parse_time(place, value)
+    if not is_number(value):
+        _refuse(place, value, "a time")
+    try:
+        return EPOCH + timedelta(milliseconds=int(value))
+    except (OverflowError, ValueError):
+        fail(place, f"{value} milliseconds since 1970 are no time that can be stored")
+
+
+def _to_id(place: str, value: Any) -> str:
+    """An ObjectId: ids are strings here."""
+    if not isinstance(value, str) or not _OBJECT_ID.fullmatch(value):
+        fail(place, f"wants a string of 24 hexadecimal digits, not {value!r:.80}")
+    return value.lower()
+
+
+def _to_bytes(place: str, value: Any) -> bytes:
+    if isinstance(value, bytes):
+        return value
+    if not isinstance(value, str):
+        _refuse(place, value, "bytes")
+    try:
+        return base64.b64decode(value, validate=True)
+    except ValueError:
+        fail(place, f"cannot make bytes of {value!r:.80}: wants base64")
+
+
+_TARGETS: dict[Any, Callable[[str, Any], Any]] = {
+    "double": _to_float,
+    "string": _to_text,
+    "binData": _to_bytes,
+    "objectId": _to_id,
+    "bool": _to_bool,
+    "date": _to_time,
+    "int": lambda place, value: _as_whole(place, value, _INT32, "an int"),
+    "long": lambda place, value: _as_whole(place, value, _INT64, "an int"),
+    "decimal": _to_float,
+}
+_TARGETS |= {
+    number: _TARGETS[name]
+    for number, name in {
+        1: "double", 2: "string", 5: "binData", 7: "objectId", 8: "bool", 9: "date", 16: "int",
+        18: "long", 19: "decimal",
+    }.items()
+}  # fmt: skip
+
+
+# Types of MongoDB that nothing becomes here: that is a case for onError.
+_NO_TARGETS = (
+    "object", "array", "undefined", "null", "regex", "dbPointer", "javascript", "symbol",
+    "javascriptWithScope", "timestamp", "minKey", "maxKey",
+)  # fmt: skip
+
+
+def _from_base64url(text: str) -> bytes:
+    padded = text + "=" * (-len(text) % 4)
+    return base64.b64decode(padded, b"-_", validate=True)
+
+
+# Of bytes in strings: what writes them, and what reads them.
+_FORMATS: dict[Any, tuple[Callable[[bytes], str], Callable[[str], bytes]]] = {
+    "base64": (
+        lambda data: base64.b64encode(data).decode(),
+        lambda text: base64.b64decode(text, validate=True),
+    ),
+    "base64url": (
+        lambda data: base64.urlsafe_b64encode(data).decode().rstrip("="), _from_base64url,
+    ),
+    "hex": (lambda data: data.hex().upper(), unhexlify),
+    "utf8": (bytes.decode, str.encode),
+    "uuid": (lambda data: str(UUID(bytes=data)), lambda text: UUID(text).bytes),
+}  # fmt: skip
+_FORMATS["auto"] = _FORMATS["base64"]
+
+
+def _formatted(place: str, change: Callable[[str, Any], Any], value: Any, format: Any) -> Any:
+    """The value changed; a string of bytes, or bytes of a string, in a format."""
+    write, read = _FORMATS[format]
+    try:
+        if change is _to_text and isinstance(value, bytes):
+            return write(value)
+        if change is _to_bytes and isinstance(value, str):
+            return read(value)
+    except ValueError:
+        fail(place, f"{value!r:.80} is not in the format {format}")
+    return change(place, value)
+
+
+def _target(place: str, to: Any) -> Callable[[str, Any], Any]:
+    name = to.get("type") if isinstance(to, dict) else to
+    if name in _NO_TARGETS:
+        return lambda place, value: _refuse(place, value, f"the type {name}")
+    if isinstance(name, bool) or not isinstance(name, (str, int, float)) or name not in _TARGETS:
+        known = " ".join(name for name in _TARGETS if isinstance(name, str))
+        fail(place, f"to: {name!r:.80} is no type; known: {known}")
+    return _TARGETS[name]
+
+
+@form("$convert", "{input, to, format?, onError?, onNull?}")
+def convert(compiler: Compiler, argument: Any) -> Expression:
+    """The value as another type: double string binData objectId (a string here) bool date int long
+    decimal (a float here), or its number in MongoDB. format: of bytes in a string, base64 base64url
+    hex utf8 uuid; without it base64."""
+    parts = compiler.named(argument, ("input", "to"), ("format", "onError", "onNull"))
+    source, to, form_of = parts["input"], parts["to"], parts.get("format")
+    on_error, on_null = parts.get("onError"), parts.get("onNull")
+    place = compiler.place
+
+    def call(document: Fields, scope: Scope) -> Any:
+        value, wanted = source(document, scope), to(document, scope)
+        if is_nullish(value):
+            return on_null(document, scope) if on_null else None
+        format = form_of(document, scope) if form_of else None
+        format = "base64" if is_nullish(format) else format
+        if is_nullish(wanted):
+            return None
+        change = _target(place, wanted)
+        if not isinstance(format, str) or format not in _FORMATS:
+            fail(place, f"format: {format!r:.80} is none; known: {' '.join(_FORMATS)}")
+        try:
+            return _formatted(place, change, value, format)
+        except QueryError:
+            if on_error is None:
+                raise
+            return on_error(document, scope)
+
+    return call
+
+
+def _declare(name: str, target: str, about: str) -> None:
+    change = _TARGETS[target]
+
+    def call(place: str, value: Any) -> Any:
+        return change(place, value)
+
+    call.__doc__ = about
+    operator(name)(call)
+
+
+_declare("$toBool", "bool", "0 and false as false, all else as true.")
+_declare("$toDate", "date", "A time of a string, or of milliseconds since 1970.")
+_declare("$toDecimal", "decimal", "A float, for there are no decimals here.")
+_declare("$toDouble", "double", "A float, also of a string or of a time in milliseconds.")
+_declare("$toInt", "int", "An int of 32 bits; what is behind the point is cut off.")
+_declare("$toLong", "long", "An int of 64 bits, also of a time in milliseconds since 1970.")
+_declare("$toObjectId", "objectId", "The string of 24 hexadecimal digits, in small letters.")
+_declare("$toString", "string", "A string of a number, a bool, a time or bytes (base64).")

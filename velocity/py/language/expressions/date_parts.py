@@ -1,0 +1,117 @@
+"""The parts of times: years, weeks, hours. They are those of UTC, or of a timezone: an offset such
+as +02:00, or a name such as Europe/Oslo."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any
+
+from velocity.py.language.expressions.date_text import week_of
+from velocity.py.language.expressions.lists import whole
+from velocity.py.language.expressions.registry import Expression, Scope, form, operator
+from velocity.py.language.expressions.time_zones import UTC, instant_of, moment_in, zone_of
+from velocity.py.language.expressions.values import MISSING, Fields, fail, is_nullish
+
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.compiler import Compiler
+
+_UTC = zone_of("", UTC)
+_PART_MAX = 1 << 15  # of $dateFromParts: larger ones are refused
+
+
+def _part(name: str, about: str, of: Callable[[datetime], int]) -> None:
+    def compile(compiler: Compiler, argument: Any) -> Expression:
+        place = compiler.place
+        if isinstance(argument, Mapping) and not any(str(each)[:1] == "$" for each in argument):
+            parts = compiler.named(argument, ("date",), ("timezone",))
+            date, zone = parts["date"], parts.get("timezone")
+        else:
+            [date], zone = compiler.arguments(argument, 1, 1), None
+
+        def call(document: Fields, scope: Scope) -> Any:
+            value = date(document, scope)
+            if is_nullish(value):
+                return None
+            if zone is None:
+                return of(moment_in(place, value, _UTC))
+            where = zone(document, scope)
+            return None if is_nullish(where) else of(moment_in(place, value, zone_of(place, where)))
+
+        return call
+
+    compile.__doc__ = about
+    form(name, "date")(compile)
+
+
+_part("$year", "The year. Also {date, timezone}, here and below.", lambda moment: moment.year)
+_part("$month", "The month, 1 to 12.", lambda moment: moment.month)
+_part("$dayOfMonth", "The day of the month.", lambda moment: moment.day)
+_part("$dayOfWeek", "1 for Sunday to 7.", lambda moment: moment.isoweekday() % 7 + 1)
+_part("$dayOfYear", "1 to 366.", lambda moment: moment.timetuple().tm_yday)
+_part("$week", "The week of the year from 0; each begins on a Sunday.", week_of)
+_part("$isoWeekYear", "The year that the ISO week is in.", lambda moment: moment.isocalendar()[0])
+_part("$isoWeek", "The ISO week, 1 to 53.", lambda moment: moment.isocalendar()[1])
+_part("$isoDayOfWeek", "1 for Monday to 7.", lambda moment: moment.isoweekday())
+_part("$hour", "The hour.", lambda moment: moment.hour)
+_part("$minute", "The minute.", lambda moment: moment.minute)
+_part("$second", "The second.", lambda moment: moment.second)
+_part("$millisecond", "The millisecond.", lambda moment: moment.microsecond // 1000)
+
+
+@operator("$dateToParts", named=True)
+def date_to_parts(place: str, date: Any, timezone: Any = UTC, iso8601: Any = False) -> Fields:
+    """An object with year, month, day, hour, minute, second and millisecond, or for `iso8601` with
+    isoWeekYear, isoWeek and isoDayOfWeek in place of the first three."""
+    moment = moment_in(place, date, zone_of(place, timezone))
+    if not isinstance(iso8601, bool):
+        fail(place, f"iso8601: wants true or false, not {iso8601!r:.80}")
+    day: Fields = {"year": moment.year, "month": moment.month, "day": moment.day}
+    if iso8601:
+        day = dict(zip(("isoWeekYear", "isoWeek", "isoDayOfWeek"), moment.isocalendar()))
+    return {
+        **day,
+        "hour": moment.hour,
+        "minute": moment.minute,
+        "second": moment.second,
+        "millisecond": moment.microsecond // 1000,
+    }
+
+
+@operator("$dateFromParts", named=True)
+def date_from_parts(
+    place: str,
+    year: Any = MISSING,
+    month: Any = 1,
+    day: Any = 1,
+    hour: Any = 0,
+    minute: Any = 0,
+    second: Any = 0,
+    millisecond: Any = 0,
+    timezone: Any = UTC,
+    isoWeekYear: Any = MISSING,
+    isoWeek: Any = 1,
+    isoDayOfWeek: Any = 1,
+) -> datetime:
+    """The time of a year and what is known beside it, or of isoWeekYear, isoWeek and isoDayOfWeek.
+    What is too large or too small for its part changes the next larger one."""
+    if (year is MISSING) is (isoWeekYear is MISSING):
+        fail(place, "wants either year or isoWeekYear")
+    parts = (year, month, day) if isoWeekYear is MISSING else (isoWeekYear, isoWeek, isoDayOfWeek)
+    numbers = [whole(place, part, "part") for part in (*parts, hour, minute, second, millisecond)]
+    if any(abs(number) >= _PART_MAX for number in numbers[:-2]):
+        fail(place, f"wants parts between {1 - _PART_MAX} and {_PART_MAX - 1}")
+    try:
+        if isoWeekYear is MISSING:
+            years, months = divmod(numbers[1] - 1, 12)
+            start = datetime(numbers[0] + years, months + 1, 1) + timedelta(days=numbers[2] - 1)
+        else:
+            start = datetime.fromisocalendar(numbers[0], 1, 1)
+            start += timedelta(weeks=numbers[1] - 1, days=numbers[2] - 1)
+        hours, minutes, seconds, milliseconds = numbers[3:]
+        start += timedelta(
+            hours=hours, minutes=minutes, seconds=seconds, milliseconds=milliseconds
+        )
+    except (ValueError, OverflowError):
+        fail(place, "the result is no time that can be stored")
+    return instant_of(place, start, zone_of(place, timezone))

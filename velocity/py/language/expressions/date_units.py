@@ -1,0 +1,172 @@
+"""Times in units of the calendar: counted from one to another, added, and cut off."""
+
+from __future__ import annotations
+
+from datetime import date as Date
+from datetime import datetime, timedelta, timezone, tzinfo
+from typing import Any
+
+from velocity.py.language.expressions.lists import whole
+from velocity.py.language.expressions.registry import operator
+from velocity.py.language.expressions.time_zones import UTC, instant_of, moment_in, zone_of
+from velocity.py.language.expressions.values import fail, is_nullish
+from velocity.py.values.ordering import as_integer, is_integer
+
+_SMALL = {  # units of one length each
+    "hour": timedelta(hours=1),
+    "minute": timedelta(minutes=1),
+    "second": timedelta(seconds=1),
+    "millisecond": timedelta(milliseconds=1),
+}
+UNITS = ("year", "quarter", "month", "week", "day", *_SMALL)
+_MONTHS = {"year": 12, "quarter": 3, "month": 1}
+_DAYS = {"week": 7, "day": 1}
+_WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_REFERENCE = datetime(2000, 1, 1)  # bins of several units are counted from here
+
+
+def checked_unit(place: str, unit: Any) -> str:
+    if not isinstance(unit, str) or unit not in UNITS:
+        fail(place, f"unit: {unit!r} is none of {' '.join(UNITS)}")
+    return unit
+
+
+def _weekday(place: str, name: Any) -> int:
+    """0 for Monday, of a name or its first three letters."""
+    if isinstance(name, str):
+        for number, known in enumerate(_WEEKDAYS):
+            if name.lower() in (known, known[:3]):
+                return number
+    fail(place, f"startOfWeek: {name!r:.80} is none of {' '.join(_WEEKDAYS)}")
+
+
+def _gives_null(unit: Any, start_of_week: Any, *others: Any) -> bool:
+    """Whether an argument is null or missing. The start of the week counts for weeks only."""
+    return any(map(is_nullish, (unit, *others))) or (unit == "week" and is_nullish(start_of_week))
+
+
+def _number(clock: datetime, unit: str, weekday: int) -> int:
+    """The number of the unit, of a day or longer, that a clock's time lies in."""
+    if unit in _MONTHS:
+        return (clock.year * 12 + clock.month - 1) // _MONTHS[unit]
+    days = clock.toordinal()
+    return days if unit == "day" else (days - 1 - weekday) // 7
+
+
+def _start(place: str, unit: str, number: int, weekday: int) -> datetime:
+    """What clocks show when the unit of this number begins."""
+    try:
+        if unit in _MONTHS:
+            year, month = divmod(number * _MONTHS[unit], 12)
+            return datetime(year, month + 1, 1)
+        days = number if unit == "day" else number * 7 + 1 + weekday
+        return datetime.combine(Date.fromordinal(days), datetime.min.time())
+    except (ValueError, OverflowError):
+        fail(place, "the result is no time that can be stored")
+
+
+@operator("$dateTrunc", named=True, nulls=False)
+def date_trunc(
+    place: str,
+    date: Any,
+    unit: Any,
+    binSize: Any = 1,
+    timezone: Any = UTC,
+    startOfWeek: Any = "sunday",
+) -> Any:
+    """The beginning of the unit that the time lies in: year quarter month week day hour minute
+    second millisecond. With `binSize` several units count as one, from the year 2000 on."""
+    if _gives_null(unit, startOfWeek, date, binSize, timezone):
+        return None
+    unit, size = checked_unit(place, unit), whole(place, binSize, "binSize", 1)
+    zone = zone_of(place, timezone)
+    clock = moment_in(place, date, zone)
+    if unit in _SMALL:
+        reference = instant_of(place, _REFERENCE, zone)
+        try:
+            return _utc(clock) - ((clock - reference) % (_SMALL[unit] * size))
+        except OverflowError:
+            fail(place, f"binSize: {size} is too large")
+    weekday = _weekday(place, startOfWeek) if unit == "week" else 0
+    first = _REFERENCE
+    if unit == "week":
+        first += timedelta(days=(weekday - first.weekday()) % 7)
+    number = _number(clock, unit, weekday)
+    number -= (number - _number(first, unit, weekday)) % size
+    return instant_of(place, _start(place, unit, number, weekday), zone)
+
+
+def _utc(moment: datetime) -> datetime:
+    return moment.astimezone(timezone.utc)
+
+
+def difference(place: str, first: datetime, second: datetime, unit: str, zone: tzinfo,
+               weekday: int = 6) -> int:  # fmt: skip
+    """How often a unit begins between two times."""
+    if unit == "millisecond":
+        return (second - first) // _SMALL[unit]
+    a, b = moment_in(place, first, zone), moment_in(place, second, zone)
+    if unit not in _SMALL:
+        return _number(b, unit, weekday) - _number(a, unit, weekday)
+    origin, size = datetime.min, _SMALL[unit]
+    shift = (b.utcoffset() or timedelta()) - (a.utcoffset() or timedelta())
+    clocks = b.replace(tzinfo=None) - shift - origin, a.replace(tzinfo=None) - origin
+    return clocks[0] // size - clocks[1] // size
+
+
+@operator("$dateDiff", named=True, nulls=False)
+def date_diff(
+    place: str,
+    startDate: Any,
+    endDate: Any,
+    unit: Any,
+    timezone: Any = UTC,
+    startOfWeek: Any = "sunday",
+) -> int | None:
+    """How often a unit begins between two times; below 0 when the second is the earlier one."""
+    if _gives_null(unit, startOfWeek, startDate, endDate, timezone):
+        return None
+    unit, zone = checked_unit(place, unit), zone_of(place, timezone)
+    weekday = _weekday(place, startOfWeek) if unit == "week" else 0
+    for moment in (startDate, endDate):
+        moment_in(place, moment, zone)
+    return difference(place, startDate, endDate, unit, zone, weekday)
+
+
+def shifted(place: str, moment: datetime, unit: str, amount: int, zone: tzinfo) -> datetime:
+    """A time so many units later. Days and longer units leave what clocks show."""
+    try:
+        if unit in _SMALL:
+            return _utc(moment + _SMALL[unit] * amount)
+        clock = moment_in(place, moment, zone).replace(tzinfo=None)
+        fold = int(amount < 0) if amount else clock.fold  # of two such times the nearer one
+        if unit in _DAYS:
+            return instant_of(place, clock + timedelta(days=_DAYS[unit] * amount), zone, fold)
+        months = clock.year * 12 + clock.month - 1 + _MONTHS[unit] * amount
+        last = datetime((months + 1) // 12, (months + 1) % 12 + 1, 1) - timedelta(days=1)
+        day = min(clock.day, last.day)
+        return instant_of(place, clock.replace(months // 12, months % 12 + 1, day), zone, fold)
+    except (OverflowError, ValueError):
+        fail(place, "the result is no time that can be stored")
+
+
+def _moved(place: str, date: Any, unit: Any, amount: Any, zone_name: Any, sign: int) -> datetime:
+    unit, zone, amount = checked_unit(place, unit), zone_of(place, zone_name), as_integer(amount)
+    if not is_integer(amount):
+        fail(place, f"amount: wants a whole number, not {amount!r:.80}")
+    moment_in(place, date, zone)
+    return shifted(place, date, unit, sign * amount, zone)
+
+
+@operator("$dateAdd", named=True)
+def date_add(place: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC) -> datetime:
+    """The time so many units later. A day that the month has not becomes its last."""
+    return _moved(place, startDate, unit, amount, timezone, 1)
+
+
+@operator("$dateSubtract", named=True)
+def date_subtract(
+    place: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
+) -> datetime:
+    """The time so many units earlier."""
+    return _moved(place, startDate, unit, amount, timezone, -1)

@@ -1,0 +1,102 @@
+"""Conditions. False, null, a missing value and 0 count as false, everything else as true."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from velocity.py.language.expressions.registry import Compile, Expression, Scope, form, operator
+from velocity.py.language.expressions.values import MISSING, Fields, fail, is_true
+
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.compiler import Compiler
+
+
+@operator("$not", nulls=False)
+def negation(_place: str, value: Any) -> bool:
+    """Whether it counts as false."""
+    return not is_true(value)
+
+
+def _deciding(stop_at: bool) -> Compile:
+    """$and and $or: they end at the first argument that decides."""
+
+    def compile(compiler: Compiler, argument: Any) -> Expression:
+        arguments = compiler.arguments(argument)
+
+        def decide(document: Fields, scope: Scope) -> bool:
+            for item in arguments:
+                if is_true(item(document, scope)) is stop_at:
+                    return stop_at
+            return not stop_at
+
+        return decide
+
+    return compile
+
+
+@form("$and", "...")
+def conjunction(compiler: Compiler, argument: Any) -> Expression:
+    """Whether all count as true; what follows one that does not is not evaluated."""
+    return _deciding(False)(compiler, argument)
+
+
+@form("$or", "...")
+def disjunction(compiler: Compiler, argument: Any) -> Expression:
+    """Whether one counts as true; what follows it is not evaluated."""
+    return _deciding(True)(compiler, argument)
+
+
+@form("$cond", "if, then, else")
+def condition(compiler: Compiler, argument: Any) -> Expression:
+    """`then` where `if` counts as true, otherwise `else`. Also {if, then, else}."""
+    if isinstance(argument, (list, tuple)):
+        if len(argument) != 3:
+            compiler.fail(f"wants 3 arguments (if, then, else), not {len(argument)}")
+        argument = dict(zip(("if", "then", "else"), argument))
+    parts = compiler.named(argument, ("if", "then", "else"))
+    holds, then, otherwise = parts["if"], parts["then"], parts["else"]
+    return lambda document, scope: (then if is_true(holds(document, scope)) else otherwise)(
+        document, scope
+    )
+
+
+@form("$switch", "{branches, default?}")
+def switch(compiler: Compiler, argument: Any) -> Expression:
+    """The `then` of the first of a list of {case, then} whose case counts as true, else `default`;
+    without one that is an error."""
+    spec = compiler.parts(argument, ("branches",), ("default",))
+    branches = spec["branches"]
+    if not isinstance(branches, (list, tuple)) or not branches:
+        compiler.fail("branches wants a list of one or more")
+    inner = compiler.at("branches")
+    compiled = [inner.named(item, ("case", "then")) for item in branches]
+    default = compiler.expression(spec["default"]) if "default" in spec else None
+    place = compiler.place
+
+    def choose(document: Fields, scope: Scope) -> Any:
+        for branch in compiled:
+            if is_true(branch["case"](document, scope)):
+                return branch["then"](document, scope)
+        if default is None:
+            fail(place, "no branch's case was true, and there is no default")
+        return default(document, scope)
+
+    return choose
+
+
+@form("$ifNull", "...")
+def if_null(compiler: Compiler, argument: Any) -> Expression:
+    """The first argument that is neither null nor missing, else the last one."""
+    if not isinstance(argument, (list, tuple)) or len(argument) < 2:
+        compiler.fail("wants a list of two or more arguments")
+    arguments = compiler.arguments(argument)
+
+    def first_present(document: Fields, scope: Scope) -> Any:
+        value = None
+        for item in arguments:
+            value = item(document, scope)
+            if value is not None and value is not MISSING:
+                break
+        return value
+
+    return first_present

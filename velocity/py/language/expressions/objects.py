@@ -1,0 +1,201 @@
+"""Objects and their fields, and what values are."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from velocity.py.language.expressions.registry import Expression, Scope, form, operator
+from velocity.py.language.expressions.values import MISSING, Fields, fail, is_nullish, kind_of
+from velocity.py.values.ordering import is_number
+
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.compiler import Compiler
+
+_INT32 = range(-(1 << 31), 1 << 31)
+_TYPES: dict[type, str] = {
+    type(None): "null", bool: "bool", float: "double", str: "string", dict: "object",
+    list: "array", bytes: "binData", datetime: "date",
+}  # fmt: skip
+
+
+def type_of(value: Any) -> str:
+    """MongoDB's name of a value's type. An int is "int" within 32 bits, else "long"."""
+    if value is MISSING:
+        return "missing"
+    if type(value) is int:
+        return "int" if value in _INT32 else "long"
+    return _TYPES.get(type(value), "regex")
+
+
+@operator("$type", nulls=False)
+def type_name(_place: str, value: Any) -> str:
+    """Its type: double string object array binData bool date null int long regex missing."""
+    return type_of(value)
+
+
+@operator("$isNumber", nulls=False)
+def is_a_number(_place: str, value: Any) -> bool:
+    """Whether it is an int or a float."""
+    return is_number(value)
+
+
+@form("$literal", "value")
+def literal(compiler: Compiler, argument: Any) -> Expression:
+    """The value as it is written: nothing in it is an expression."""
+    return compiler.constant(argument)
+
+
+@operator("$mergeObjects", nulls=False)
+def merge_objects(place: str, *values: Any) -> Any:
+    """One object with the fields of all; the last of a name counts. Null and missing are passed
+    over. One argument may be a list of them."""
+    if len(values) == 1 and isinstance(values[0], list):
+        values = tuple(values[0])
+    merged: dict[str, Any] = {}
+    for value in values:
+        if not is_nullish(value):
+            if not isinstance(value, dict):
+                fail(place, f"wants objects, not {kind_of(value)}")
+            merged.update(value)
+    return merged
+
+
+@operator("$objectToArray")
+def object_to_array(place: str, value: Any) -> list[Any]:
+    """A list with {k, v} for each field."""
+    if not isinstance(value, dict):
+        fail(place, f"wants an object, not {kind_of(value)}")
+    return [{"k": name, "v": item} for name, item in value.items()]
+
+
+@operator("$arrayToObject")
+def array_to_object(place: str, value: Any) -> dict[str, Any]:
+    """An object of a list of {k, v}, or of [name, value]."""
+    if not isinstance(value, list):
+        fail(place, f"wants a list, not {kind_of(value)}")
+    made: dict[str, Any] = {}
+    of_pairs = bool(value) and isinstance(value[0], list)
+    for item in value:
+        if of_pairs and isinstance(item, list) and len(item) == 2:
+            name, inner = item
+        elif not of_pairs and isinstance(item, dict) and item.keys() == {"k", "v"}:
+            name, inner = item["k"], item["v"]
+        else:
+            fail(place, "wants a list of {k, v}, or a list of [name, value], and no other elements")
+        if not isinstance(name, str) or "\0" in name:
+            fail(place, f"{name!r:.80}: a field's name is a string without a null character")
+        made[name] = inner
+    return made
+
+
+def _field_name(compiler: Compiler, field: Any) -> Expression:
+    """A name that is written, or computed."""
+    if isinstance(field, str):
+        if field.startswith("$"):
+            compiler.fail(f"field: {field!r} is a path; write {{'$literal': {field!r}}} for a name")
+        return compiler.constant(field)
+    if not isinstance(field, Mapping):
+        compiler.fail(f"field: wants a name, not {kind_of(field)}")
+    return compiler.at("field").expression(field)
+
+
+def _checked_name(place: str, name: Any) -> str:
+    if not isinstance(name, str):
+        fail(place, f"field: wants a name, not {kind_of(name)}")
+    return name
+
+
+@form("$getField", "{field, input?}")
+def get_field(compiler: Compiler, argument: Any) -> Expression:
+    """The value of a field whose name may have dots or a $. Also the name alone; without an input
+    it is the document's."""
+    if not isinstance(argument, Mapping) or any(str(name).startswith("$") for name in argument):
+        argument = {"field": argument}
+    spec = compiler.parts(argument, ("field",), ("input",))
+    name = compiler.at("field").expression(spec["field"])
+    source = compiler.at("input").expression(spec.get("input", "$$CURRENT"))
+    place = compiler.place
+
+    def get(document: Fields, scope: Scope) -> Any:
+        wanted = _checked_name(place, name(document, scope))
+        value = source(document, scope)
+        if value is None:
+            return None
+        return value.get(wanted, MISSING) if isinstance(value, dict) else MISSING
+
+    return get
+
+
+def _changing(
+    compiler: Compiler, spec: Mapping[str, Any], value: Expression
+) -> Expression:
+    name = _field_name(compiler, spec["field"])
+    source = compiler.at("input").expression(spec["input"])
+    place = compiler.place
+
+    def change(document: Fields, scope: Scope) -> Any:
+        wanted = _checked_name(place, name(document, scope))
+        old = source(document, scope)
+        if is_nullish(old):
+            return None
+        if not isinstance(old, dict):
+            fail(place, f"input: wants an object, not {kind_of(old)}")
+        new = value(document, scope)
+        if new is not MISSING:
+            return {**old, wanted: new}
+        return {each: inner for each, inner in old.items() if each != wanted}
+
+    return change
+
+
+@form("$setField", "{field, input, value}")
+def set_field(compiler: Compiler, argument: Any) -> Expression:
+    """The object with a field set whose name may have dots or a $."""
+    spec = compiler.parts(argument, ("field", "input", "value"))
+    return _changing(compiler, spec, compiler.at("value").expression(spec["value"]))
+
+
+@form("$unsetField", "{field, input}")
+def unset_field(compiler: Compiler, argument: Any) -> Expression:
+    """The object without a field whose name may have dots or a $."""
+    spec = compiler.parts(argument, ("field", "input"))
+    return _changing(compiler, spec, lambda _document, _scope: MISSING)
+
+
+def _bson_size(value: Any) -> int:
+    """Bytes that a value takes in BSON."""
+    if value is None:
+        return 0
+    if isinstance(value, bool):
+        return 1
+    if isinstance(value, int):
+        return 4 if value in _INT32 else 8
+    if isinstance(value, str):
+        return 5 + len(value.encode())
+    if isinstance(value, bytes):
+        return 5 + len(value)
+    if isinstance(value, dict):
+        return 5 + sum(2 + len(name.encode()) + _bson_size(item) for name, item in value.items())
+    if isinstance(value, list):
+        return 5 + sum(2 + len(str(at)) + _bson_size(item) for at, item in enumerate(value))
+    return 8
+
+
+@operator("$bsonSize")
+def bson_size(place: str, value: Any) -> int:
+    """How many bytes the object would have as BSON."""
+    if not isinstance(value, dict):
+        fail(place, f"wants an object, not {kind_of(value)}")
+    return _bson_size(value)
+
+
+@operator("$binarySize")
+def binary_size(place: str, value: Any) -> int:
+    """How many bytes a string (in UTF-8) or bytes have."""
+    if isinstance(value, bytes):
+        return len(value)
+    if not isinstance(value, str):
+        fail(place, f"wants a string or bytes, not {kind_of(value)}")
+    return len(value.encode())

@@ -1,0 +1,155 @@
+"""Declares expression operators: each once, with its arguments, its function and its null rule.
+
+The parameters of a function are the operator's arguments. Its first sentence describes the operator
+in docs/expressions.md, whose tables are made from here (tools/expressions_page.py).
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from velocity.py.language.expressions.values import MISSING, Fields
+
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.compiler import Compiler
+
+Scope = Mapping[str, Any]  # the variables of $let, $map and the like
+Expression = Callable[[Fields, Scope], Any]
+Compile = Callable[["Compiler", Any], Expression]
+
+ABSENT: Any = object()  # of a named argument: it is not written
+_TAKES_MANY = 4  # CO_VARARGS: a parameter such as *values
+
+
+class Operator(NamedTuple):
+    """One operator as it is looked up and documented."""
+
+    name: str
+    arguments: str  # as in the docs: "a, b?" or "{input, chars?}"
+    about: str
+    family: str  # the module that declares it
+    compile: Compile
+
+
+OPERATORS: dict[str, Operator] = {}
+
+
+def _declare(name: str, arguments: str, function: Callable[..., Any], compile: Compile) -> None:
+    about = (inspect.getdoc(function) or "").replace("\n", " ")
+    family = function.__module__.rpartition(".")[2]
+    OPERATORS[name] = Operator(name, arguments, about, family, compile)
+
+
+def operator(name: str, *, nulls: bool = True, named: bool = False) -> Callable[[Any], Any]:
+    """Declare a function of the place (for errors) and of the values of its arguments.
+
+    nulls: an argument that is null or missing gives null. Without it the function sees them, and
+    MISSING for what is missing. named: the arguments are fields of one object; one that is not
+    written has the parameter's default.
+    """
+
+    def declare(function: Callable[..., Any]) -> Callable[..., Any]:
+        code = function.__code__
+        _place, *names = code.co_varnames[: code.co_argcount]
+        required = names[: len(names) - len(function.__defaults__ or ())]
+        optional = names[len(required) :]
+        shown = [*required, *(f"{each}?" for each in optional)]
+        if named:
+            compile = _with_names(function, required, optional, nulls)
+            _declare(name, f"{{{', '.join(shown)}}}", function, compile)
+            return function
+        most: int | None = len(names)
+        if code.co_flags & _TAKES_MANY:
+            shown.append("...")
+            most = None
+        _declare(name, ", ".join(shown), function, _in_order(function, len(required), most, nulls))
+        return function
+
+    return declare
+
+
+def form(name: str, arguments: str) -> Callable[[Compile], Compile]:
+    """Declare an operator that compiles its argument by itself: it decides what is evaluated, and
+    when."""
+
+    def declare(compile: Compile) -> Compile:
+        _declare(name, arguments, compile, compile)
+        return compile
+
+    return declare
+
+
+def _in_order(
+    function: Callable[..., Any], least: int, most: int | None, nulls: bool
+) -> Compile:
+    def compile(compiler: Compiler, argument: Any) -> Expression:
+        arguments = compiler.arguments(argument, least, most)
+        place = compiler.place
+        if len(arguments) == 1:
+            return _of_one(function, place, arguments[0], nulls)
+        if len(arguments) == 2:
+            return _of_two(function, place, arguments[0], arguments[1], nulls)
+
+        def call(document: Fields, scope: Scope) -> Any:
+            values = [item(document, scope) for item in arguments]
+            if nulls:
+                for value in values:
+                    if value is None or value is MISSING:
+                        return None
+            return function(place, *values)
+
+        return call
+
+    return compile
+
+
+def _of_one(
+    function: Callable[..., Any], place: str, only: Expression, nulls: bool
+) -> Expression:
+    if not nulls:
+        return lambda document, scope: function(place, only(document, scope))
+
+    def call(document: Fields, scope: Scope) -> Any:
+        value = only(document, scope)
+        return None if value is None or value is MISSING else function(place, value)
+
+    return call
+
+
+def _of_two(
+    function: Callable[..., Any], place: str, left: Expression, right: Expression, nulls: bool
+) -> Expression:
+    if not nulls:
+        return lambda document, scope: function(
+            place, left(document, scope), right(document, scope)
+        )
+
+    def call(document: Fields, scope: Scope) -> Any:
+        a, b = left(document, scope), right(document, scope)
+        if a is None or a is MISSING or b is None or b is MISSING:
+            return None
+        return function(place, a, b)
+
+    return call
+
+
+def _with_names(
+    function: Callable[..., Any], required: list[str], optional: list[str], nulls: bool
+) -> Compile:
+    def compile(compiler: Compiler, argument: Any) -> Expression:
+        parts = compiler.named(argument, required, optional)
+        place = compiler.place
+
+        def call(document: Fields, scope: Scope) -> Any:
+            values = {name: part(document, scope) for name, part in parts.items()}
+            if nulls:
+                for value in values.values():
+                    if value is None or value is MISSING:
+                        return None
+            return function(place, **values)
+
+        return call
+
+    return compile

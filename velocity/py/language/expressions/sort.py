@@ -1,0 +1,66 @@
+"""The order of documents, or of objects in a list, by the values at paths."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from velocity._core.document import EMPTY_LIST_KEY
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    checked_path,
+    fail,
+    leaves,
+)
+from velocity.py.values.ordering import as_integer, is_integer, order_key
+
+_INVERTED = bytes(255 - byte for byte in range(256))
+
+
+Order = tuple[tuple[str, int], ...]
+
+
+class Sort:
+    """A compiled $sort: stable. A list sorts by its least element, descending by its greatest."""
+
+    def __init__(self, place: str, spec: Any) -> None:
+        fields = checked_mapping(place, spec, "an object of paths with 1 or -1")
+        if not fields:
+            fail(place, "wants one path or more")
+        self._paths: list[tuple[list[str], int]] = []
+        for path, direction in fields.items():
+            parts = checked_path(place, path)
+            whole = as_integer(direction)
+            if not is_integer(whole) or whole not in (1, -1):
+                fail(place, f"{path!r}: wants 1 or -1, not {direction!r}")
+            self._paths.append((parts, whole))
+
+    @property
+    def order(self) -> Order:
+        """As the planner takes it."""
+        return tuple((".".join(parts), direction) for parts, direction in self._paths)
+
+    def key(self, document: Fields) -> bytes:
+        return b"".join(_key(document, parts, direction) for parts, direction in self._paths)
+
+    def __call__(self, documents: Iterable[Fields], limit: int | None = None) -> list[Fields]:
+        key: Callable[[Fields], bytes] = self.key
+        if limit is None:
+            return sorted(documents, key=key)
+        return heapq.nsmallest(limit, documents, key=key)
+
+
+def _key(document: Fields, parts: list[str], direction: int) -> bytes:
+    """The key of a document's value at a path, or the key of None when it has none."""
+    keys: list[bytes] = []
+    for leaf in leaves(document, parts, sorting=True) or [MISSING]:
+        if isinstance(leaf, list):
+            keys += map(order_key, leaf) if leaf else [EMPTY_LIST_KEY]
+        else:
+            keys.append(order_key(None if leaf is MISSING else leaf))
+    if direction > 0:
+        return min(keys)
+    return max(keys).translate(_INVERTED)

@@ -1,0 +1,194 @@
+"""What is gathered from values that come one after the other, as states that they are added to."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+from velocity.py.language.expressions.lists import checked_list
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    fail,
+    is_nullish,
+    kind_of,
+    value_key,
+)
+
+
+class State(Protocol):
+    def add(self, value: Any) -> None: ...
+    def result(self) -> Any: ...
+
+
+class Smallest:
+    """Null and missing are skipped."""
+
+    __slots__ = ("_key", "_value")
+
+    def __init__(self) -> None:
+        self._key: bytes | None = None
+        self._value: Any = None
+
+    def _better(self, key: bytes, best: bytes) -> bool:
+        return key < best
+
+    def add(self, value: Any) -> None:
+        if value is None or value is MISSING:
+            return
+        key = value_key(value)
+        if self._key is None or self._better(key, self._key):
+            self._key, self._value = key, value
+
+    def result(self) -> Any:
+        return self._value
+
+
+class Largest(Smallest):
+    __slots__ = ()
+
+    def _better(self, key: bytes, best: bytes) -> bool:
+        return key > best
+
+
+class First:
+    __slots__ = ("_value",)
+
+    def __init__(self) -> None:
+        self._value: Any = None  # a 1-tuple once there is one
+
+    def add(self, value: Any) -> None:
+        if self._value is None:
+            self._value = (value,)
+
+    def result(self) -> Any:
+        return None if self._value is None or self._value[0] is MISSING else self._value[0]
+
+
+class Last(First):
+    __slots__ = ()
+
+    def add(self, value: Any) -> None:
+        self._value = (value,)
+
+
+class Push:
+    __slots__ = ("_values",)
+
+    def __init__(self) -> None:
+        self._values: list[Any] = []
+
+    def add(self, value: Any) -> None:
+        if value is not MISSING:
+            self._values.append(value)
+
+    def result(self) -> list[Any]:
+        return self._values
+
+
+class AddToSet(Push):
+    """In the order in which they came."""
+
+    __slots__ = ("_known",)
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._known: set[bytes] = set()
+
+    def add(self, value: Any) -> None:
+        key = value_key(value)
+        if value is not MISSING and key not in self._known:
+            self._known.add(key)
+            self._values.append(value)
+
+
+class Merged:
+    __slots__ = ("_fields", "_place")
+
+    def __init__(self, place: str) -> None:
+        self._place = place
+        self._fields: Fields = {}
+
+    def add(self, value: Any) -> None:
+        if not is_nullish(value):
+            if not isinstance(value, dict):
+                fail(self._place, f"wants objects, not {kind_of(value)}")
+            self._fields.update(value)
+
+    def result(self) -> Fields:
+        return self._fields
+
+
+class Joined:
+    """Lists, one behind the other, or each of their elements once."""
+
+    __slots__ = ("_place", "_state")
+
+    def __init__(self, place: str, state: Push) -> None:
+        self._place = place
+        self._state = state
+
+    def add(self, value: Any) -> None:
+        if value is not MISSING:
+            for item in checked_list(self._place, value, "lists"):
+                self._state.add(item)
+
+    def result(self) -> list[Any]:
+        return self._state.result()
+
+
+class Best:
+    """The first so many values in the order of their keys; of equal keys those that came first.
+
+    Values come as (key, value). reverse: the last so many.
+    """
+
+    __slots__ = ("_count", "_found", "_reverse")
+
+    def __init__(self, count: int, reverse: bool = False) -> None:
+        self._count = count
+        self._reverse = reverse
+        self._found: list[tuple[Any, Any]] = []
+
+    def add(self, value: Any) -> None:
+        self._found.append(value)
+        if len(self._found) > 2 * self._count + 100:
+            self._found = self._best()
+
+    def _best(self) -> list[tuple[Any, Any]]:
+        ordered = sorted(self._found, key=lambda pair: pair[0])
+        return ordered[-self._count :] if self._reverse else ordered[: self._count]
+
+    def result(self) -> list[Any]:
+        return [value for _, value in self._best()]
+
+
+class Only:
+    """The one value of a state that gives a list."""
+
+    __slots__ = ("_state",)
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+
+    def add(self, value: Any) -> None:
+        self._state.add(value)
+
+    def result(self) -> Any:
+        found = self._state.result()
+        return found[0] if found else None
+
+
+class Extremes(Best):
+    __slots__ = ("_descending",)
+
+    def __init__(self, count: int, descending: bool) -> None:
+        super().__init__(count, descending)
+        self._descending = descending
+
+    def add(self, value: Any) -> None:
+        if not is_nullish(value):
+            super().add((value_key(value), value))
+
+    def result(self) -> list[Any]:
+        found = super().result()
+        return found[::-1] if self._descending else found

@@ -1,0 +1,79 @@
+"""Time zones: offsets from UTC and names of the IANA database."""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime, timedelta, timezone, tzinfo
+from functools import lru_cache
+from typing import Any
+from zoneinfo import ZoneInfo
+
+from velocity.py.language.expressions.values import fail, kind_of
+from velocity.py.runtime.interrupts import reraise_interrupt
+
+UTC = "UTC"
+_OFFSET = re.compile(r"([+-])(\d\d):?(\d\d)?")
+_LETTERS = "YXWVUTSRQPONZABCDEFGHIKLM"  # military zones from -12 to 12 hours
+_HOURS = {
+    "UTC": 0, "GMT": 0, "WET": 0, "WEST": 1, "BST": 1, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3,
+    "MSK": 3, "JST": 9, "EST": -5, "EDT": -4, "CST": -6, "CDT": -5, "MST": -7, "MDT": -6,
+    "PST": -8, "PDT": -7,
+}  # fmt: skip
+
+
+def offset_of(text: str) -> timezone | None:
+    """The zone of an offset such as +02:00, +0200 or +02."""
+    found = _OFFSET.fullmatch(text)
+    if found is None:
+        return None
+    size = timedelta(hours=int(found[2]), minutes=int(found[3] or 0))
+    return timezone(-size if found[1] == "-" else size) if size < timedelta(days=1) else None
+
+
+def abbreviated_zone(text: str) -> timezone | None:
+    """The zone of an abbreviation in a date's text, such as Z, B or EST."""
+    name = text.upper()
+    if len(name) == 1 and name in _LETTERS:
+        return timezone(timedelta(hours=_LETTERS.index(name) - 12))
+    return timezone(timedelta(hours=_HOURS[name])) if name in _HOURS else None
+
+
+@lru_cache(maxsize=64)
+def _named(name: str) -> tzinfo | None:
+    if name == UTC:
+        return timezone.utc
+    try:
+        return offset_of(name) or ZoneInfo(name)
+    except (ValueError, OSError, KeyError) as error:
+        reraise_interrupt(error)
+        return None
+
+
+def zone_of(place: str, name: Any) -> tzinfo:
+    """The zone of an offset (+02:00) or a name (Europe/Oslo)."""
+    found = _named(name) if isinstance(name, str) else None
+    if found is None:
+        fail(place, f"timezone: {name!r} is neither an offset such as '+02:00' nor a known name")
+    return found
+
+
+def moment_in(place: str, value: Any, zone: tzinfo) -> datetime:
+    """A time as the clocks of a zone show it."""
+    if not isinstance(value, datetime):
+        fail(place, f"wants a time, not {kind_of(value)}")
+    try:
+        return value.astimezone(zone)
+    except OverflowError:
+        fail(place, f"{value.isoformat()} is beyond the years 1 to 9999 in that time zone")
+
+
+def instant_of(place: str, clock: datetime, zone: tzinfo, fold: int = 0) -> datetime:
+    """The time, in UTC, at which the clocks of a zone show this. fold: 1 for the second time, in
+    an hour that they show twice."""
+    try:
+        first = clock.replace(tzinfo=zone, fold=0).astimezone(timezone.utc)
+        if not fold:
+            return first
+        return max(first, clock.replace(tzinfo=zone, fold=1).astimezone(timezone.utc))
+    except OverflowError:
+        fail(place, "the result is no time that can be stored")

@@ -1,0 +1,138 @@
+"""Sums, means and deviations of numbers, as states that values are added to.
+
+Sums of ints are exact. Sums of floats are kept in two doubles (Knuth's TwoSum), so that the order
+of the documents does not matter. group.c takes the same steps and gets the same numbers.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+from velocity.py.values.ordering import INT_MAX, INT_MIN, is_number
+
+
+class _Total:
+    """A sum of numbers. Other values are skipped."""
+
+    __slots__ = ("count", "error", "floats", "high", "ints", "special")
+
+    def __init__(self) -> None:
+        self.count = 0  # numbers
+        self.floats = 0  # of them floats
+        self.ints = 0  # sum of the ints
+        self.high = self.error = 0.0  # sum of the finite floats
+        self.special = 0.0  # of the infinite ones and NaN
+
+    def add(self, value: Any) -> None:
+        if not is_number(value):
+            return
+        self.count += 1
+        if isinstance(value, int):
+            self.ints += value
+            return
+        self.floats += 1
+        if math.isfinite(value):
+            self._add_finite(value)
+        else:
+            self.special += value
+
+    def _add_finite(self, value: float) -> None:
+        high = self.high + value
+        shadow = high - self.high
+        self.error += (self.high - (high - shadow)) + (value - shadow)
+        self.high = high
+
+    def as_float(self) -> float:
+        """The whole sum."""
+        if self.special != 0.0:  # also when it is NaN
+            return self.special
+        whole = _Total()
+        whole.high, whole.error = self.high, self.error
+        ints = float(self.ints)
+        whole._add_finite(ints)
+        whole._add_finite(float(self.ints - int(ints)))
+        return whole.high + whole.error if math.isfinite(whole.high) else whole.high
+
+
+class Sum:
+    """The sum of ints is an int, unless it exceeds 64 bits. With floats it is a float."""
+
+    __slots__ = ("_total",)
+
+    def __init__(self) -> None:
+        self._total = _Total()
+
+    def add(self, value: Any) -> None:
+        self._total.add(value)
+
+    def result(self) -> Any:
+        ints = self._total.ints
+        if not self._total.floats and INT_MIN <= ints <= INT_MAX:
+            return ints
+        return self._total.as_float()
+
+
+class Average:
+    """A float, or null when there was no number."""
+
+    __slots__ = ("_total",)
+
+    def __init__(self) -> None:
+        self._total = _Total()
+
+    def add(self, value: Any) -> None:
+        self._total.add(value)
+
+    def result(self) -> Any:
+        return self._total.as_float() / self._total.count if self._total.count else None
+
+
+class Deviation:
+    """The standard deviation of the numbers (Welford's way), or null when they are too few."""
+
+    __slots__ = ("_count", "_least", "_mean", "_squares")
+
+    def __init__(self, sample: bool) -> None:
+        self._least = int(sample)  # taken off the count, as of a sample
+        self._count = 0
+        self._mean = self._squares = 0.0
+
+    def add(self, value: Any) -> None:
+        if not is_number(value):
+            return
+        self._count += 1
+        difference = value - self._mean
+        self._mean += difference / self._count
+        self._squares += difference * (value - self._mean)
+
+    def result(self) -> Any:
+        if self._count <= self._least:
+            return None
+        return math.sqrt(self._squares / (self._count - self._least))
+
+
+class Percentiles:
+    """The values at shares of the sorted numbers; null where there are none."""
+
+    __slots__ = ("_interpolated", "_numbers", "_shares")
+
+    def __init__(self, shares: list[float], interpolated: bool) -> None:
+        self._shares = shares
+        self._interpolated = interpolated
+        self._numbers: list[float] = []
+
+    def add(self, value: Any) -> None:
+        if is_number(value) and value == value:
+            self._numbers.append(value)
+
+    def result(self) -> list[Any]:
+        numbers = sorted(self._numbers)
+        return [self._at(numbers, share) if numbers else None for share in self._shares]
+
+    def _at(self, numbers: list[float], share: float) -> float:
+        if not self._interpolated:
+            return float(numbers[max(math.ceil(len(numbers) * share) - 1, 0)])
+        place = share * (len(numbers) - 1)
+        low = numbers[int(place)]
+        return float(low + (numbers[math.ceil(place)] - low) * (place - int(place)))

@@ -1,0 +1,136 @@
+"""What the stages share about values: the missing one, truth, paths, and errors with a place.
+
+A document on its way through a pipeline is a dict whose "_id" is the id. Documents are never
+changed once made: a stage that changes one makes a new dict along the path of the change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NoReturn
+
+from velocity._core.errors import QueryError
+from velocity.py.language.operators.paths import list_position
+from velocity.py.values.ordering import order_key
+
+Fields = dict[str, Any]
+
+
+class _Missing:
+    """Stands for a missing value. It comes before null in comparisons."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return "missing"
+
+
+MISSING: Any = _Missing()
+
+
+def fail(place: str, reason: str) -> NoReturn:
+    """Refuse, naming the place in the pipeline."""
+    raise QueryError(f"{place}: {reason}" if place else reason)
+
+
+def kind_of(value: Any) -> str:
+    """A value's type, for error texts."""
+    if value is MISSING:
+        return "a missing value"
+    return "null" if value is None else type(value).__name__
+
+
+def is_nullish(value: Any) -> bool:
+    return value is None or value is MISSING
+
+
+def is_true(value: Any) -> bool:
+    """Whether a value counts as true. False, null, missing and zero do not; empty strings and lists
+    do."""
+    if value is None or value is MISSING or value is False:
+        return False
+    return value is True or not isinstance(value, (int, float)) or value != 0
+
+
+def value_key(value: Any) -> bytes:
+    """The value's place in the order of values; missing comes first."""
+    return b"" if value is MISSING else order_key(value)
+
+
+def checked_mapping(place: str, value: Any, what: str) -> Mapping[str, Any]:
+    """An object whose names are strings."""
+    if not isinstance(value, Mapping):
+        fail(place, f"wants {what}, not {kind_of(value)}")
+    for name in value:
+        if not isinstance(name, str):
+            fail(place, f"{name!r}: a name is a string, not {type(name).__name__}")
+    return value
+
+
+def checked_name(place: str, name: Any) -> str:
+    """The name of one new field: not a path."""
+    if not isinstance(name, str) or not name or "." in name or name.startswith("$"):
+        fail(place, f"{name!r}: wants a field's name without '.' or a leading '$'")
+    return name
+
+
+def checked_path(place: str, path: Any) -> list[str]:
+    """The parts of a dotted path without a $."""
+    if not isinstance(path, str):
+        fail(place, f"{path!r}: a path is a string, not {type(path).__name__}")
+    parts = path.split(".")
+    for part in parts:
+        if not part:
+            fail(place, f"{path!r}: a path has no empty part")
+        if part.startswith("$"):
+            fail(place, f"{path!r}: no part of a path begins with '$' here")
+    return parts
+
+
+def value_at(value: Any, parts: list[str], start: int = 0) -> Any:
+    """What an expression's path leads to. A list gives the list of what its objects have there."""
+    for at in range(start, len(parts)):
+        if type(value) is dict:
+            value = value.get(parts[at], MISSING)
+        elif type(value) is list:
+            found = (value_at(item, parts, at) for item in value if type(item) is dict)
+            return [item for item in found if item is not MISSING]
+        else:
+            return MISSING
+    return value
+
+
+def with_value(document: Any, parts: list[str], value: Any, at: int = 0) -> Fields:
+    """The document with the value at a path, through objects only; MISSING takes the field out."""
+    changed = dict(document) if type(document) is dict else {}
+    name = parts[at]
+    if at + 1 < len(parts):
+        changed[name] = with_value(changed.get(name), parts, value, at + 1)
+    elif value is MISSING:
+        changed.pop(name, None)
+    else:
+        changed[name] = value
+    return changed
+
+
+def leaves(value: Any, parts: list[str], sorting: bool = False) -> list[Any]:
+    """Every value that a filter's or a sort's path leads to: MISSING where an object ends it, and
+    nothing at all from a list that has no object to go on in. Lists are descended.
+
+    sorting: where a list has the position asked for, elements without a field of that name count
+    for nothing. For a filter they are null.
+    """
+    if not parts:
+        return [value]
+    name, rest = parts[0], parts[1:]
+    if type(value) is dict:
+        return leaves(value.get(name, MISSING), rest, sorting)
+    if type(value) is not list:
+        return [MISSING]
+    position = list_position(name)
+    there = value[position : position + 1] if position is not None else []
+    found = [leaf for item in there for leaf in leaves(item, rest, sorting)]
+    for item in value:
+        if type(item) is dict and not (sorting and there and name not in item):
+            found += leaves(item, parts, sorting)
+    return found

@@ -1,0 +1,114 @@
+"""Variables, and what is done with each element of a list."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from velocity.py.language.expressions.lists import checked_list, whole
+from velocity.py.language.expressions.registry import Expression, Scope, form
+from velocity.py.language.expressions.values import (
+    MISSING,
+    Fields,
+    checked_mapping,
+    is_nullish,
+    is_true,
+)
+
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.compiler import Compiler
+
+
+@form("$let", "{vars, in}")
+def let(compiler: Compiler, argument: Any) -> Expression:
+    """The value of `in`, where each name of `vars` may be used as $$name. CURRENT among them is
+    where paths begin."""
+    spec = compiler.parts(argument, ("vars", "in"))
+    inner = compiler.at("vars")
+    names = checked_mapping(inner.place, spec["vars"], "an object of names and expressions")
+    values = {
+        name if name == "CURRENT" else inner.variable(name): inner.expression(value)
+        for name, value in names.items()
+    }
+    body = compiler.knowing(*values).at("in").expression(spec["in"])
+
+    def call(document: Fields, scope: Scope) -> Any:
+        made = {name: value(document, scope) for name, value in values.items()}
+        return body(document, {**scope, **made})
+
+    return call
+
+
+@form("$map", "{input, as?, in}")
+def each(compiler: Compiler, argument: Any) -> Expression:
+    """A list of the value of `in` for each element, which is $$this or has the name in `as`."""
+    spec = compiler.parts(argument, ("input", "in"), ("as",))
+    source = compiler.at("input").expression(spec["input"])
+    name = compiler.at("as").variable(spec.get("as", "this"))
+    body = compiler.knowing(name).at("in").expression(spec["in"])
+    place = compiler.place
+
+    def call(document: Fields, scope: Scope) -> Any:
+        items = source(document, scope)
+        if is_nullish(items):
+            return None
+        inside, made = dict(scope), []
+        for item in checked_list(place, items, "a list as input"):
+            inside[name] = item
+            value = body(document, inside)
+            made.append(None if value is MISSING else value)
+        return made
+
+    return call
+
+
+@form("$filter", "{input, as?, cond, limit?}")
+def choose(compiler: Compiler, argument: Any) -> Expression:
+    """The elements for which `cond` counts as true, at most `limit`; each is $$this or has the name
+    in `as`."""
+    spec = compiler.parts(argument, ("input", "cond"), ("as", "limit"))
+    source = compiler.at("input").expression(spec["input"])
+    name = compiler.at("as").variable(spec.get("as", "this"))
+    holds = compiler.knowing(name).at("cond").expression(spec["cond"])
+    limit = compiler.at("limit").expression(spec.get("limit"))
+    place = compiler.place
+
+    def call(document: Fields, scope: Scope) -> Any:
+        items = source(document, scope)
+        if is_nullish(items):
+            return None
+        checked_list(place, items, "a list as input")
+        most = limit(document, scope)
+        most = len(items) if is_nullish(most) else whole(place, most, "limit", 1)
+        inside, found = dict(scope), []
+        for item in items:
+            inside[name] = item
+            if is_true(holds(document, inside)):
+                found.append(item)
+                if len(found) == most:
+                    break
+        return found
+
+    return call
+
+
+@form("$reduce", "{input, initialValue, in}")
+def fold(compiler: Compiler, argument: Any) -> Expression:
+    """The last value of `in`, evaluated for each element, $$this, with the value before it,
+    $$value."""
+    spec = compiler.parts(argument, ("input", "initialValue", "in"))
+    source = compiler.at("input").expression(spec["input"])
+    start = compiler.at("initialValue").expression(spec["initialValue"])
+    body = compiler.knowing("value", "this").at("in").expression(spec["in"])
+    place = compiler.place
+
+    def call(document: Fields, scope: Scope) -> Any:
+        items = source(document, scope)
+        if is_nullish(items):
+            return None
+        inside = {**scope, "value": start(document, scope)}
+        for item in checked_list(place, items, "a list as input"):
+            inside["this"] = item
+            inside["value"] = body(document, inside)
+        return inside["value"]
+
+    return call

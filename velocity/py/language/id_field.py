@@ -1,0 +1,40 @@
+"""The field "_id", which stands for a document's id in filters and expressions."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.filter_arguments import DOCUMENT_OPERATORS
+from velocity.py.language.conditions import BRANCHES
+
+ID = "_id"
+DEPTH_MAX = 100  # levels of $and, $or and $nor that a filter may have
+_WITH_ID = ("$_id", "$$ROOT", "$$CURRENT")
+
+
+def names_id(filter: Mapping[str, Any], depth: int = 0) -> bool:
+    """Whether a filter has "_id" anywhere. Filters that are nested too deeply are refused when they
+    are compiled."""
+    if depth > DEPTH_MAX:
+        return False
+    for name, wanted in filter.items():
+        if isinstance(name, str) and name.partition(".")[0] == ID:
+            return True
+        if name in DOCUMENT_OPERATORS and _reads_id(wanted):
+            return True
+        if name in BRANCHES and isinstance(wanted, (list, tuple)):
+            branches = (branch for branch in wanted if isinstance(branch, Mapping))
+            if any(names_id(branch, depth + 1) for branch in branches):
+                return True
+    return False
+
+
+def _reads_id(spec: Any, depth: int = 0) -> bool:
+    """Whether an expression or a schema may need the id of the document."""
+    if isinstance(spec, str):
+        return spec == ID or spec.partition(".")[0] in _WITH_ID
+    if depth > DEPTH_MAX or not isinstance(spec, (Mapping, list, tuple)):
+        return False
+    inner = spec.values() if isinstance(spec, Mapping) else spec
+    return ID in spec or any(_reads_id(each, depth + 1) for each in inner)

@@ -1,0 +1,316 @@
+"""$jsonSchema: which documents fit a JSON Schema, draft 4 as MongoDB reads it.
+
+Each keyword is compiled into a check of one value. A keyword about a type says nothing of values of
+other types.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sized
+from functools import partial
+from typing import Any
+
+from velocity._core.errors import QueryError
+from velocity._core.filter_arguments import pattern_finder
+from velocity.py.language.expressions.objects import type_of
+from velocity.py.language.expressions.values import kind_of
+from velocity.py.values.equality import values_equal
+from velocity.py.values.ordering import is_number, order_key
+
+Check = Callable[[Any], bool]
+
+_TYPES = {  # of `type`: the names that `bsonType` has for them
+    "object": {"object"}, "array": {"array"}, "string": {"string"}, "boolean": {"bool"},
+    "null": {"null"}, "number": {"int", "long", "double"},
+}  # fmt: skip
+_BSON_TYPES = {
+    "double", "string", "object", "array", "binData", "undefined", "objectId", "bool", "date",
+    "null", "regex", "dbPointer", "javascript", "symbol", "javascriptWithScope", "int",
+    "timestamp", "long", "decimal", "minKey", "maxKey", "number",
+}  # fmt: skip
+_TEXTS = frozenset({"title", "description"})
+
+
+def compile_schema(spec: Any) -> Check:
+    """Raises QueryError that names the place of what makes no sense."""
+    if not isinstance(spec, Mapping):
+        raise QueryError(f"wants an object, not {kind_of(spec)}")
+    checks: list[Check] = []
+    for name, argument in spec.items():
+        if name in _TEXTS:
+            if not isinstance(argument, str):
+                raise QueryError(f"{name}: wants a string, not {kind_of(argument)}")
+            continue
+        if name not in _KEYWORDS:
+            known = " ".join(sorted({*_KEYWORDS, *_TEXTS}))
+            raise QueryError(f"{name}: unknown keyword; known: {known}")
+        try:
+            checks.append(_KEYWORDS[name](argument, spec))
+        except QueryError as error:
+            raise QueryError(f"{name}: {error}") from None
+    return lambda value: all(check(value) for check in checks)
+
+
+def _names(argument: Any, known: Any) -> set[str]:
+    names = argument if isinstance(argument, (list, tuple)) else [argument]
+    for name in names:
+        if not isinstance(name, str) or name not in known:
+            raise QueryError(f"{name!r:.80} is no type; known: {' '.join(sorted(known))}")
+    if not names:
+        raise QueryError("wants one type or more")
+    return set(names)
+
+
+def _type(argument: Any, _spec: Any) -> Check:
+    wanted = set().union(*(_TYPES[name] for name in _names(argument, _TYPES)))
+    return lambda value: type_of(value) in wanted
+
+
+def _bson_type(argument: Any, _spec: Any) -> Check:
+    wanted = _names(argument, _BSON_TYPES)
+    if "number" in wanted:
+        wanted |= _TYPES["number"]
+    if "long" in wanted:  # an int is what its size makes it, not what it was written as
+        wanted.add("int")
+    return lambda value: type_of(value) in wanted
+
+
+def _enum(argument: Any, _spec: Any) -> Check:
+    if not isinstance(argument, (list, tuple)) or not argument:
+        raise QueryError("wants a list of one value or more")
+    return lambda value: any(values_equal(value, one) for one in argument)
+
+
+def _number(argument: Any) -> Any:
+    if not is_number(argument):
+        raise QueryError(f"wants a number, not {kind_of(argument)}")
+    return argument
+
+
+def _bound(above: bool, argument: Any, spec: Mapping[str, Any]) -> Check:
+    limit = _number(argument)
+    exclusive = spec.get("exclusiveMinimum" if above else "exclusiveMaximum", False)
+    if above:
+        fits: Check = (lambda value: value > limit) if exclusive else (lambda value: value >= limit)
+    else:
+        fits = (lambda value: value < limit) if exclusive else (lambda value: value <= limit)
+    return lambda value: not is_number(value) or fits(value)
+
+
+def _exclusive(beside: str, argument: Any, spec: Mapping[str, Any]) -> Check:
+    if not isinstance(argument, bool):
+        raise QueryError(f"wants true or false, not {kind_of(argument)}")
+    if beside not in spec:
+        raise QueryError(f"wants {beside} beside it")
+    return lambda _value: True
+
+
+def _multiple(argument: Any, _spec: Any) -> Check:
+    if _number(argument) <= 0:
+        raise QueryError("wants a number above 0")
+
+    def fits(value: Any) -> bool:
+        return not is_number(value) or value % argument == 0
+
+    return fits
+
+
+def _count(kind: type[Sized], least: bool, argument: Any, _spec: Any) -> Check:
+    if not is_number(argument) or argument != argument // 1 or argument < 0:
+        raise QueryError(f"wants a whole number from 0, not {argument!r:.80}")
+    if least:
+        return lambda value: not isinstance(value, kind) or len(value) >= argument
+    return lambda value: not isinstance(value, kind) or len(value) <= argument
+
+
+def _pattern(argument: Any, _spec: Any) -> Check:
+    if not isinstance(argument, str):
+        raise QueryError(f"wants a string, not {kind_of(argument)}")
+    find = pattern_finder(argument, 0, "$jsonSchema")
+    return lambda value: not isinstance(value, str) or find(value) is not None
+
+
+def _schemas(argument: Any) -> list[Check]:
+    if not isinstance(argument, (list, tuple)) or not argument:
+        raise QueryError("wants a list of one schema or more")
+    return [compile_schema(each) for each in argument]
+
+
+def _all_of(argument: Any, _spec: Any) -> Check:
+    checks = _schemas(argument)
+    return lambda value: all(check(value) for check in checks)
+
+
+def _any_of(argument: Any, _spec: Any) -> Check:
+    checks = _schemas(argument)
+    return lambda value: any(check(value) for check in checks)
+
+
+def _one_of(argument: Any, _spec: Any) -> Check:
+    checks = _schemas(argument)
+    return lambda value: sum(check(value) for check in checks) == 1
+
+
+def _not(argument: Any, _spec: Any) -> Check:
+    check = compile_schema(argument)
+    return lambda value: not check(value)
+
+
+def _object(argument: Any) -> Mapping[str, Any]:
+    if not isinstance(argument, Mapping):
+        raise QueryError(f"wants an object, not {kind_of(argument)}")
+    return argument
+
+
+def _properties(argument: Any, _spec: Any) -> Check:
+    checks = {name: _inner(name, each) for name, each in _object(argument).items()}
+
+    def fits(value: Any) -> bool:
+        if not isinstance(value, dict):
+            return True
+        return all(check(value[name]) for name, check in checks.items() if name in value)
+
+    return fits
+
+
+def _inner(name: str, spec: Any) -> Check:
+    try:
+        return compile_schema(spec)
+    except QueryError as error:
+        raise QueryError(f"{name}: {error}") from None
+
+
+def _pattern_properties(argument: Any, _spec: Any) -> Check:
+    checks = [
+        (pattern_finder(pattern, 0, "$jsonSchema"), _inner(pattern, each))
+        for pattern, each in _object(argument).items()
+    ]
+
+    def fits(value: Any) -> bool:
+        if not isinstance(value, dict):
+            return True
+        return all(
+            check(item)
+            for name, item in value.items()
+            for find, check in checks
+            if find(name) is not None
+        )
+
+    return fits
+
+
+def _additional_properties(argument: Any, spec: Mapping[str, Any]) -> Check:
+    known = set(spec.get("properties", ()))
+    patterns = spec.get("patternProperties", ())
+    finders = [pattern_finder(pattern, 0, "$jsonSchema") for pattern in patterns]
+    check: Check = compile_schema(argument) if not isinstance(argument, bool) else (
+        lambda _value: argument
+    )
+
+    def fits(value: Any) -> bool:
+        if not isinstance(value, dict):
+            return True
+        return all(
+            check(item)
+            for name, item in value.items()
+            if name not in known and all(find(name) is None for find in finders)
+        )
+
+    return fits
+
+
+def _strings(argument: Any) -> list[str]:
+    if not isinstance(argument, (list, tuple)) or not argument:
+        raise QueryError("wants a list of one name or more")
+    for name in argument:
+        if not isinstance(name, str):
+            raise QueryError(f"wants names, not {kind_of(name)}")
+    if len(set(argument)) < len(argument):
+        raise QueryError("wants each name once")
+    return list(argument)
+
+
+def _required(argument: Any, _spec: Any) -> Check:
+    names = _strings(argument)
+    return lambda value: not isinstance(value, dict) or all(name in value for name in names)
+
+
+def _dependencies(argument: Any, _spec: Any) -> Check:
+    checks = {
+        name: _inner(name, each) if isinstance(each, Mapping) else _required(each, None)
+        for name, each in _object(argument).items()
+    }
+
+    def fits(value: Any) -> bool:
+        if not isinstance(value, dict):
+            return True
+        return all(check(value) for name, check in checks.items() if name in value)
+
+    return fits
+
+
+def _items(argument: Any, spec: Mapping[str, Any]) -> Check:
+    if isinstance(argument, Mapping):
+        check = compile_schema(argument)
+        return lambda value: not isinstance(value, list) or all(map(check, value))
+    first = _schemas(argument)
+    rest = spec.get("additionalItems", True)
+    other: Check = compile_schema(rest) if not isinstance(rest, bool) else (lambda _value: rest)
+
+    def fits(value: Any) -> bool:
+        if not isinstance(value, list):
+            return True
+        return all(check(item) for check, item in zip(first, value)) and all(
+            map(other, value[len(first) :])
+        )
+
+    return fits
+
+
+def _additional_items(argument: Any, _spec: Any) -> Check:
+    if not isinstance(argument, bool):
+        compile_schema(argument)
+    return lambda _value: True  # `items` knows it
+
+
+def _unique_items(argument: Any, _spec: Any) -> Check:
+    if not isinstance(argument, bool):
+        raise QueryError(f"wants true or false, not {kind_of(argument)}")
+
+    def fits(value: Any) -> bool:
+        if not argument or not isinstance(value, list):
+            return True
+        return len({order_key(item) for item in value}) == len(value)
+
+    return fits
+
+
+_KEYWORDS: dict[str, Callable[[Any, Mapping[str, Any]], Check]] = {
+    "additionalItems": _additional_items,
+    "additionalProperties": _additional_properties,
+    "allOf": _all_of,
+    "anyOf": _any_of,
+    "bsonType": _bson_type,
+    "dependencies": _dependencies,
+    "enum": _enum,
+    "exclusiveMaximum": partial(_exclusive, "maximum"),
+    "exclusiveMinimum": partial(_exclusive, "minimum"),
+    "items": _items,
+    "maxItems": partial(_count, list, False),
+    "maxLength": partial(_count, str, False),
+    "maxProperties": partial(_count, dict, False),
+    "maximum": partial(_bound, False),
+    "minItems": partial(_count, list, True),
+    "minLength": partial(_count, str, True),
+    "minProperties": partial(_count, dict, True),
+    "minimum": partial(_bound, True),
+    "multipleOf": _multiple,
+    "not": _not,
+    "oneOf": _one_of,
+    "pattern": _pattern,
+    "patternProperties": _pattern_properties,
+    "properties": _properties,
+    "required": _required,
+    "type": _type,
+    "uniqueItems": _unique_items,
+}

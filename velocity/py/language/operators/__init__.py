@@ -1,0 +1,168 @@
+"""Update operators, with MongoDB's meaning.
+
+An Update is checked once, when it is read, and then applied to the fields of any number of
+documents. A QueryError names the operator, the path and the reason.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from velocity._core.errors import QueryError
+from velocity.py.language.operators import lists, values
+from velocity.py.language.operators.lists import has_operators
+from velocity.py.language.operators.matched import Matched
+from velocity.py.language.operators.paths import (
+    Fields,
+    check_conflicts,
+    check_path,
+    kind_of,
+    names_id,
+)
+from velocity.py.language.operators.positional import check_names, expanded, read_array_filters
+from velocity.py.values import clock
+from velocity.py.values.equality import copied
+
+__all__ = ["Update", "has_operators"]
+
+
+class _Operator(NamedTuple):
+    read: Callable[[Any], Any] | None  # checks the argument and makes what `apply` takes
+    apply: Callable[[Fields, list[str], Any], None]
+    on_insert: bool = False  # only where an upsert makes the document
+
+
+class _Change(NamedTuple):
+    operator: str
+    path: str
+    parts: list[str]
+    argument: Any
+
+
+class Update:
+    """The operators of one update. $currentDate sets the time at which the Update was made.
+
+    filter: what the documents were found by. array_filters: which elements $[name] means.
+    """
+
+    def __init__(
+        self,
+        operators: Mapping[str, Any],
+        filter: Mapping[str, Any] | None = None,
+        array_filters: Any = None,
+    ) -> None:
+        self._changes: list[_Change] = []
+        self._ids: list[tuple[str, Any]] = []  # operators that name the id, and what they set
+        touched: list[tuple[str, str]] = []
+        now = clock.now()
+        for operator, paths in operators.items():
+            for path, argument in _paths_of(operator, paths):
+                touched.append((operator, path))
+                if names_id(operator, path):
+                    self._ids.append((operator, argument))
+                    continue
+                if operator == "$rename":
+                    check_path(operator, argument)
+                    touched.append((operator, argument))
+                if operator == "$currentDate":
+                    argument = (argument, now)
+                self._changes.append(_read(operator, path, argument))
+        check_conflicts(touched)
+        self._positional = any("$" in path for _, path in touched)
+        if self._positional or array_filters is not None:
+            self._named = read_array_filters(array_filters)
+            check_names([change.parts for change in self._changes], self._named)
+            self._matched = None if filter is None else Matched(filter)
+
+    @property
+    def new_id(self) -> Any:
+        """The id that an upsert gives a new document; None: any id."""
+        return self._ids[0][1] if self._ids else None
+
+    def apply(
+        self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
+    ) -> Fields:
+        """Apply the operators and return the new fields. `fields` do not change.
+
+        id: the document's, to which it may be set. inserting: an upsert makes the document, so that
+        $setOnInsert counts.
+        """
+        for operator, wanted in self._ids:
+            if wanted != id and (inserting or operator != "$setOnInsert"):
+                raise QueryError(
+                    f"{operator} '_id': a document's id cannot be changed: {id!r} to {wanted!r:.80}"
+                )
+        result: Fields = copied(fields)
+        changes = self._placed(result) if self._positional else self._changes
+        for operator, path, parts, argument in changes:
+            known = _OPERATORS[operator]
+            if known.on_insert and not inserting:
+                continue
+            try:
+                known.apply(result, parts, argument)
+            except QueryError as error:
+                raise QueryError(f"{operator} {path!r}: {error}") from None
+        return result
+
+    def _placed(self, fields: Fields) -> list[_Change]:
+        """The changes with the positions that $ $[] and $[name] stand for in this document."""
+        placed: list[_Change] = []
+        for change in self._changes:
+            try:
+                for parts in expanded(fields, change.parts, self._named, self._matched):
+                    placed.append(change._replace(path=".".join(parts), parts=parts))
+            except QueryError as error:
+                raise QueryError(f"{change.operator} {change.path!r}: {error}") from None
+        check_conflicts([(change.operator, change.path) for change in placed])
+        return placed
+
+
+def _paths_of(operator: Any, paths: Any) -> list[tuple[str, Any]]:
+    """The (path, argument) pairs of an operator. Raises QueryError if they make no sense."""
+    if not isinstance(operator, str) or not operator.startswith("$"):
+        raise QueryError(f"{operator!r}: an update holds operators or plain fields, not both")
+    if operator not in _OPERATORS:
+        raise QueryError(f"{operator}: unknown update operator; known: {' '.join(_OPERATORS)}")
+    if not isinstance(paths, Mapping):
+        raise QueryError(f"{operator}: wants an object of paths and values, not {kind_of(paths)}")
+    for path in paths:
+        check_path(operator, path)
+    return list(paths.items())
+
+
+def _read(operator: str, path: str, argument: Any) -> _Change:
+    read = _OPERATORS[operator].read
+    if read is not None:
+        try:
+            argument = read(argument)
+        except QueryError as error:
+            raise QueryError(f"{operator} {path!r}: {error}") from None
+    return _Change(operator, path, path.split("."), argument)
+
+
+def _read_current_date(argument: tuple[Any, datetime]) -> datetime:
+    wanted, now = argument
+    if wanted is True or wanted in ({"$type": "date"}, {"$type": "timestamp"}):
+        return now
+    raise QueryError(f"wants true or {{'$type': 'date'}}, not {wanted!r}")
+
+
+_OPERATORS = {
+    "$set": _Operator(None, values.set_value),
+    "$unset": _Operator(None, values.unset),
+    "$inc": _Operator(values.read_number, values.increment),
+    "$mul": _Operator(values.read_number, values.multiply),
+    "$min": _Operator(None, values.set_if_less),
+    "$max": _Operator(None, values.set_if_greater),
+    "$rename": _Operator(None, values.rename),
+    "$setOnInsert": _Operator(None, values.set_value, on_insert=True),
+    "$push": _Operator(lists.read_push, lists.push),
+    "$addToSet": _Operator(lists.read_add_to_set, lists.add_to_set),
+    "$pull": _Operator(lists.read_pull, lists.pull),
+    "$pullAll": _Operator(lists.read_pull_all, lists.pull),
+    "$pop": _Operator(lists.read_pop, lists.pop),
+    "$bit": _Operator(values.read_bits, values.change_bits),
+    "$currentDate": _Operator(_read_current_date, values.set_value),
+}

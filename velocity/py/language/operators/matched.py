@@ -1,0 +1,93 @@
+"""Which element of a list a filter has found: the position that a `$` in a path stands for."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.filter import Filter
+from velocity.py.language.operators.lists import has_operators
+from velocity.py.language.operators.paths import Fields, list_position
+
+Condition = tuple[list[str], Any]  # a path and what is asked of its value
+
+
+class Matched:
+    """The conditions of a filter, for any number of documents that match it."""
+
+    def __init__(self, filter: Mapping[str, Any]) -> None:
+        self._filter = filter
+        self._tests: dict[tuple[int, str], Filter | None] = {}  # by condition and rest of its path
+
+    def position(self, fields: Fields, path: list[str]) -> int | None:
+        """The position in the first list on a condition's way, of the element that met it.
+
+        path: of the list that is asked about. A condition on it counts more than others, and of
+        several the last one.
+        """
+        found: int | None = None
+        here = False
+        for parts, wanted in _conditions(self._filter, fields):
+            at = self._first(fields, parts, wanted)
+            about = parts[: len(path)] == path
+            if at is not None and (about or not here):
+                found, here = at, about or here
+        return found
+
+    def _first(self, fields: Fields, parts: list[str], wanted: Any) -> int | None:
+        value: Any = fields
+        for place, part in enumerate(parts):
+            if isinstance(value, list):
+                position = list_position(part)
+                if position is None or position >= len(value):
+                    return self._among(value, parts, place, wanted)
+                value = value[position]
+            elif isinstance(value, dict) and part in value:
+                value = value[part]
+            else:
+                return None
+        return self._among(value, parts, len(parts), wanted) if isinstance(value, list) else None
+
+    def _among(self, items: list[Any], parts: list[str], place: int, wanted: Any) -> int | None:
+        path = ".".join(["item", *parts[place:]])
+        key = id(wanted), path
+        if key not in self._tests:
+            self._tests[key] = _finding(path, wanted)
+        test = self._tests[key]
+        if test is None:
+            return None
+        return next((at for at, item in enumerate(items) if test.matches({"item": [item]})), None)
+
+
+def _finding(path: str, wanted: Any) -> Filter | None:
+    """The part of a condition that finds an element; None: no part does. Negations hold for all
+    elements, and the size of the list itself says nothing about one."""
+    if has_operators(wanted):
+        wanted = {
+            name: argument
+            for name, argument in wanted.items()
+            if name not in ("$ne", "$nin", "$not")
+            and (name != "$exists" or argument)
+            and (name != "$size" or "." in path)
+        }
+        if not wanted:
+            return None
+    return Filter({path: wanted})
+
+
+def _conditions(filter: Mapping[str, Any], fields: Fields) -> list[Condition]:
+    """The conditions on fields that have to hold for this document; of an $or those of the first
+    filter that matches."""
+    found: list[Condition] = []
+    for name, wanted in filter.items():
+        if name == "$and":
+            for each in wanted:
+                found += _conditions(each, fields)
+        elif name == "$or":
+            matching = (each for each in wanted if Filter(each).matches(fields))
+            found += _conditions(next(matching, {}), fields)
+        elif not name.startswith("$"):
+            parts = name.split(".")
+            every = wanted.get("$all", ()) if isinstance(wanted, Mapping) else ()
+            found += [(parts, each) for each in every or [wanted]]
+    return found

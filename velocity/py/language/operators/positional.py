@@ -1,0 +1,116 @@
+"""Parts of an update's paths that stand for positions in lists: $ $[] and $[name].
+
+`$` is the position that the query has found, `$[]` all of them, and `$[name]` those whose elements
+meet the filter of that name in `array_filters`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from velocity._core.errors import QueryError
+from velocity._core.filter import Filter
+from velocity.py.language.operators.matched import Matched
+from velocity.py.language.operators.paths import ABSENT, POSITIONAL, Fields, child, kind_of
+
+FOUND = "$"
+
+
+def is_positional(part: str) -> bool:
+    return part[0] == "$" and POSITIONAL.fullmatch(part) is not None
+
+
+def name_in(part: str) -> str | None:
+    """The name in $[name]."""
+    found = POSITIONAL.fullmatch(part)
+    return None if found is None else found[2]
+
+
+def read_array_filters(array_filters: Any) -> dict[str, Filter]:
+    """Each filter by its name, which the paths in it begin with."""
+    if array_filters is None:
+        return {}
+    if not isinstance(array_filters, (list, tuple)):
+        raise QueryError(f"array_filters: wants a list of filters, not {kind_of(array_filters)}")
+    known: dict[str, Filter] = {}
+    for at, spec in enumerate(array_filters):
+        try:
+            name = _name_of(spec)
+            if name in known:
+                raise QueryError(f"{name!r} has a filter already")
+            known[name] = Filter(spec)
+        except QueryError as error:
+            raise QueryError(f"array_filters: [{at}]: {error}") from None
+    return known
+
+
+def _name_of(spec: Any) -> str:
+    names = set(_names(spec)) if isinstance(spec, Mapping) else set()
+    if len(names) != 1:
+        raise QueryError("wants a filter whose paths all begin with one name")
+    [name] = names
+    if name_in(f"$[{name}]") is None:
+        raise QueryError(f"{name!r}: a name begins with a small letter, and has letters and digits")
+    return name
+
+
+def _names(spec: Mapping[str, Any]) -> Iterator[str]:
+    for path, wanted in spec.items():
+        if path in ("$and", "$or", "$nor") and isinstance(wanted, (list, tuple)):
+            for each in wanted:
+                yield from _names(each) if isinstance(each, Mapping) else ()
+        else:
+            yield str(path).partition(".")[0]
+
+
+def check_names(paths: Sequence[list[str]], known: Mapping[str, Filter]) -> None:
+    """Refuse names without a filter, and filters that no path uses."""
+    used = {name for parts in paths for part in parts if (name := name_in(part)) is not None}
+    for name in used - known.keys():
+        raise QueryError(f"$[{name}]: array_filters has no filter of this name")
+    for name in known.keys() - used:
+        raise QueryError(f"array_filters: no path of the update uses $[{name}]")
+
+
+def expanded(
+    root: Fields,
+    parts: list[str],
+    known: Mapping[str, Filter],
+    matched: Matched | None,
+    start: int = 0,
+) -> Iterator[list[str]]:
+    """The paths that one with such parts stands for in a document."""
+    holder: Any = root
+    for at, part in enumerate(parts):
+        if at >= start and is_positional(part):
+            for position in _positions(holder, root, parts, at, known, matched):
+                concrete = [*parts[:at], str(position), *parts[at + 1 :]]
+                yield from expanded(root, concrete, known, matched, at + 1)
+            return
+        holder = child(holder, part)
+    yield parts
+
+
+def _positions(
+    items: Any,
+    root: Fields,
+    parts: list[str],
+    at: int,
+    known: Mapping[str, Filter],
+    matched: Matched | None,
+) -> Iterator[int]:
+    part = parts[at]
+    if part != FOUND and not isinstance(items, list):
+        what = "there is nothing" if items is ABSENT else f"there is {kind_of(items)}"
+        raise QueryError(f"{part} wants a list in front of it, and {what}")
+    if part == FOUND:
+        position = None if matched is None else matched.position(root, parts[:at])
+        if position is None:
+            raise QueryError("$: the filter says nothing about an element of a list")
+        yield position
+        return
+    name = name_in(part)
+    for position, item in enumerate(items):
+        if name is None or known[name].matches({name: item}):
+            yield position

@@ -1,0 +1,143 @@
+"""Update operators on one value: $set $unset $inc $mul $min $max $bit $rename.
+
+Each takes the fields, the parts of a path and its argument, and changes the fields in place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from operator import and_, or_, xor
+from typing import Any
+
+from velocity._core.errors import QueryError
+from velocity.py.language.operators.paths import (
+    ABSENT,
+    Fields,
+    child,
+    find_holder,
+    kind_of,
+    make_holder,
+    store,
+)
+from velocity.py.values.equality import copied
+from velocity.py.values.ordering import INT_MAX, INT_MIN, is_integer, is_number, order_key
+
+_BITS: dict[str, Callable[[int, int], int]] = {"and": and_, "or": or_, "xor": xor}
+
+
+def set_value(root: Fields, parts: list[str], value: Any) -> None:
+    store(make_holder(root, parts), parts[-1], copied(value))
+
+
+def unset(root: Fields, parts: list[str], _value: Any) -> None:
+    """Remove a field. Unlike other operators, $unset accepts a path that cannot exist."""
+    holder: Any = root
+    last = parts[-1]
+    for part in parts[:-1]:
+        holder = child(holder, part)
+    if child(holder, last) is ABSENT:
+        return
+    if isinstance(holder, list):
+        store(holder, last, None)  # a list keeps its length
+    else:
+        del holder[last]
+
+
+def read_number(argument: Any) -> Any:
+    if not is_number(argument):
+        raise QueryError(f"wants a number, not {kind_of(argument)}")
+    return argument
+
+
+def _calculate(
+    root: Fields, parts: list[str], start: Any, compute: Callable[[Any], Any]
+) -> None:
+    """Replace the value at the path by compute(value), or by `start` if there is none."""
+    holder = make_holder(root, parts)
+    old = child(holder, parts[-1])
+    if old is ABSENT:
+        store(holder, parts[-1], start)
+        return
+    if not is_number(old):
+        raise QueryError(f"the value there is not a number but {kind_of(old)}")
+    try:
+        new = compute(old)
+    except OverflowError:
+        raise QueryError("the result does not fit a float") from None
+    if isinstance(new, int) and not INT_MIN <= new <= INT_MAX:
+        raise QueryError(f"the result {new} does not fit 64 bits")
+    store(holder, parts[-1], new)
+
+
+def increment(root: Fields, parts: list[str], amount: Any) -> None:
+    _calculate(root, parts, amount, lambda old: old + amount)
+
+
+def multiply(root: Fields, parts: list[str], factor: Any) -> None:
+    zero = 0.0 if isinstance(factor, float) else 0
+    _calculate(root, parts, zero, lambda old: old * factor)
+
+
+def read_bits(argument: Any) -> list[tuple[Callable[[int, int], int], int]]:
+    """The steps of {and: int, or: int, xor: int}."""
+    if not isinstance(argument, Mapping) or not argument:
+        raise QueryError(f"wants an object with {' '.join(_BITS)}, not {argument!r:.80}")
+    for name, bits in argument.items():
+        if name not in _BITS:
+            raise QueryError(f"{name!r:.80}: unknown; known: {' '.join(_BITS)}")
+        if not is_integer(bits):
+            raise QueryError(f"{name} wants an int, not {kind_of(bits)}")
+    return [(_BITS[name], bits) for name, bits in argument.items()]
+
+
+def change_bits(root: Fields, parts: list[str], steps: Any) -> None:
+    def changed(old: Any) -> int:
+        if not is_integer(old):
+            raise QueryError(f"the value there is not an int but {kind_of(old)}")
+        for step, bits in steps:
+            old = step(old, bits)
+        return int(old)
+
+    _calculate(root, parts, changed(0), changed)
+
+
+def _set_if(
+    root: Fields, parts: list[str], value: Any, better: Callable[[bytes, bytes], bool]
+) -> None:
+    """Set the value if there is none, or if better(new, old) is true for their places in the order
+    of values."""
+    holder = make_holder(root, parts)
+    old = child(holder, parts[-1])
+    if old is ABSENT or better(order_key(value), order_key(old)):
+        store(holder, parts[-1], copied(value))
+
+
+def set_if_less(root: Fields, parts: list[str], value: Any) -> None:
+    _set_if(root, parts, value, lambda new, old: new < old)
+
+
+def set_if_greater(root: Fields, parts: list[str], value: Any) -> None:
+    _set_if(root, parts, value, lambda new, old: new > old)
+
+
+def rename(root: Fields, parts: list[str], target: Any) -> None:
+    new_parts = target.split(".")
+    for path in (parts, new_parts):
+        _refuse_lists(root, path)
+    holder = find_holder(root, parts)
+    value = child(holder, parts[-1])
+    if value is ABSENT:
+        return
+    del holder[parts[-1]]
+    new_holder = make_holder(root, new_parts)
+    if isinstance(new_holder, dict):
+        new_holder.pop(new_parts[-1], None)  # the renamed field comes last, as a new one does
+    store(new_holder, new_parts[-1], value)
+
+
+def _refuse_lists(root: Fields, parts: list[str]) -> None:
+    holder: Any = root
+    for part in parts:
+        if isinstance(holder, list):
+            raise QueryError("the way leads through a list, where nothing can be renamed")
+        holder = child(holder, part)

@@ -1,0 +1,122 @@
+"""What `fields` keeps of the documents that a query gives."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, cast
+
+from velocity._core.document import Document, _copied
+from velocity._core.errors import QueryError
+from velocity.py.language.arguments import check_path
+from velocity.py.language.expressions.compiler import Compiler
+from velocity.py.language.id_field import ID
+
+Project = Callable[[Document], dict[str, Any]]
+
+
+def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
+    """A function that takes the wanted fields out of a document. None: all fields are wanted.
+
+    fields: paths to keep, or paths with a "-" in front to take out; or a projection of MongoDB.
+    """
+    if fields is None:
+        return None
+    if isinstance(fields, Mapping):
+        return _projected(fields, filter) if fields else None
+    if isinstance(fields, str) or not isinstance(fields, (list, tuple, set, frozenset)):
+        kind = type(fields).__name__
+        raise QueryError(f"fields: wants a list of fields or a projection, not {kind}")
+    paths = []
+    for path in fields:
+        if not isinstance(path, str):
+            raise QueryError(f"fields: a field is a string, not {type(path).__name__}")
+        check_path("fields", path.removeprefix("-"))
+        if ".$" in path.removesuffix(".$") or (path.startswith("-") and path.endswith(".$")):
+            raise QueryError(f"fields: {path!r}: a $ stands at the end of a path to keep only")
+        paths.append(path)
+    if any(path.endswith(".$") for path in paths):
+        return _projected(dict.fromkeys(paths, 1), filter)
+    taken_out = [path[1:] for path in paths if path.startswith("-")]
+    if taken_out:
+        if len(taken_out) < len(paths):
+            raise QueryError("fields: names either fields to keep or, with '-', to take out")
+        return _projected(dict.fromkeys(taken_out, 0), filter)
+    return _kept([path.split(".") for path in paths])
+
+
+def part_of(document: Document, project: Project | None) -> Document:
+    """What a projection leaves of any document, stored or not, with its version and times."""
+    if project is None:
+        return document
+    id, _, version, times, _ = cast(Any, document.__reduce__())[1]
+    return _copied(id, project(document), version, times)
+
+
+def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
+    """What cuts the document that a write returns to `fields`. Projections that can fail on a
+    document are refused here, since by then it would be written."""
+    if not _only_chooses(fields):
+        raise QueryError(
+            "fields: a write returns paths, $slice and $elemMatch; expressions and $ are for find"
+        )
+    project = projection_of(fields, {})
+    return lambda document: None if document is None else part_of(document, project)
+
+
+def _only_chooses(fields: Any) -> bool:
+    from velocity.py.language.aggregate.projected_lists import is_slice  # few programs need it
+
+    if not isinstance(fields, Mapping):
+        paths = fields if isinstance(fields, (list, tuple, set, frozenset)) else ()
+        return not any(str(path).endswith(".$") for path in paths)
+    if is_slice(fields) or list(fields) == ["$elemMatch"]:
+        return True
+    return all(
+        not any(part.startswith("$") for part in str(path).split("."))
+        and (_only_chooses(each) if isinstance(each, Mapping) else isinstance(each, (int, float)))
+        for path, each in fields.items()
+    )
+
+
+def _projected(spec: Mapping[str, Any], filter: Mapping[str, Any]) -> Project:
+    from velocity.py.language.aggregate.projection import compile_project  # few programs need it
+    from velocity.py.language.aggregate.registry import FIND, Context
+
+    context = Context(Compiler("fields"), None, within=FIND, found_by=filter)
+    project = compile_project(context, spec)
+
+    def fields_of(document: Document) -> dict[str, Any]:
+        made = project({**document.fields, ID: document.id})
+        return {name: value for name, value in made.items() if name != ID}
+
+    return fields_of
+
+
+def _kept(paths: list[list[str]]) -> Project:
+    tree: dict[str, Any] = {}
+    for parts in sorted(paths, key=len):
+        _add_path(tree, parts)
+    if all(not inner for inner in tree.values()):
+        names = tuple(tree)
+        return lambda document: {name: document[name] for name in names if name in document}
+    return lambda document: _project(document.fields, tree)
+
+
+def _add_path(tree: dict[str, Any], parts: list[str]) -> None:
+    for at, part in enumerate(parts):
+        if part in tree and not tree[part]:
+            return  # the whole of it was asked for
+        tree = tree.setdefault(part, {})
+        if at == len(parts) - 1:
+            tree.clear()
+
+
+def _project(value: Any, tree: dict[str, Any]) -> Any:
+    """The parts of an object that the tree names. In a list, those of each object."""
+    if isinstance(value, dict):
+        return {
+            name: _project(value[name], inner) if inner else value[name]
+            for name, inner in tree.items()
+            if name in value and (not inner or isinstance(value[name], (dict, list)))
+        }
+    return [_project(item, tree) for item in value if isinstance(item, (dict, list))]

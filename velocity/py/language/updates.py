@@ -1,0 +1,80 @@
+"""Updates: fields to merge, operators, or a pipeline. One is read once, for any number of
+documents."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Protocol
+
+from velocity._core.errors import QueryError
+from velocity.py.language.expressions.compiler import Compiler
+from velocity.py.language.operators import Update, has_operators
+from velocity.py.language.operators.paths import Fields, kind_of
+
+
+class Change(Protocol):
+    """An update that was read."""
+
+    @property
+    def new_id(self) -> Any:
+        """The id that an upsert gives a new document; None: any id."""
+
+    def apply(
+        self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
+    ) -> Fields:
+        """The new fields of the document of this id; those given do not change."""
+
+
+class _Merge:
+    new_id = None
+
+    def __init__(self, fields: Mapping[str, Any]) -> None:
+        self._fields = fields
+
+    def apply(
+        self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
+    ) -> Fields:
+        return {**fields, **self._fields}
+
+
+class _Pipeline:
+    new_id = None
+
+    def __init__(self, stages: Any) -> None:
+        from velocity.py.language.aggregate.registry import Context, compile_stages, run_stages
+
+        if not stages:
+            raise QueryError("update: a pipeline has one stage or more")
+        context = Context(Compiler("update"), None, within="an update")
+        self._run = run_stages
+        try:
+            self._stages = compile_stages(context, stages)
+        except RecursionError:
+            raise QueryError("update: the pipeline is nested too deep") from None
+
+    def apply(
+        self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
+    ) -> Fields:
+        [made] = self._run(self._stages, [{**fields, "_id": id}])
+        if made.get("_id", id) != id:
+            raise QueryError(
+                f"update: a document's id cannot be changed: {id!r} to {made['_id']!r:.80}"
+            )
+        return {name: value for name, value in made.items() if name != "_id"}
+
+
+def read_update(
+    update: Any, filter: Mapping[str, Any] | None = None, array_filters: Any = None
+) -> Change:
+    """filter: what the documents were found by, for `$` in paths. Raises QueryError."""
+    if isinstance(update, (list, tuple)):
+        if array_filters is not None:
+            raise QueryError("array_filters: an update by a pipeline takes none")
+        return _Pipeline(update)
+    if not isinstance(update, Mapping):
+        raise QueryError(f"update: wants an object or a pipeline, not {kind_of(update)}")
+    if has_operators(update):
+        return Update(update, filter, array_filters)
+    if array_filters is not None:
+        raise QueryError("array_filters: wants an update with operators")
+    return _Merge(update)

@@ -1,0 +1,63 @@
+"""What an upsert inserts where nothing matches."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import QueryError
+from velocity.py.language.id_field import ID
+from velocity.py.language.operators import Update, has_operators
+from velocity.py.language.updates import Change
+from velocity.py.values.equality import values_equal
+from velocity.py.values.ids import new_id
+
+
+def new_document(filter: Mapping[str, Any], change: Change) -> Document:
+    """Make a document from a filter's equalities, and apply the update to it. Raises QueryError if
+    they contradict each other."""
+    start = equalities(filter)
+    id = start.pop(ID, None)
+    fields = Update({"$set": start}).apply({}) if start else {}
+    id = change.new_id if id is None else id
+    id = new_id() if id is None else id
+    return Document(id, change.apply(fields, id, inserting=True))
+
+
+def equalities(filter: Mapping[str, Any]) -> dict[str, Any]:
+    """Paths for which a filter, which has been checked, leaves one value."""
+    found: dict[str, Any] = {}
+    for name, wanted in filter.items():
+        if name == "$and" or (name == "$or" and len(wanted) == 1):
+            for each in wanted:
+                for path, value in equalities(each).items():
+                    _add(found, path, value)
+        elif not name.startswith("$"):
+            for value in _values_of(wanted):
+                _add(found, name, value)
+    return found
+
+
+def _add(found: dict[str, Any], path: str, value: Any) -> None:
+    if path in found and not values_equal(found[path], value):
+        raise QueryError(
+            f"upsert: {path!r} is wanted to be {found[path]!r:.80} and {value!r:.80}: which "
+            "of them to insert is not said"
+        )
+    found[path] = value
+
+
+def _values_of(wanted: Any) -> list[Any]:
+    """What a field has to be equal to; none: something else is asked for."""
+    if not has_operators(wanted):
+        return [] if _is_condition(wanted) else [wanted]
+    choices = wanted.get("$in", ())
+    listed = [*wanted.get("$all", ()), *(choices if len(choices) == 1 else ())]
+    equal = [wanted["$eq"]] if "$eq" in wanted else []
+    return equal + [each for each in listed if not _is_condition(each)]
+
+
+def _is_condition(value: Any) -> bool:
+    return isinstance(value, re.Pattern) or has_operators(value)

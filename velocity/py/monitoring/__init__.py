@@ -1,0 +1,1 @@
+"""Statistics, health, alarms and metrics."""

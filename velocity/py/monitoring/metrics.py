@@ -1,0 +1,135 @@
+"""Metrics: what an open database counts, for prometheus-client's registries."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import accumulate
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.engine import TIME_BOUNDS
+from velocity._core.errors import ConfigError, VelocityError
+from velocity.py.records.results import Level, level_of
+from velocity.py.runtime.extras import missing_extra
+
+if TYPE_CHECKING:
+    from velocity.py.config.cluster import Member
+    from velocity.py.monitoring.status import Monitoring
+
+# Names of stats() and what is said of them. Memory has a line for each of its parts.
+GAUGES = {
+    "collections": ("collections", "Collections."),
+    "documents": ("documents", "Documents."),
+    "disk_bytes": ("disk_usage", "Bytes of the files."),
+    "garbage_ratio": ("garbage_ratio", "Part of the log that no document needs."),
+    "log_files": ("segments", "Files of the log."),
+    "memory_beside_cache_bytes": (
+        "memory_beside_cache",
+        "Bytes that may be in memory beside the cache; 0: no limit.",
+    ),
+    "indexes_building": ("indexes_building", "Indexes that are not ready yet."),
+    "index_progress_ratio": ("index_progress", "Part of the documents in the one that has least."),
+    "lag_seconds": ("lag", "Seconds behind the owner, or in a cluster the leader."),
+    "clients": ("clients", "Connections of clients."),
+    "uptime_seconds": ("uptime", "Seconds since the database was opened."),
+}
+COUNTERS = {
+    "writes": ("writes", "Documents written or deleted."),
+    "cache_hits": ("cache_hits", "Reads of documents that were in memory."),
+    "cache_misses": ("cache_misses", "Reads of documents that were on disk."),
+    "expired": ("expired", "Documents that have expired."),
+    "compactions": ("compactions", "Compactions."),
+    "compacted_bytes": ("compacted_bytes", "Bytes that compaction gave back."),
+}
+MEMORY = ("record", "table", "index", "name", "cache", "column")
+
+
+class Metrics:
+    """A collector: `prometheus_client.REGISTRY.register(db.metrics())`. It keeps no database open,
+    and gives nothing once it is closed."""
+
+    def __init__(self, db: Monitoring) -> None:
+        try:
+            from prometheus_client import core
+        except ImportError:
+            raise ConfigError(missing_extra("metrics()", "prometheus-client", "metrics")) from None
+        self._db: weakref.ref[Any] = weakref.ref(db)
+        self._families = core
+        with suppress(VelocityError):  # who serves it may be away now, or older
+            db.calls()  # they are counted from now on
+
+    def collect(self) -> Iterator[Any]:
+        db = self._db()
+        if db is None or db.closed:
+            return
+        try:
+            stats, checks, calls = db.stats(), db.health().checks, db.calls()
+            node = db.config.cluster is not None
+            members, lags = (db.cluster.members(), db.cluster.lags()) if node else ([], {})
+        except VelocityError:  # it was closed meanwhile, or who serves it cannot be reached
+            return
+        numbers = {**vars(stats), **stats.extra}
+        gauge, counter = self._families.GaugeMetricFamily, self._families.CounterMetricFamily
+        for name, (of, help) in GAUGES.items():
+            yield gauge(f"velocity_{name}", help, value=numbers[of])
+        for name, (of, help) in COUNTERS.items():
+            yield counter(f"velocity_{name}", help, value=numbers[of])
+        if stats.segments:
+            late = stats.sequence - stats.durable_sequence
+            yield gauge("velocity_unsynced_batches", "Batches not yet on disk.", value=late)
+        memory = gauge("velocity_memory_bytes", "Memory, by what it holds.", labels=["of"])
+        for part in MEMORY:
+            memory.add_metric([part], numbers[f"{part}_memory"])
+        yield memory
+        healthy = gauge("velocity_healthy", "0: the check of health() fails.", labels=["check"])
+        warning = gauge("velocity_warning", "1: it will, unless somebody acts.", labels=["check"])
+        for check, text in checks.items():
+            healthy.add_metric([check], level_of(text) is not Level.ERROR)
+            warning.add_metric([check], level_of(text) is Level.WARNING)
+        yield healthy
+        yield warning
+        if node:
+            yield gauge("velocity_term", "It rises with each election.", value=numbers["term"])
+            yield from self._members(members, lags)
+        yield from self._calls(calls)
+
+    def _members(self, members: Sequence[Member], lags: Mapping[str, float]) -> Iterator[Any]:
+        """As this node sees them."""
+        gauge = self._families.GaugeMetricFamily
+        alive = gauge("velocity_member_alive", "1: the node is there.", labels=["node"])
+        leads = gauge("velocity_member_leads", "1: the node leads.", labels=["node"])
+        lag = gauge("velocity_member_lag_seconds", "Seconds behind the leader.", labels=["node"])
+        for member in members:
+            if member.state != "left":
+                alive.add_metric([member.node_id], member.state == "alive")
+                leads.add_metric([member.node_id], member.role == "leader")
+        for name, seconds in lags.items():
+            lag.add_metric([name], seconds)
+        yield from (alive, leads, lag)
+
+    def _calls(self, calls: dict[str, dict[str, Any]]) -> Iterator[Any]:
+        histogram = self._families.HistogramMetricFamily
+        syncs = calls.pop("sync")
+        help = "Syncs of the log: how long they took."
+        yield histogram(
+            "velocity_sync_seconds", help, _cumulated(syncs["times"]), syncs["seconds"]
+        )
+        counted = self._families.CounterMetricFamily("velocity_calls", "Calls.", labels=["call"])
+        timed = histogram(
+            "velocity_call_seconds", "Calls that were timed, each for those it stands for.",
+            labels=["call"],
+        )  # fmt: skip
+        for name, call in calls.items():
+            counted.add_metric([name], call["count"])
+            if call["count"]:
+                timed.add_metric([name], _cumulated(call["times"]), call["seconds"])
+        yield counted
+        yield timed
+
+
+def _cumulated(times: Sequence[int]) -> list[tuple[str, float]]:
+    """As Prometheus has them: how many took at most so long. Each second bound will do."""
+    sums = list(accumulate(times))
+    shown = [(repr(bound), float(sums[at])) for at, bound in enumerate(TIME_BOUNDS) if at % 2 == 0]
+    return [*shown, ("+Inf", float(sums[-1]))]

@@ -1,0 +1,1 @@
+"""Enums and frozen records that calls take and return."""

@@ -1,0 +1,1 @@
+"""The process: threads, forks, signals, shutdown, files and optional dependencies."""

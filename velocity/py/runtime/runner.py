@@ -1,0 +1,81 @@
+"""Runner: the thread pool on which asyncio calls wait."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import weakref
+from collections.abc import Callable, Coroutine
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, TypeVar
+
+from velocity._core.engine import after_fork, detect_fork
+
+T = TypeVar("T")
+THREADS_MAX = 16  # so many writers can share one fsync
+
+
+class _Executor:
+    """A thread pool, replaced in a forked child: an inherited one counts on threads that are
+    gone."""
+
+    def __init__(self) -> None:
+        self.restart()
+
+    def restart(self) -> None:
+        self.pool = ThreadPoolExecutor(THREADS_MAX, "velocity-aio")
+
+
+class Runner:
+    """Where calls of one database run: here, or on its executor."""
+
+    def __init__(self, other: Runner | None = None) -> None:
+        """other: one whose executor is used, too."""
+        detect_fork()
+        self._executor: _Executor = other._executor if other else _Executor()
+        self.engine: Any = None
+        self.reads_may_wait = True
+        self.writes_may_wait = True
+        self._ended = False  # only the event loop's thread changes it
+        _runners.add(self)
+
+    def serve(self, engine: Any) -> None:
+        """The calls are those of this engine, which knows whether they may wait."""
+        self.engine = engine
+        self.reads_may_wait, self.writes_may_wait = engine.reads_may_wait, engine.writes_may_wait
+
+    loop = staticmethod(asyncio.get_running_loop)  # for modules that do without importing asyncio
+
+    async def wait(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+        if self._ended:
+            return call(*args, **kwargs)  # of a closed database: says so at once
+        detect_fork()
+        loop = asyncio.get_running_loop()
+        bound = functools.partial(call, *args, **kwargs)
+        try:
+            outcome = loop.run_in_executor(self._executor.pool, bound)
+        except RuntimeError:  # the main thread has ended, and with it all executors
+            return bound()
+        return await outcome
+
+    def begin(
+        self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Coroutine[Any, Any, Any]:
+        """The same of a method of an object, which may be served elsewhere."""
+        return self.wait(getattr(of, name), *args, **kwargs)
+
+    def end(self) -> None:
+        detect_fork()
+        self._ended = True
+        self._executor.pool.shutdown(wait=False)
+_runners: weakref.WeakSet[Runner] = weakref.WeakSet()
+_inherited_pools: list[ThreadPoolExecutor] = []
+
+
+@after_fork
+def _restart_runners() -> None:
+    for runner in list(_runners):
+        # Freeing a pool would wake its threads, whose stacks a fork without hooks reuses.
+        _inherited_pools.append(runner._executor.pool)
+        runner._executor.restart()
+        runner.reads_may_wait = True  # a fork reaches the database through a socket, if at all

@@ -1,0 +1,1 @@
+"""Schemas, and documents as instances of a program's own types."""

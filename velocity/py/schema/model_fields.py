@@ -1,0 +1,189 @@
+"""The fields of a dataclass, pydantic model, msgspec Struct or TypedDict as a schema's fields."""
+
+from __future__ import annotations
+
+import collections.abc
+import dataclasses
+import types
+import typing
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+from enum import Enum
+from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
+
+from velocity._core.errors import SchemaError
+from velocity.py.schema.definition import FieldType
+from velocity.py.schema.text_types import TEXT_TYPES, written
+
+_SETTINGS = ("indexed", "unique", "fulltext", "required", "type")
+_UNIONS = (Union, getattr(types, "UnionType", Union))
+_FACTORIES: tuple[Any, ...] = (list, dict, tuple, set, str, bytes, int, float, bool)
+# In order: a bool is an int, and a str is a Sequence.
+_TYPES: tuple[tuple[Any, FieldType], ...] = (
+    (bool, FieldType.BOOL),
+    (int, FieldType.INT),
+    (float, FieldType.FLOAT),
+    (str, FieldType.STRING),
+    (bytes, FieldType.BYTES),
+    (datetime, FieldType.TIME),
+    (tuple(TEXT_TYPES), FieldType.STRING),
+    ((list, tuple, set, frozenset, collections.abc.Sequence), FieldType.ARRAY),
+    ((dict, collections.abc.Mapping), FieldType.OBJECT),
+)
+
+
+class _Declared(NamedTuple):
+    """One field of a type. factory: makes its default; both MISSING: it has none."""
+
+    name: str
+    hint: Any
+    default: Any = dataclasses.MISSING
+    factory: Any = dataclasses.MISSING
+    settings: Mapping[str, Any] = {}
+
+
+def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Each field's name and what add_field takes for it. Raises SchemaError naming the field."""
+    try:
+        declared = _declared(model)
+    except NameError as error:
+        raise SchemaError(f"{model.__name__}: the types cannot be read: {error}") from None
+    for field in declared:
+        settings = {key: value for key, value in field.settings.items() if key in _SETTINGS}
+        optional = False
+        if "type" not in settings:
+            settings["type"], optional = _type_of(field.name, field.hint)
+        default = _default_of(field)
+        if "required" not in settings:
+            has_default = default is not None or field.default is None
+            settings["required"] = not optional and not has_default
+        yield field.name, {**settings, "default": default}
+
+
+def _declared(model: Any) -> list[_Declared]:
+    if dataclasses.is_dataclass(model) and isinstance(model, type):
+        hints = hints_of(model, extras=False)
+        return [
+            _Declared(
+                each.name, hints[each.name], each.default, each.default_factory, each.metadata
+            )
+            for each in dataclasses.fields(model)
+        ]
+    missing = dataclasses.MISSING
+    if typing.is_typeddict(model):
+        hints = hints_of(model, extras=False)
+        required = required_keys(model)
+        return [
+            _Declared(name, hint, missing if name in required else None)
+            for name, hint in hints.items()
+        ]
+    if hasattr(model, "__struct_fields__"):
+        import msgspec
+
+        config = model.__struct_config__
+        tags = [] if config.tag is None else [(config.tag_field, type(config.tag), config.tag)]
+        return [_Declared(*tag) for tag in tags] + [
+            _Declared(
+                each.encode_name,
+                each.type,
+                missing if each.default is msgspec.NODEFAULT else each.default,
+                missing if each.default_factory is msgspec.NODEFAULT else each.default_factory,
+            )
+            for each in msgspec.structs.fields(model)
+        ]
+    if isinstance(getattr(model, "model_fields", None), dict):
+        return [
+            _Declared(
+                name,
+                each.annotation,
+                missing if each.is_required() or each.default_factory else each.default,
+                each.default_factory or missing,
+                each.json_schema_extra if isinstance(each.json_schema_extra, dict) else {},
+            )
+            for name, each in model.model_fields.items()
+        ]
+    raise SchemaError(
+        f"from_dataclass wants a dataclass, not {model!r}; a pydantic model, a msgspec Struct or a "
+        "TypedDict will do, too"
+    )
+
+
+def hints_of(model: Any, extras: bool = True) -> dict[str, Any]:
+    """The types of a class's fields. A class that is defined in a function may name itself."""
+    try:
+        return typing.get_type_hints(model, include_extras=extras)
+    except NameError:
+        itself = {model.__name__: model}
+        return typing.get_type_hints(model, localns=itself, include_extras=extras)
+
+
+def required_keys(model: Any) -> set[str]:
+    """The keys that a TypedDict must have. `__required_keys__` alone is wrong where the types are
+    texts, as with `from __future__ import annotations`."""
+    hints = hints_of(model)
+    said = {name: getattr(get_origin(hint), "_name", "") for name, hint in hints.items()}
+    required = {name for name in model.__required_keys__ if said.get(name) != "NotRequired"}
+    return required | {name for name, word in said.items() if word == "Required"}
+
+
+def _default_of(field: _Declared) -> Any:
+    """The field's default, or None if it has none."""
+    if field.default is not dataclasses.MISSING:
+        return _plain(field.default)
+    if field.factory is dataclasses.MISSING:
+        return None
+    if field.factory not in _FACTORIES:
+        name = getattr(field.factory, "__qualname__", repr(field.factory))
+        raise SchemaError(
+            f"field {field.name!r}: default_factory={name} cannot be kept: a schema's default is "
+            "one value, the same for every document; allowed are list, dict, tuple and the like"
+        )
+    return written(field.factory())
+
+
+def _plain(value: Any) -> Any:
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return dataclasses.asdict(
+            value, dict_factory=lambda pairs: {name: _plain(item) for name, item in pairs}
+        )
+    return written(value)
+
+
+def _type_of(name: str, hint: Any) -> tuple[FieldType, bool]:
+    """The field type for a type hint, and whether None fits it."""
+    if get_origin(hint) in _UNIONS:
+        kinds = [_type_of(name, part)[0] for part in get_args(hint) if part is not type(None)]
+        return _one_of(name, hint, set(kinds)), type(None) in get_args(hint)
+    if get_origin(hint) is Literal:
+        values = get_args(hint)
+        kinds = [_type_of(name, type(value))[0] for value in values if value is not None]
+        return _one_of(name, hint, set(kinds)), None in values
+    if hasattr(hint, "__supertype__"):  # a NewType
+        return _type_of(name, hint.__supertype__)
+    plain = get_origin(hint) or hint
+    if isinstance(plain, type):
+        if issubclass(plain, Enum) and not issubclass(plain, (str, int)):
+            return _one_of(name, hint, {_type_of(name, type(v.value))[0] for v in plain}), False
+        for known, kind in _TYPES:
+            if issubclass(plain, known):
+                return kind, False
+        if dataclasses.is_dataclass(plain) or hasattr(plain, "__struct_fields__"):
+            return FieldType.OBJECT, False
+        if hasattr(plain, "model_fields"):
+            return FieldType.OBJECT, False
+    raise _unknown(name, hint)
+
+
+def _one_of(name: str, hint: Any, kinds: set[FieldType]) -> FieldType:
+    if kinds == {FieldType.INT, FieldType.FLOAT}:
+        return FieldType.FLOAT
+    if len(kinds) != 1:
+        raise _unknown(name, hint)
+    return kinds.pop()
+
+
+def _unknown(name: str, hint: Any) -> SchemaError:
+    return SchemaError(
+        f"field {name!r}: no field type stands for {hint!r}; name one: "
+        "field(metadata={'type': FieldType.OBJECT})"
+    )

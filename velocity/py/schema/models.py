@@ -1,0 +1,301 @@
+"""Documents as instances of a program's own types.
+
+These are dataclasses, pydantic models, msgspec structs and TypedDicts.
+"""
+
+from __future__ import annotations
+
+import collections.abc
+import dataclasses
+import types
+import typing
+from collections.abc import Callable, Mapping
+from datetime import datetime
+from decimal import Decimal
+from enum import Enum
+from typing import Any, Literal, TypeVar, Union, get_args, get_origin
+
+from velocity._core.errors import SchemaError
+from velocity.py.schema.model_fields import hints_of, required_keys
+from velocity.py.schema.text_types import TEXT_TYPES, written
+
+T = TypeVar("T")
+Reader = Callable[[Any], Any]
+
+_UNIONS = (Union, getattr(types, "UnionType", Union))
+_LISTS: dict[Any, Any] = {
+    **{kind: kind for kind in (list, tuple, set, frozenset)},
+    collections.abc.Sequence: list,
+    collections.abc.MutableSequence: list,
+    collections.abc.Set: set,
+}
+_OBJECTS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
+_WRAPPERS = tuple(
+    getattr(typing, name)
+    for name in ("Annotated", "Final", "NotRequired", "ReadOnly", "Required")
+    if hasattr(typing, name)
+)
+
+
+def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
+    """Returns a function that makes an instance from a document's fields. The function raises
+    ValueError or TypeError for fields that do not fit. reader_of raises SchemaError for an unknown
+    type, and for one whose fields name what is not there."""
+    readers = _Readers()
+    try:
+        reader = readers.of_class(model)
+    except (NameError, TypeError) as error:
+        raise SchemaError(f"{model.__name__}: the types cannot be read: {error}") from None
+    if reader is None:
+        raise SchemaError(
+            "type: a dataclass, pydantic model, msgspec Struct or TypedDict is wanted, "
+            f"not {model!r}"
+        )
+    if all(map(_is_plain_struct, readers.known)):
+        import msgspec
+
+        return lambda fields: msgspec.convert(fields, model)  # five times as fast
+    return reader
+
+
+def _is_plain_struct(model: Any) -> bool:
+    """Whether msgspec alone reads all that was ever stored for the struct."""
+    config = getattr(model, "__struct_config__", None)
+    if config is None or config.array_like or config.tag is not None:
+        return False
+    return bool(model.__struct_encode_fields__ == model.__struct_fields__)
+
+
+@dataclasses.dataclass(frozen=True)
+class _Instances:
+    """Reads objects as instances of one class."""
+
+    model: Any
+    names: frozenset[str]  # that its objects are stored with
+    read: Reader
+
+    def __call__(self, value: Any) -> Any:
+        return self.read(value if type(value) is dict else _checked(value, Mapping))
+
+
+class _Readers:
+    """Makes functions that turn a stored value into one of the type that a hint names."""
+
+    def __init__(self) -> None:
+        self.known: dict[Any, _Instances] = {}  # a type may contain itself
+
+    def of(self, hint: Any) -> Reader:
+        if hasattr(hint, "__supertype__"):  # a NewType
+            return self.of(hint.__supertype__)
+        origin, inner = get_origin(hint), get_args(hint)
+        if origin in _WRAPPERS:
+            return self.of(inner[0])
+        if origin in _UNIONS:
+            readers = [self.of(part) for part in inner if part is not type(None)]
+            return _union(readers, type(None) in inner)
+        if origin is Literal:
+            return _literal(inner)
+        if origin in _LISTS and inner:
+            if origin is tuple and inner[-1] is not ...:
+                return _tuple([self.of(part) for part in inner], tuple)
+            item, make = self.of(inner[0]), _LISTS[origin]
+            return lambda value: make(item(each) for each in _listed(value))
+        if origin in _OBJECTS and inner:
+            item = self.of(inner[1])
+            return lambda value: {name: item(each) for name, each in _checked(value, dict).items()}
+        known = self.of_class(origin or hint)
+        if known is not None:
+            return known
+        if isinstance(hint, type):
+            if issubclass(hint, tuple) and hasattr(hint, "_fields"):
+                hints = hints_of(hint)
+                items = [self.of(hints.get(name, Any)) for name in hint._fields]
+                return _tuple(items, lambda values: hint(*values))
+            if hint in _LISTS:
+                return lambda value: _LISTS[hint](_listed(value))
+            if issubclass(hint, Enum):
+                return hint
+            if hint in TEXT_TYPES:
+                return _text_reader(hint)
+            if hint in (str, int, bool, bytes, datetime):
+                return lambda value: _checked(value, hint)
+            if hint is float:
+                return lambda value: float(_checked(value, (int, float)))
+        return lambda value: value
+
+    def of_class(self, model: Any) -> _Instances | None:
+        """None: the model is no class whose instances are objects."""
+        if model in self.known:
+            return self.known[model]
+        if callable(getattr(model, "model_validate", None)):
+            self.known[model] = _pydantic(model)
+            return self.known[model]
+        if hasattr(model, "__struct_fields__"):
+            return self._struct(model)
+        if dataclasses.is_dataclass(model) and isinstance(model, type):
+            return self._dataclass(model)
+        return self._typed_dict(model) if typing.is_typeddict(model) else None
+
+    def _dataclass(self, model: Any) -> _Instances:
+        readers: dict[str, Reader] = {}
+        names = frozenset(each.name for each in dataclasses.fields(model))
+        known = _Instances(model, names, lambda fields: model(**_fields(fields, readers)))
+        self.known[model] = known
+        hints = hints_of(model)
+        taken = [each.name for each in dataclasses.fields(model) if each.init]
+        readers.update((name, self.of(hints[name])) for name in taken)
+        return known
+
+    def _typed_dict(self, model: Any) -> _Instances:
+        readers: dict[str, Reader] = {}
+        required = required_keys(model)
+
+        def read(fields: Mapping[str, Any]) -> Any:
+            missing = required - fields.keys()
+            if missing:
+                raise TypeError(f"missing field {min(missing)!r}")
+            return {**fields, **_fields(fields, readers)}
+
+        hints = hints_of(model)
+        self.known[model] = known = _Instances(model, frozenset(hints), read)
+        readers.update((name, self.of(hint)) for name, hint in hints.items())
+        return known
+
+    def _struct(self, model: Any) -> _Instances:
+        """Objects have the names and tags that msgspec encodes, or the names of the attributes."""
+        import msgspec
+
+        msgspec.msgpack.Decoder(model)  # raises TypeError for types that msgspec does not read
+        readers: dict[str, Reader] = {}
+        fields, config = msgspec.structs.fields(model), model.__struct_config__
+        names = {each.encode_name: each.name for each in fields}
+        renamed = {each.name: each.name for each in fields if each.name not in names}
+
+        def read(stored: Mapping[str, Any]) -> Any:
+            found = {names[name]: value for name, value in stored.items() if name in names}
+            for name in renamed.keys() & stored.keys():
+                found.setdefault(name, stored[name])
+            if config.tag is not None and stored.get(config.tag_field, config.tag) != config.tag:
+                raise ValueError(f"{config.tag_field}: {config.tag!r} is wanted")
+            if config.forbid_unknown_fields:
+                unknown = stored.keys() - names.keys() - renamed.keys() - {config.tag_field}
+                if unknown:
+                    raise ValueError(f"unknown field {min(unknown)!r}")
+            made = types.SimpleNamespace(**_fields(found, readers))
+            return msgspec.convert(made, model, from_attributes=True)
+
+        self.known[model] = known = _Instances(model, frozenset(names), read)
+        readers.update((each.name, self.of(each.type)) for each in fields)
+        return known
+
+
+def _pydantic(model: Any) -> _Instances:
+    """Documents have the names of the fields, whatever their aliases are."""
+    import pydantic
+
+    if not model.__pydantic_complete__:
+        model.model_rebuild()
+    computed = frozenset(model.model_computed_fields)  # stored, but not taken by every model
+    by_name = tuple(map(int, pydantic.VERSION.split(".")[:2])) >= (2, 11)
+    settings = {"by_name": True} if by_name else {}
+
+    def read(fields: Mapping[str, Any]) -> Any:
+        if computed:
+            fields = {name: value for name, value in fields.items() if name not in computed}
+        return model.model_validate(fields, **settings)
+
+    return _Instances(model, computed | frozenset(model.model_fields), read)
+
+
+def _union(readers: list[Reader], optional: bool) -> Reader:
+    if len(readers) == 1 and optional:
+        return lambda value: None if value is None else readers[0](value)
+
+    def read(value: Any) -> Any:
+        if value is None and optional:
+            return None
+        fitting: list[tuple[Reader, Any]] = []
+        for each in readers:
+            try:
+                fitting.append((each, each(value)))
+            except (TypeError, ValueError) as error:
+                misfit = error
+            else:
+                if not isinstance(value, Mapping):
+                    break
+        if not fitting:
+            raise misfit
+        return fitting[0][1] if len(fitting) == 1 else _closest(fitting, value.keys())
+
+    return read
+
+
+def _closest(fitting: list[tuple[Reader, Any]], stored: Any) -> Any:
+    """Of an object as several types, that whose fields are most nearly the stored ones."""
+
+    def distance(reader: Reader) -> tuple[int, float]:
+        if not isinstance(reader, _Instances):  # a dict, which has any
+            return 0, float("inf")
+        return len(stored - reader.names), len(reader.names - stored)
+
+    least = min(distance(reader) for reader, _ in fitting)
+    closest = [each for each in fitting if distance(each[0]) == least]
+    classes = [reader.model.__name__ for reader, _ in closest if isinstance(reader, _Instances)]
+    if len(classes) > 1:
+        raise ValueError(
+            f"may be {' or '.join(classes)}: a Literal field of different values tells them apart"
+        )
+    return closest[0][1]
+
+
+def _literal(values: tuple[Any, ...]) -> Reader:
+    stored = [(written(each), each) for each in values]
+
+    def read(value: Any) -> Any:
+        for known, each in stored:
+            if value == known and isinstance(value, bool) == isinstance(known, bool):
+                return each
+        raise ValueError(f"{' or '.join(map(repr, values))} is wanted, not {value!r}")
+
+    return read
+
+
+def _tuple(readers: list[Reader], make: Callable[[list[Any]], Any]) -> Reader:
+    def read(value: Any) -> Any:
+        first = readers[: len(_listed(value))] if make is not tuple else readers
+        return make([read(each) for read, each in zip(first, value, strict=True)])
+
+    return read
+
+
+def _text_reader(hint: Any) -> Reader:
+    def read(value: Any) -> Any:
+        try:
+            return TEXT_TYPES[hint](_checked(value, str))
+        except ArithmeticError:  # of Decimal
+            raise ValueError(f"{value!r} is no {hint.__name__}") from None
+
+    if hint is Decimal:  # numbers are stored, too, as by import
+        return lambda value: read(value if isinstance(value, str) else repr(value))
+    return read
+
+
+def _listed(value: Any) -> Any:
+    return value if isinstance(value, tuple) else _checked(value, list)
+
+
+def _checked(value: Any, kind: Any) -> Any:
+    if not isinstance(value, kind) or (isinstance(value, bool) and kind is not bool):
+        raise TypeError(f"{getattr(kind, '__name__', 'a number')} is wanted, not {value!r}")
+    return value
+
+
+def _fields(fields: Mapping[str, Any], readers: Mapping[str, Reader]) -> dict[str, Any]:
+    made = {}
+    for name, read in readers.items():
+        if name in fields:
+            try:
+                made[name] = read(fields[name])
+            except (TypeError, ValueError) as error:
+                raise ValueError(f"{name}: {error}") from None
+    return made

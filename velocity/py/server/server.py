@@ -1,0 +1,184 @@
+"""Server: lets other processes use an open database.
+
+The core answers reads and writes of documents on a thread of its own, which never waits for this
+process's Python. All else is called here, on threads that come and go with the load.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+from collections.abc import Callable, Sequence
+from types import TracebackType
+
+from velocity._core.engine import Answers, Request, SocketServer
+from velocity._core.errors import UnavailableError, VelocityError
+from velocity._core.waiting import Wait
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.tls import TLSConfig
+from velocity.py.runtime.shutdown import stop_at_exit
+from velocity.py.runtime.threads import BackgroundThread, native_lock
+from velocity.py.server.dispatch import answer, answer_documents
+from velocity.py.server.session import Session
+from velocity.py.server.sockets import Listener
+from velocity.py.server.threads import PATIENCE, ThreadServer, join_soon
+from velocity.py.server.welcome import welcome
+from velocity.py.wire.addresses import Address
+from velocity.py.wire.errors import error_data
+from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME
+from velocity.py.wire.handshake import STOP_NOTICE, check_hello
+from velocity.py.wire.values import encoded
+
+logger = logging.getLogger("velocity")
+
+ENDED = 0  # the kind of what tells that a connection has ended
+THREADS_MAX = 256  # that answer calls at once
+IDLE = 5.0  # seconds without a call after which a thread ends, but for the last
+REGISTRATION = 1.0  # seconds that the start of a thread is waited for
+
+
+def _refusals() -> tuple[bytes, ...]:
+    """What the core says by itself: in the order of server_refusal (serve/server.h)."""
+    texts = (
+        ("what came is no request of VelocityDB", "not-applied"),
+        ("the server has no memory for this: try again later", "unknown"),
+    )
+    return STOP_NOTICE, *(encoded(error_data(UnavailableError(*each))) for each in texts)
+
+
+class Server:
+    """Serves an open database until this is closed, or the database."""
+
+    def __init__(
+        self,
+        db: VelocityDB,
+        addresses: Sequence[Address],
+        tls: TLSConfig | None = None,
+        patience: float = PATIENCE,
+        marks: memoryview | None = None,
+    ) -> None:
+        """marks: where the core notes what it has begun and written for each connection."""
+        self._db = db
+        self._marked = marks is not None
+        self._pid = os.getpid()
+        self._listeners: list[Listener] = []
+        self._secured: list[ThreadServer] = []  # TLS ends in Python
+        self._threads: dict[Wait, BackgroundThread] = {}
+        self._sessions: dict[int, Session] = {}  # by connection
+        self._lock = native_lock()  # guards the threads
+        self._answers = Answers(db._engine)
+        sockets = []
+        try:
+            for address in addresses:
+                listener = Listener(address)
+                self._listeners.append(listener)
+                if tls is None or address.path is not None:
+                    sockets.append(listener.socket)
+                else:
+                    self._secured.append(ThreadServer(db, listener.socket, tls, patience))
+            descriptors = [each.detach() for each in sockets]
+            self._core = SocketServer(self._answers, descriptors, _refusals(), patience, marks)
+        except BaseException:
+            self._close_listeners()
+            raise
+        self._start(self._answer_short)
+        self._start(self._answer_calls, None)
+        db._servers.append(self)
+        stop_at_exit(self)
+
+    def _close_listeners(self) -> None:
+        for server in self._secured:
+            server.close()
+        for listener in self._listeners:
+            listener.socket.close()
+            listener.remove_file()
+
+    @property
+    def addresses(self) -> list[str]:
+        """Where it can be reached, as `connect` takes them."""
+        return [listener.text for listener in self._listeners]
+
+    @property
+    def clients(self) -> int:
+        """How many are connected."""
+        return int(self._core.counts()[0]) + sum(each.clients for each in self._secured)
+
+    def __repr__(self) -> str:
+        return f"<velocity.Server {', '.join(self.addresses)}>"
+
+    def __enter__(self) -> Server:
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Answer the requests that have begun, if that takes seconds, and end all connections. The
+        database stays open. Idempotent."""
+        if self._pid != os.getpid() or self not in self._db._servers:
+            return  # a fork has none of it
+        self._db._servers.remove(self)
+        self._close_listeners()
+        self._core.stop()
+        for session in list(self._sessions.values()):
+            session.close()  # which ends calls that wait
+        self._core.join()
+        with self._lock:
+            threads = list(self._threads.values())
+        join_soon(threads)
+
+    def _start(self, work: Callable[..., None], *args: object) -> None:
+        registered = Wait()
+
+        def run() -> None:
+            try:
+                self._core.register_thread()
+                registered.end()
+                work(*args)
+            finally:
+                with self._lock:
+                    del self._threads[registered]
+
+        with self._lock:
+            self._threads[registered] = BackgroundThread("velocity-serve", run)
+        registered.wait(REGISTRATION)
+
+    def _answer_short(self) -> None:
+        """Answer what must not wait behind calls: greetings, and what has no answer."""
+        while (request := self._core.take(control=True)) is not None:
+            if request.kind == HELLO:
+                request.answer(*self._greet(request))
+            elif request.kind == ENDED:
+                self._sessions.pop(request.connection, Session()).close()
+
+    def _greet(self, request: Request) -> tuple[int, bytes]:
+        try:
+            check_hello(request.payload)
+            place, turn = divmod(request.connection, 1 << 32)
+            mark = {"place": place, "turn": turn} if self._marked else {}
+            about = welcome(self._db, mailboxes=True, **mark)
+        except VelocityError as error:
+            return ERROR, encoded(error_data(error))
+        self._sessions[request.connection] = Session()
+        return WELCOME, about
+
+    def _answer_calls(self, idle: float | None) -> None:
+        """Answer calls until there was none for some seconds, or until the end."""
+        while (request := self._core.take(timeout=-1 if idle is None else idle)) is not None:
+            if self._core.behind and len(self._threads) < THREADS_MAX:
+                with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
+                    self._start(self._answer_calls, IDLE)
+            session = self._sessions.get(request.connection)
+            if session is None:
+                continue  # the client has gone
+            request.begin()
+            if request.kind == CALL:
+                request.answer(*answer(self._db, request.payload, session))
+            else:
+                request.answer(*answer_documents(self._answers, request.kind, request.payload))

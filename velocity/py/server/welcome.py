@@ -1,0 +1,32 @@
+"""What a server says of itself in the handshake."""
+
+from __future__ import annotations
+
+import os
+import weakref
+from typing import Any
+
+from velocity.py.api.database import VelocityDB
+from velocity.py.wire.frames import PROTOCOL
+from velocity.py.wire.handshake import WELCOME_HEAD
+from velocity.py.wire.values import encoded
+
+_instances: weakref.WeakKeyDictionary[Any, bytes] = weakref.WeakKeyDictionary()  # by engine
+
+
+def instance_of(db: VelocityDB) -> bytes:
+    """The random name of a database for as long as it is open."""
+    return _instances.setdefault(db._engine.root, os.urandom(16))
+
+
+def welcome(db: VelocityDB, **more: Any) -> bytes:
+    """The payload of WELCOME: what the server says of itself."""
+    about = {
+        "instance": instance_of(db),
+        "pid": os.getpid(),
+        "calls_only": hasattr(db, "execute_replicated"),  # its core lacks replicated documents
+        "storage_mode": db.config.storage_mode.value,
+        "final_notice": True,  # an ERROR with id 0 comes after the replies to all begun requests
+        **more,
+    }
+    return WELCOME_HEAD.pack(PROTOCOL, 0) + encoded(about)

@@ -1,0 +1,137 @@
+"""SharedDatabase: a database that another process owns, until that one ends.
+
+The process that misses the owner first takes its place, and is served by itself from then on.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+from velocity._core.errors import (
+    ConfigError,
+    DatabaseClosedError,
+    DatabaseLockedError,
+    UnavailableError,
+    VelocityError,
+)
+from velocity.py.api.database import VelocityDB
+from velocity.py.client.connection import BROKEN, SILENCE, Connection
+from velocity.py.client.database import RemoteDatabase
+from velocity.py.client.pool import Pool
+from velocity.py.config.settings import Config
+from velocity.py.runtime.interrupts import reraise_interrupt
+from velocity.py.shared.outcomes import MarkFile, current_marks
+from velocity.py.shared.owner import Service, own, socket_of
+from velocity.py.wire.addresses import Address
+
+PAUSE = 0.01  # seconds between two looks for an owner
+
+
+def anchored(config: Config) -> Config:
+    """The settings with an absolute data_dir."""
+    return replace(config, data_dir=os.path.abspath(str(config.data_dir)))
+
+
+class SharedPool(Pool):
+    """Connections to the owner of a directory, whichever process that is."""
+
+    def __init__(self, config: Config) -> None:
+        """config.data_dir is absolute: the program may change its working directory."""
+        self.directory: str = str(config.data_dir)
+        super().__init__([socket_of(self.directory)], config.timeout)
+        self._config = replace(config, create=False)  # a failover never starts an empty database
+        self._service: Service | None = None  # that this pool has started by a failover
+        self._leave: Callable[[], object] = int
+
+    def close(self) -> None:
+        super().close()
+        self._leave()
+
+    def join(self, end: float) -> Connection | None:
+        """A connection to the owner. None: no owner answers."""
+        try:
+            connection = self._open(self.addresses[0], max(end - time.monotonic(), 0.01))
+        except BROKEN as error:
+            reraise_interrupt(error)
+            return None
+        theirs, ours = connection.about["storage_mode"], self._config.storage_mode.value
+        if theirs != ours:
+            connection.close()
+            raise ConfigError(
+                f"{self._config.data_dir}: is shared with storage_mode={theirs!r}, not {ours!r}: "
+                "use the same settings in all processes"
+            )
+        return connection
+
+    def _open(self, address: Address, timeout: float) -> Connection:
+        connection = super()._open(address, timeout)
+        # Opened for each connection: an engine that is served again has a new file.
+        about, marks = connection.about, current_marks(self.directory)
+        if "turn" in about and marks is not None and marks.instance == connection.instance:
+            slot = about["place"], about["turn"]
+            connection.had_no_effect = partial(self._had_no_effect, marks, *slot)
+        return connection
+
+    def _had_no_effect(self, marks: MarkFile, slot: int, turn: int, request: int) -> bool:
+        """Whether the owner was killed before it applied the request."""
+        try:
+            another = self._connect(time.monotonic() + self.timeout)
+        except VelocityError:
+            return False
+        self.keep(another)
+        if another.instance == marks.instance:
+            return False  # it may still be executing the request
+        return marks.proves_no_effect(slot, turn, request)
+
+    def _connect(self, end: float, only: Address | None = None) -> Connection:
+        """A connection to the owner, which may be this process from now on."""
+        while (connection := self.join(end)) is None:
+            if self.closed:
+                raise DatabaseClosedError("the database is closed: open it again")
+            try:
+                if self._take_over():
+                    end = time.monotonic() + max(self.timeout, SILENCE)  # recovery took its time
+                    continue
+                cause = f"{self.directory}: this process owns the database"
+            except DatabaseLockedError as error:
+                cause = str(error)
+            if time.monotonic() >= end:
+                raise UnavailableError(f"{cause}, and does not answer", "not-applied")
+            time.sleep(PAUSE)
+        return connection
+
+    def _take_over(self) -> bool:
+        """Own the directory. False: this pool does already. Raises DatabaseLockedError when
+        another process does."""
+        service = own(self._config)
+        with self._lock:
+            if service is not self._service and not self.closed:
+                self._service, self._leave = service, service.leave_with(self)
+                return True
+        service.leave()
+        return False
+
+
+class SharedDatabase(RemoteDatabase):
+    """A handle of a directory that several processes share."""
+
+    _kind: type[VelocityDB] = VelocityDB  # what it is to the program
+    _pool: SharedPool
+    _way = "its path"
+
+    def __init__(self, config: Config, pool: SharedPool | None = None) -> None:
+        RemoteDatabase.__init__(self, pool or SharedPool(anchored(config)), config.default)
+        self._settings = config
+
+    def __repr__(self) -> str:
+        state = "closed" if self.closed else "shared"
+        return f"<velocity.VelocityDB {self._settings.data_dir!r}, {state}>"
+
+    @property
+    def config(self) -> Config:  # type: ignore[override]
+        """The settings that this handle was opened with."""
+        return self._settings

@@ -1,0 +1,1 @@
+"""Values outside the core: equality, order, new ids, and the clock."""

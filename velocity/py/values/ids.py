@@ -1,0 +1,47 @@
+"""Ids for documents that are added without one: 26 characters that sort by the time they were made.
+
+48 bits of milliseconds and 80 random bits in Crockford's base 32, as the ULID specification has it.
+Within a process each id is greater than the one before, whatever the clock does. Any thread may
+call.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+
+from velocity._core.engine import after_fork, detect_fork
+from velocity.py.runtime.threads import native_lock
+from velocity.py.values.clock import next_number
+
+_DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+_PAIRS = [a + b for a in _DIGITS for b in _DIGITS]  # ten bits at a time
+_RANDOM_BITS = 80
+_STEP_BITS = 32  # two ids of one millisecond are this far apart at most, so they cannot be guessed
+
+_lock = native_lock()
+_last = 0
+
+
+def encode(number: int) -> str:
+    """128 bits as 26 characters that sort as the number does."""
+    return "".join([_PAIRS[number >> shift & 0x3FF] for shift in range(120, -1, -10)])
+
+
+def new_id() -> str:
+    """A new id, greater than every one this process made before."""
+    global _last
+    if (said := next_number()) is not None:
+        return encode(said)
+    detect_fork()
+    start = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
+    step = 1 + secrets.randbits(_STEP_BITS)
+    with _lock:
+        _last = number = start if start >> _RANDOM_BITS > _last >> _RANDOM_BITS else _last + step
+    return encode(number)
+
+
+@after_fork
+def _leave_the_parents_range() -> None:
+    global _last
+    _last += secrets.randbits(_RANDOM_BITS - 1)

@@ -1,0 +1,59 @@
+"""How a connection begins: the client says which protocols it speaks, the server chooses one."""
+
+from __future__ import annotations
+
+import struct
+from typing import Any
+
+from velocity._core.errors import UnavailableError
+from velocity.py.wire.errors import error_data, error_of
+from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError
+from velocity.py.wire.values import decoded, encoded
+
+_HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest protocol, the client's random name
+WELCOME_HEAD = struct.Struct("<HH")  # protocol, zero
+
+HELLO_MAX = 4096  # bytes: who has not said HELLO yet is trusted with no more
+STOPS = "the server stops: connect again, or to another"
+STOP_NOTICE = encoded(error_data(UnavailableError(STOPS, "not-applied")))  # payload of an ERROR
+
+
+def hello(name: bytes) -> bytes:
+    """The payload of HELLO. name: 16 random bytes."""
+    return _HELLO.pack(MAGIC, PROTOCOL, PROTOCOL, name) + encoded({})
+
+
+def check_hello(payload: bytes) -> None:
+    """Raises FrameError for a client that cannot be served."""
+    if len(payload) < _HELLO.size or not payload.startswith(MAGIC):
+        raise FrameError("what came is not from a client of VelocityDB")
+    _, lowest, highest, _ = _HELLO.unpack_from(payload)
+    if not lowest <= PROTOCOL <= highest:
+        raise FrameError(
+            f"the client speaks protocols {lowest} to {highest}, this server {PROTOCOL}: "
+            "use releases nearer to each other"
+        )
+
+
+def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
+    """What the server says of itself in its answer to HELLO. Raises its refusal, EOFError for one
+    that stops, or FrameError for one that cannot serve this client."""
+    refused = kind == ERROR
+    stranger = FrameError("what answers there is no server of VelocityDB")
+    if not refused and (kind != WELCOME or len(payload) < WELCOME_HEAD.size):
+        raise stranger
+    if not refused and (chosen := WELCOME_HEAD.unpack_from(payload)[0]) != PROTOCOL:
+        raise FrameError(
+            f"the server speaks protocol {chosen}, this client {PROTOCOL}: "
+            "use releases nearer to each other"
+        )
+    try:
+        about = decoded(payload if refused else payload[WELCOME_HEAD.size :])
+    except ValueError:
+        raise stranger from None
+    if not about.keys() >= ({"type"} if refused else {"instance", "calls_only", "storage_mode"}):
+        raise stranger
+    if refused:
+        error = error_of(about)
+        raise EOFError("the server stops") if str(error) == STOPS else error
+    return about
