@@ -122,6 +122,7 @@ bench: build wheel $(VENV)/.peers
 
 lint: build $(VENV)/.dev
 	$(VENV)/bin/ruff check
+	$(VENV)/bin/ruff format --check
 	$(VENV)/bin/mypy
 	$(VENV)/bin/lint-imports --no-cache
 

@@ -26,8 +26,22 @@ CORE = "velocity/_core"
 
 # The rooms of the core: each uses only those before it. An extension is one .pyx over the C files
 # of some: `engine` is the database, the others let parts be tested and measured on their own.
-ROOMS = ("base", "heap", "value", "python", "eval", "log", "runs", "db", "index", "write", "query",
-         "upkeep", "follow", "serve")
+ROOMS = (
+    "base",
+    "heap",
+    "value",
+    "python",
+    "eval",
+    "log",
+    "runs",
+    "db",
+    "index",
+    "write",
+    "query",
+    "upkeep",
+    "follow",
+    "serve",
+)
 EXTENSIONS = {
     "codec": ("base", "value", "python"),
     "document": ("base", "value", "python"),
@@ -42,8 +56,14 @@ TESTED = ("memory", "storage")  # only tests import them: built in the source tr
 
 
 def compile_flags():
-    flags = ["-std=gnu11", "-fvisibility=hidden", "-Wall", "-Wextra", "-Wno-unused-parameter",
-             "-Werror=incompatible-pointer-types"]
+    flags = [
+        "-std=gnu11",
+        "-fvisibility=hidden",
+        "-Wall",
+        "-Wextra",
+        "-Wno-unused-parameter",
+        "-Werror=incompatible-pointer-types",
+    ]
     sanitize = os.environ.get("VELOCITY_SANITIZE")
     if os.environ.get("VELOCITY_DEBUG"):
         flags += ["-O1", "-g", "-UNDEBUG", "-DVEL_DEBUG", "-Werror=unused-result"]
@@ -74,8 +94,10 @@ def extensions():
     return [
         Extension(
             f"velocity._core.{name}",
-            [f"{CORE}/{name}.pyx",
-             *sorted(str(p) for room in EXTENSIONS[name] for p in Path(CORE, room).glob("*.c"))],
+            [
+                f"{CORE}/{name}.pyx",
+                *sorted(str(p) for room in EXTENSIONS[name] for p in Path(CORE, room).glob("*.c")),
+            ],
             include_dirs=[CORE],
             depends=headers,
             define_macros=macros,
@@ -135,10 +157,19 @@ def materials(distribution):
         url = PackageURL("pypi", name=name.lower(), version=version)
         return component.Component(name=name, version=version, purl=url, bom_ref=str(url), **more)
 
-    whole = part(distribution.get_name(), distribution.get_version(),
-                 licenses=[license.DisjunctiveLicense(id="MIT")])
-    parts = [part("Cython", Cython.__version__, description="its C code is in the extensions",
-                  licenses=[license.DisjunctiveLicense(id="Apache-2.0")])]
+    whole = part(
+        distribution.get_name(),
+        distribution.get_version(),
+        licenses=[license.DisjunctiveLicense(id="MIT")],
+    )
+    parts = [
+        part(
+            "Cython",
+            Cython.__version__,
+            description="its C code is in the extensions",
+            licenses=[license.DisjunctiveLicense(id="Apache-2.0")],
+        )
+    ]
     for wanted in distribution.install_requires:
         name = re.match(r"[\w.-]+", wanted)[0]
         parts.append(part(name, description=f"installed with the package: {wanted}"))

@@ -46,7 +46,10 @@ def built(commit: str) -> Path:
     environment = {key: value for key, value in os.environ.items() if "VELOCITY_" not in key}
     subprocess.run(
         [sys.executable, "setup.py", "-q", "build", "--build-lib", "new", "-j", "2"],
-        cwd=tree, env=environment, check=True, stdout=sys.stderr,
+        cwd=tree,
+        env=environment,
+        check=True,
+        stdout=sys.stderr,
     )
     (tree / "new").rename(library)
     shutil.rmtree(tree)
@@ -68,7 +71,9 @@ class Version:
     def __init__(self, library: Path) -> None:
         self._process = subprocess.Popen(
             [sys.executable, str(ROOT / "bench" / "turns.py"), str(library)],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
         )
 
     def _answer(self) -> str:

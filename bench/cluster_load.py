@@ -70,7 +70,9 @@ def load(call: Callable[[int], object], flying: int, seconds: float) -> tuple[fl
     return figures(together(loop, flying), moments)
 
 
-async def load_of_tasks(db: AsyncVelocityDB, act: str, flying: int, seconds: float) -> tuple[float, ...]:
+async def load_of_tasks(
+    db: AsyncVelocityDB, act: str, flying: int, seconds: float
+) -> tuple[float, ...]:
     level, verb, _ = act.split(".")
     collection, clock = db[level], time.perf_counter_ns
     start = clock()
@@ -112,14 +114,19 @@ def main() -> None:
             if act == "fill":
                 documents = db.create_collection("filled", consistency="strong")
                 for n in range(0, int(rest[0]), 1000):
-                    documents.put_many((document_id(each), document(each)) for each in range(n, n + 1000))
+                    documents.put_many(
+                        (document_id(each), document(each)) for each in range(n, n + 1000)
+                    )
                 print("filled", flush=True)
             elif act == "compute":
                 threading.Thread(target=compute, args=(computing,), daemon=True).start()
             elif act == "rest":
                 computing.set()
             elif act.endswith(".tasks"):
-                print(*asyncio.run(load_of_tasks(awaited, act, int(rest[0]), float(rest[1]))), flush=True)
+                print(
+                    *asyncio.run(load_of_tasks(awaited, act, int(rest[0]), float(rest[1]))),
+                    flush=True,
+                )
             else:
                 print(*load(call_of(db, act), int(rest[0]), float(rest[1])), flush=True)
 

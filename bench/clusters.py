@@ -97,10 +97,14 @@ class Nodes:
         """A node that is new joins."""
         members = [self.addresses[each] for each in self.processes]
         address = self.addresses.setdefault(name, f"127.0.0.1:{free_ports(1)[0]}")
-        self.processes[name] = ours(self._ending, "node", name, str(self._folder / name), address, *members[:1])
+        self.processes[name] = ours(
+            self._ending, "node", name, str(self._folder / name), address, *members[:1]
+        )
 
     def connect(self, *names: str) -> Any:
-        return velocity.connect(*(self.addresses[name] for name in names or self.processes), timeout=30)
+        return velocity.connect(
+            *(self.addresses[name] for name in names or self.processes), timeout=30
+        )
 
     def leader(self) -> str:
         """Waits until all three vote, too."""
@@ -120,23 +124,44 @@ def start_etcd(folder: Path, ending: ExitStack) -> Process:
     clients = [f"http://127.0.0.1:{port}" for port in ports[3:]]
     for (name, peer), client in zip(peers.items(), clients):
         Process(
-            ending, "etcd", "--name", name, "--data-dir", str(folder / name), "--logger", "zap", "--log-level", "error",
-            "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-            "--listen-client-urls", client, "--advertise-client-urls", client,
-            "--initial-cluster", ",".join(f"{each}={url}" for each, url in peers.items()),
-        )  # fmt: skip
+            ending,
+            "etcd",
+            "--name",
+            name,
+            "--data-dir",
+            str(folder / name),
+            "--logger",
+            "zap",
+            "--log-level",
+            "error",
+            "--listen-peer-urls",
+            peer,
+            "--initial-advertise-peer-urls",
+            peer,
+            "--listen-client-urls",
+            client,
+            "--advertise-client-urls",
+            client,
+            "--initial-cluster",
+            ",".join(f"{each}={url}" for each, url in peers.items()),
+        )
     program = ROOT / "build" / "etcd-load"
     subprocess.run(["go", "build", "-o", program, "."], cwd=ROOT / "bench" / "etcd", check=True)
     return Process(ending, str(program), ",".join(clients))
 
 
-def beside_etcd(etcd: Process, node: Process, client: Process, rounds: int, seconds: float) -> Iterator[list[str]]:
+def beside_etcd(
+    etcd: Process, node: Process, client: Process, rounds: int, seconds: float
+) -> Iterator[list[str]]:
     for title, act, flying, which in BESIDE:
         say(title)
         results = [
             [
                 etcd.figure(which, act.removesuffix(".tasks"), flying, seconds),
-                *(process.figure(which, f"strong.{act}", flying, seconds) for process in (node, client)),
+                *(
+                    process.figure(which, f"strong.{act}", flying, seconds)
+                    for process in (node, client)
+                ),
             ]
             for _ in range(rounds + 1)
         ][1:]  # the first one warms up
@@ -150,6 +175,7 @@ def beside_etcd(etcd: Process, node: Process, client: Process, rounds: int, seco
 
 def until_sent(nodes: Nodes, writer: str) -> float:
     """Seconds until all nodes have what one has written to the eventual collection."""
+
     def state(db: Any) -> tuple[int, list[Any]]:
         return len(db["eventual"]), [each and each.version for each in db["eventual"].get_many(IDS)]
 
@@ -163,14 +189,19 @@ def until_sent(nodes: Nodes, writer: str) -> float:
     return time.monotonic() - begun
 
 
-def beside_local(nodes: Nodes, alone: Process, rounds: int, seconds: float) -> Iterator[tuple[str, str]]:
+def beside_local(
+    nodes: Nodes, alone: Process, rounds: int, seconds: float
+) -> Iterator[tuple[str, str]]:
     """Of one thread. Nothing is still being sent when a measurement begins."""
     name = nodes.leader()
     node = nodes.processes[name]
 
     def in_turns(act: str) -> str:
         """Short ones, so that both get the same machine."""
-        turns = [[each.figure(RATE, act, 1, TURN) for each in (alone, node)] for _ in range(int(2 * rounds * seconds / TURN))]
+        turns = [
+            [each.figure(RATE, act, 1, TURN) for each in (alone, node)]
+            for _ in range(int(2 * rounds * seconds / TURN))
+        ]
         there, here = (statistics.mean(each) for each in zip(*turns))
         return f"{here:,.0f}/s, {here / there:.2f} times as many as there"
 
@@ -186,8 +217,14 @@ def beside_local(nodes: Nodes, alone: Process, rounds: int, seconds: float) -> I
         pairs.append((burst("local.put"), burst("eventual.put")))
         until_sent(nodes, name)
     rate, share = (statistics.median(each) for each in zip(*((b, b / a) for a, b in pairs)))
-    yield "eventual writes in a burst, beside local ones", f"{rate:,.0f}/s, {share:.2f} times as many as there"
-    for act, length, what in (("put", 10 * seconds, f"the same {len(IDS):,}"), ("insert", 2 * seconds, "new")):
+    yield (
+        "eventual writes in a burst, beside local ones",
+        f"{rate:,.0f}/s, {share:.2f} times as many as there",
+    )
+    for act, length, what in (
+        ("put", 10 * seconds, f"the same {len(IDS):,}"),
+        ("insert", 2 * seconds, "new"),
+    ):
         count = length * node.figure(RATE, f"eventual.{act}", 1, length)
         late = until_sent(nodes, name)
         yield (
@@ -209,7 +246,9 @@ def with_a_busy_leader(nodes: Nodes, seconds: float) -> tuple[str, str]:
             db["strong"].put("x", {})
             leaders.add(db.cluster.leader())
     nodes.processes[leader].tell("rest")
-    return "a thread computes in the leader's process", "it leads on" if leaders == {leader} else "it lost the leadership"
+    return "a thread computes in the leader's process", "it leads on" if leaders == {
+        leader
+    } else "it lost the leadership"
 
 
 def joining(nodes: Nodes, documents: int) -> tuple[str, str]:

@@ -35,7 +35,9 @@ class Row:
     ours: Callable[[], Any]
     theirs: Callable[[], Any]
     total: Callable[[Any], int]
-    samples: dict[str, Samples] = field(default_factory=lambda: {"ours": Samples(), "theirs": Samples()})
+    samples: dict[str, Samples] = field(
+        default_factory=lambda: {"ours": Samples(), "theirs": Samples()}
+    )
 
 
 def missing() -> list[str]:
@@ -58,27 +60,52 @@ def rows_of(users: velocity.Collection, dicts: list[Fields]) -> list[Row]:
 
         count = len(dicts)
         rows += [
-            Row("`column(\"age\")`", "`np.fromiter`", lambda: users.column("age"),
+            Row(
+                '`column("age")`',
+                "`np.fromiter`",
+                lambda: users.column("age"),
                 lambda: numpy.fromiter((d["age"] for d in dicts), numpy.int64, count),
-                lambda array: int(array.sum())),
-            Row("`column(\"age\", filter)`, half of them", "`np.fromiter` with `if`",
+                lambda array: int(array.sum()),
+            ),
+            Row(
+                '`column("age", filter)`, half of them',
+                "`np.fromiter` with `if`",
                 lambda: users.column("age", {"age": {"$lt": 48}}),
                 lambda: numpy.fromiter((d["age"] for d in dicts if d["age"] < 48), numpy.int64),
-                lambda array: int(array.sum())),
-            Row("`column(\"email\")`", "`np.array` of a list", lambda: users.column("email"),
-                lambda: numpy.array([d["email"] for d in dicts]), len),
-        ]  # fmt: skip
+                lambda array: int(array.sum()),
+            ),
+            Row(
+                '`column("email")`',
+                "`np.array` of a list",
+                lambda: users.column("email"),
+                lambda: numpy.array([d["email"] for d in dicts]),
+                len,
+            ),
+        ]
     if "pyarrow" not in lacking and rows:
         import pyarrow
 
-        rows.append(Row("`to_arrow()`, ids and five fields", "`Table.from_pylist`", users.to_arrow,
-                        lambda: pyarrow.Table.from_pylist(dicts),
-                        lambda made: sum(made["age"].to_numpy())))  # fmt: skip
+        rows.append(
+            Row(
+                "`to_arrow()`, ids and five fields",
+                "`Table.from_pylist`",
+                users.to_arrow,
+                lambda: pyarrow.Table.from_pylist(dicts),
+                lambda made: sum(made["age"].to_numpy()),
+            )
+        )
     if not lacking:
         import pandas
 
-        rows.append(Row("`to_pandas()`, likewise", "`DataFrame`", users.to_pandas,
-                        lambda: pandas.DataFrame(dicts), lambda made: int(made["age"].sum())))  # fmt: skip
+        rows.append(
+            Row(
+                "`to_pandas()`, likewise",
+                "`DataFrame`",
+                users.to_pandas,
+                lambda: pandas.DataFrame(dicts),
+                lambda made: int(made["age"].sum()),
+            )
+        )
     return rows
 
 
@@ -112,9 +139,24 @@ def columns_table(rows: list[Row], count: int) -> str:
     cells = []
     for row in rows:
         ours, theirs = row.samples["ours"], row.samples["theirs"]
-        cells.append([row.title, row.peer, f"{ours.cpu_median():.1f}", f"{theirs.cpu_median():.1f}",
-                      times(ratio(theirs.cpu, ours.cpu)), times(ratio(theirs.wall, ours.wall))])  # fmt: skip
-    head = ["made of all documents", "beside, of a list of dicts", "ns/document", "beside", "ratio", "by wall time"]
+        cells.append(
+            [
+                row.title,
+                row.peer,
+                f"{ours.cpu_median():.1f}",
+                f"{theirs.cpu_median():.1f}",
+                times(ratio(theirs.cpu, ours.cpu)),
+                times(ratio(theirs.wall, ours.wall)),
+            ]
+        )
+    head = [
+        "made of all documents",
+        "beside, of a list of dicts",
+        "ns/document",
+        "beside",
+        "ratio",
+        "by wall time",
+    ]
     left_out = missing()
     note = f"\n\nLeft out, not installed: {', '.join(left_out)}." if left_out else ""
     return (

@@ -100,8 +100,7 @@ def cases(count: int, access: Access, readers: dict[str, Any]) -> list[Case]:
 def measure_reads(
     count: int, rounds: int, block_s: float, folder: Path, follower: velocity.VelocityDB
 ) -> dict[str, dict[str, float]]:
-    """By order of access: CPU ns of a get by who reads, and the others' times over the follower's.
-    """
+    """By order of access: CPU ns of a get by who reads, and the others' times over the follower's."""
     with ExitStack() as stack:
         own = stack.enter_context(velocity.open(str(folder / "own")))
         users = own.create_collection("users")

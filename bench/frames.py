@@ -70,7 +70,9 @@ def main(arguments: list[str] | None = None) -> None:
     for library, source in list(sources(options.count)):
         say(f"frames: {library}")
         for mode in MODES:
-            each = (seconds(source, options.count, mode, options.dir) for _ in range(options.rounds))
+            each = (
+                seconds(source, options.count, mode, options.dir) for _ in range(options.rounds)
+            )
             spent = median(each)
             rows.append([library, mode, f"{spent:.2f}", f"{options.count / spent:,.0f}"])
     head = ["from", "into", "seconds", "rows/s"]

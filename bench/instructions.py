@@ -43,21 +43,37 @@ def work(settings: dict[str, object], count: int) -> None:
 
 
 def instructions(
-    library: Path, settings: dict[str, object], count: int, parent: Path | None, all_threads: bool = False
+    library: Path,
+    settings: dict[str, object],
+    count: int,
+    parent: Path | None,
+    all_threads: bool = False,
 ) -> list[float]:
     """Per call of each kind, with the package in `library`. The run has a new working directory."""
     program = (
         f"import sys; sys.path[:0] = [{str(library)!r}]; import velocity; sys.path[0] = {str(ROOT)!r}\n"
         f"from bench.instructions import work; work({settings!r}, {count})"
     )
-    command = ["valgrind", "-q", "--tool=callgrind", f"--dump-before={MARK}", "--callgrind-out-file=counts"]
+    command = [
+        "valgrind",
+        "-q",
+        "--tool=callgrind",
+        f"--dump-before={MARK}",
+        "--callgrind-out-file=counts",
+    ]
     command += [] if all_threads else ["--separate-threads=yes"]
     with data_folder(parent) as folder:
         environment = {**os.environ, "PYTHONHASHSEED": "0"}
-        subprocess.run([*command, sys.executable, "-c", program], cwd=folder, env=environment, check=True)
+        subprocess.run(
+            [*command, sys.executable, "-c", program], cwd=folder, env=environment, check=True
+        )
         suffix = "" if all_threads else "-01"
-        parts = [folder / f"counts.{2 + number}{suffix}" for number in range(len(CALLS))]  # the first is the setup
-        return [int(re.findall(r"^totals: (\d+)", part.read_text(), re.M)[0]) / count for part in parts]
+        parts = [
+            folder / f"counts.{2 + number}{suffix}" for number in range(len(CALLS))
+        ]  # the first is the setup
+        return [
+            int(re.findall(r"^totals: (\d+)", part.read_text(), re.M)[0]) / count for part in parts
+        ]
 
 
 def compared(first: list[float], second: list[float]) -> list[list[str]]:
@@ -72,13 +88,23 @@ def main(arguments: list[str] | None = None) -> None:
     parser = parser_for("instructions", __doc__, 20_000)
     parser.add_argument("other", help="a commit, or a directory that contains a built package")
     options = parser.parse_args(arguments)
-    other = Path(options.other).resolve() if Path(options.other, "velocity").is_dir() else built(options.other)
+    other = (
+        Path(options.other).resolve()
+        if Path(options.other, "velocity").is_dir()
+        else built(options.other)
+    )
     rows = []
     for mode, settings in {"memory-only": {}, "default mode": {"data_dir": "data"}}.items():
         say(f"instructions: {mode}")
-        counts = [instructions(library, settings, options.count, options.dir) for library in (other, ROOT)]
+        counts = [
+            instructions(library, settings, options.count, options.dir) for library in (other, ROOT)
+        ]
         rows += [[f"{name}, {mode}", *cells] for name, *cells in compared(*counts)]
-    print(table(["instructions of a call and its loop", options.other, "working tree", "change"], rows))
+    print(
+        table(
+            ["instructions of a call and its loop", options.other, "working tree", "change"], rows
+        )
+    )
 
 
 if __name__ == "__main__":

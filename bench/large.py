@@ -41,7 +41,10 @@ def measure(folder: Path, count: int) -> list[list[str]]:
     store.close()
     return [
         ["bytes of a compacted document: segments; runs", sizes],
-        ["`create_index`; writes a second beside it", f"{indexing:.1f} s; {writes / indexing:,.0f}"],
+        [
+            "`create_index`; writes a second beside it",
+            f"{indexing:.1f} s; {writes / indexing:,.0f}",
+        ],
         [f"{COLLECTIONS:,} new collections", f"{creating:.1f} s"],
     ]
 

@@ -66,7 +66,10 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
         "--against", metavar="COMMIT", help="only compare reads and writes with that commit"
     )
     parser.add_argument(
-        "--rows", default="", metavar="TEXT,...", help="of --against, those with a text in their name"
+        "--rows",
+        default="",
+        metavar="TEXT,...",
+        help="of --against, those with a text in their name",
     )
     parser.add_argument("--quick", action="store_true", help=f"as {QUICK}, which others override")
     if "--quick" in (sys.argv[1:] if arguments is None else arguments):

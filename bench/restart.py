@@ -313,7 +313,9 @@ def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
             rows.append([f"{name}, after `{end}`", *steps, f"{all[end]['private'] / 2**20:,.0f}"])
         if len(times := [each["open"] for each in all["kills"]]) > 1:
             both = f"{statistics.median(times):,.1f}; {max(times):,.1f}"
-            rows.append([f"{name}, median; longest of {len(times)} kills", both, *[""] * len(STEPS)])
+            rows.append(
+                [f"{name}, median; longest of {len(times)} kills", both, *[""] * len(STEPS)]
+            )
     head = ["", "open, ms", "first get", "first find", "first scan of 10", "private MB"]
     rates = [
         [
@@ -351,7 +353,9 @@ def main(arguments: list[str] | None = None) -> None:
             write_until_killed(store, options.count)
         print(json.dumps(fill(store, options.count)))
         return
-    results = {name: measure(name, options.count, options.kills, options.dir) for name in options.stores}
+    results = {
+        name: measure(name, options.count, options.kills, options.dir) for name in options.stores
+    }
     print(restart_table(results, options.count))
 
 

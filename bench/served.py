@@ -46,7 +46,13 @@ Call = Callable[[int], object]
 
 
 DOCUMENTS = [
-    {"name": f"User {n}", "age": n % 90, "email": f"u{n}@example.org", "state": "waiting", "priority": n}
+    {
+        "name": f"User {n}",
+        "age": n % 90,
+        "email": f"u{n}@example.org",
+        "state": "waiting",
+        "priority": n,
+    }
     for n in range(COUNT)
 ]
 IDS = [f"u{n}" for n in range(COUNT)]
@@ -81,9 +87,13 @@ def redis_calls(address: str) -> dict[str, Call]:
     return {
         "get": lambda n: unpack(client.get(IDS[n % COUNT])),
         "put": lambda n: client.set(IDS[n % COUNT], pack(DOCUMENTS[n % COUNT])),
-        "compare_and_swap": lambda n: swap([IDS[n % COUNT]], [pack({"state": "waiting"}), pack({"age": n % 90})]),
+        "compare_and_swap": lambda n: swap(
+            [IDS[n % COUNT]], [pack({"state": "waiting"}), pack({"age": n % 90})]
+        ),
         "get_many of 100": lambda n: [unpack(each) for each in client.mget(some(IDS, n))],
-        "put_many of 100": lambda n: client.mset({id: pack(fields) for id, fields in some(PAIRS, n)}),
+        "put_many of 100": lambda n: client.mset(
+            {id: pack(fields) for id, fields in some(PAIRS, n)}
+        ),
     }
 
 
@@ -111,8 +121,12 @@ def our_calls(db: Any) -> dict[str, Call]:
     return {
         "get": lambda n: users[IDS[n % COUNT]].to_dict(),
         "put": lambda n: users.put(IDS[n % COUNT], DOCUMENTS[n % COUNT]),
-        "compare_and_swap": lambda n: users.compare_and_swap(IDS[n % COUNT], {"state": "waiting"}, {"age": n % 90}),
-        "get_many of 100": lambda n: [each.to_dict() for each in users.get_many(some(IDS, n)) if each],
+        "compare_and_swap": lambda n: users.compare_and_swap(
+            IDS[n % COUNT], {"state": "waiting"}, {"age": n % 90}
+        ),
+        "get_many of 100": lambda n: [
+            each.to_dict() for each in users.get_many(some(IDS, n)) if each
+        ],
         "put_many of 100": lambda n: users.put_many(some(PAIRS, n)),
     }
 
@@ -130,8 +144,10 @@ class Servers:
         make_certificates(directory, {"both": ["127.0.0.1"]})
         self.owner = subprocess.Popen(
             [sys.executable, "-c", OWNER, f"{directory}/data", *certificates(directory)],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
-        )  # fmt: skip
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         for process in (redis, self.owner):
             ending.enter_context(process)
             ending.callback(process.terminate)
@@ -140,7 +156,12 @@ class Servers:
         while not Path(socket).exists():
             assert redis.poll() is None, "redis-server did not start"
             time.sleep(0.01)
-        self.addresses = {"Redis": socket, "shared": f"{directory}/data", "TCP": tcp, "TLS": f"{tls} {directory}"}
+        self.addresses = {
+            "Redis": socket,
+            "shared": f"{directory}/data",
+            "TCP": tcp,
+            "TLS": f"{tls} {directory}",
+        }
         self.pids = dict.fromkeys(STORES, self.owner.pid) | {"Redis": redis.pid}
 
     @contextmanager
@@ -184,7 +205,9 @@ with socket.create_server(("127.0.0.1", 0)) as server:
 
 def echo_us(seconds: float) -> float:
     """What the kernel alone takes for a call over TCP: 100 bytes there and back."""
-    with subprocess.Popen([sys.executable, "-c", ECHO], stdout=subprocess.PIPE, text=True) as server:
+    with subprocess.Popen(
+        [sys.executable, "-c", ECHO], stdout=subprocess.PIPE, text=True
+    ) as server:
         assert server.stdout
         with socket.create_connection(("127.0.0.1", int(server.stdout.readline()))) as client:
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -291,13 +314,17 @@ def cells(row: str, rounds: list[dict[str, float]]) -> Iterator[str]:
     """The medians, beside Redis."""
     slower = row.startswith("one")  # a time; else a rate
     for name in STORES:
-        times = [each["Redis"] / each[name] if slower else each[name] / each["Redis"] for each in rounds]
+        times = [
+            each["Redis"] / each[name] if slower else each[name] / each["Redis"] for each in rounds
+        ]
         beside = "" if name == "Redis" else f" ({statistics.median(times):.1f}×)"
         yield f"{statistics.median(each[name] for each in rounds):,.1f}{beside}"
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
+    )
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--seconds", type=float, default=0.5, help="of each store in a round")
     options = parser.parse_args()

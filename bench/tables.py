@@ -15,9 +15,12 @@ FLOORS = (
 )
 # The stores of the summary, as a reader knows them.
 HEADLINES = {
-    "velocity": "VelocityDB", "sqlite3": "SQLite", "LMDB": "LMDB", "RocksDB": "RocksDB",
+    "velocity": "VelocityDB",
+    "sqlite3": "SQLite",
+    "LMDB": "LMDB",
+    "RocksDB": "RocksDB",
     "Redis": "Redis",
-}  # fmt: skip
+}
 
 
 @dataclass

@@ -84,7 +84,9 @@ def one_round(directory: str, count: int, rate: float, seconds: float) -> tuple[
         owner.join()
 
 
-def measure_takeover(count: int, rounds: int, seconds: float, parent: Path | None) -> list[list[str]]:
+def measure_takeover(
+    count: int, rounds: int, seconds: float, parent: Path | None
+) -> list[list[str]]:
     """A row for each rate of the owner's writes: medians, and the longest in parentheses."""
     rows = []
     with data_folder(parent) as folder:
@@ -94,7 +96,9 @@ def measure_takeover(count: int, rounds: int, seconds: float, parent: Path | Non
                 users.put_many(pairs(range(at, min(at + BATCH, count))))
         for title, rate in RATES.items():
             say(f"takeover: {count} documents, writes {title}")
-            sizes, *times = zip(*(one_round(str(folder), count, rate, seconds) for _ in range(rounds)))
+            sizes, *times = zip(
+                *(one_round(str(folder), count, rate, seconds) for _ in range(rounds))
+            )
             cells = [f"{statistics.median(each):.2f} ({max(each):.2f})" for each in times]
             rows.append([f"{count:,}", title, f"{max(sizes):.0f}", *cells])
     return rows

@@ -118,17 +118,24 @@ def writes(db: Any, users: Any) -> Iterator[tuple[str, Operation]]:
 
     yield "put, existing", lambda n: users.put(f"u{n % COUNT}", fields(n))
     yield "put, new", lambda n: users.put(f"n{next(new)}", fields(n))
-    yield "put_many of 100", lambda n: users.put_many(
-        (f"u{(n + i) % COUNT}", fields(n + i)) for i in range(100)
+    yield (
+        "put_many of 100",
+        lambda n: users.put_many((f"u{(n + i) % COUNT}", fields(n + i)) for i in range(100)),
     )
     yield "update", lambda n: users.update(f"u{n % COUNT}", {"name": f"User {n}"})
     yield "update, indexed", lambda n: users.update(f"u{n % COUNT}", {"age": 18 + n % 60})
     yield "compare_and_swap", swap
     yield "transaction, transfer", transfer
-    yield "delete and insert", lambda n: (
-        users.delete(f"u{n % COUNT}"), users.insert(f"u{n % COUNT}", fields(n)))
-    yield "claim", lambda n: users.find_one_and_update(
-        {"state": "waiting"}, {"state": "waiting", "name": "w"}, sort="-priority")
+    yield (
+        "delete and insert",
+        lambda n: (users.delete(f"u{n % COUNT}"), users.insert(f"u{n % COUNT}", fields(n))),
+    )
+    yield (
+        "claim",
+        lambda n: users.find_one_and_update(
+            {"state": "waiting"}, {"state": "waiting", "name": "w"}, sort="-priority"
+        ),
+    )
 
 
 def large(documents: Any) -> Iterator[tuple[str, Operation]]:

@@ -18,7 +18,12 @@ def main(arguments: list[str] | None = None) -> None:
         say(f"unasked: share={share}")
         settings = {"data_dir": "data", "share": share}
         counts.append(instructions(ROOT, settings, options.count, options.dir, all_threads=True))
-    print(table(["instructions of a call and its loop", "alone", "share=True", "more"], compared(*counts)))
+    print(
+        table(
+            ["instructions of a call and its loop", "alone", "share=True", "more"],
+            compared(*counts),
+        )
+    )
 
 
 if __name__ == "__main__":

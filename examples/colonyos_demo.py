@@ -65,8 +65,10 @@ def demo(db: ColonyOSAdapter) -> None:
         db.add_process(new_process(f"later {number}"))
     print(f"found waiting: {len(db.find_waiting_processes(COLONY, TYPE, '', '', 10))}")
     print(f"found successful: {len(db.find_successful_processes(COLONY, TYPE, '', '', 10))}")
-    print(f"colonies: {db.count_colonies()}, processes: {db.count_processes()}, "
-          f"executors: {db.count_executors()}")  # fmt: skip
+    print(
+        f"colonies: {db.count_colonies()}, processes: {db.count_processes()}, "
+        f"executors: {db.count_executors()}"
+    )
 
 
 if __name__ == "__main__":

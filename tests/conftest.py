@@ -38,11 +38,16 @@ collect_ignore_glob = ["*/test_search*.py"] if FREE_THREADED else []
 
 # A wheel lacks the extensions that only tests use: with an installed one, what needs them is left out.
 # A source tree has them once it is built, and there their lack is an error.
-FOR_TESTS = re.compile(r"velocity\._core(\.| import .*)\b(memory|storage)\b|support\.(claims|hostile|survival)\b")
+FOR_TESTS = re.compile(
+    r"velocity\._core(\.| import .*)\b(memory|storage)\b|support\.(claims|hostile|survival)\b"
+)
 
 
 def pytest_ignore_collect(collection_path):
-    if collection_path.suffix != ".py" or (Path(velocity.__file__).parent / "_core/core.pxd").exists():
+    if (
+        collection_path.suffix != ".py"
+        or (Path(velocity.__file__).parent / "_core/core.pxd").exists()
+    ):
         return None
     return bool(FOR_TESTS.search(collection_path.read_text(encoding="utf-8"))) or None
 
@@ -59,16 +64,31 @@ def pytest_addoption(parser):
     group = parser.getgroup("crash states", "power loss and failing calls under the log")
     group.addoption("--crash-states", type=int, default=CRASH_STATES, metavar="N")
     group.addoption("--crash-seed", default=CRASH_SEED, metavar="TEXT")
-    group.addoption("--crash-run", type=int, metavar="N", help="only this run, as a failure names it")
+    group.addoption(
+        "--crash-run", type=int, metavar="N", help="only this run, as a failure names it"
+    )
     group.addoption("--crash-calls", choices=["some", "all"], default="some")
-    parser.addoption("--handles", default="embedded",
-                     choices=["embedded", "served", "shared",
-                              *(level + how for how in ("", "-client") for level in ("strong", "quorum", "eventual"))],
-                     help="what databases the tests of tests/api are given")
-    parser.addoption("--modes", choices=["some", "rest", "all"], default="all",
-                     help="some: half of a test's storage modes and cases, without the longest tests; "
-                          "rest: what that leaves out, and something of each test of the core")
-    group.addoption("--damage", choices=["some", "all"], default="some", help="in test_every_bit.py")
+    parser.addoption(
+        "--handles",
+        default="embedded",
+        choices=[
+            "embedded",
+            "served",
+            "shared",
+            *(level + how for how in ("", "-client") for level in ("strong", "quorum", "eventual")),
+        ],
+        help="what databases the tests of tests/api are given",
+    )
+    parser.addoption(
+        "--modes",
+        choices=["some", "rest", "all"],
+        default="all",
+        help="some: half of a test's storage modes and cases, without the longest tests; "
+        "rest: what that leaves out, and something of each test of the core",
+    )
+    group.addoption(
+        "--damage", choices=["some", "all"], default="some", help="in test_every_bit.py"
+    )
 
 
 def pytest_report_header(config):
@@ -133,7 +153,10 @@ LONG = (
 
 
 # Tests of Python that lies above the core: --modes=rest does not repeat them.
-ABOVE_THE_CORE = tuple(f"tests/{each}/" for each in ("colonyos", "docs", "examples", "language", "simulation", "unit/py"))
+ABOVE_THE_CORE = tuple(
+    f"tests/{each}/"
+    for each in ("colonyos", "docs", "examples", "language", "simulation", "unit/py")
+)
 MANY_CASES = 4  # of a test, from which on --modes=some takes every other one
 
 
@@ -151,7 +174,11 @@ def some_of(items):
     modes = modes[first::2] if len(modes) > 1 and "" not in modes else modes
     cases = cases[first::2] if len(cases) >= MANY_CASES else cases
     wanted = set(product(modes, cases))
-    return [item for item in items if mode_and_case(item) in wanted and not any(part in item.nodeid for part in LONG)]
+    return [
+        item
+        for item in items
+        if mode_and_case(item) in wanted and not any(part in item.nodeid for part in LONG)
+    ]
 
 
 def leave_out(config, items):

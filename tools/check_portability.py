@@ -22,9 +22,18 @@ import ziglang
 ZIG = Path(ziglang.__file__).with_name("zig")
 CORE = Path(__file__).parents[1] / "velocity" / "_core"
 TARGETS = ("x86_64-macos.11.0", "aarch64-macos.11.0", "x86_64-linux-musl", "aarch64-linux-musl")
-FLAGS = ("-std=gnu11", "-g0", "-fno-sanitize=undefined", "-I", CORE,
-         "-isystem", sysconfig.get_path("include"), "-Werror=format",
-         "-Werror=incompatible-pointer-types", "-Werror=unguarded-availability-new")
+FLAGS = (
+    "-std=gnu11",
+    "-g0",
+    "-fno-sanitize=undefined",
+    "-I",
+    CORE,
+    "-isystem",
+    sysconfig.get_path("include"),
+    "-Werror=format",
+    "-Werror=incompatible-pointer-types",
+    "-Werror=unguarded-availability-new",
+)
 # Only glibc declares this function. A check that accepts it would accept anything.
 CANARY = "#include <stdlib.h>\nint canary(void) { return on_exit(0, 0); }\n"
 

@@ -22,13 +22,17 @@ JSON_COLUMNS = ("args", "kwargs", "input", "output", "fs")
 DAY_NS = 86_400 * 10**9
 UNLIMITED = 2**63 - 1
 
-INSERT = """INSERT INTO processes (process_id, target_colony_name, target_executor_names,
+INSERT = (
+    """INSERT INTO processes (process_id, target_colony_name, target_executor_names,
     assigned_executor_id, state, is_assigned, executor_type, submission_time, start_time, end_time,
     wait_deadline, exec_deadline, errors, retries, nodename, funcname, args, kwargs, max_wait_time,
     max_exec_time, max_retries, dependencies, priority, prioritytime, wait_for_parents, parents,
     children, processgraph_id, input, output, label, fs, nodes, cpu, processes, processes_per_node,
     memory, storage, gpuname, gpucount, gpumem, walltime, initiator_id, initiator_name, blueprint,
-    channels, location_name) VALUES (""" + ", ".join(["%s"] * 47) + ")"
+    channels, location_name) VALUES ("""
+    + ", ".join(["%s"] * 47)
+    + ")"
+)
 
 BY_ID = "SELECT * FROM processes WHERE process_id = %s"
 ATTRIBUTES_OF = "SELECT * FROM attributes WHERE target_id = %s"
@@ -120,13 +124,53 @@ def values_of(process: Process) -> tuple[Any, ...]:
     conditions, zero = given.conditions, datetime(1, 1, 1, tzinfo=timezone.utc)
     priority_time = int(now.timestamp() * 1e9) - given.priority * DAY_NS
     return (
-        process.processid, COLONY, conditions.executornames, "", 0, False,
-        conditions.executortype, now, zero, zero, now + timedelta(seconds=given.maxwaittime), zero,
-        [], 0, given.nodename, given.funcname, json.dumps(given.args), json.dumps(given.kwargs),
-        given.maxwaittime, given.maxexectime, given.maxretries, [], given.priority, priority_time,
-        False, [], [], "", "[]", "[]", given.label, json.dumps(given.fs.to_dict()),
-        conditions.nodes, 1000, conditions.processes, conditions.processespernode, 1 << 30, 0,
-        "", "0", 0, 0, "", "", "", [], "",
+        process.processid,
+        COLONY,
+        conditions.executornames,
+        "",
+        0,
+        False,
+        conditions.executortype,
+        now,
+        zero,
+        zero,
+        now + timedelta(seconds=given.maxwaittime),
+        zero,
+        [],
+        0,
+        given.nodename,
+        given.funcname,
+        json.dumps(given.args),
+        json.dumps(given.kwargs),
+        given.maxwaittime,
+        given.maxexectime,
+        given.maxretries,
+        [],
+        given.priority,
+        priority_time,
+        False,
+        [],
+        [],
+        "",
+        "[]",
+        "[]",
+        given.label,
+        json.dumps(given.fs.to_dict()),
+        conditions.nodes,
+        1000,
+        conditions.processes,
+        conditions.processespernode,
+        1 << 30,
+        0,
+        "",
+        "0",
+        0,
+        0,
+        "",
+        "",
+        "",
+        [],
+        "",
     )
 
 

@@ -25,9 +25,7 @@ def free_addresses() -> dict[str, str]:
         sockets = [stack.enter_context(socket.socket()) for _ in NAMES]
         for each in sockets:
             each.bind(("127.0.0.1", 0))
-        return {
-            name: f"127.0.0.1:{each.getsockname()[1]}" for name, each in zip(NAMES, sockets)
-        }
+        return {name: f"127.0.0.1:{each.getsockname()[1]}" for name, each in zip(NAMES, sockets)}
 
 
 class Nodes:
@@ -45,8 +43,11 @@ class Nodes:
         command = [sys.executable, "-m", "examples.cluster.node", name, str(self.directory / name)]
         process = subprocess.Popen(
             [*command, str(self.workers), *addresses],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=ROOT,
-        )  # fmt: skip
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            cwd=ROOT,
+        )
         self.processes[name] = process
         self.listeners[name] = threading.Thread(target=self._listen, args=(name, process))
         self.listeners[name].start()

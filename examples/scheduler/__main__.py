@@ -90,7 +90,10 @@ def start_clockwork(db: ColonyOSAdapter) -> str:
         functionspecs=[spec("thread", "digest", "tick", nodename="tick", label="cron")],
     )
     cron = Cron(
-        cronid=random_id(), colonyname=COLONY, name="tick", cronexpression="* * * * * *",
+        cronid=random_id(),
+        colonyname=COLONY,
+        name="tick",
+        cronexpression="* * * * * *",
         workflowspec=each_second.to_json(),
     )
     db.add_cron(cron)
@@ -99,7 +102,11 @@ def start_clockwork(db: ColonyOSAdapter) -> str:
         functionspecs=[spec("thread", "count_arguments", nodename="count", label="generator")],
     )
     generator = Generator(
-        generatorid=random_id(), colonyname=COLONY, name="pack", trigger=TRIGGER, timeout=1,
+        generatorid=random_id(),
+        colonyname=COLONY,
+        name="pack",
+        trigger=TRIGGER,
+        timeout=1,
         workflowspec=packed.to_json(),
     )
     db.add_generator(generator)

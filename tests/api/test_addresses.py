@@ -43,7 +43,10 @@ def test_documents_of_all_sizes_are_found_after_compaction(persistent, noise, tm
         with cold(directory) as db:
             assert contents(db["users"]) == expected
             db["users"].create_index("other")
-            assert all(db["users"].get(id)["data"] == fields["data"] for id, (_, fields) in expected.items())
+            assert all(
+                db["users"].get(id)["data"] == fields["data"]
+                for id, (_, fields) in expected.items()
+            )
 
 
 def test_a_hole_larger_than_an_operation_can_tell(persistent, tmp_path):
@@ -58,7 +61,10 @@ def test_a_hole_larger_than_an_operation_can_tell(persistent, tmp_path):
             db.compact()
             killed = image(persistent.path, tmp_path / "killed")
             with cold(killed) as after:
-                assert contents(after["users"]) == {"first": (1, {"n": 0}), "changed": (12, {"n": 11})}
+                assert contents(after["users"]) == {
+                    "first": (1, {"n": 0}),
+                    "changed": (12, {"n": 11}),
+                }
             assert contents(db["users"]) == {"first": (1, {"n": 0}), "changed": (12, {"n": 11})}
             assert len(list(persistent.path.glob("*.seg"))) <= 3
             db["users"].put("other", {"n": 1})

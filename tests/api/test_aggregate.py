@@ -52,8 +52,18 @@ STAGES = {
         ],
     ),
     "group of all": (
-        [{"$group": {"_id": None, "avg": {"$avg": "$priority"}, "least": {"$min": "$priority"},
-                     "most": {"$max": "$priority"}, "two": {"$sum": 2}, "tags": {"$sum": "$tags"}}}],
+        [
+            {
+                "$group": {
+                    "_id": None,
+                    "avg": {"$avg": "$priority"},
+                    "least": {"$min": "$priority"},
+                    "most": {"$max": "$priority"},
+                    "two": {"$sum": 2},
+                    "tags": {"$sum": "$tags"},
+                }
+            }
+        ],
         [{"_id": None, "avg": 2.25, "least": 1.5, "most": "high", "two": 8, "tags": 0}],
     ),
     "group by an object": (
@@ -69,16 +79,36 @@ STAGES = {
         [{"_id": None, "n": 3}, {"_id": [2, 3], "n": 1}],
     ),
     "gather": (
-        [{"$sort": {"_id": 1}},
-         {"$group": {"_id": None, "ids": {"$push": "$_id"}, "states": {"$addToSet": "$state"},
-                     "first": {"$first": "$priority"}, "last": {"$last": "$state"}}}],
-        [{"_id": None, "ids": ["j1", "j2", "j3", "j4"], "states": ["waiting", "running"],
-          "first": 3, "last": None}],
+        [
+            {"$sort": {"_id": 1}},
+            {
+                "$group": {
+                    "_id": None,
+                    "ids": {"$push": "$_id"},
+                    "states": {"$addToSet": "$state"},
+                    "first": {"$first": "$priority"},
+                    "last": {"$last": "$state"},
+                }
+            },
+        ],
+        [
+            {
+                "_id": None,
+                "ids": ["j1", "j2", "j3", "j4"],
+                "states": ["waiting", "running"],
+                "first": 3,
+                "last": None,
+            }
+        ],
     ),
     "sort": (
         [{"$sort": {"priority": -1}}, {"$project": {"priority": 1}}],
-        [{"_id": "j4", "priority": "high"}, {"_id": "j1", "priority": 3},
-         {"_id": "j2", "priority": 1.5}, {"_id": "j3", "priority": None}],
+        [
+            {"_id": "j4", "priority": "high"},
+            {"_id": "j1", "priority": 3},
+            {"_id": "j2", "priority": 1.5},
+            {"_id": "j3", "priority": None},
+        ],
     ),
     "top": (
         [{"$sort": {"state": 1, "_id": -1}}, {"$limit": 3}, {"$project": {"_id": 1}}],
@@ -93,32 +123,72 @@ STAGES = {
         [{"_id": "j1", "tags": "a"}, {"_id": "j1", "tags": "b"}, {"_id": "j3", "tags": "c"}],
     ),
     "unwind and keep": (
-        [{"$unwind": {"path": "$tags", "preserveNullAndEmptyArrays": True,
-                      "includeArrayIndex": "at"}},
-         {"$project": {"tags": 1, "at": 1}}],
-        [{"_id": "j1", "tags": "a", "at": 0}, {"_id": "j1", "tags": "b", "at": 1},
-         {"_id": "j2", "at": None}, {"_id": "j3", "tags": "c", "at": None},
-         {"_id": "j4", "at": None}],
+        [
+            {
+                "$unwind": {
+                    "path": "$tags",
+                    "preserveNullAndEmptyArrays": True,
+                    "includeArrayIndex": "at",
+                }
+            },
+            {"$project": {"tags": 1, "at": 1}},
+        ],
+        [
+            {"_id": "j1", "tags": "a", "at": 0},
+            {"_id": "j1", "tags": "b", "at": 1},
+            {"_id": "j2", "at": None},
+            {"_id": "j3", "tags": "c", "at": None},
+            {"_id": "j4", "at": None},
+        ],
     ),
     "count": ([{"$match": {"state": "waiting"}}, {"$count": "n"}], [{"n": 2}]),
     "count of all": ([{"$count": "n"}], [{"n": 4}]),
     "count of none": ([{"$match": {"state": "gone"}}, {"$count": "n"}], []),
     "facet": (
-        [{"$facet": {"states": [{"$group": {"_id": "$state"}}, {"$match": {"_id": {"$ne": None}}},
-                                {"$sort": {"_id": 1}}],
-                     "n": [{"$count": "n"}]}}],
+        [
+            {
+                "$facet": {
+                    "states": [
+                        {"$group": {"_id": "$state"}},
+                        {"$match": {"_id": {"$ne": None}}},
+                        {"$sort": {"_id": 1}},
+                    ],
+                    "n": [{"$count": "n"}],
+                }
+            }
+        ],
         [{"states": [{"_id": "running"}, {"_id": "waiting"}], "n": [{"n": 4}]}],
     ),
     "lookup": (
-        [{"$lookup": {"from": "owners", "localField": "owner.name", "foreignField": "_id",
-                      "as": "owner"}},
-         {"$match": {"owner.city": {"$exists": True}}}, {"$project": {"owner": 1}}],
-        [{"_id": "j1", "owner": [{"_id": "Ada", "city": "Oslo"}]},
-         {"_id": "j4", "owner": [{"_id": "Bob", "city": "Rome", "aka": ["Bo", "Rob"]}]}],
+        [
+            {
+                "$lookup": {
+                    "from": "owners",
+                    "localField": "owner.name",
+                    "foreignField": "_id",
+                    "as": "owner",
+                }
+            },
+            {"$match": {"owner.city": {"$exists": True}}},
+            {"$project": {"owner": 1}},
+        ],
+        [
+            {"_id": "j1", "owner": [{"_id": "Ada", "city": "Oslo"}]},
+            {"_id": "j4", "owner": [{"_id": "Bob", "city": "Rome", "aka": ["Bo", "Rob"]}]},
+        ],
     ),
     "project": (
-        [{"$match": {"owner.age": 5}},
-         {"$project": {"_id": 0, "owner.name": 1, "age": "$owner.age", "made": {"a": {"$literal": 1}}}}],
+        [
+            {"$match": {"owner.age": 5}},
+            {
+                "$project": {
+                    "_id": 0,
+                    "owner.name": 1,
+                    "age": "$owner.age",
+                    "made": {"a": {"$literal": 1}},
+                }
+            },
+        ],
         [{"owner": {"name": "Bob"}, "age": 5, "made": {"a": 1}}],
     ),
     "project away": (
@@ -130,13 +200,26 @@ STAGES = {
         [{"_id": "j3", "items": [{"p": 2}, {"p": 3}, {}]}],
     ),
     "add fields": (
-        [{"$match": {"tags": "c"}},
-         {"$addFields": {"items.q": "$state", "priority": "$$REMOVE", "n.m": {"$size": "$items"}}},
-         {"$project": {"state": 0, "tags": 0}}],
-        [{"_id": "j3", "n": {"m": 3},
-          "items": [{"p": 2, "q": "waiting"}, {"p": 3, "q": "waiting"}, {"q": "waiting"}]}],
+        [
+            {"$match": {"tags": "c"}},
+            {
+                "$addFields": {
+                    "items.q": "$state",
+                    "priority": "$$REMOVE",
+                    "n.m": {"$size": "$items"},
+                }
+            },
+            {"$project": {"state": 0, "tags": 0}},
+        ],
+        [
+            {
+                "_id": "j3",
+                "n": {"m": 3},
+                "items": [{"p": 2, "q": "waiting"}, {"p": 3, "q": "waiting"}, {"q": "waiting"}],
+            }
+        ],
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", STAGES)
@@ -197,13 +280,25 @@ EXPRESSIONS = {
         "06.03.2026 01:15 065%",
     ),
     "date on null": ({"$dateToString": {"date": "$nope", "onNull": "-"}}, "-"),
-    "day": ({"$dateTrunc": {"date": "$t", "unit": "day"}}, datetime(2026, 3, 5, tzinfo=timezone.utc)),
-    "week": ({"$dateTrunc": {"date": "$t", "unit": "week"}}, datetime(2026, 3, 1, tzinfo=timezone.utc)),
-    "quarter": ({"$dateTrunc": {"date": "$t", "unit": "quarter"}}, datetime(2026, 1, 1, tzinfo=timezone.utc)),
-    "minute": ({"$dateTrunc": {"date": "$t", "unit": "minute"}}, WHEN.replace(second=0, microsecond=0)),
+    "day": (
+        {"$dateTrunc": {"date": "$t", "unit": "day"}},
+        datetime(2026, 3, 5, tzinfo=timezone.utc),
+    ),
+    "week": (
+        {"$dateTrunc": {"date": "$t", "unit": "week"}},
+        datetime(2026, 3, 1, tzinfo=timezone.utc),
+    ),
+    "quarter": (
+        {"$dateTrunc": {"date": "$t", "unit": "quarter"}},
+        datetime(2026, 1, 1, tzinfo=timezone.utc),
+    ),
+    "minute": (
+        {"$dateTrunc": {"date": "$t", "unit": "minute"}},
+        WHEN.replace(second=0, microsecond=0),
+    ),
     "root": ("$$ROOT.o.a", "x"),
     "literal": ({"$literal": "$n"}, "$n"),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", EXPRESSIONS)
@@ -223,12 +318,30 @@ REFUSED = {
     "bad filter": ([{"$match": {"a": {"$foo": 1}}}], r"stage 0: \$match: .*\$foo"),
     "group without a key": ([{"$group": {"n": {"$sum": 1}}}], r"\$group: _id is missing"),
     "unknown accumulator": ([{"$group": {"_id": 1, "n": {"$x": 1}}}], r"\$group: n: \$x: unknown"),
-    "two accumulators": ([{"$group": {"_id": 1, "n": {"$sum": 1, "$avg": 1}}}], "n: wants an object"),
-    "accumulated name": ([{"$group": {"_id": 1, "a.b": {"$sum": 1}}}], "'a.b': wants a field's name"),
-    "several arguments": ([{"$group": {"_id": 1, "n": {"$sum": [1, 2]}}}], r"\$sum: wants one expression"),
-    "count of something": ([{"$group": {"_id": 1, "n": {"$count": 1}}}], r"\$count: wants an empty"),
-    "unknown operator": ([{"$addFields": {"a": {"$x": 1}}}], r"\$addFields: a: \$x: unknown expression"),
-    "deep": ([{"$addFields": {"a": {"$add": [1, {"$size": []}]}}}], r"a: \$add: \$size: wants 1 arg"),
+    "two accumulators": (
+        [{"$group": {"_id": 1, "n": {"$sum": 1, "$avg": 1}}}],
+        "n: wants an object",
+    ),
+    "accumulated name": (
+        [{"$group": {"_id": 1, "a.b": {"$sum": 1}}}],
+        "'a.b': wants a field's name",
+    ),
+    "several arguments": (
+        [{"$group": {"_id": 1, "n": {"$sum": [1, 2]}}}],
+        r"\$sum: wants one expression",
+    ),
+    "count of something": (
+        [{"$group": {"_id": 1, "n": {"$count": 1}}}],
+        r"\$count: wants an empty",
+    ),
+    "unknown operator": (
+        [{"$addFields": {"a": {"$x": 1}}}],
+        r"\$addFields: a: \$x: unknown expression",
+    ),
+    "deep": (
+        [{"$addFields": {"a": {"$add": [1, {"$size": []}]}}}],
+        r"a: \$add: \$size: wants 1 arg",
+    ),
     "arguments": ([{"$project": {"a": {"$divide": [1]}}}], r"\$divide: wants 2 arguments, not 1"),
     "two operators": ([{"$project": {"a": {"$abs": 1, "$not": 1}}}], "one operator, not"),
     "variable": ([{"$project": {"a": "$$USER"}}], r"'\$\$USER': unknown variable"),
@@ -248,8 +361,11 @@ REFUSED = {
     "unwind option": ([{"$unwind": {"path": "$a", "keep": 1}}], "keep: unknown"),
     "facet": ([{"$facet": {"x": [{"$sort": 1}]}}], r"stage 0: \$facet: x: stage 0: \$sort: wants"),
     "facet in a facet": ([{"$facet": {"x": [{"$facet": {}}]}}], "not inside another"),
-    "lookup": ([{"$lookup": {"from": "owners"}}], "localField is missing: wants an object with from localField"),
-}  # fmt: skip
+    "lookup": (
+        [{"$lookup": {"from": "owners"}}],
+        "localField is missing: wants an object with from localField",
+    ),
+}
 
 
 @pytest.mark.parametrize("name", REFUSED)
@@ -282,7 +398,10 @@ def test_what_fails_names_its_place(name, jobs):
 
 
 def test_results_are_the_callers_own(jobs):
-    pipeline = [{"$match": {"owner.age": 5}}, {"$addFields": {"a": "$owner", "b": {"$literal": [1]}}}]
+    pipeline = [
+        {"$match": {"owner.age": 5}},
+        {"$addFields": {"a": "$owner", "b": {"$literal": [1]}}},
+    ]
     [found] = jobs.aggregate(pipeline)
     found["owner"]["age"] = 6
     found["b"].append(2)
@@ -292,7 +411,9 @@ def test_results_are_the_callers_own(jobs):
 
 def test_numbers_are_one_group_and_sums_are_exact(db):
     some = db.create_collection("some")
-    some.put_many([("a", {"k": 1, "v": 2**63 - 1}), ("b", {"k": 1.0, "v": 1}), ("c", {"k": 1, "v": -2})])
+    some.put_many(
+        [("a", {"k": 1, "v": 2**63 - 1}), ("b", {"k": 1.0, "v": 1}), ("c", {"k": 1, "v": -2})]
+    )
     group = {"$group": {"_id": "$k", "v": {"$sum": "$v"}}}
     for before in ([], [{"$skip": 0}]):
         [found] = some.aggregate([*before, group])
@@ -338,7 +459,10 @@ def test_after_reopen(durable):
     jobs = durable.reopen()["jobs"]
     group = {"$group": {"_id": "$state", "n": {"$count": {}}}}
     assert sorted((g["n"], g["_id"] or "") for g in jobs.aggregate([group])) == [
-        (1, ""), (1, "running"), (2, "waiting")]  # fmt: skip
+        (1, ""),
+        (1, "running"),
+        (2, "waiting"),
+    ]
 
 
 def test_expired_documents_are_not_there(db):
@@ -346,7 +470,9 @@ def test_expired_documents_are_not_there(db):
     some.put("a", {"n": 1}, ttl=0.001)
     some.put("b", {"n": 1})
     eventually(lambda: "a" not in some)
-    assert some.aggregate([{"$group": {"_id": None, "n": {"$sum": "$n"}}}]) == [{"_id": None, "n": 1}]
+    assert some.aggregate([{"$group": {"_id": None, "n": {"$sum": "$n"}}}]) == [
+        {"_id": None, "n": 1}
+    ]
     assert some.aggregate([{"$count": "n"}]) == [{"n": 1}]
 
 
@@ -425,7 +551,9 @@ def test_values_of_expressions(name, db):
     ],
 )
 def test_null_for_any_argument_of_a_date_is_null(db, operator, arguments, nothing):
-    db.create_collection("c").put_many([("x", {"at": WHEN, "null": None}), ("y", {"at": WHEN, "null": None})])
+    db.create_collection("c").put_many(
+        [("x", {"at": WHEN, "null": None}), ("y", {"at": WHEN, "null": None})]
+    )
     for name in arguments:
         expression = {operator: {**arguments, name: nothing}}
         found = db["c"].aggregate([{"$project": {"_id": 0, "is": expression}}])

@@ -30,7 +30,9 @@ def said(caplog):
 def test_a_disk_that_is_nearly_full(tmp_path, monkeypatch, caplog):
     free = GIB
     monkeypatch.setattr(
-        alarms.shutil, "disk_usage", lambda path: SimpleNamespace(total=100 * GIB, used=0, free=free)
+        alarms.shutil,
+        "disk_usage",
+        lambda path: SimpleNamespace(total=100 * GIB, used=0, free=free),
     )
     with velocity.open(tmp_path / "data") as db, caplog.at_level(logging.INFO, "velocity"):
         health = db.health()
@@ -43,13 +45,19 @@ def test_a_disk_that_is_nearly_full(tmp_path, monkeypatch, caplog):
 
 
 def test_a_small_disk_is_full_when_little_of_it_is_free(monkeypatch):
-    for total, free, warns in ((GIB, GIB // 2, False), (GIB, GIB // 30, True), (5000 * GIB, 50 * GIB, False)):
+    for total, free, warns in (
+        (GIB, GIB // 2, False),
+        (GIB, GIB // 30, True),
+        (5000 * GIB, 50 * GIB, False),
+    ):
         usage = SimpleNamespace(total=total, free=free)
         monkeypatch.setattr(alarms.shutil, "disk_usage", lambda path, usage=usage: usage)
         assert (alarms.disk_alarm("/data") is not None) == warns
 
 
-@pytest.mark.parametrize(("ahead", "begins"), [(3600, "warning: documents were written up to"), (20, "ok: documents")])
+@pytest.mark.parametrize(
+    ("ahead", "begins"), [(3600, "warning: documents were written up to"), (20, "ok: documents")]
+)
 def test_a_clock_that_is_far_off(ahead, begins):
     with velocity.open() as db:
         users = db.create_collection("users")
@@ -71,7 +79,11 @@ def test_a_clock_that_is_set(monkeypatch, caplog):
         for by, says in ((3600, "forward by 3600 seconds"), (0, "back by 3600 seconds")):
             ahead.append(by)
             health = db.health()
-            assert health.ok and says in health.checks["clock"] and health.checks["clock"].startswith("warning: ")
+            assert (
+                health.ok
+                and says in health.checks["clock"]
+                and health.checks["clock"].startswith("warning: ")
+            )
         monkeypatch.setattr(alarms, "CLOCK_SET", 0.0)
         assert db.health().checks["clock"] == "ok" and len(said(caplog)) == 2
 
@@ -83,9 +95,25 @@ def test_clocks_of_nodes():
 
 
 def make_certificate(directory, days):
-    command = ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=n1", "-days", str(days)]
+    command = [
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ed25519",
+        "-nodes",
+        "-subj",
+        "/CN=n1",
+        "-days",
+        str(days),
+    ]
     paths = directory / "n1.pem", directory / "n1.key"
-    subprocess.run([*command, "-out", paths[0], "-keyout", paths[1]], check=True, capture_output=True, timeout=DEADLINE)
+    subprocess.run(
+        [*command, "-out", paths[0], "-keyout", paths[1]],
+        check=True,
+        capture_output=True,
+        timeout=DEADLINE,
+    )
     return paths
 
 
@@ -99,16 +127,24 @@ def test_a_certificate_that_ends_soon(tmp_path):
             health = db.health()
     end = datetime.now(timezone.utc) + timedelta(days=5)
     assert abs(certificate_end(cert) - end) < timedelta(hours=1)
-    assert health.ok and health.checks["certificate"].startswith(f"warning: {cert} ends on {end:%Y-%m-%d}")
+    assert health.ok and health.checks["certificate"].startswith(
+        f"warning: {cert} ends on {end:%Y-%m-%d}"
+    )
     ended = alarms.certificate_alarm([cert], end + timedelta(days=1))
     assert ended is not None and "ended on" in ended and not ended.startswith("warning")
 
 
 def test_certificates_that_last_and_files_that_are_none(tmp_path):
-    (tmp_path / "none.pem").write_text("-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n")
-    (tmp_path / "cut.pem").write_text("-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n")
+    (tmp_path / "none.pem").write_text(
+        "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n"
+    )
+    (tmp_path / "cut.pem").write_text(
+        "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"
+    )
     assert certificate_end(os.path.join(CERTIFICATES, "node.pem")).year == 2126
-    assert [certificate_end(tmp_path / name) for name in ("none.pem", "cut.pem", "absent")] == [None] * 3
+    assert [certificate_end(tmp_path / name) for name in ("none.pem", "cut.pem", "absent")] == [
+        None
+    ] * 3
     now = datetime.now(timezone.utc)
     assert alarms.certificate_alarm([os.path.join(CERTIFICATES, "node.pem")], now) is None
 
@@ -126,7 +162,11 @@ def test_the_metrics_have_the_same(tmp_path, monkeypatch):
         registry = prometheus_client.CollectorRegistry()
         registry.register(db.metrics())
         value = registry.get_sample_value
-        assert value("velocity_warning", {"check": "disk"}) == value("velocity_healthy", {"check": "disk"}) == 1
+        assert (
+            value("velocity_warning", {"check": "disk"})
+            == value("velocity_healthy", {"check": "disk"})
+            == 1
+        )
         assert value("velocity_warning", {"check": "clock"}) == 0
     with velocity.open(tmp_path / "data", read_only=True) as reader:
         assert reader.health().checks["disk"].startswith("warning: only 0 B of 1 GiB")

@@ -12,7 +12,11 @@ from support.files import image
 from velocity._core import engine
 
 NAMES = ["a", "b", "c", "d"]
-IDS = [*map(str, range(40)), *(f"id{n:04}" for n in range(20)), *(f"{'long-' * 5}{n}" for n in range(20))]
+IDS = [
+    *map(str, range(40)),
+    *(f"id{n:04}" for n in range(20)),
+    *(f"{'long-' * 5}{n}" for n in range(20)),
+]
 MODES = ["memory-first", "hybrid", "persistent"]
 HOUR = 3600
 
@@ -42,7 +46,11 @@ class History:
 
     def visible(self, model):
         return {
-            name: {id: fields for id, (fields, ends) in documents.items() if ends is None or ends > self.hour}
+            name: {
+                id: fields
+                for id, (fields, ends) in documents.items()
+                if ends is None or ends > self.hour
+            }
             for name, documents in model.items()
         }
 
@@ -53,7 +61,11 @@ class History:
         return self.db.create_collection(name, if_not_exists=True), self.model[name], ids
 
     def fields(self):
-        return {f"field{self.random.randrange(200)}": self.random.randbytes(self.random.choice([1, 300]))}
+        return {
+            f"field{self.random.randrange(200)}": self.random.randbytes(
+                self.random.choice([1, 300])
+            )
+        }
 
     def put(self):
         collection, documents, ids = self.choose()

@@ -110,7 +110,9 @@ def test_a_copy_that_undoes_a_drop(data, tmp_path, compacted):
         if compacted:
             db.compact()
         db.backup(tmp_path / "tuesday", since=tmp_path / "monday")
-        velocity.restore([tmp_path / day for day in ("sunday", "monday", "tuesday")], tmp_path / "new")
+        velocity.restore(
+            [tmp_path / day for day in ("sunday", "monday", "tuesday")], tmp_path / "new"
+        )
         with velocity.open(tmp_path / "new") as restored:
             assert state(restored) == state(db)
 
@@ -182,5 +184,8 @@ def test_corrupt_sessions_cost_one_full_backup(data, tmp_path):
 def test_the_error_for_another_database_includes_the_file(data, tmp_path):
     with velocity.open() as other:
         other.backup(tmp_path / "other.vdb")
-    with velocity.open(data) as db, pytest.raises(BackupError, match=r"other\.vdb: .*another database"):
+    with (
+        velocity.open(data) as db,
+        pytest.raises(BackupError, match=r"other\.vdb: .*another database"),
+    ):
         db.backup(tmp_path / "monday", since=tmp_path / "other.vdb")

@@ -22,7 +22,9 @@ def test_beside_simulated_policies(trace):
 
 def test_new_documents_find_room_beside_those_that_were_read_much():
     keys = moving(COUNT, 40_000)
-    assert engine_ratio(keys, COUNT, SIZE, SHARE) > hit_ratio(S3Fifo(int(COUNT * SHARE)), keys) + 0.05
+    assert (
+        engine_ratio(keys, COUNT, SIZE, SHARE) > hit_ratio(S3Fifo(int(COUNT * SHARE)), keys) + 0.05
+    )
 
 
 def test_a_part_of_a_loop_that_is_longer_than_the_cache_stays():

@@ -20,15 +20,21 @@ def cached(db) -> int:
 
 def fill(db, count=COUNT, **more):
     users = db.create_collection("users")
-    users.put_many((f"u{n}", {"n": n, "state": "even odd".split()[n % 2], **more}) for n in range(count))
+    users.put_many(
+        (f"u{n}", {"n": n, "state": "even odd".split()[n % 2], **more}) for n in range(count)
+    )
     return users
 
 
-@pytest.mark.parametrize("read", [
-    lambda users: users._columns(["n"])[0].count,
-    lambda users: users.count({"state": "odd", "n": {"$gte": 0}}),
-    lambda users: users.aggregate([{"$group": {"_id": "$state", "sum": {"$sum": "$n"}}}]),
-], ids=["column", "count", "aggregate"])  # fmt: skip
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda users: users._columns(["n"])[0].count,
+        lambda users: users.count({"state": "odd", "n": {"$gte": 0}}),
+        lambda users: users.aggregate([{"$group": {"_id": "$state", "sum": {"$sum": "$n"}}}]),
+    ],
+    ids=["column", "count", "aggregate"],
+)
 def test_the_second_read_caches(read):
     with velocity.open() as db:
         users = fill(db)
@@ -63,7 +69,9 @@ def test_an_expired_document_has_no_row():
             users.insert(f"short{turn}", {"n": -1}, ttl=0.01)
             doc = users.get(f"short{turn}")
             # Not asleep: what removes it wakes at that instant, too.
-            for _ in repeat_until(lambda doc=doc: doc is None or datetime.now(timezone.utc) > doc.expires):
+            for _ in repeat_until(
+                lambda doc=doc: doc is None or datetime.now(timezone.utc) > doc.expires
+            ):
                 pass
             assert users._columns(["n"])[0].count == COUNT
         assert cached(db) > COUNT * 9

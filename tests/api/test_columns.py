@@ -18,7 +18,10 @@ KINDS = {
     "floats": ([1.5, -0.0, 1e300, float("inf")], "float64"),
     "ints and floats": ([1, 2.5, -3, 2**40], "float64"),
     "bools": ([True, False, True], "bool"),
-    "times": ([datetime(1, 1, 2, tzinfo=UTC), datetime(9999, 12, 30, 1, 2, 3, 4, UTC)], "datetime64[us]"),
+    "times": (
+        [datetime(1, 1, 2, tzinfo=UTC), datetime(9999, 12, 30, 1, 2, 3, 4, UTC)],
+        "datetime64[us]",
+    ),
     "strings": (["", "a", "Zoë", "日本", "🦊" * 3], "<U3"),
     "strings of 64": (["ß" * 64, "b"], "<U64"),
     "longer strings": (["ß" * 65, "b"], "object"),
@@ -26,7 +29,10 @@ KINDS = {
     "empty strings": (["", ""], "<U1"),
     "bytes": ([b"", b"abc", b"\xff" * 300], "object"),
     "bools and ints": ([True, 1], "object"),
-    "everything": ([1, 2.5, True, "s", b"b", [1], {"a": 2}, datetime(2000, 1, 1, tzinfo=UTC)], "object"),
+    "everything": (
+        [1, 2.5, True, "s", b"b", [1], {"a": 2}, datetime(2000, 1, 1, tzinfo=UTC)],
+        "object",
+    ),
     "lists": ([[1, 2], [3, 4]], "object"),  # of one length: not a matrix
     "objects": ([{"a": 1}, {"a": [2, {"b": 3}]}], "object"),
 }
@@ -164,7 +170,9 @@ def test_all_modes_with_documents_on_disk(store):
         assert sorted(users.column("n", {"n": {"$lt": 3}})) == [0, 1, 2]
 
 
-@pytest.mark.parametrize("path", ["", ".", "a.", ".a", "a..b", "\ud800", 5, None, ["x"], "a." * 200 + "a"])
+@pytest.mark.parametrize(
+    "path", ["", ".", "a.", ".a", "a..b", "\ud800", 5, None, ["x"], "a." * 200 + "a"]
+)
 def test_what_is_no_path(path):
     with velocity.open() as db:
         users = db.create_collection("users")

@@ -70,7 +70,10 @@ def test_nulls_at_the_ends_and_in_the_middle_of_every_type():
         users = db.create_collection("users")
         values = {name: ANN[name] for name in ("name", "age", "height", "ok", "born", "raw")}
         for number in range(100):
-            users.insert(f"u{number}", {k: v for at, (k, v) in enumerate(values.items()) if number % (at + 2)})
+            users.insert(
+                f"u{number}",
+                {k: v for at, (k, v) in enumerate(values.items()) if number % (at + 2)},
+            )
         table = users.to_arrow()
         table.validate(full=True)
         for id, row in by_id(table).items():
@@ -88,7 +91,9 @@ def test_values_that_do_not_go_together(users):
 AT = datetime(2024, 2, 29, tzinfo=UTC)
 
 
-@pytest.mark.parametrize("mixed", [[AT, 5], [AT, 1e300], [b"a", "b"], [[b"a"], ["b"]], [{"x": [AT]}, {"x": [5]}]])
+@pytest.mark.parametrize(
+    "mixed", [[AT, 5], [AT, 1e300], [b"a", "b"], [[b"a"], ["b"]], [{"x": [AT]}, {"x": [5]}]]
+)
 def test_no_value_becomes_another_to_fit(mixed):
     with velocity.open() as db:
         c = db.create_collection("c")
@@ -122,7 +127,9 @@ def test_more_fields_than_a_table_has():
 def test_fields_are_left_out(db):
     some = db.create_collection("some")
     some.put_many([("x", {"a": 1, "b": 2}), ("y", {"a": "no number", "b": 2})])
-    assert some.to_arrow(["-a"]).column_names == some.to_arrow({"a": 0}).column_names == ["_id", "b"]
+    assert (
+        some.to_arrow(["-a"]).column_names == some.to_arrow({"a": 0}).column_names == ["_id", "b"]
+    )
     assert some.to_arrow(iter(["-a"]), {"_id": "x"}).to_pylist() == [{"_id": "x", "b": 2}]
     assert some.to_arrow({"b": 1, "_id": 0}).to_pylist() == [{"b": 2}] * 2
     for wrong in (["-a", "b"], ["-a.b"], {"c": "$b"}):

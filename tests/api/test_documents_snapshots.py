@@ -249,7 +249,9 @@ def test_documents_that_were_read_together_outlive_each_other(users, size):
         "update_where": lambda db, doc: db["users"].update_where({}, doc),
         "batch": lambda db, doc: db.batch([BatchOperation("put", "users", "a", doc)]),
         "transaction put": lambda db, doc: in_transaction(db, "put", doc),
-        "transaction compare_and_swap": lambda db, doc: in_transaction(db, "compare_and_swap", doc, doc),
+        "transaction compare_and_swap": lambda db, doc: in_transaction(
+            db, "compare_and_swap", doc, doc
+        ),
     }.items(),
     ids=lambda item: item[0],
 )

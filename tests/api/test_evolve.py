@@ -54,11 +54,22 @@ def test_an_expiry_stays(people):
     assert people["soon"].expires == expires
 
 
-@pytest.mark.parametrize(("bad", "new", "why"), [
-    ({"age": "x"}, more(OLD, "age", "int"), "field 'age' wants INT, not str"),
-    ({}, more(OLD, "age", "int", required=True), "field 'age' is required and wants INT, but is missing"),
-    ({"age": 1}, Schema(strict=True).add_field("name", "string"), "field 'age' is not in the schema, which is strict"),
-])
+@pytest.mark.parametrize(
+    ("bad", "new", "why"),
+    [
+        ({"age": "x"}, more(OLD, "age", "int"), "field 'age' wants INT, not str"),
+        (
+            {},
+            more(OLD, "age", "int", required=True),
+            "field 'age' is required and wants INT, but is missing",
+        ),
+        (
+            {"age": 1},
+            Schema(strict=True).add_field("name", "string"),
+            "field 'age' is not in the schema, which is strict",
+        ),
+    ],
+)
 def test_what_documents_break_is_refused_and_named(people, bad, new, why):
     if "age" in bad:
         people.update("p007", bad)
@@ -67,10 +78,15 @@ def test_what_documents_break_is_refused_and_named(people, bad, new, why):
     with pytest.raises(SchemaError) as caught:
         people.evolve(new)
     text = str(caught.value)
-    assert text.startswith("collection 'people' has documents that do not fit the new schema; nothing was changed: '")
+    assert text.startswith(
+        "collection 'people' has documents that do not fit the new schema; nothing was changed: '"
+    )
     assert why in text
     if "age" in bad:
-        assert sorted(part.split("'")[1] for part in text.split("changed: ")[1].split("; '")) or "p007" in text
+        assert (
+            sorted(part.split("'")[1] for part in text.split("changed: ")[1].split("; '"))
+            or "p007" in text
+        )
         assert "'p007'" in "'" + text and "p123" in text
     else:
         assert text.count(why) == 5  # the first few
@@ -143,7 +159,9 @@ def test_filling_is_finished_when_opened_again(durable):
     change_metadata(people, lambda m: m.update(schema=new.to_dict(), filling=True))
     crashed = Store(durable.mode, image(durable.path, durable.path.parent / "crashed"))
     with crashed.open() as found:
-        assert all(doc["age"] == 1 for doc in found["people"].scan()) and len(found["people"]) == 2000
+        assert (
+            all(doc["age"] == 1 for doc in found["people"].scan()) and len(found["people"]) == 2000
+        )
         assert "filling" not in read_metadata(found["people"])
     crashed.verify()
 
@@ -152,7 +170,10 @@ def test_writers_are_under_one_schema_or_the_other(db):
     """Nothing that is neither may be left, whoever wins."""
     people = db.create_collection("people", Schema().add_field("n", "int"))
     people.put_many((f"old{n}", {"n": n}) for n in range(2000))
-    wide, narrow = Schema().add_field("n", "int"), more(Schema().add_field("n", "int"), "m", "int", required=True, default=5)
+    wide, narrow = (
+        Schema().add_field("n", "int"),
+        more(Schema().add_field("n", "int"), "m", "int", required=True, default=5),
+    )
     stop = threading.Event()
 
     def work(number):
@@ -174,7 +195,10 @@ def test_writers_are_under_one_schema_or_the_other(db):
         while not stop.is_set():
             n += 1
             try:
-                people.put(f"w{number} {n % 50}", {"n": n} if n % 3 else {"n": n, "m": None if n % 60 else n})
+                people.put(
+                    f"w{number} {n % 50}",
+                    {"n": n} if n % 3 else {"n": n, "m": None if n % 60 else n},
+                )
                 people.update(f"old{n % 2000}", {"n": float(n)})
                 if n % 3 == 0:
                     people.delete(f"w{number} {n % 50}")
@@ -195,6 +219,7 @@ def test_a_misfit_written_during_the_look_is_found(db):
     people = db.create_collection("people", Schema())
     people.put_many((f"p{n}", {"n": 1}) for n in range(5000))
     new = Schema().add_field("n", "int", required=True)
+
     def work(number):
         if number:
             for n in range(300):
@@ -220,7 +245,11 @@ def test_a_misfit_written_during_the_look_is_found(db):
     assert {doc["n"] for doc in people.scan()} == {3}
 
 
-INDEXED = Schema().add_field("mail", "string", unique=True, required=True).add_field("age", "int", indexed=True)
+INDEXED = (
+    Schema()
+    .add_field("mail", "string", unique=True, required=True)
+    .add_field("age", "int", indexed=True)
+)
 
 
 def index_list(people):
@@ -351,7 +380,9 @@ def test_a_default_that_an_index_refuses_changes_nothing(durable):
 def test_values_that_are_one_only_when_stored(durable):
     """Two texts of one instant, in a unique field that becomes a time."""
     people = durable.open().create_collection("people")
-    people.put_many([("a", {"t": "2020-01-01T00:00:00Z"}), ("b", {"t": "2020-01-01T01:00:00+01:00"})])
+    people.put_many(
+        [("a", {"t": "2020-01-01T00:00:00Z"}), ("b", {"t": "2020-01-01T01:00:00+01:00"})]
+    )
     with pytest.raises(UniqueError, match="the new schema holds, but"):
         people.evolve(Schema().add_field("t", "time", unique=True))
     people = durable.reopen()["people"]

@@ -101,7 +101,10 @@ asyncio.run(main())
 def run(program, path):
     return subprocess.run(
         [sys.executable, "-c", START + program, str(path)],
-        capture_output=True, text=True, timeout=60, check=False,
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
     )
 
 

@@ -132,7 +132,11 @@ def test_all_ways_keep_the_schema(db):
             with pytest.raises(SchemaError, match=named):
                 c.update_where(WAITING, bad)
             assert c.find_one(WAITING)
-    for same in ({"email": "8@"}, {"$set": {"email": "8@"}}, {"$set": {"email": "8@"}, "$inc": {"n": 1}}):
+    for same in (
+        {"email": "8@"},
+        {"$set": {"email": "8@"}},
+        {"$set": {"email": "8@"}, "$inc": {"n": 1}},
+    ):
         for _ in range(2):
             with pytest.raises(UniqueError, match="email"):
                 c.find_one_and_update({"state": "waiting", "email": "1@"}, same)

@@ -50,7 +50,10 @@ def test_every_write_is_seen(owner, reader):
     assert users["new"]["n"] == 5
     assert "u0001" not in users
     assert users["u0002"].version == 2 and users["u0002"]["m"] == 7
-    assert [document.id for document in users.find({"n": 5}, sort="_id").documents] == ["new", "u0005"]
+    assert [document.id for document in users.find({"n": 5}, sort="_id").documents] == [
+        "new",
+        "u0005",
+    ]
     assert len(contents(users)) == 2000
     assert reader.stats().lag < 60
     assert reader.health().checks["following"] == "ok"
@@ -135,15 +138,21 @@ def test_collections_come_and_go(owner, reader):
     owner.do("[db.create_collection(f'c{n}').put('a', {f'f{n}': n}) for n in range(50)]")
     owner.do("[db.drop_collection(f'c{n}') for n in range(0, 50, 2)]")
     reader.refresh()
-    assert reader.list_collections() == sorted(["jobs", "users", *(f"c{n}" for n in range(1, 50, 2))])
+    assert reader.list_collections() == sorted(
+        ["jobs", "users", *(f"c{n}" for n in range(1, 50, 2))]
+    )
     assert reader["c49"]["a"].fields == {"f49": 49}
 
 
 def test_indexes_and_schemas_follow(owner, reader):
     users = reader["users"]
     owner.do('users.create_index("text", where={"n": {"$gt": 10}}); users.drop_index("n_1")')
-    owner.do('S, T = velocity.Schema, velocity.FieldType; users.evolve(S("users").add_field("k", T.INT, default=1))')
-    owner.do('db.create_collection("jobs", S("jobs").add_field("id", T.INT, unique=True)).put("a", {"id": 1})')
+    owner.do(
+        'S, T = velocity.Schema, velocity.FieldType; users.evolve(S("users").add_field("k", T.INT, default=1))'
+    )
+    owner.do(
+        'db.create_collection("jobs", S("jobs").add_field("id", T.INT, unique=True)).put("a", {"id": 1})'
+    )
     reader.refresh()
     assert reader["jobs"].find_one({"id": 1}).id == "a"
     assert users.count({"k": 1}) == 2000
@@ -151,8 +160,10 @@ def test_indexes_and_schemas_follow(owner, reader):
     eventually(lambda: [index.name for index in users.indexes] == ["text_1"])
     # What a unique index would refuse on the way from one state to the next.
     owner.do('jobs = db["jobs"]; jobs.put("b", {"id": 2})')
-    owner.do('db.batch([velocity.BatchOperation("delete", "jobs", id=i) for i in "ab"] + '
-             '[velocity.BatchOperation("put", "jobs", id=i, fields={"id": n}) for i, n in (("a", 2), ("b", 1))])')
+    owner.do(
+        'db.batch([velocity.BatchOperation("delete", "jobs", id=i) for i in "ab"] + '
+        '[velocity.BatchOperation("put", "jobs", id=i, fields={"id": n}) for i, n in (("a", 2), ("b", 1))])'
+    )
     reader.refresh()
     assert [reader["jobs"].find_one({"id": n}).id for n in (1, 2)] == ["b", "a"]
 
@@ -161,7 +172,9 @@ def test_indexes_and_schemas_follow(owner, reader):
 def test_compaction_does_not_matter(owner, reader):
     users = reader["users"]
     for n in range(3):
-        owner.do(f'users.delete_many([f"u{{n:04}}" for n in range({n} * 500, {n} * 500 + 400)]); db.compact()')
+        owner.do(
+            f'users.delete_many([f"u{{n:04}}" for n in range({n} * 500, {n} * 500 + 400)]); db.compact()'
+        )
         reader.refresh()
         assert len(contents(users)) == 2000 - 400 * (n + 1)
         assert users.count({"n": {"$gte": 0}}) == len(users)
@@ -221,7 +234,9 @@ def test_the_owner_is_killed_and_another_comes(owner, reader, tmp_path):
 def test_the_directory_is_renamed(owner, reader, tmp_path):
     users = reader["users"]
     (tmp_path / "data").rename(tmp_path / "moved")
-    owner.do('users.put("new", {}); users.delete_many([f"u{n:04}" for n in range(1500)]); db.compact()')
+    owner.do(
+        'users.put("new", {}); users.delete_many([f"u{n:04}" for n in range(1500)]); db.compact()'
+    )
     reader.refresh()
     assert len(contents(users)) == 501
 

@@ -128,15 +128,24 @@ def test_an_index_that_is_replaced_under_its_name(db, reader):
     reader.do("db.refresh(); assert users.indexes[0].entries == 11")
     users.drop_index("some")
     users.create_index("n", where={"n": {"$gte": 10}}, name="some")
-    reader.do("db.refresh(); assert users.count({'n': 20}) == 1 and users.indexes[0].entries == 290")
+    reader.do(
+        "db.refresh(); assert users.count({'n': 20}) == 1 and users.indexes[0].entries == 290"
+    )
 
 
 @pytest.mark.parametrize("use", ["rejected write", "filter", "schema"])
 def test_only_the_owner_numbers_field_names(use, tmp_path):
-    schema = velocity.Schema("users").add_field("theirs", velocity.FieldType.INT) if use == "schema" else None
+    schema = (
+        velocity.Schema("users").add_field("theirs", velocity.FieldType.INT)
+        if use == "schema"
+        else None
+    )
     with velocity.open(tmp_path / "data") as db:
         db.create_collection("users", schema)
-    with velocity.open(tmp_path / "data", read_only=True) as reader, Owner(tmp_path / "data") as owner:
+    with (
+        velocity.open(tmp_path / "data", read_only=True) as reader,
+        Owner(tmp_path / "data") as owner,
+    ):
         users = reader["users"]
         if use == "filter":
             assert users.count({"n": {"$eq": {"theirs": 1}}}) == 0
@@ -159,8 +168,12 @@ def test_a_filter_with_field_names_that_come_later(db, reader):
 
 def test_refresh_and_open_while_collections_come_and_go(tmp_path):
     with Owner(tmp_path / "data") as owner:
-        owner.do("users = db.create_collection('users'); users.put_many((str(n), {}) for n in range(20_000))")
-        owner.start("for n in range(10**9): db.create_collection(f'c{n}').put('a', {}); n and db.drop_collection(f'c{n - 1}')")
+        owner.do(
+            "users = db.create_collection('users'); users.put_many((str(n), {}) for n in range(20_000))"
+        )
+        owner.start(
+            "for n in range(10**9): db.create_collection(f'c{n}').put('a', {}); n and db.drop_collection(f'c{n - 1}')"
+        )
         for _ in range(3):
             with velocity.open(tmp_path / "data", read_only=True) as reader:
                 for _ in range(30):
@@ -194,7 +207,9 @@ def test_a_reader_does_not_compact(db, reader):
             db.create_collection("other")
             reader.do("db.refresh()")
             db.drop_collection("other")
-            reader.do("db.refresh(); assert db.health().ok and not db.stats().compactions, db.health()")
+            reader.do(
+                "db.refresh(); assert db.health().ok and not db.stats().compactions, db.health()"
+            )
 
 
 REPORTS = """
@@ -215,7 +230,10 @@ def test_corruption_is_reported_until_it_is_gone(db, reader, where, tmp_path):
         db["users"].put("mark", {"n": 1, "text": "needle"})
         if where != "frame":
             db.create_collection("needle")
-        undo = flip(next((tmp_path / "data").glob("MANIFEST" if where == "manifest" else "*.seg")), b"needle")
+        undo = flip(
+            next((tmp_path / "data").glob("MANIFEST" if where == "manifest" else "*.seg")),
+            b"needle",
+        )
     reader.do(REPORTS)
     undo()
     reader.do(RECOVERS)

@@ -45,14 +45,19 @@ class User:
 
 ADA = User("ada", Address("Oslo", numpy.int32(150)), ["x", Address("Rome")])
 STORED = {
-    "name": "ada", "address": {"city": "Oslo", "zip": 150}, "tags": ["x", {"city": "Rome", "zip": None}],
+    "name": "ada",
+    "address": {"city": "Oslo", "zip": 150},
+    "tags": ["x", {"city": "Rome", "zip": None}],
 }
 
 
 @pytest.fixture
 def numbers(db):
     numbers = db.create_collection("numbers")
-    numbers.put_many((f"n{n}", {"n": n, "half": n / 2, "at": NOON + timedelta(hours=n), "even": n % 2 == 0}) for n in range(10))
+    numbers.put_many(
+        (f"n{n}", {"n": n, "half": n / 2, "at": NOON + timedelta(hours=n), "even": n % 2 == 0})
+        for n in range(10)
+    )
     return numbers
 
 
@@ -68,10 +73,20 @@ def test_a_query_by_what_a_column_gave(numbers, indexed):
             assert numbers.count({name: {"$gt": column.min()}}) == 9
             assert numbers.find_one({name: {"$in": [column.max()]}}).id == "n9"
         assert numbers.count({"even": numpy.bool_(True)}) == 5
-        assert numbers.find_one_and_update({"n": numpy.int64(3)}, {"$set": {"seen": numpy.int8(1)}})["seen"] == 1
+        assert (
+            numbers.find_one_and_update({"n": numpy.int64(3)}, {"$set": {"seen": numpy.int8(1)}})[
+                "seen"
+            ]
+            == 1
+        )
     if indexed:
         assert numbers.explain({"n": numpy.int64(3)})["plan"] == "index"
-    assert numbers.aggregate([{"$match": {"n": numpy.int64(3)}}, {"$project": {"_id": 0, "m": {"$add": ["$n", numpy.int64(1)]}}}]) == [{"m": 4}]
+    assert numbers.aggregate(
+        [
+            {"$match": {"n": numpy.int64(3)}},
+            {"$project": {"_id": 0, "m": {"$add": ["$n", numpy.int64(1)]}}},
+        ]
+    ) == [{"m": 4}]
 
 
 def test_arguments_that_are_numbers(db, numbers):
@@ -83,13 +98,24 @@ def test_arguments_that_are_numbers(db, numbers):
     assert numbers.count({"n": {"$mod": [two, numpy.int64(1)]}}) == 5
     numbers.put("list", {"l": [1, 2]})
     assert numbers.count({"l": {"$size": two}}) == 1
-    numbers.update("list", {"$inc": {"k": two}, "$push": {"l": {"$each": [two], "$slice": -two}}, "$max": {"m": numpy.float32(0.5)}})
+    numbers.update(
+        "list",
+        {
+            "$inc": {"k": two},
+            "$push": {"l": {"$each": [two], "$slice": -two}},
+            "$max": {"m": numpy.float32(0.5)},
+        },
+    )
     assert numbers["list"].fields == {"l": [2, 2], "k": 2, "m": 0.5}
     assert numbers.update_where({"k": two}, {"$mul": {"k": two}}) == 1
-    assert numbers.compare_and_swap("list", {"k": numpy.int64(4)}, {"k": two}, expected_version=numpy.int64(3))
+    assert numbers.compare_and_swap(
+        "list", {"k": numpy.int64(4)}, {"k": two}, expected_version=numpy.int64(3)
+    )
     with db.transaction() as tx:
         tx.update("numbers", "list", {"$inc": {"k": two}})
-        assert tx.compare_and_swap("numbers", "list", {"k": numpy.int64(4)}, {"b": numpy.bool_(True)})
+        assert tx.compare_and_swap(
+            "numbers", "list", {"k": numpy.int64(4)}, {"b": numpy.bool_(True)}
+        )
         assert len(tx.find("numbers", {"k": numpy.int64(4)}, limit=two)) == 1
     assert numbers["list"]["b"] is True
 
@@ -111,7 +137,9 @@ def test_settings_take_numbers_of_numpy():
     assert config.sync_writes is False and config.max_memory == 10**6
 
 
-@pytest.mark.parametrize("ttl", [timedelta(hours=1), numpy.int64(3600), numpy.float64(3600.0), pandas.Timedelta(hours=1)])
+@pytest.mark.parametrize(
+    "ttl", [timedelta(hours=1), numpy.int64(3600), numpy.float64(3600.0), pandas.Timedelta(hours=1)]
+)
 def test_a_time_to_live(db, users, ttl):
     users.put("a", {}, ttl=ttl)
     users.add({}, ttl=ttl)
@@ -120,7 +148,11 @@ def test_a_time_to_live(db, users, ttl):
     with db.transaction() as tx:
         tx.put("users", "d", {}, ttl=ttl)
     for each in users.values():
-        assert timedelta(minutes=59) < each.expires - datetime.now(timezone.utc) <= timedelta(hours=1, seconds=1)
+        assert (
+            timedelta(minutes=59)
+            < each.expires - datetime.now(timezone.utc)
+            <= timedelta(hours=1, seconds=1)
+        )
     for wrong in (timedelta(0), timedelta(-1), "1h", numpy.bool_(True)):
         with pytest.raises(SchemaError, match="ttl must be"):
             users.put("a", {}, ttl=wrong)
@@ -138,7 +170,12 @@ def test_instances_of_dataclasses(db, users):
         tx.put("users", "h", ADA)
         assert tx.get("users", "h").fields == STORED
     assert users.compare_and_swap("i", None, ADA)
-    assert users.compare_and_swap("i", ADA, {"address": Address("Rome")}).current_value["address"]["city"] == "Rome"
+    assert (
+        users.compare_and_swap("i", ADA, {"address": Address("Rome")}).current_value["address"][
+            "city"
+        ]
+        == "Rome"
+    )
     for id in "abcdegh":
         assert users[id].fields == STORED, id
     assert users["f"].fields == {"owner": STORED, "all": [STORED]}
@@ -168,7 +205,11 @@ def test_models_and_structs(users):
     assert users["b"].fields == {"name": "x", "parts": [{"name": "y", "parts": []}]}
 
 
-@pytest.mark.parametrize("nothing", [pandas.NaT, pandas.NA, numpy.datetime64("NaT", "ns"), numpy.ma.masked], ids=["NaT", "NA", "datetime64", "masked"])
+@pytest.mark.parametrize(
+    "nothing",
+    [pandas.NaT, pandas.NA, numpy.datetime64("NaT", "ns"), numpy.ma.masked],
+    ids=["NaT", "NA", "datetime64", "masked"],
+)
 def test_what_stands_for_nothing_gets_advice(users, nothing):
     with pytest.raises(SchemaError, match=r"deep\.list\[1\]: .* stands for no value: store None"):
         users.put("a", {"deep": {"list": [1, nothing]}})
@@ -202,18 +243,33 @@ def test_default_makes_the_others(tmp_path):
     id = UUID(int=7)
     with velocity.open(tmp_path / "data", default=storable) as db:
         things = db.create_collection("things")
-        things.put("a", {"price": Decimal("1.10"), "id": id, "day": date(2026, 5, 1), "all": {Colour.RED, id}})
-        wanted = {"price": {"decimal": "1.10"}, "id": str(id), "day": "2026-05-01", "all": [str(id), "red"]}
+        things.put(
+            "a",
+            {"price": Decimal("1.10"), "id": id, "day": date(2026, 5, 1), "all": {Colour.RED, id}},
+        )
+        wanted = {
+            "price": {"decimal": "1.10"},
+            "id": str(id),
+            "day": "2026-05-01",
+            "all": [str(id), "red"],
+        }
         assert things["a"].fields == wanted
         things.create_index("id")
         assert things.find_one({"id": id, "price": Decimal("1.10")}).id == "a"
         things.update("a", {"$addToSet": {"all": Colour.RED}, "$set": {"day": date(2026, 5, 2)}})
         with db.transaction() as tx:
             tx.update("things", "a", {"$push": {"all": date(2026, 5, 3)}})
-        assert things["a"].fields == {**wanted, "day": "2026-05-02", "all": [str(id), "red", "2026-05-03"]}
+        assert things["a"].fields == {
+            **wanted,
+            "day": "2026-05-02",
+            "all": [str(id), "red", "2026-05-03"],
+        }
         with pytest.raises(TypeError, match="no place"):
             things.put("b", {"x": object()})
-        with velocity.open(tmp_path / "data") as other, pytest.raises(SchemaError, match=r"x: .*'decimal.Decimal'"):
+        with (
+            velocity.open(tmp_path / "data") as other,
+            pytest.raises(SchemaError, match=r"x: .*'decimal.Decimal'"),
+        ):
             other["things"].put("b", {"x": Decimal(1)})
         assert len(things) == 1
 

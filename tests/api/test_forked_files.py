@@ -19,7 +19,9 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
 
 def files_held(directory):
     """Names of the files in a directory that this process has open or mapped."""
-    paths = [line.split(maxsplit=5)[-1] for line in Path("/proc/self/maps").read_text().splitlines()]
+    paths = [
+        line.split(maxsplit=5)[-1] for line in Path("/proc/self/maps").read_text().splitlines()
+    ]
     for descriptor in Path("/proc/self/fd").iterdir():
         with suppress(FileNotFoundError):
             paths.append(os.readlink(descriptor))

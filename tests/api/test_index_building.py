@@ -21,7 +21,9 @@ COUNT = 3_000
 def db(persistent):
     """With documents that are all on disk, and none in memory."""
     with persistent.open() as db:
-        db.create_collection("jobs").put_many((f"j{n}", {"n": n, "tags": [n % 3]}) for n in range(COUNT))
+        db.create_collection("jobs").put_many(
+            (f"j{n}", {"n": n, "tags": [n % 3]}) for n in range(COUNT)
+        )
     return persistent.open()
 
 

@@ -29,7 +29,9 @@ PARTIAL = {
 
 def test_fields_as_a_sort_has_them(db):
     jobs = db.create_collection("jobs")
-    assert jobs.create_index([("state", 1), ("priority", -1)]) == jobs.create_index(["state", "-priority"])
+    assert jobs.create_index([("state", 1), ("priority", -1)]) == jobs.create_index(
+        ["state", "-priority"]
+    )
     assert [index.fields for index in jobs.indexes] == [("state", "-priority")]
     for wrong in ([("state", 2)], [(1, -1)], [("state", 1, 1)]):
         with pytest.raises(velocity.SchemaError):

@@ -40,15 +40,23 @@ def test_a_refused_document_leaves_no_mark(db, jobs):
     with pytest.raises(SchemaError):
         jobs.put("other", listed | {"state": ["new"]})  # two lists
     with pytest.raises(DuplicateKeyError):
-        db.batch([BatchOperation("put", "jobs", id="other", fields=listed),
-                  BatchOperation("insert", "jobs", id="j000", fields={})])
+        db.batch(
+            [
+                BatchOperation("put", "jobs", id="other", fields=listed),
+                BatchOperation("insert", "jobs", id="j000", fields={}),
+            ]
+        )
     assert not has_lists(jobs)
 
 
 @pytest.mark.parametrize("how", ["delete", "scalar", "same key", "other path", "expires"])
 def test_the_last_list_takes_its_mark_with_it(how, jobs):
     for id in "a", "b":
-        jobs.put(id, {"state": "new", "priority": [9], "slot": id}, ttl=0.02 if how == "expires" else None)
+        jobs.put(
+            id,
+            {"state": "new", "priority": [9], "slot": id},
+            ttl=0.02 if how == "expires" else None,
+        )
     jobs.delete("b")
     if how == "expires":
         eventually(lambda: not jobs.indexes[0].multikey)
@@ -88,7 +96,12 @@ def test_documents_are_found_whatever_comes_and_goes(store):
         wanted = {
             doc.id
             for doc in documents
-            if any(n >= 2 for n in (doc["priority"] if isinstance(doc["priority"], list) else [doc["priority"]]))
+            if any(
+                n >= 2
+                for n in (
+                    doc["priority"] if isinstance(doc["priority"], list) else [doc["priority"]]
+                )
+            )
         }
         assert sorted(doc.id for doc in found) == sorted(wanted)
         assert jobs.count({"state": "new", "priority": {"$gte": 2}}) == len(wanted)

@@ -41,7 +41,10 @@ def test_multiprocessing_is_told_where_to_open(method, tmp_path):
     program.write_text(SPAWNED, encoding="utf-8")
     done = subprocess.run(
         [sys.executable, program, tmp_path / "data", method],
-        capture_output=True, text=True, timeout=60, check=False,
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
     )
     assert done.returncode != 0
     assert 'inside a function, or under `if __name__ == "__main__":`' in done.stderr

@@ -73,8 +73,12 @@ def test_a_position(db):
 
 def test_the_other_side_has_what_a_filter_finds(db):
     there = {
-        "empty": {"a": []}, "numbers": {"a": [1]}, "lacks": {"a": [{}, {"b": 2}]}, "two": {"a": {"b": 2}},
-        "null": {"a": None}, "list": {"a": {"b": [2, []]}},
+        "empty": {"a": []},
+        "numbers": {"a": [1]},
+        "lacks": {"a": [{}, {"b": 2}]},
+        "two": {"a": {"b": 2}},
+        "null": {"a": None},
+        "list": {"a": {"b": [2, []]}},
     }
     assert joined(db, {"x": None}, there, "x", "a.b") == {"lacks", "null"}
     for wanted in (None, 2, []):

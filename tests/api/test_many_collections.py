@@ -28,13 +28,17 @@ def test_a_new_collection_writes_itself_and_not_the_others(durable, calls, tmp_p
     db = durable.open(flush_interval=3600.0)
     for n in range(COUNT):
         db.create_collection(f"c{n}")
-    assert calls.count("rename") < 12  # the manifest is written whole when what was appended outgrows it
+    assert (
+        calls.count("rename") < 12
+    )  # the manifest is written whole when what was appended outgrows it
     for n in range(0, COUNT, 2):
         db.drop_collection(f"c{n}")
     db["c1"].create_index("n")
     db["c1"].put("a", {"n": 1})
     assert len(db.list_collections()) == COUNT // 2
-    with velocity.open(image(durable.path, tmp_path / "killed"), storage_mode=durable.mode) as killed:
+    with velocity.open(
+        image(durable.path, tmp_path / "killed"), storage_mode=durable.mode
+    ) as killed:
         assert sorted(killed.list_collections()) == sorted(f"c{n}" for n in range(1, COUNT, 2))
         assert contents(killed["c1"]) == {"a": (1, {"n": 1})}
         assert killed["c1"].find({"n": 1}).total == 1

@@ -37,10 +37,41 @@ class Point:
 
 # No two of these are the same arguments.
 DIFFERENT = [
-    (1,), (1.0,), (True,), ("1",), (b"1",), (None,), (Colour.RED,), (-0.0,), (0.0,), (0,), (False,),
-    ([1],), ((1,),), ({1},), ({"a": 1},), ({"a": 1.0},), (Point(1),), (Point(2),), (1, 2), ((1, 2),),
-    (date(2026, 1, 2),), ("2026-01-02",), (Decimal(1),), ("(1,)",), (), ("",), ("1", ""), ("", "1"),
-    ("x" * 500,), ("x" * 501,), ("\ud800",), ("\\ud800",), ("a\0",), ("a",), ([("a", 1)],),
+    (1,),
+    (1.0,),
+    (True,),
+    ("1",),
+    (b"1",),
+    (None,),
+    (Colour.RED,),
+    (-0.0,),
+    (0.0,),
+    (0,),
+    (False,),
+    ([1],),
+    ((1,),),
+    ({1},),
+    ({"a": 1},),
+    ({"a": 1.0},),
+    (Point(1),),
+    (Point(2),),
+    (1, 2),
+    ((1, 2),),
+    (date(2026, 1, 2),),
+    ("2026-01-02",),
+    (Decimal(1),),
+    ("(1,)",),
+    (),
+    ("",),
+    ("1", ""),
+    ("", "1"),
+    ("x" * 500,),
+    ("x" * 501,),
+    ("\ud800",),
+    ("\\ud800",),
+    ("a\0",),
+    ("a",),
+    ([("a", 1)],),
 ]
 
 
@@ -293,4 +324,8 @@ def test_stats_count_each_call_once(db):
     double = db.memoize(lambda n: 2 * n)
     assert [double(n) for n in (1, 2, 3, 1)] == [2, 4, 6, 2]
     stats = db.stats()
-    assert (stats.cache_hits, stats.cache_misses) == (double.cache_info().hits, double.cache_info().misses) == (1, 3)
+    assert (
+        (stats.cache_hits, stats.cache_misses)
+        == (double.cache_info().hits, double.cache_info().misses)
+        == (1, 3)
+    )

@@ -43,19 +43,27 @@ with velocity.open(sys.argv[1]) as db:
 def test_equal_arguments_in_processes_with_different_hash_seeds(tmp_path):
     def misses(seed, order):
         environment = {**os.environ, "PYTHONHASHSEED": seed, "PYTHONPATH": str(TESTS.parent)}
-        return int(subprocess.check_output([sys.executable, "-c", PROGRAM, tmp_path, order], env=environment, timeout=DEADLINE))
+        return int(
+            subprocess.check_output(
+                [sys.executable, "-c", PROGRAM, tmp_path, order], env=environment, timeout=DEADLINE
+            )
+        )
 
     assert [misses("1", "1"), misses("2", "-1")] == [18, 0]
 
 
-@pytest.mark.parametrize("argument", [[1, "two"], list(range(50_000)), set(), {3, 1, 2}, [frozenset({"a"})]], ids=type)
+@pytest.mark.parametrize(
+    "argument", [[1, "two"], list(range(50_000)), set(), {3, 1, 2}, [frozenset({"a"})]], ids=type
+)
 def test_results_stored_under_the_digest_of_a_plain_pickle(argument):
     file = io.BytesIO()
     pickler = pickle.Pickler(file, 5)
     pickler.fast = True
     pickler.dump(((argument,), []))
     with velocity.open() as db:
-        db.create_collection("results").put(hashlib.blake2b(file.getvalue(), digest_size=32).hexdigest(), {"result": "stored"})
+        db.create_collection("results").put(
+            hashlib.blake2b(file.getvalue(), digest_size=32).hexdigest(), {"result": "stored"}
+        )
         assert db.memoize(collection="results")(len)(argument) == "stored"
 
 

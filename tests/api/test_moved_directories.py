@@ -104,7 +104,10 @@ OLD = """
 def test_the_old_owner_is_another_process(durable, end):
     arguments = [sys.executable, "-c", textwrap.dedent(OLD), str(durable.path), durable.mode, end]
     old = Program(
-        arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+        arguments,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
         text=True,
     )
     assert old.stdout.readline() == "ready\n"
@@ -177,7 +180,9 @@ def test_a_removed_lock_lets_nobody_in(durable):
     (durable.path / "LOCK").unlink()
     code = f"import velocity; velocity.open({str(durable.path)!r})"
     for _ in range(2):  # the first finds no LOCK, the second the one that the first has made
-        done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=DEADLINE)
+        done = subprocess.run(
+            [sys.executable, "-c", code], capture_output=True, text=True, timeout=DEADLINE
+        )
         assert "DatabaseLockedError" in done.stderr
         assert f"process {os.getpid()}" in done.stderr
     db.close()

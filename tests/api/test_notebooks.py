@@ -20,7 +20,10 @@ def test_results_are_tables_of_text():
         users.put("<i>", {"name": "<script>alert(1)</script>", "x & y": [1, "<"]})
         users.put("b", {"other": "z" * 500})
         shown = users.find(sort="_id")._repr_html_()
-        assert "<td>&lt;i&gt;</td><td>&lt;script&gt;alert(1)&lt;/script&gt;</td><td>[1, &#x27;&lt;&#x27;]</td>" in shown
+        assert (
+            "<td>&lt;i&gt;</td><td>&lt;script&gt;alert(1)&lt;/script&gt;</td><td>[1, &#x27;&lt;&#x27;]</td>"
+            in shown
+        )
         assert "<th>x &amp; y</th>" in shown and "zz…</td>" in shown and "z" * 100 not in shown
         assert "<b>" not in users._repr_html_() and "2 documents" in users._repr_html_()
         users.put_many((str(n), {}) for n in range(60))

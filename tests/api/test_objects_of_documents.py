@@ -44,7 +44,13 @@ def document(request, users):
 def test_attributes_come_of_the_document(document):
     person = object_of(Person, document)
     assert type(person) is Person
-    assert (person.name, person.city, person.x, person.pet, person.size) == ("ANN", "Ur", 1, None, 4)
+    assert (person.name, person.city, person.x, person.pet, person.size) == (
+        "ANN",
+        "Ur",
+        1,
+        None,
+        4,
+    )
     assert person.tags == ["a"] and person.tags is person.tags
     assert person.key == "a" and person.place.x == 1 and person.place is person.place
 

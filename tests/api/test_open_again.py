@@ -20,7 +20,16 @@ from velocity import ConfigError, DatabaseClosedError, DatabaseLockedError, Read
 
 READS = {"get", "get_many", "[]", "in", "len", "iter", "scan", "count", "count filter"}
 DATABASE_READS = {
-    "collection", "[]", "list_collections", "transaction", "with", "transact", "flush", "stats", "health", "get"
+    "collection",
+    "[]",
+    "list_collections",
+    "transaction",
+    "with",
+    "transact",
+    "flush",
+    "stats",
+    "health",
+    "get",
 }
 
 
@@ -142,15 +151,17 @@ def test_a_reader_needs_no_refresh_beside_the_owner_in_its_process(tmp_path):
         for n in range(20):
             users = db.create_collection("users")
             held = reader["users"]
-            for id, is_seen in enumerate([
-                lambda c, id: c.get(id),
-                lambda c, id: id in c,
-                lambda c, id: c.get_many([id])[0],
-                lambda c, id: c.find_one({"id": id}),
-                lambda c, id: c.count({"id": id}),
-                lambda c, id: id in list(c),
-                lambda c, id: len(c) == int(id) + 1,
-            ]):
+            for id, is_seen in enumerate(
+                [
+                    lambda c, id: c.get(id),
+                    lambda c, id: id in c,
+                    lambda c, id: c.get_many([id])[0],
+                    lambda c, id: c.find_one({"id": id}),
+                    lambda c, id: c.count({"id": id}),
+                    lambda c, id: id in list(c),
+                    lambda c, id: len(c) == int(id) + 1,
+                ]
+            ):
                 users.put(str(id), {"id": str(id)})
                 assert is_seen(held, str(id))
             users.create_index("id")
@@ -164,7 +175,9 @@ def test_a_reader_needs_no_refresh_beside_the_owner_in_its_process(tmp_path):
 
 def test_other_settings_are_named(durable):
     durable.open()
-    with pytest.raises(ConfigError, match="sync_writes=False, not True.*flush_interval=0.05, not 1") as caught:
+    with pytest.raises(
+        ConfigError, match="sync_writes=False, not True.*flush_interval=0.05, not 1"
+    ) as caught:
         durable.open(sync_writes=True, flush_interval=1)
     assert isinstance(caught.value, DatabaseLockedError)  # what programs of 0.1.0 catch
     assert caught.value.pid == os.getpid()
@@ -235,9 +248,9 @@ def test_asyncio(tmp_path):
 
 def test_a_fork_gets_nothing_of_what_is_open(persistent):
     db = persistent.open()
-    assert run_in_fork(lambda: velocity.open(persistent.path, storage_mode="persistent", cache_size=1)) == (
-        "DatabaseLockedError"
-    )
+    assert run_in_fork(
+        lambda: velocity.open(persistent.path, storage_mode="persistent", cache_size=1)
+    ) == ("DatabaseLockedError")
     db.close()
 
     def own():
@@ -286,7 +299,9 @@ def test_a_signal_handler_in_the_middle_of_opening(tmp_path):
     before = signal.signal(signal.SIGUSR1, opens)
     logger.addHandler(interrupts)
     try:
-        with velocity.open(tmp_path, max_memory=2**60) as db:  # more than there is: a warning is logged
+        with velocity.open(
+            tmp_path, max_memory=2**60
+        ) as db:  # more than there is: a warning is logged
             db.create_collection("users").put("a", {})
     finally:
         logger.removeHandler(interrupts)

@@ -53,7 +53,9 @@ print("served", end="")
 def test_few_files_are_enough_for_many_segments(tmp_path, mode, files):
     command = f'ulimit -n {files}; exec "$0" -c "$@"'
     arguments = [sys.executable, SERVE, str(tmp_path / "data"), mode, str(COUNT)]
-    done = subprocess.run(["bash", "-c", command, *arguments], capture_output=True, text=True, timeout=DEADLINE)
+    done = subprocess.run(
+        ["bash", "-c", command, *arguments], capture_output=True, text=True, timeout=DEADLINE
+    )
     assert done.returncode == 0, done.stderr
     assert done.stdout == "served"
     assert velocity.verify(tmp_path / "data").ok
@@ -62,14 +64,18 @@ def test_few_files_are_enough_for_many_segments(tmp_path, mode, files):
 def fill(db):
     users = db.create_collection("users")
     for start in range(0, COUNT, 10):
-        users.put_many((f"u{n}", {"n": n, "noise": "x" * (n % 400)}) for n in range(start, start + 10))
+        users.put_many(
+            (f"u{n}", {"n": n, "noise": "x" * (n % 400)}) for n in range(start, start + 10)
+        )
     return contents(users)
 
 
 def test_who_only_reads_goes_on_when_the_owner_removes_files(persistent, small_segments):
     fill(persistent.open())
     persistent.close()
-    with velocity.open(persistent.path, storage_mode="persistent", cache_size=0.1, read_only=True) as reader:
+    with velocity.open(
+        persistent.path, storage_mode="persistent", cache_size=0.1, read_only=True
+    ) as reader:
         before = {path.name for path in persistent.path.glob("*.seg")}
         with persistent.open() as db:
             db["users"].put_many((f"u{n}", {"n": -n}) for n in range(COUNT))
@@ -86,7 +92,9 @@ def test_a_file_that_is_gone_is_named(persistent, small_segments):
 
     def read():
         resource.setrlimit(resource.RLIMIT_NOFILE, (40, 40))
-        with velocity.open(persistent.path, storage_mode="persistent", cache_size=0.1, read_only=True) as db:
+        with velocity.open(
+            persistent.path, storage_mode="persistent", cache_size=0.1, read_only=True
+        ) as db:
             kept = {path: path.read_bytes() for path in persistent.path.glob("*.seg")}
             for path in kept:
                 path.unlink()

@@ -69,8 +69,20 @@ def test_a_batch_that_deletes_and_brings_the_same_ids_again(db):
     def delete(id):
         return BatchOperation("delete", "users", id=id)
 
-    db.batch([delete("u00001"), put("u00001"), put("new"), delete("new"), put("u00002"),
-              put("u00002"), put("again"), delete("again"), put("again"), delete("u00003")])
+    db.batch(
+        [
+            delete("u00001"),
+            put("u00001"),
+            put("new"),
+            delete("new"),
+            put("u00002"),
+            put("u00002"),
+            put("again"),
+            delete("again"),
+            put("again"),
+            delete("u00003"),
+        ]
+    )
     expected = {f"u{n:05}" for n in range(100)} - {"u00003"} | {"again"}
     assert ids_of(users) == sorted(expected)
 
@@ -103,12 +115,22 @@ def test_ranges_and_limits(db):
     users = begin(db, 1000)
     users.put_many((id, {}) for id in ["", "é", "éa", "\U0010ffff", "\U0010ffffx", "u", "v"] if id)
     every = list(users)
-    for prefix, start, end in [("u", None, None), ("u00", "u0005", None), ("é", None, None),
-                               ("\U0010ffff", None, None), (None, "u0099", "v"), ("u", "a", "b"),
-                               ("u1", None, None), (None, "v", "u"), ("", "", "")]:
-        wanted = [id for id in every
-                  if id.startswith(prefix or "") and id >= (start or "")
-                  and (end is None or id < end)]
+    for prefix, start, end in [
+        ("u", None, None),
+        ("u00", "u0005", None),
+        ("é", None, None),
+        ("\U0010ffff", None, None),
+        (None, "u0099", "v"),
+        ("u", "a", "b"),
+        ("u1", None, None),
+        (None, "v", "u"),
+        ("", "", ""),
+    ]:
+        wanted = [
+            id
+            for id in every
+            if id.startswith(prefix or "") and id >= (start or "") and (end is None or id < end)
+        ]
         for limit in (None, 0, 1, 31, 32, 33, 300):
             for reverse in (False, True):
                 found = users.scan(prefix, start, end, reverse=reverse, limit=limit)

@@ -5,7 +5,11 @@ import pytest
 pyarrow = pytest.importorskip("pyarrow")
 pandas = pytest.importorskip("pandas")
 
-PEOPLE = {"ann": {"name": "Ann", "age": 30, "tags": ["x"]}, "bob": {"name": "Bob", "age": 41}, "eve": {"name": "Eve"}}
+PEOPLE = {
+    "ann": {"name": "Ann", "age": 30, "tags": ["x"]},
+    "bob": {"name": "Bob", "age": 41},
+    "eve": {"name": "Eve"},
+}
 ROWS = [("ann", "Ann", 30), ("bob", "Bob", 41), ("eve", "Eve", None)]
 
 
@@ -33,8 +37,14 @@ def test_pandas(people):
 
 def test_polars_reads_a_table(people):
     polars = pytest.importorskip("polars")
-    assert polars.DataFrame(people.to_arrow()).select("_id", "name", "age").sort("_id").rows() == ROWS
-    assert polars.DataFrame([each.to_dict() for each in people.scan()])["age"].to_list() == [30, 41, None]
+    assert (
+        polars.DataFrame(people.to_arrow()).select("_id", "name", "age").sort("_id").rows() == ROWS
+    )
+    assert polars.DataFrame([each.to_dict() for each in people.scan()])["age"].to_list() == [
+        30,
+        41,
+        None,
+    ]
 
 
 def test_duckdb_queries_a_collection(people):

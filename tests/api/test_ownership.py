@@ -227,7 +227,8 @@ def test_import_says_nothing_and_warns_of_nothing():
     done = subprocess.run(
         [sys.executable, "-W", "error", "-c", "import velocity, velocity.aio"],
         capture_output=True,
-        check=False, timeout=DEADLINE,
+        check=False,
+        timeout=DEADLINE,
     )
     assert (done.returncode, done.stdout, done.stderr) == (0, b"", b"")
 
@@ -336,5 +337,7 @@ def test_a_subinterpreter_is_refused():
         inside = "try:\\n import velocity\\nexcept ImportError as error:\\n print(error, flush=True)"
         interpreters.run_string(interpreters.create(), inside)
     """
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=DEADLINE)
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=DEADLINE
+    )
     assert "interpreter" in done.stdout, done  # newer versions of Python refuse by themselves

@@ -30,14 +30,21 @@ def test_the_order(games):
     for _ in range(3):  # the plan is kept after the first
         found = [each.id for each in games.find(sort=["r.0.a", "_id"])]
         assert found == ["cid", "dan", "eve", "bob", "ann"]
-        assert [each.id for each in games.find({"r.0.a": {"$gt": 0}}, sort="-r.0.a")] == ["ann", "bob", "eve"]
+        assert [each.id for each in games.find({"r.0.a": {"$gt": 0}}, sort="-r.0.a")] == [
+            "ann",
+            "bob",
+            "eve",
+        ]
         assert games.find_one({"r.0.a": {"$gt": 0}}, sort="r.0.a").id == "eve"
     staged = games.aggregate([{"$sort": {"r.0.a": 1, "_id": 1}}])
     assert [each["_id"] for each in staged] == ["cid", "dan", "eve", "bob", "ann"]
 
 
 def test_a_claim_takes_the_first(games):
-    claimed = [games.find_one_and_update({"r.0.a": {"$gte": 1}, "n": None}, {"n": 1}, sort="r.0.a") for _ in range(4)]
+    claimed = [
+        games.find_one_and_update({"r.0.a": {"$gte": 1}, "n": None}, {"n": 1}, sort="r.0.a")
+        for _ in range(4)
+    ]
     assert [each and each.id for each in claimed] == ["eve", "bob", "ann", None]
 
 
@@ -78,7 +85,9 @@ def some_value(rng, depth=0):
         return rng.choice([None, 1, 2, "x"])
     if kind == 3:
         return [some_value(rng, depth + 1) for _ in range(rng.randrange(3))]
-    return {name: some_value(rng, depth + 1) for name in rng.sample(["a", "0", "1"], rng.randrange(3))}
+    return {
+        name: some_value(rng, depth + 1) for name in rng.sample(["a", "0", "1"], rng.randrange(3))
+    }
 
 
 @pytest.mark.parametrize("path", ["r.0", "r.0.a", "r.1.a", "r.a.0", "r.0.0", "r.0.a.1"])
@@ -90,10 +99,29 @@ def test_the_same_with_an_index_as_without(db, path):
         fields = {"r": some_value(rng)} if n else {"r": [[[1]], {"a": [2]}]}
         plain.put(str(n), fields)
         indexed.put(str(n), fields)
-    for wanted in (None, 1, 2, "x", [], {"$gt": 1}, {"$in": [1, None]}, {"$in": [1, 2]}, {"$exists": False}, {"$ne": None}):
+    for wanted in (
+        None,
+        1,
+        2,
+        "x",
+        [],
+        {"$gt": 1},
+        {"$in": [1, None]},
+        {"$in": [1, 2]},
+        {"$exists": False},
+        {"$ne": None},
+    ):
         for sort in ([path, "_id"], ["-" + path, "_id"]):
             for _ in range(2):
                 found = [each.id for each in indexed.find({path: wanted}, sort)]
-                assert found == [each.id for each in plain.find({path: wanted}, sort)], (wanted, sort)
-                staged = plain.aggregate([{"$match": {path: wanted}}, {"$sort": {name.lstrip("-"): -1 if name[0] == "-" else 1 for name in sort}}])
+                assert found == [each.id for each in plain.find({path: wanted}, sort)], (
+                    wanted,
+                    sort,
+                )
+                staged = plain.aggregate(
+                    [
+                        {"$match": {path: wanted}},
+                        {"$sort": {name.lstrip("-"): -1 if name[0] == "-" else 1 for name in sort}},
+                    ]
+                )
                 assert found == [each["_id"] for each in staged], (wanted, sort)

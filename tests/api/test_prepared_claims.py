@@ -33,7 +33,9 @@ def jobs(db, request):
 
 def claim_of(jobs, wanted=None, **more):
     where = {**WAITING, "pool": {"$in": [0, 1, 2]}} if wanted is None else wanted
-    return PreparedClaim(jobs, where, ORDER, {"state": "running", **more}, ("worker",), ("since", "seen"))
+    return PreparedClaim(
+        jobs, where, ORDER, {"state": "running", **more}, ("worker",), ("since", "seen")
+    )
 
 
 def test_claims_in_order_until_none_is_left(jobs):
@@ -134,7 +136,11 @@ def test_a_filter_for_as_long_as_there_are_no_lists(db, indexed):
     jobs.create_index(indexed)
     jobs.put_many((f"j{i}", {"state": "waiting", "pool": None, "n": i}) for i in range(9))
     claim = PreparedClaim(
-        jobs, {**WAITING, "pool": {"$in": [None, "a"]}}, "n", {"state": "running"}, listless={**WAITING, "pool": None}
+        jobs,
+        {**WAITING, "pool": {"$in": [None, "a"]}},
+        "n",
+        {"state": "running"},
+        listless={**WAITING, "pool": None},
     )
     assert [claim.take(()).id for _ in range(3)] == ["j0", "j1", "j2"]
     jobs.put("mine", {"state": "waiting", "pool": ["a", "b"], "n": 0})

@@ -86,7 +86,9 @@ def fill(tmp_path):
 
 
 def write_application(tmp_path, text, **settings):
-    text = text.replace("DIRECTORY", repr(str(tmp_path / "data"))).replace("SETTINGS", repr(settings))
+    text = text.replace("DIRECTORY", repr(str(tmp_path / "data"))).replace(
+        "SETTINGS", repr(settings)
+    )
     (tmp_path / "web.py").write_text(text)
 
 
@@ -144,7 +146,9 @@ def wait_for_reload(tmp_path, ask):
     eventually(reloaded, every=2)
 
 
-with_and_without_preload = pytest.mark.parametrize("preload", [[], ["--preload"]], ids=["", "preload"])
+with_and_without_preload = pytest.mark.parametrize(
+    "preload", [[], ["--preload"]], ids=["", "preload"]
+)
 
 
 @with_and_without_preload
@@ -152,7 +156,9 @@ def test_gunicorn_whose_workers_share(tmp_path, preload):
     pytest.importorskip("gunicorn")
     fill(tmp_path)
     write_application(tmp_path, SHARED)
-    with serving(tmp_path, "gunicorn", "-w", "2", *preload, "-b", "127.0.0.1:PORT", "web:application") as ask:
+    with serving(
+        tmp_path, "gunicorn", "-w", "2", *preload, "-b", "127.0.0.1:PORT", "web:application"
+    ) as ask:
         _, begun = ask()
         workers = {ask()[0] for _ in range(50)}
         for _ in repeat_until(lambda: len(workers) >= 2):
@@ -165,7 +171,9 @@ def test_gunicorn_whose_workers_share(tmp_path, preload):
 def test_gunicorn_whose_workers_read(owner, tmp_path, preload):
     pytest.importorskip("gunicorn")
     write_application(tmp_path, WSGI)
-    with serving(tmp_path, "gunicorn", "-w", "2", *preload, "-b", "127.0.0.1:PORT", "web:application") as ask:
+    with serving(
+        tmp_path, "gunicorn", "-w", "2", *preload, "-b", "127.0.0.1:PORT", "web:application"
+    ) as ask:
         for n in range(3):
             owner.do(f'users.put("a", {{"n": {n}}})')
             workers = set()
@@ -236,12 +244,33 @@ def count():
     (tmp_path / "results").mkdir()
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join([*sys.path, str(tmp_path)])}
     worker = Program(
-        [sys.executable, "-m", "celery", "-A", "jobs", "worker", "-c", "2", "--without-gossip", "--without-mingle"],
-        cwd=tmp_path, env=environment, start_new_session=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-    )  # fmt: skip
+        [
+            sys.executable,
+            "-m",
+            "celery",
+            "-A",
+            "jobs",
+            "worker",
+            "-c",
+            "2",
+            "--without-gossip",
+            "--without-mingle",
+        ],
+        cwd=tmp_path,
+        env=environment,
+        start_new_session=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    )
     try:
         program = "import jobs; assert {each.get(60) for each in [jobs.count.delay(), jobs.count.delay()]} >= {7}"
-        subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=environment, check=True, timeout=DEADLINE)
+        subprocess.run(
+            [sys.executable, "-c", program],
+            cwd=tmp_path,
+            env=environment,
+            check=True,
+            timeout=DEADLINE,
+        )
     finally:
         worker.terminate()  # it alone, for it ends its pool
         worker.communicate()
@@ -274,7 +303,9 @@ def test_a_notebook_beside_a_service(tmp_path):
     from jupyter_client import KernelManager
 
     fill(tmp_path)
-    manager = KernelManager(transport="ipc", ip=str(tmp_path / "k"), connection_file=str(tmp_path / "kernel.json"))
+    manager = KernelManager(
+        transport="ipc", ip=str(tmp_path / "k"), connection_file=str(tmp_path / "kernel.json")
+    )
     paths = {"PYTHONPATH": os.pathsep.join(sys.path), "IPYTHONDIR": str(tmp_path / "ipython")}
     manager.start_kernel(cwd=tmp_path, env={**os.environ, **paths})
     notebook = manager.blocking_client()
@@ -288,7 +319,9 @@ def test_a_notebook_beside_a_service(tmp_path):
         notebook.wait_for_ready()
         with velocity.open(tmp_path / "data", share=True) as service:
             for _ in range(2):  # people run a cell again
-                cell("import velocity; db = velocity.open('data', read_only=True); db['users'].find()")
+                cell(
+                    "import velocity; db = velocity.open('data', read_only=True); db['users'].find()"
+                )
             service["users"].put("a", {"n": 6})
             cell("db.refresh(); assert db['users']['a']['n'] == 6")
             cell("db = velocity.open('data', share=True); db['users'].put('a', {'n': 7})")
@@ -310,10 +343,19 @@ import velocity
 with velocity.open("data", {setting}) as db:
     db["users"].update("a", {{"$inc": {{"n": 1}}}})
 """)
-    line = f"PYTHONPATH={shlex.quote(os.pathsep.join(sys.path))} {shlex.quote(sys.executable)} job.py"
+    line = (
+        f"PYTHONPATH={shlex.quote(os.pathsep.join(sys.path))} {shlex.quote(sys.executable)} job.py"
+    )
     environment = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)}
     jobs = [
-        Program(line, shell=True, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, start_new_session=True)
+        Program(
+            line,
+            shell=True,
+            cwd=tmp_path,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            start_new_session=True,
+        )
         for _ in range(3)
     ]
     assert [job.wait(DEADLINE) for job in jobs] == [0, 0, 0]
@@ -333,16 +375,30 @@ sys.stdin.read()
 def test_containers_that_share_a_volume(tmp_path):
     """Each has processes, mounts and a network of its own, and the volume at another path."""
     fill(tmp_path)
-    inside = ["unshare", "--user", "--map-root-user", "--pid", "--mount", "--net", "--ipc", "--kill-child"]
+    inside = [
+        "unshare",
+        "--user",
+        "--map-root-user",
+        "--pid",
+        "--mount",
+        "--net",
+        "--ipc",
+        "--kill-child",
+    ]
     inside += ["sh", "-c", 'mount --bind "$0" /mnt && exec "$@"', str(tmp_path / "data")]
-    if not shutil.which("unshare") or subprocess.run([*inside, "true"], capture_output=True, timeout=DEADLINE).returncode:
+    if (
+        not shutil.which("unshare")
+        or subprocess.run([*inside, "true"], capture_output=True, timeout=DEADLINE).returncode
+    ):
         pytest.skip("this machine lets nobody make a container")
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     with ExitStack() as ending:
         containers = []
         for _ in range(2):
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-            containers.append(Program([*inside, sys.executable, "-c", CONTAINED], env=environment, **pipes))
+            containers.append(
+                Program([*inside, sys.executable, "-c", CONTAINED], env=environment, **pipes)
+            )
             assert ending.enter_context(containers[-1]).stdout.readline() == b"written\n"
         with velocity.open(tmp_path / "data", read_only=True) as reader:
             assert reader["users"]["a"]["n"] == 7

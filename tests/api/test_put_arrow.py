@@ -34,16 +34,26 @@ COLUMNS = {
     "list": (pa.list_(pa.int16()), st.lists(st.none() | st.integers(-300, 300))),
     "object": (
         pa.struct([("x", pa.large_string()), ("y", pa.list_(pa.struct([("z", pa.int8())])))]),
-        st.fixed_dictionaries({"x": st.none() | st.text(), "y": st.lists(st.fixed_dictionaries({"z": st.integers(0, 9)}))}),
+        st.fixed_dictionaries(
+            {
+                "x": st.none() | st.text(),
+                "y": st.lists(st.fixed_dictionaries({"z": st.integers(0, 9)})),
+            }
+        ),
     ),
 }
-ROWS = st.lists(st.fixed_dictionaries({name: st.none() | values for name, (_, values) in COLUMNS.items()}), max_size=8)
+ROWS = st.lists(
+    st.fixed_dictionaries({name: st.none() | values for name, (_, values) in COLUMNS.items()}),
+    max_size=8,
+)
 
 
 def plain(row):
     """Whole decimals as ints, others as floats."""
     return {
-        name: (int(value) if value == int(value) else float(value)) if isinstance(value, Decimal) else value
+        name: (int(value) if value == int(value) else float(value))
+        if isinstance(value, Decimal)
+        else value
         for name, value in row.items()
     }
 
@@ -51,7 +61,9 @@ def plain(row):
 @settings(deadline=None)
 @given(rows=ROWS, cut=st.integers(0, 3), chunk=st.integers(1, 4))
 def test_rows_are_what_put_would_store(rows, cut, chunk):
-    types = pa.schema([("_id", pa.string()), *((name, kind) for name, (kind, _) in COLUMNS.items())])
+    types = pa.schema(
+        [("_id", pa.string()), *((name, kind) for name, (kind, _) in COLUMNS.items())]
+    )
     table = pa.Table.from_pylist([{"_id": f"d{n}", **row} for n, row in enumerate(rows)], types)
     table = pa.Table.from_batches(table.to_batches(max_chunksize=chunk), types).slice(cut)
     with velocity.open() as db:
@@ -74,7 +86,9 @@ def c(db):
 
 def test_codes_and_ids_that_are_numbers(c):
     names = pa.array(["a", "b", None, "a"]).dictionary_encode()
-    assert c.put_arrow(pa.table({"n": pa.array([7, 8, 9, 10], pa.uint32()), "name": names}), "n") == 4
+    assert (
+        c.put_arrow(pa.table({"n": pa.array([7, 8, 9, 10], pa.uint32()), "name": names}), "n") == 4
+    )
     assert [d["name"] for d in c.get_many(["7", "8", "9", "10"])] == ["a", "b", None, "a"]
     assert c["7"].fields == {"n": 7, "name": "a"}
     assert c.put_arrow(pa.table({"_id": names[:2], "h": pa.array([1.5, -0.0], pa.float16())})) == 2
@@ -90,7 +104,12 @@ def test_dates_are_texts(c, kind):
 
 def test_uuids_are_texts(c):
     one = UUID("123e4567-e89b-12d3-a456-426614174000")
-    c.put_arrow(pa.table({"id": pa.array([one.bytes], pa.uuid()), "raw": pa.array([one.bytes], pa.binary(16))}), "id")
+    c.put_arrow(
+        pa.table(
+            {"id": pa.array([one.bytes], pa.uuid()), "raw": pa.array([one.bytes], pa.binary(16))}
+        ),
+        "id",
+    )
     assert c[str(one)].fields == {"id": str(one), "raw": one.bytes}
 
 
@@ -101,7 +120,9 @@ def test_what_pandas_has_beside_values(c):
     assert c["a"].fields == {"name": "a", "n": 4}
     c.put_arrow(frame.set_index("n"), "n")
     assert c["4"].fields == {"name": "a", "n": 4}
-    with pytest.raises(velocity.SchemaError, match="column 'month' .*: its numbers stand for other values"):
+    with pytest.raises(
+        velocity.SchemaError, match="column 'month' .*: its numbers stand for other values"
+    ):
         c.put_arrow(frame.assign(month=pandas.Period("2024-01")), "name")
 
 
@@ -113,15 +134,33 @@ def test_what_to_arrow_gives_comes_back(db, c):
 
 
 WRONG = {
-    "a duration": ({"_id": ["a"], "d": [dt.timedelta(1)]}, "column 'd' .*: times of day and durations"),
-    "a far date": ({"_id": ["a"], "d": pa.array([2_932_897], pa.date32())}, "row 1, column 'd': a date beyond the years"),
-    "no zone": ({"_id": ["a"], "d": [dt.datetime(2024, 1, 1)]}, "column 'd': its times do not say their time zone: say it with timezone"),
+    "a duration": (
+        {"_id": ["a"], "d": [dt.timedelta(1)]},
+        "column 'd' .*: times of day and durations",
+    ),
+    "a far date": (
+        {"_id": ["a"], "d": pa.array([2_932_897], pa.date32())},
+        "row 1, column 'd': a date beyond the years",
+    ),
+    "no zone": (
+        {"_id": ["a"], "d": [dt.datetime(2024, 1, 1)]},
+        "column 'd': its times do not say their time zone: say it with timezone",
+    ),
     "no ids": ({"id": ["a"]}, "no column '_id' for the ids: name one with id_field"),
     "a null id": ({"_id": ["a"] * 5000 + [None]}, "row 5001, column '_id': null is no id"),
     "a float id": ({"_id": [1.5]}, "row 1, column '_id': an id is a text or a whole number"),
-    "too large": ({"_id": ["a"], "n": pa.array([1 << 63], pa.uint64())}, "row 1, column 'n': an int is at most"),
-    "too many digits": ({"_id": ["a"], "n": [Decimal("123456789012345.67")]}, "row 1, column 'n': a decimal with more"),
-    "too long": ({"_id": ["a"], "n": ["x" * (17 << 20)]}, "row 1, column 'n': a document takes at most 16 MiB"),
+    "too large": (
+        {"_id": ["a"], "n": pa.array([1 << 63], pa.uint64())},
+        "row 1, column 'n': an int is at most",
+    ),
+    "too many digits": (
+        {"_id": ["a"], "n": [Decimal("123456789012345.67")]},
+        "row 1, column 'n': a decimal with more",
+    ),
+    "too long": (
+        {"_id": ["a"], "n": ["x" * (17 << 20)]},
+        "row 1, column 'n': a document takes at most 16 MiB",
+    ),
 }
 
 
@@ -138,7 +177,11 @@ def test_what_is_no_table(c):
 
 
 def test_rows_fit_the_schema_and_the_indexes(db):
-    schema = velocity.Schema("s").add_field("n", velocity.FieldType.INT, unique=True).add_field("x", velocity.FieldType.INT, default=5)
+    schema = (
+        velocity.Schema("s")
+        .add_field("n", velocity.FieldType.INT, unique=True)
+        .add_field("x", velocity.FieldType.INT, default=5)
+    )
     s = db.create_collection("s", schema)
     s.put_arrow(pa.table({"_id": ["a", "b"], "n": [1, 2]}))
     assert s["a"].fields == {"n": 1, "x": 5} and s.find_one({"n": 2}).id == "b"
@@ -181,7 +224,10 @@ def test_names_that_put_refuses(db, kind):
     if kind in ("polars", "pandas"):
         data = pytest.importorskip(kind).DataFrame({"_id": ["a"], "$x": [1]})
     things = db.create_collection("things")
-    with pytest.raises(velocity.SchemaError, match=r"column '\$x': the name of a document's field may not begin with \$"):
+    with pytest.raises(
+        velocity.SchemaError,
+        match=r"column '\$x': the name of a document's field may not begin with \$",
+    ):
         things.put_arrow(data.to_reader() if kind == "RecordBatchReader" else data)
     assert len(things) == 0
 

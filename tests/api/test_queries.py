@@ -185,7 +185,11 @@ def test_a_kept_plan_ends_when_a_list_comes(jobs):
     assert ns(jobs.find({"n": {"$gt": 10, "$lt": 13}}, limit=9)) == [11, 12]
     assert ns(jobs.find({"n": {"$gt": 10, "$lt": 13}}, limit=9)) == [11, 12]
     jobs.put("list", {"n": [0, 11, 12, 500]})
-    assert sorted(ids(jobs.find({"n": {"$gt": 10, "$lt": 13}}, limit=9))) == ["j011", "j012", "list"]
+    assert sorted(ids(jobs.find({"n": {"$gt": 10, "$lt": 13}}, limit=9))) == [
+        "j011",
+        "j012",
+        "list",
+    ]
     assert jobs.find({"n": {"$gt": 12}}, sort="-n", limit=1).documents[0].id == "list"
     jobs.put("far", {"n": [0, 500]})  # one element above, another below
     assert jobs.count({"n": {"$gt": 10, "$lt": 13}}) == 4
@@ -372,9 +376,15 @@ def test_the_same_on_the_database_and_in_asyncio(db, jobs):
 def test_ids_in_a_filter(jobs):
     assert ids(jobs.find({"_id": "j007"})) == ["j007"]
     assert jobs.find_one({"_id": "j007", "state": "waiting"}) is None
-    assert ids(jobs.find({"_id": {"$in": ["j009", "no", "", "x" * 2000, "j002", 5]}})) == ["j002", "j009"]
+    assert ids(jobs.find({"_id": {"$in": ["j009", "no", "", "x" * 2000, "j002", 5]}})) == [
+        "j002",
+        "j009",
+    ]
     assert ids(jobs.find({"_id": {"$gt": "j100", "$lte": "j103"}}, sort="-_id")) == [
-        "j103", "j102", "j101"]  # fmt: skip
+        "j103",
+        "j102",
+        "j101",
+    ]
     assert ids(jobs.find({"state": "waiting"}, sort="_id", limit=2)) == ["j000", "j002"]
     assert ids(jobs.find({"$or": [{"_id": "j001"}, {"n": 5}]}, sort="_id")) == ["j001", "j005"]
     assert jobs.count({"_id": {"$ne": "j001"}}) == jobs.count({"$nor": [{"_id": "j001"}]}) == 399

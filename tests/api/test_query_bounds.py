@@ -21,7 +21,30 @@ CONDITIONS = [
     {"$gt": 3, "$lte": "a"}, {"$gte": float("nan")}, {"$lte": float("nan")}, {"$eq": float("nan")}, {"$gt": None},
     {"$gte": None}, {"$in": []}, {"$in": [None, 3]}, {"$gt": 2, "$ne": 3}, {"$gte": True, "$lt": 3}, {"$gt": ""},
 ]  # fmt: skip
-VALUES = [None, 1, 2, 3, 3.0, 3.5, 4, 5, 6, float("nan"), float("inf"), -1, "", "a", "b", True, False, b"", [], [3], [1, 6], {}]
+VALUES = [
+    None,
+    1,
+    2,
+    3,
+    3.0,
+    3.5,
+    4,
+    5,
+    6,
+    float("nan"),
+    float("inf"),
+    -1,
+    "",
+    "a",
+    "b",
+    True,
+    False,
+    b"",
+    [],
+    [3],
+    [1, 6],
+    {},
+]
 
 
 @pytest.fixture(params=["v", "-v"])
@@ -65,7 +88,13 @@ def test_several_conditions_on_a_field(filled, condition, lists):
 def test_null_and_lists_with_nothing_at_the_path(monkeypatch):
     """Seen once: the index has such a list under null, and the filter does not match it."""
     monkeypatch.setattr("velocity.py.embedded.planner.plan.COST_FETCH", 0)
-    values = {"empty": [], "list": [{"x": 1}], "object": {"x": 2}, "null": {"x": None}, "bare": [{}]}
+    values = {
+        "empty": [],
+        "list": [{"x": 1}],
+        "object": {"x": 2},
+        "null": {"x": None},
+        "bare": [{}],
+    }
     c = velocity.open().create_collection("c")
     c.put_many((id, {"a": value}) for id, value in values.items())
     c.create_index("a.x")

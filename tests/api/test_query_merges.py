@@ -16,7 +16,13 @@ PLACES = ["", "berlin", "oslo"]
 
 def jobs_of(count):
     for n in range(count):
-        fields = {"colony": "c", "pool": POOLS[n % 3], "place": PLACES[n // 3 % 3], "time": n * 7 % 50, "seq": n}
+        fields = {
+            "colony": "c",
+            "pool": POOLS[n % 3],
+            "place": PLACES[n // 3 % 3],
+            "time": n * 7 % 50,
+            "seq": n,
+        }
         if fields["pool"] is None and n % 2:
             del fields["pool"]
         yield f"j{n:04}", fields
@@ -30,7 +36,9 @@ def jobs(db):
 
 
 def wanted(jobs, reverse=False):
-    found = [d for d in jobs.scan() if d.get("pool") in (None, "me") and d["place"] in ("", "berlin")]
+    found = [
+        d for d in jobs.scan() if d.get("pool") in (None, "me") and d["place"] in ("", "berlin")
+    ]
     return [d.id for d in sorted(found, key=lambda d: (d["time"], d["seq"]), reverse=reverse)]
 
 
@@ -103,9 +111,19 @@ def test_by_cost(jobs):
     query = {"place": {"$in": list(range(60))}, "odd": 1}
     # 10 in each of 60 ranges: to look all these up for every slice costs more than to sort what matches.
     plan = jobs.explain(query, sort="time")
-    assert (plan["plan"], plan["order"], plan["merged"], plan["returned"]) == ("index", "sort", 0, 300)
+    assert (plan["plan"], plan["order"], plan["merged"], plan["returned"]) == (
+        "index",
+        "sort",
+        0,
+        300,
+    )
     plan = jobs.explain(query, sort="time", limit=5)
-    assert (plan["plan"], plan["order"], plan["merged"], plan["returned"]) == ("index", "index", 60, 5)
+    assert (plan["plan"], plan["order"], plan["merged"], plan["returned"]) == (
+        "index",
+        "index",
+        60,
+        5,
+    )
     assert plan["keys_examined"] < 100
     assert [d["time"] for d in jobs.find(query, sort="time", limit=5)] == [1, 3, 5, 7, 9]
 
@@ -116,8 +134,10 @@ def test_what_is_no_condition_of_the_index_is_checked(jobs):
     plan = jobs.explain(query, sort=SORT, limit=10)
     assert (plan["merged"], plan["covered"]) == (4, False)
     assert plan["keys_examined"] < 100
-    assert ids(jobs.find(query, sort=SORT, limit=10)) == [
-        id for id in wanted(jobs) if jobs[id]["seq"] % 5 == 0][:10]  # fmt: skip
+    assert (
+        ids(jobs.find(query, sort=SORT, limit=10))
+        == [id for id in wanted(jobs) if jobs[id]["seq"] % 5 == 0][:10]
+    )
 
 
 def test_a_partial_index(jobs):
@@ -199,19 +219,35 @@ def test_a_value_longer_than_any_key(jobs):
         query = {**FILTER, "pool": {"$in": [None, value]}, "place": {"$in": ["", value]}}
         for _ in range(3):
             found = jobs.find(query, sort=SORT, limit=300)
-            assert ids(found) == [id for id in wanted(jobs) if jobs[id].get("pool") is None and not jobs[id]["place"]]
+            assert ids(found) == [
+                id for id in wanted(jobs) if jobs[id].get("pool") is None and not jobs[id]["place"]
+            ]
 
 
 def test_kept_for_the_shape_with_as_many_values(jobs):
     jobs.create_index(INDEX)
     for _ in range(2):
-        for pools in ([None, "me"], ["you", "me"], ["me", "me"], ["me"], [], POOLS, [None, "me", "me"], [1, 1.0]):
+        for pools in (
+            [None, "me"],
+            ["you", "me"],
+            ["me", "me"],
+            ["me"],
+            [],
+            POOLS,
+            [None, "me", "me"],
+            [1, 1.0],
+        ):
             for times in ({"$gte": 10, "$lt": 30}, {"$gte": 30, "$lt": 10}, {"$gte": 10}):
                 query = {**FILTER, "pool": {"$in": pools}, "time": times}
                 for sort in (SORT, ["-time", "-seq"]):
-                    right = [d for d in jobs.scan()
-                             if d.get("pool") in pools and d["place"] in ("", "berlin")
-                             and 10 <= d["time"] < times.get("$lt", 100) and times["$gte"] <= d["time"]]  # fmt: skip
+                    right = [
+                        d
+                        for d in jobs.scan()
+                        if d.get("pool") in pools
+                        and d["place"] in ("", "berlin")
+                        and 10 <= d["time"] < times.get("$lt", 100)
+                        and times["$gte"] <= d["time"]
+                    ]
                     right.sort(key=lambda d: (d["time"], d["seq"]), reverse=sort != SORT)
                     assert ids(jobs.find(query, sort=sort, limit=20)) == ids(right[:20]), query
                     one = jobs.find_one(query, sort=sort)
@@ -233,8 +269,10 @@ def test_more_ranges_than_the_plan_kept_for_another_number_of_values(jobs):
     jobs.create_index(INDEX)
     for count in (2, 33, 2, 33):
         query = {**FILTER, "pool": {"$in": [None] * count}}
-        assert ids(jobs.find(query, sort=SORT, limit=30)) == [
-            id for id in wanted(jobs) if jobs[id].get("pool") is None][:30]  # fmt: skip
+        assert (
+            ids(jobs.find(query, sort=SORT, limit=30))
+            == [id for id in wanted(jobs) if jobs[id].get("pool") is None][:30]
+        )
 
 
 def test_claims_come_in_order(jobs):
@@ -246,14 +284,19 @@ def test_claims_come_in_order(jobs):
     back = {"colony": "c"}  # in the index, and moved in the order by the claim itself
     jobs.update_where({"colony": "done"}, back)
     assert jobs.find_one_and_update(FILTER, {"$set": {"time": 1000}}, sort=SORT).id == right[0]
-    assert jobs.find_one_and_update(FILTER, {"$set": {"pool": "me"}}, sort=["-time", "-seq"]).id == right[0]
+    assert (
+        jobs.find_one_and_update(FILTER, {"$set": {"pool": "me"}}, sort=["-time", "-seq"]).id
+        == right[0]
+    )
     assert jobs.find_one_and_update(FILTER, claim, sort=SORT).id == right[1]
 
 
 def test_writes_of_all_that_match(jobs):
     jobs.create_index(INDEX)
     count = jobs.count(FILTER)
-    assert jobs.update_where(FILTER, {"$set": {"seen": True}}) == count == jobs.count({"seen": True})
+    assert (
+        jobs.update_where(FILTER, {"$set": {"seen": True}}) == count == jobs.count({"seen": True})
+    )
     assert jobs.delete_where(FILTER) == count
     assert jobs.find_one(FILTER, sort=SORT) is None
 
@@ -264,7 +307,9 @@ def test_writes_of_all_that_match(jobs):
 @pytest.fixture
 def tagged(db):
     c = db.create_collection("c")
-    c.put_many((f"d{n:03}", {"tags": [n % 3, 3 + n % 2, 9], "p": n * 7 % 100, "n": n}) for n in range(300))
+    c.put_many(
+        (f"d{n:03}", {"tags": [n % 3, 3 + n % 2, 9], "p": n * 7 % 100, "n": n}) for n in range(300)
+    )
     return c
 
 
@@ -273,7 +318,10 @@ def test_an_order_holds_beside_a_field_of_lists(tmp_path, reopened):
     with velocity.open(tmp_path / "d") as db:
         c = db.create_collection("c")
         c.create_index(["tags", "p", "n"])
-        c.put_many((f"d{n:03}", {"tags": [n % 3, 3 + n % 2, 9], "p": n * 7 % 100, "n": n}) for n in range(300))
+        c.put_many(
+            (f"d{n:03}", {"tags": [n % 3, 3 + n % 2, 9], "p": n * 7 % 100, "n": n})
+            for n in range(300)
+        )
         if not reopened:
             check_lists(c)
     with velocity.open(tmp_path / "d") as db:
@@ -283,7 +331,9 @@ def test_an_order_holds_beside_a_field_of_lists(tmp_path, reopened):
 def check_lists(c):
     for values, merged in [([9], 0), ([1, 4], 2), ([1, 4, 9, 4], 3)]:
         query = {"tags": values[0] if len(values) == 1 else {"$in": values}}
-        right = sorted((d for d in c.scan() if set(values) & set(d["tags"])), key=lambda d: (d["p"], d["n"]))
+        right = sorted(
+            (d for d in c.scan() if set(values) & set(d["tags"])), key=lambda d: (d["p"], d["n"])
+        )
         for _ in range(3):
             assert ids(c.find(query, sort=["p", "n"], limit=50)) == ids(right[:50])
             assert ids(c.find(query, sort=["-p", "-n"])) == ids(reversed(right))
@@ -294,7 +344,11 @@ def check_lists(c):
     assert c.explain({"tags": 9}, sort=["tags", "p"], limit=5)["order"] == "sort"
     assert c.explain({"tags": {"$gt": 1}}, sort="p", limit=5)["order"] == "sort"
     both = c.explain({"tags": 9, "p": {"$gte": 10, "$lt": 20}}, sort="p")
-    assert (both["covered"], both["order"], both["keys_examined"]) == (True, "index", both["returned"])
+    assert (both["covered"], both["order"], both["keys_examined"]) == (
+        True,
+        "index",
+        both["returned"],
+    )
 
 
 def test_both_bounds_of_a_field_of_lists_are_not_one_range(tagged):
@@ -329,7 +383,9 @@ def test_lists_that_come_in_front_of_the_order_come_once(jobs):
     jobs.create_index(INDEX)
     for _ in range(2):
         jobs.find_one(FILTER, sort=SORT)
-    jobs.put("list", {"colony": "c", "pool": ["me", "you", None], "place": "", "time": -1, "seq": 1})
+    jobs.put(
+        "list", {"colony": "c", "pool": ["me", "you", None], "place": "", "time": -1, "seq": 1}
+    )
     for _ in range(3):
         assert ids(jobs.find(FILTER, sort=SORT, limit=3)) == ["list", *wanted_of_plain(jobs)[:2]]
     plan = jobs.explain(FILTER, sort=SORT, limit=3)

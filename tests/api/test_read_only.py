@@ -97,7 +97,9 @@ with velocity.open({str(durable.path)!r}) as db:
         assert list(reader["users"]) == ["new"]
 
 
-@pytest.mark.parametrize("settings", [{"read_only": True}, {"create": False}], ids=lambda s: next(iter(s)))
+@pytest.mark.parametrize(
+    "settings", [{"read_only": True}, {"create": False}], ids=lambda s: next(iter(s))
+)
 def test_where_there_is_no_database(tmp_path, settings):
     (tmp_path / "empty").mkdir()
     (tmp_path / "other").mkdir()
@@ -117,7 +119,9 @@ def test_create_false_opens_what_is_there(tmp_path):
 def test_a_schema_whose_defaults_were_not_filled_in(persistent):
     users = persistent.open().create_collection("users")
     users.put("a", {})
-    users.evolve(velocity.Schema("users").add_field("n", velocity.FieldType.INT, default=1, indexed=True))
+    users.evolve(
+        velocity.Schema("users").add_field("n", velocity.FieldType.INT, default=1, indexed=True)
+    )
     persistent.close()
     copy = persistent.path.parent / "copy"
     shutil.copytree(persistent.path, copy)

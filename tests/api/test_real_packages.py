@@ -112,7 +112,9 @@ def test_ten_largest_in_a_section(index, packages, rank):
 @pytest.mark.parametrize("rank", [0, 20])
 def test_what_depends_on_a_package(index, packages, rank):
     needed = common((r["name"] for fields in index.values() for r in fields["depends"]), rank)
-    wanted = {id for id, fields in index.items() if needed in {r["name"] for r in fields["depends"]}}
+    wanted = {
+        id for id, fields in index.items() if needed in {r["name"] for r in fields["depends"]}
+    }
     found = [each.id for each in packages.find({"depends.name": needed})]
     assert len(found) == len(wanted) and set(found) == wanted
     plan = packages.explain({"depends.name": needed}, limit=10)

@@ -63,5 +63,7 @@ import logging, velocity
 assert logging.getLogger("velocity").handlers, "no NullHandler"
 logging.getLogger("velocity").warning("not to be seen")
 """
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=60
+    )
     assert (done.returncode, done.stderr) == (0, "")

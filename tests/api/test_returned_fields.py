@@ -35,16 +35,33 @@ def test_find_one(db, people):
 def test_writes_return_a_part_and_store_the_whole(people):
     older = {"$inc": {"age": 1}}
     new = people.find_one_and_update({}, older, fields=["age"])
-    assert (new.id, new.version, new.modified, new.to_dict()) == ("ann", 2, people["ann"].modified, {"age": 31})
-    assert people.find_one_and_update({}, older, return_new=False, fields=["-tags", "-name"]).to_dict() == {"age": 31}
+    assert (new.id, new.version, new.modified, new.to_dict()) == (
+        "ann",
+        2,
+        people["ann"].modified,
+        {"age": 31},
+    )
+    assert people.find_one_and_update(
+        {}, older, return_new=False, fields=["-tags", "-name"]
+    ).to_dict() == {"age": 31}
     assert people["ann"].to_dict() == {**ANN, "age": 32}
-    assert people.find_one_and_update({"name": "Bo"}, older, upsert=True, fields=["age"]).to_dict() == {"age": 1}
-    assert people.find_one_and_delete({"age": 32}, fields={"age": 1, "tags": {"$slice": 1}}).to_dict() == {"age": 32, "tags": ["a"]}
+    assert people.find_one_and_update(
+        {"name": "Bo"}, older, upsert=True, fields=["age"]
+    ).to_dict() == {"age": 1}
+    assert people.find_one_and_delete(
+        {"age": 32}, fields={"age": 1, "tags": {"$slice": 1}}
+    ).to_dict() == {"age": 32, "tags": ["a"]}
     assert people.find_one_and_delete({"age": 32}, fields=["age"]) is None
 
 
 def test_fields_that_are_refused_change_nothing(people):
-    for wrong in ("name", ["age", "-name"], ["tags.$"], {"x": {"$abs": "$name"}}, {"x": {"$ln": 0}}):
+    for wrong in (
+        "name",
+        ["age", "-name"],
+        ["tags.$"],
+        {"x": {"$abs": "$name"}},
+        {"x": {"$ln": 0}},
+    ):
         with pytest.raises(velocity.QueryError, match="fields"):
             people.find_one_and_update({}, {"age": 1}, fields=wrong)
         with pytest.raises(velocity.QueryError, match="fields"):
@@ -56,12 +73,19 @@ def test_in_a_transaction(db, people):
     with db.transaction() as tx:
         assert tx.find_one("people", fields=["age"]).to_dict() == {"age": 30}
         tx.put("people", "bo", {"name": "Bo", "age": 1})
-        assert [each.to_dict() for each in tx.find("people", sort="age", fields=["name"])] == [{"name": "Bo"}, {"name": "Ann"}]
+        assert [each.to_dict() for each in tx.find("people", sort="age", fields=["name"])] == [
+            {"name": "Bo"},
+            {"name": "Ann"},
+        ]
 
 
 def test_of_a_type(db, people):
     typed = db.collection("people", type=Person)
-    assert typed.find_one(fields=["name"]) == typed.find_one_and_update({}, {"age": 1}, fields=["name"]) == Person("Ann")
+    assert (
+        typed.find_one(fields=["name"])
+        == typed.find_one_and_update({}, {"age": 1}, fields=["name"])
+        == Person("Ann")
+    )
     assert typed.find_one_and_delete({}, fields=["-age"]) == Person("Ann") and not typed
 
 
@@ -71,6 +95,9 @@ def test_with_coroutines():
             people = await db.create_collection("people")
             await people.create_index("name")
             await people.put("ann", ANN)
-            return [await people.find_one_and_update({"name": "Ann"}, {"age": age}, fields=["age"]) for age in range(3)]
+            return [
+                await people.find_one_and_update({"name": "Ann"}, {"age": age}, fields=["age"])
+                for age in range(3)
+            ]
 
     assert [each.to_dict() for each in run_async(claims())] == [{"age": age} for age in range(3)]

@@ -24,13 +24,13 @@ def filled(db, **more):
 # What is iterated, and what each turn gives of a document: its id and its state, where there is one.
 WAYS = {
     "scan": lambda db: ((doc.id, doc["state"]) for doc in db["jobs"].scan()),
-    "scan with a limit": lambda db: ((doc.id, doc["state"]) for doc in db["jobs"].scan(limit=COUNT)),
+    "scan with a limit": lambda db: (
+        (doc.id, doc["state"]) for doc in db["jobs"].scan(limit=COUNT)
+    ),
     "values": lambda db: ((doc.id, doc["state"]) for doc in db["jobs"].values()),
     "items": lambda db: ((id, doc["state"]) for id, doc in db["jobs"].items()),
     "ids": lambda db: ((id, None) for id in db["jobs"]),
-    "transaction": lambda db: (
-        (doc.id, doc["state"]) for doc in db.transaction().scan("jobs")
-    ),
+    "transaction": lambda db: ((doc.id, doc["state"]) for doc in db.transaction().scan("jobs")),
 }
 
 

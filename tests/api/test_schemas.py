@@ -52,32 +52,58 @@ WHOLE = {
     "[]": lambda db, fields: db["people"].__setitem__("new", fields),
     "setdefault": lambda db, fields: db["people"].setdefault("new", fields),
     "replace": lambda db, fields: db["people"].replace("ann", fields),
-    "insert_many": lambda db, fields: db["people"].insert_many([("fine", {"name": "x"}), ("new", fields)]),
-    "put_many": lambda db, fields: db["people"].put_many([("fine", {"name": "x"}), Document("new", fields)]),
-    "many": lambda db, fields: db["people"].put_many([(f"n{n}", fields if n == 900 else {"name": "x"}) for n in range(1000)]),
+    "insert_many": lambda db, fields: db["people"].insert_many(
+        [("fine", {"name": "x"}), ("new", fields)]
+    ),
+    "put_many": lambda db, fields: db["people"].put_many(
+        [("fine", {"name": "x"}), Document("new", fields)]
+    ),
+    "many": lambda db, fields: db["people"].put_many(
+        [(f"n{n}", fields if n == 900 else {"name": "x"}) for n in range(1000)]
+    ),
     "compare_and_swap": lambda db, fields: db["people"].compare_and_swap("new", None, fields),
-    "CASRequest": lambda db, fields: db.compare_and_swap("people", CASRequest(key="new", value=fields)),
-    "replacing swap": lambda db, fields: db["people"].compare_and_swap("ann", ANN, fields, replace=True),
-    "batch": lambda db, fields: db.batch([
-        BatchOperation("put", "people", id="fine", fields={"name": "x"}),
-        BatchOperation("insert", "people", id="new", fields=fields)]),
-    "transact": lambda db, fields: db.transact(then=[BatchOperation("put", "people", id="new", fields=fields)]),
+    "CASRequest": lambda db, fields: db.compare_and_swap(
+        "people", CASRequest(key="new", value=fields)
+    ),
+    "replacing swap": lambda db, fields: db["people"].compare_and_swap(
+        "ann", ANN, fields, replace=True
+    ),
+    "batch": lambda db, fields: db.batch(
+        [
+            BatchOperation("put", "people", id="fine", fields={"name": "x"}),
+            BatchOperation("insert", "people", id="new", fields=fields),
+        ]
+    ),
+    "transact": lambda db, fields: db.transact(
+        then=[BatchOperation("put", "people", id="new", fields=fields)]
+    ),
     "transaction": lambda db, fields: in_transaction(db, "insert", "new", fields),
     "put in a transaction": lambda db, fields: in_transaction(db, "put", "ann", fields),
     "replace in a transaction": lambda db, fields: in_transaction(db, "replace", "ann", fields),
-    "swap in a transaction": lambda db, fields: in_transaction(db, "compare_and_swap", "new", None, fields),
+    "swap in a transaction": lambda db, fields: in_transaction(
+        db, "compare_and_swap", "new", None, fields
+    ),
 }
 # And these change some fields of "ann".
 PART = {
     "update": lambda db, fields: db["people"].update("ann", fields),
     "$set": lambda db, fields: db["people"].update("ann", {"$set": fields}),
-    "compare_and_swap": lambda db, fields: db["people"].compare_and_swap("ann", {"name": "Ann"}, fields),
-    "by version": lambda db, fields: db["people"].compare_and_swap("ann", None, fields, expected_version=1),
-    "batch": lambda db, fields: db.batch([
-        BatchOperation("put", "people", id="fine", fields={"name": "x"}),
-        BatchOperation("update", "people", id="ann", fields=fields)]),
+    "compare_and_swap": lambda db, fields: db["people"].compare_and_swap(
+        "ann", {"name": "Ann"}, fields
+    ),
+    "by version": lambda db, fields: db["people"].compare_and_swap(
+        "ann", None, fields, expected_version=1
+    ),
+    "batch": lambda db, fields: db.batch(
+        [
+            BatchOperation("put", "people", id="fine", fields={"name": "x"}),
+            BatchOperation("update", "people", id="ann", fields=fields),
+        ]
+    ),
     "transaction": lambda db, fields: in_transaction(db, "update", "ann", fields),
-    "swap in a transaction": lambda db, fields: in_transaction(db, "compare_and_swap", "ann", {"age": 30}, fields),
+    "swap in a transaction": lambda db, fields: in_transaction(
+        db, "compare_and_swap", "ann", {"age": 30}, fields
+    ),
 }
 
 
@@ -87,7 +113,11 @@ def in_transaction(db, verb, *args):
 
 
 def written(people, id):
-    return people[id].fields if id in people else next(d.fields for d in people.scan() if d.id != "ann")
+    return (
+        people[id].fields
+        if id in people
+        else next(d.fields for d in people.scan() if d.id != "ann")
+    )
 
 
 @pytest.mark.parametrize("way", WHOLE)
@@ -123,21 +153,39 @@ def test_parts_are_checked_and_not_filled(db, people, way):
             PART[way](db, fields)
         assert contents(people) == before
     PART[way](db, {"age": 31.0, "height": 1, "since": "2026-01-31T12:00:00Z", "more": 1.0})
-    assert people["ann"].fields == {"name": "Ann", "age": 31, "height": 1.0, "since": NOON, "more": 1.0}
+    assert people["ann"].fields == {
+        "name": "Ann",
+        "age": 31,
+        "height": 1.0,
+        "since": NOON,
+        "more": 1.0,
+    }
     assert type(people["ann"]["age"]) is int and type(people["ann"]["height"]) is float
 
 
 def test_a_swap_gives_what_is_stored(db, people):
-    assert people.compare_and_swap("new", None, {"name": "x", "height": 1}).current_value == {"name": "x", "height": 1.0, "age": 0}
-    assert people.compare_and_swap("ann", ANN, {"age": 7.0}).current_value == {"name": "Ann", "age": 7}
+    assert people.compare_and_swap("new", None, {"name": "x", "height": 1}).current_value == {
+        "name": "x",
+        "height": 1.0,
+        "age": 0,
+    }
+    assert people.compare_and_swap("ann", ANN, {"age": 7.0}).current_value == {
+        "name": "Ann",
+        "age": 7,
+    }
     with db.transaction() as tx:
-        assert tx.compare_and_swap("people", "newer", None, {"name": "x"}).current_value == {"name": "x", "age": 0}
+        assert tx.compare_and_swap("people", "newer", None, {"name": "x"}).current_value == {
+            "name": "x",
+            "age": 0,
+        }
         tx.put("people", "put", {"name": "y", "height": 3})
         assert tx.get("people", "put").fields == {"name": "y", "height": 3.0, "age": 0}
 
 
 def test_what_an_operator_takes_away(people):
-    with pytest.raises(SchemaError, match="field 'name' is required and wants STRING, but is missing"):
+    with pytest.raises(
+        SchemaError, match="field 'name' is required and wants STRING, but is missing"
+    ):
         people.update("ann", {"$unset": {"name": 1}})
     with pytest.raises(SchemaError, match="field 'name' is required"):
         people.update("ann", {"$rename": {"name": "title"}})
@@ -146,7 +194,9 @@ def test_what_an_operator_takes_away(people):
     with pytest.raises(SchemaError, match="field 'age' wants INT, not dict"):
         people.update("ann", {"$set": {"age": {"years": 1}}})
     people.update("ann", {"$unset": {"age": 1}})
-    assert people["ann"].fields == {"name": "Ann"}  # a default is for documents that are given whole
+    assert people["ann"].fields == {
+        "name": "Ann"
+    }  # a default is for documents that are given whole
     people.update("ann", {"$inc": {"age": 2.0}})
     assert people["ann"].fields == {"name": "Ann", "age": 2}
     assert type(people["ann"]["age"]) is int
@@ -155,20 +205,24 @@ def test_what_an_operator_takes_away(people):
 def test_a_refused_batch_writes_nothing_anywhere(db, people):
     others = db.create_collection("others")
     with pytest.raises(SchemaError, match="collection 'people', document 'c'"):
-        db.batch([
-            BatchOperation("put", "others", id="a", fields={"name": 1}),
-            BatchOperation("put", "people", id="b", fields={"name": "b"}),
-            BatchOperation("put", "people", id="c", fields={"name": 1}),
-        ])
+        db.batch(
+            [
+                BatchOperation("put", "others", id="a", fields={"name": 1}),
+                BatchOperation("put", "people", id="b", fields={"name": "b"}),
+                BatchOperation("put", "people", id="c", fields={"name": 1}),
+            ]
+        )
     assert len(others) == 0 and list(people) == ["ann"]
 
 
 def test_several_writes_of_one_document_in_a_batch(db, people):
-    db.batch([
-        BatchOperation("put", "people", id="a", fields={"name": "a", "height": 1}),
-        BatchOperation("update", "people", id="a", fields={"age": 2.0}),
-        BatchOperation("update", "people", id="a", fields={"since": "2026-01-31T12:00:00Z"}),
-    ])
+    db.batch(
+        [
+            BatchOperation("put", "people", id="a", fields={"name": "a", "height": 1}),
+            BatchOperation("update", "people", id="a", fields={"age": 2.0}),
+            BatchOperation("update", "people", id="a", fields={"since": "2026-01-31T12:00:00Z"}),
+        ]
+    )
     assert people["a"].fields == {"name": "a", "height": 1.0, "age": 2, "since": NOON}
 
 
@@ -179,7 +233,10 @@ def test_none_fits_what_is_not_required(people):
 
 def test_strict(db):
     people = db.create_collection("people", Schema(strict=True).add_field("a", "int"))
-    with pytest.raises(SchemaError, match="document 'x': field 'b' is not in the schema, which is strict; its value is of type list"):
+    with pytest.raises(
+        SchemaError,
+        match="document 'x': field 'b' is not in the schema, which is strict; its value is of type list",
+    ):
         people.put("x", {"a": 1, "b": []})
     with pytest.raises(SchemaError, match="field 'b' is not in the schema"):
         people.put_many([("y", {}), ("x", {"b": 1})])
@@ -239,19 +296,44 @@ def test_names_are_cut_only_inside_the_message(db):
     with pytest.raises(SchemaError) as caught:
         people.insert("i" * 1024, {long: "x"})
     text = str(caught.value)
-    assert "c" * 255 in text and "i" * 1024 in text and "n" * 200 in text and "wants INT, not str" in text
+    assert (
+        "c" * 255 in text
+        and "i" * 1024 in text
+        and "n" * 200 in text
+        and "wants INT, not str" in text
+    )
 
 
-@given(st.lists(st.tuples(st.sampled_from("ab"), st.booleans(), st.dictionaries(
-    st.sampled_from(["name", "age", "height", "x"]),
-    st.one_of(st.none(), st.integers(-3, 3), st.booleans(), st.sampled_from(["s", 1.0, 1.5, math.inf])), max_size=4)), max_size=12))
+@given(
+    st.lists(
+        st.tuples(
+            st.sampled_from("ab"),
+            st.booleans(),
+            st.dictionaries(
+                st.sampled_from(["name", "age", "height", "x"]),
+                st.one_of(
+                    st.none(),
+                    st.integers(-3, 3),
+                    st.booleans(),
+                    st.sampled_from(["s", 1.0, 1.5, math.inf]),
+                ),
+                max_size=4,
+            ),
+        ),
+        max_size=12,
+    )
+)
 def test_against_a_model(writes):
     """put and update against a dict and a checker that knows this one schema."""
     model = {}
     with velocity.open() as db:
         people = db.create_collection("people", SCHEMA)
         for id, merge, fields in writes:
-            wanted = None if merge and id not in model else stored(model.get(id, {}) if merge else {"age": 0}, fields, merge)
+            wanted = (
+                None
+                if merge and id not in model
+                else stored(model.get(id, {}) if merge else {"age": 0}, fields, merge)
+            )
             try:
                 (people.update if merge else people.put)(id, fields)
             except (SchemaError, velocity.NotFoundError):

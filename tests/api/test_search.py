@@ -85,7 +85,9 @@ def test_scores_and_documents(articles):
     hits = articles.search("quick fox")
     assert [hit.score for hit in hits] == sorted((hit.score for hit in hits), reverse=True)
     assert hits[0].score > hits[1].score > 0
-    assert hits[0].document.fields == ARTICLES["fox"] and hits[0]["title"] == ARTICLES["fox"]["title"]
+    assert (
+        hits[0].document.fields == ARTICLES["fox"] and hits[0]["title"] == ARTICLES["fox"]["title"]
+    )
 
 
 def test_rare_words_count_more(articles):
@@ -139,7 +141,9 @@ def test_accents_however_they_are_encoded(articles):
 
 def test_every_phrase_that_ends_so_is_found(articles):
     articles.put_many((f"n{n}", {"body": f"red ab{n:03}"}) for n in range(200))
-    assert {hit.id for hit in articles.search('"red ab"*', limit=500)} == {f"n{n}" for n in range(200)}
+    assert {hit.id for hit in articles.search('"red ab"*', limit=500)} == {
+        f"n{n}" for n in range(200)
+    }
     assert len(articles.search('"red ab01"*', limit=500)) == 10
 
 
@@ -285,7 +289,8 @@ def test_without_the_package_the_error_says_what_to_install():
         capture_output=True,
         text=True,
         check=True,
-        env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}, timeout=DEADLINE,
+        env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)},
+        timeout=DEADLINE,
     ).stdout
     assert 'pip install ".[search]"' in out
     assert issubclass(ConfigError, ValueError)

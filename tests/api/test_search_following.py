@@ -47,14 +47,23 @@ def builds(monkeypatch):
 
 
 def test_it_begins_with_the_owners_index(owner, left, builds, tmp_path):
-    owner.do('articles.delete("a7"); articles.put("late", {"title": "word7"})')  # the index has not seen these
+    owner.do(
+        'articles.delete("a7"); articles.put("late", {"title": "word7"})'
+    )  # the index has not seen these
     with velocity.open(tmp_path / "data", read_only=True) as reader:
         articles = reader["articles"]
-        assert set(found(articles, "word7", limit=100)) == {"late", *(f"a{n}" for n in range(17, 200, 10))}
-        owner.do('articles.put("later", {"title": "word7"}); articles.search("word7"); db.compact()')
+        assert set(found(articles, "word7", limit=100)) == {
+            "late",
+            *(f"a{n}" for n in range(17, 200, 10)),
+        }
+        owner.do(
+            'articles.put("later", {"title": "word7"}); articles.search("word7"); db.compact()'
+        )
         reader.refresh()
         assert {"late", "later"} < set(found(articles, "word7", limit=100))
-        owner.do('db.close(); db = velocity.open(db.config.data_dir); db["articles"].search("word7")')  # in new files
+        owner.do(
+            'db.close(); db = velocity.open(db.config.data_dir); db["articles"].search("word7")'
+        )  # in new files
         owner.do('db["articles"].put("last", {"title": "word7"})')
         reader.refresh()
         assert "last" in found(articles, "word7", limit=100)
@@ -71,7 +80,9 @@ def test_results_are_the_owners(owner, left, tmp_path):
 
 
 @pytest.mark.parametrize("damaged", ["STATE", "meta.json", "*.idx", "nothing can be written"])
-def test_it_is_made_anew_where_that_cannot_be_used(owner, left, builds, tmp_path, damaged, monkeypatch):
+def test_it_is_made_anew_where_that_cannot_be_used(
+    owner, left, builds, tmp_path, damaged, monkeypatch
+):
     (index,) = (tmp_path / "data/search").iterdir()
     if damaged.startswith("nothing"):
         for variable in ("TMPDIR", "TEMP", "TMP"):
@@ -87,7 +98,9 @@ def test_it_is_made_anew_where_that_cannot_be_used(owner, left, builds, tmp_path
 
 def test_what_a_killed_process_has_left_goes(owner, left, tmp_path):
     with Owner(tmp_path / "data", read_only=True) as reader:
-        reader.do(f"from velocity.py.embedded.search import follower as search_followed; search_followed.MEMORY = {str(left)!r}")
+        reader.do(
+            f"from velocity.py.embedded.search import follower as search_followed; search_followed.MEMORY = {str(left)!r}"
+        )
         reader.do('assert len(db["articles"].search("word7", limit=100)) == 20')
         reader.stop(signal.SIGKILL)
     (killed,) = left.iterdir()

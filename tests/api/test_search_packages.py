@@ -55,8 +55,12 @@ def test_single_words(descriptions, packages):
 
 def test_words_together(descriptions, packages):
     """Two that stand one after the other somewhere: both of them, either, and as a phrase."""
-    pairs = Counter(pair for each in descriptions.values() for pair in zip(each, each[1:])
-                    if pair[0] != pair[1] and "".join(pair).isascii())
+    pairs = Counter(
+        pair
+        for each in descriptions.values()
+        for pair in zip(each, each[1:])
+        if pair[0] != pair[1] and "".join(pair).isascii()
+    )
     for first, second in [pair for pair, _ in pairs.most_common(60)[10::20]]:
         with_first = {id for id, each in descriptions.items() if first in each}
         with_second = {id for id, each in descriptions.items() if second in each}

@@ -18,12 +18,17 @@ def shop(tmp_path_factory):
     """A third of the orders are of "big". Those of "gone" are the oldest 1,000."""
     times = Random(1).sample(range(COUNT), COUNT)
     small = (f"c{n // RARE}" for n in range(COUNT))
-    customers = ["gone" if at < 1000 else "big" if n % 3 == 0 else next(small) for n, at in enumerate(times)]
+    customers = [
+        "gone" if at < 1000 else "big" if n % 3 == 0 else next(small) for n, at in enumerate(times)
+    ]
     with velocity.open(tmp_path_factory.mktemp("shop"), storage_mode="hybrid") as db:
         orders = db.create_collection("orders")
         for field in "state", "at", "customer":
             orders.create_index(field)
-        orders.put_many((f"o{n}", {"customer": customers[n], "at": times[n], "state": "open"}) for n in range(COUNT))
+        orders.put_many(
+            (f"o{n}", {"customer": customers[n], "at": times[n], "state": "open"})
+            for n in range(COUNT)
+        )
         yield db
 
 
@@ -46,7 +51,9 @@ NEWEST = {
     "find": lambda c, filter: c.find(filter, "-at", 10)[0],
     "find_one": lambda c, filter: c.find_one(filter, "-at"),
     "claim": lambda c, filter: c.find_one_and_update(filter, {"seen": True}, "-at"),
-    "pipeline": lambda c, filter: c.aggregate([{"$match": filter}, {"$sort": {"at": -1}}, {"$limit": 10}])[0],
+    "pipeline": lambda c, filter: c.aggregate(
+        [{"$match": filter}, {"$sort": {"at": -1}}, {"$limit": 10}]
+    )[0],
 }
 
 
@@ -69,7 +76,10 @@ def test_both_plans_stay_cached(orders, monkeypatch):
         assert len(orders.find({"customer": customer}, "-at", 10)) == 10
 
 
-@pytest.mark.parametrize("filter", [{"customer": {"$in": ["c1", "c2"]}}, {"$or": [{"customer": "c1"}, {"customer": "c2"}]}])
+@pytest.mark.parametrize(
+    "filter",
+    [{"customer": {"$in": ["c1", "c2"]}}, {"$or": [{"customer": "c1"}, {"customer": "c2"}]}],
+)
 def test_several_rare_values(orders, filter):
     assert orders.explain(filter, "-at", 10)["documents_examined"] == 2 * RARE
 
@@ -102,7 +112,9 @@ def test_the_walk_is_tried_again_after_it_was_abandoned(shop, orders):
 
 def test_claims_of_a_long_queue_walk_the_sort_index(shop, orders):
     for _ in range(20):
-        count, job = examined(shop, orders.find_one_and_update, {"state": "open"}, {"state": "done"}, "at")
+        count, job = examined(
+            shop, orders.find_one_and_update, {"state": "open"}, {"state": "done"}, "at"
+        )
         assert count <= job["at"] + 5
     assert orders.update_where({"state": "done"}, {"state": "open"}) == 20
 

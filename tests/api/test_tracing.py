@@ -37,8 +37,10 @@ def test_each_call_is_a_span(spans):
         found = [(span.name, dict(span.attributes)) for span in spans()]
     assert [name for name, _ in found] == ["put users", "get users", "find_one users", "batch"]
     assert found[0][1] == {
-        "db.system.name": "velocitydb", "db.operation.name": "put", "db.collection.name": "users",
-    }  # fmt: skip
+        "db.system.name": "velocitydb",
+        "db.operation.name": "put",
+        "db.collection.name": "users",
+    }
 
 
 def test_items_are_calls(spans):

@@ -276,7 +276,10 @@ def test_it_finds_with_its_own_writes(db, filled):
         assert tx.find("users", limit=2).has_more
         assert tx.find_one("users", {"n": 2.5})["kind"] == "odd"
         assert tx.find_one("users", {"n": 3}) is None
-        assert {doc.id for doc in tx.find("users", {"_id": {"$in": ["u9", "u3", "u0"]}})} == {"u0", "u9"}
+        assert {doc.id for doc in tx.find("users", {"_id": {"$in": ["u9", "u3", "u0"]}})} == {
+            "u0",
+            "u9",
+        }
         assert (tx.count("users", {"_id": "u9"}), tx.count("users", {"_id": "u3"})) == (1, 0)
 
 
@@ -322,8 +325,18 @@ def test_a_swap_gives_what_the_collections_does(db, users):
         asked = tx.compare_and_swap("users", CASRequest("a", {"m": 2}, {"k": 3}, replace=True))
     assert asked.success and asked.current_value == {"k": 3}
     assert all(isinstance(result, CASResult) for result in (lost, won, absent))
-    assert (lost.success, bool(lost), lost.version, lost.current_value) == (False, False, 1, {"n": 1})
-    assert (won.success, bool(won), won.version, won.current_value) == (True, True, 2, {"n": 1, "m": 2})
+    assert (lost.success, bool(lost), lost.version, lost.current_value) == (
+        False,
+        False,
+        1,
+        {"n": 1},
+    )
+    assert (won.success, bool(won), won.version, won.current_value) == (
+        True,
+        True,
+        2,
+        {"n": 1, "m": 2},
+    )
     assert (absent.success, absent.version, absent.current_value) == (False, 0, None)
     again = users.compare_and_swap("a", {"n": 7}, {})
     assert again == users.compare_and_swap("a", {"n": 8}, {}) != lost and hash(again) != hash(won)

@@ -49,7 +49,9 @@ class Job(State, total=False):
     tries: int
 
 
-ANNA = User("Anna", 30, Level.HIGH, [Address("Oslo", ["a"])], (1, "x"), {"b": Address("Bergen")}, AT, 2.5)
+ANNA = User(
+    "Anna", 30, Level.HIGH, [Address("Oslo", ["a"])], (1, "x"), {"b": Address("Bergen")}, AT, 2.5
+)
 
 
 @pytest.fixture
@@ -84,14 +86,18 @@ def test_options_of_the_plain_handle(db):
     assert users["anna"].homes == [Address("Oslo", ["b"])]
     users.update("bo", [{"$set": {"age": {"$add": ["$age", 1]}, "level": Level.HIGH}}])
     assert users["bo"] == User("Bo", 2, Level.HIGH)
-    moved = users.find_one_and_update({}, {"$set": {"homes.$[home].city": "Moss"}}, [("age", -1)], ttl=600, array_filters=oslo)
+    moved = users.find_one_and_update(
+        {}, {"$set": {"homes.$[home].city": "Moss"}}, [("age", -1)], ttl=600, array_filters=oslo
+    )
     assert moved.homes == [Address("Moss", ["b"])] and plain["anna"].expires > plain["bo"].expires
 
 
 def test_what_does_not_fit_says_where(db):
     db["c"].put_many([("a", {"age": 5}), ("b", {"name": "B", "homes": [{"city": 5}]})])
     users = db.collection("c", type=User)
-    with pytest.raises(velocity.SchemaError, match="collection 'c', document 'a' is no User: .*'name'"):
+    with pytest.raises(
+        velocity.SchemaError, match="collection 'c', document 'a' is no User: .*'name'"
+    ):
         users["a"]
     with pytest.raises(velocity.SchemaError, match="is no User: homes: city: str is wanted, not 5"):
         users["b"]
@@ -107,12 +113,17 @@ def test_typed_dicts(db):
     with pytest.raises(velocity.SchemaError, match="'state'"):
         jobs["b"]
     schema = velocity.Schema.from_dataclass(Job)
-    assert [(name, each.required) for name, each in schema.fields.items()] == [("state", True), ("tries", False)]
+    assert [(name, each.required) for name, each in schema.fields.items()] == [
+        ("state", True),
+        ("tries", False),
+    ]
 
 
 def test_pydantic_models(db):
     pydantic = pytest.importorskip("pydantic")
-    model = pydantic.create_model("Model", name=(str, pydantic.Field(alias="fullName")), n=(int, 3), at=(datetime, ...))
+    model = pydantic.create_model(
+        "Model", name=(str, pydantic.Field(alias="fullName")), n=(int, 3), at=(datetime, ...)
+    )
     value = model(fullName="Anna", at=AT)
     users = db.collection("c", type=model)
     users["a"] = value
@@ -127,7 +138,10 @@ def test_pydantic_models(db):
 
 def test_msgspec_structs(db):
     msgspec = pytest.importorskip("msgspec")
-    model = msgspec.defstruct("Model", [("name", str), ("at", datetime), ("tags", list[str], msgspec.field(default_factory=list))])
+    model = msgspec.defstruct(
+        "Model",
+        [("name", str), ("at", datetime), ("tags", list[str], msgspec.field(default_factory=list))],
+    )
     value = model("Anna", AT, ["x"])
     users = db.collection("c", type=model)
     users["a"] = value
@@ -149,16 +163,28 @@ def test_types_that_documents_hold_as_texts(db):
     orders = db.collection("c", type=Order)
     orders.insert("a", order)
     assert orders["a"] == orders.find_one({"due": {"$lt": date(2024, 3, 1)}}) == order
-    assert db["c"]["a"].fields == {"price": "1.10", "due": "2024-02-29", "key": str(order.key), "marks": [1, 2]}
+    assert db["c"]["a"].fields == {
+        "price": "1.10",
+        "due": "2024-02-29",
+        "key": str(order.key),
+        "marks": [1, 2],
+    }
     orders.update("a", {"due": date(2024, 3, 1)})
     assert orders["a"].due == date(2024, 3, 1) and orders.count({"due": date(2024, 3, 1)}) == 1
     db["c"].update("a", {"price": 1.5})  # a number, as import stores it
     assert orders["a"].price == Decimal("1.5")
     schema = velocity.Schema.from_dataclass(Order)
-    assert [each.type.name for each in schema.fields.values()] == ["STRING", "STRING", "STRING", "ARRAY"]
+    assert [each.type.name for each in schema.fields.values()] == [
+        "STRING",
+        "STRING",
+        "STRING",
+        "ARRAY",
+    ]
     for wrong in ({"due": "soon"}, {"price": "much"}):
         db["c"]["b"] = {**db["c"]["a"].fields, **wrong}
-        with pytest.raises(velocity.SchemaError, match=f"document 'b' is no Order: {next(iter(wrong))}: "):
+        with pytest.raises(
+            velocity.SchemaError, match=f"document 'b' is no Order: {next(iter(wrong))}: "
+        ):
             orders["b"]
 
 
@@ -176,7 +202,9 @@ async def typed_by_coroutines():
     users = await db.collection("c", type=User)
     await users.put("anna", ANNA)
     assert await users.get("anna") == (await users.find()).documents[0] == ANNA
-    assert [user async for user in users.scan()] == [ANNA] and [id async for id in users] == ["anna"]
+    assert [user async for user in users.scan()] == [ANNA] and [id async for id in users] == [
+        "anna"
+    ]
     await db.close()
 
 

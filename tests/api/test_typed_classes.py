@@ -104,12 +104,19 @@ def db():
         yield db
 
 
-@pytest.mark.parametrize("value", [
-    Home(Dog(tricks=["sit"]), Staff("Anna"), [Cat(), Dog()], Staff("Bo", 5)),
-    Home(Cat(lives=1), Person("Anna"), [Dog(), Cat()], {"a": 1}),
-    Mixed(Model(size=2), Renamed("Anna", "B", "k"), Point(1, 2), [Point(3)]),
-    Model(size=3), Renamed("Anna", key="k"), Row(Square(2)), Row(Circle(2), "x"),
-], ids=lambda value: type(value).__name__)
+@pytest.mark.parametrize(
+    "value",
+    [
+        Home(Dog(tricks=["sit"]), Staff("Anna"), [Cat(), Dog()], Staff("Bo", 5)),
+        Home(Cat(lives=1), Person("Anna"), [Dog(), Cat()], {"a": 1}),
+        Mixed(Model(size=2), Renamed("Anna", "B", "k"), Point(1, 2), [Point(3)]),
+        Model(size=3),
+        Renamed("Anna", key="k"),
+        Row(Square(2)),
+        Row(Circle(2), "x"),
+    ],
+    ids=lambda value: type(value).__name__,
+)
 def test_instances_come_back_as_what_they_were(db, value):
     handle = db.collection("c", type=type(value))
     handle["a"] = value
@@ -125,18 +132,35 @@ def test_an_object_that_may_be_two_classes_is_refused(db):
 def test_structs_are_stored_by_the_names_that_msgspec_encodes(db):
     db["c"]["a"] = Renamed("Anna", key="k")
     db["c"]["b"] = Row(Square(2))
-    assert db["c"]["a"].fields == {"firstName": "Anna", "lastName": "", "id": "k"} == msgspec.to_builtins(Renamed("Anna", key="k"))
+    assert (
+        db["c"]["a"].fields
+        == {"firstName": "Anna", "lastName": "", "id": "k"}
+        == msgspec.to_builtins(Renamed("Anna", key="k"))
+    )
     assert db["c"]["b"].fields == {"shape": {"type": "Square", "size": 2}}
     assert list(velocity.Schema.from_dataclass(Renamed).fields) == ["firstName", "lastName", "id"]
-    db.create_collection("circles", velocity.Schema.from_dataclass(Circle, strict=True))["a"] = Circle(1)
-    db["c"]["a"] = {"first_name": "Anna", "last_name": "B", "key": "k"}  # the names of the attributes
+    db.create_collection("circles", velocity.Schema.from_dataclass(Circle, strict=True))["a"] = (
+        Circle(1)
+    )
+    db["c"]["a"] = {
+        "first_name": "Anna",
+        "last_name": "B",
+        "key": "k",
+    }  # the names of the attributes
     assert db.collection("c", type=Renamed)["a"] == Renamed("Anna", "B", "k")
 
 
 def test_what_could_not_be_read_is_not_written(db):
     people = db.collection("c", type=Person)
-    for write in (people.put, people.insert, lambda id, value: people.put_many([("b", Person("Bo")), (id, value)])):
-        with pytest.raises(SchemaError, match="collection 'c', document 'a' is no Person: name: str is wanted, not 5"):
+    for write in (
+        people.put,
+        people.insert,
+        lambda id, value: people.put_many([("b", Person("Bo")), (id, value)]),
+    ):
+        with pytest.raises(
+            SchemaError,
+            match="collection 'c', document 'a' is no Person: name: str is wanted, not 5",
+        ):
             write("a", Person(5))
     with pytest.raises(SchemaError, match="collection 'c', what was given is no Person"):
         people.add(Person(5))
@@ -155,7 +179,9 @@ def test_types_are_checked_when_the_handle_is_made(db):
     nodes = db.collection("c", type=Node)
     nodes["a"] = Node(Node())
     assert nodes["a"] == Node(Node())
-    with pytest.raises(SchemaError, match="Lost: the types cannot be read: name 'Node' is not defined"):
+    with pytest.raises(
+        SchemaError, match="Lost: the types cannot be read: name 'Node' is not defined"
+    ):
         db.collection("c", type=Lost)
 
 

@@ -149,7 +149,11 @@ def test_a_value_inside_itself_is_refused(users):
     users.put("x", {"a": []})
     endless = []
     endless.append(endless)
-    for update in ({"$set": {"b": endless}}, {"$push": {"a": endless}}, {"$addToSet": {"a": endless}}):
+    for update in (
+        {"$set": {"b": endless}},
+        {"$push": {"a": endless}},
+        {"$addToSet": {"a": endless}},
+    ):
         with pytest.raises(SchemaError, match="inside itself"):
             users.update("x", update)
     assert users["x"].fields == {"a": []}
@@ -174,8 +178,17 @@ def test_an_id_is_not_changed(operator, users):
 @pytest.mark.parametrize(
     ("operator", "argument"),
     [
-        ("$set", 1), ("$inc", 1), ("$mul", 2), ("$min", 1), ("$max", 1), ("$currentDate", True), ("$rename", "z"),
-        ("$push", 1), ("$addToSet", 1), ("$pull", 1), ("$pop", 1),
+        ("$set", 1),
+        ("$inc", 1),
+        ("$mul", 2),
+        ("$min", 1),
+        ("$max", 1),
+        ("$currentDate", True),
+        ("$rename", "z"),
+        ("$push", 1),
+        ("$addToSet", 1),
+        ("$pull", 1),
+        ("$pop", 1),
     ],
 )
 def test_a_path_through_what_holds_nothing_is_refused(users, operator, argument, path):
@@ -191,7 +204,15 @@ def test_a_path_through_what_holds_nothing_is_refused(users, operator, argument,
 def test_what_could_be_there_and_is_not(users):
     fields = {"o": {}, "list": [1]}
     users.put("a", fields)
-    users.update("a", {"$pull": {"o.x.y": 1, "list.5.x": 1}, "$pop": {"p": 1}, "$rename": {"q": "r"}, "$unset": {"list.0.x": 1}})
+    users.update(
+        "a",
+        {
+            "$pull": {"o.x.y": 1, "list.5.x": 1},
+            "$pop": {"p": 1},
+            "$rename": {"q": "r"},
+            "$unset": {"list.0.x": 1},
+        },
+    )
     assert users["a"] == fields
 
 
@@ -213,7 +234,9 @@ def test_a_document_is_set_with_its_own_id(db, users):
 
 def test_an_upsert_inserts_under_the_id_that_is_set(users):
     for n in (1, 2):
-        made = users.find_one_and_update({"k": 1}, {"$setOnInsert": {"_id": f"id{n}"}, "$inc": {"n": 1}}, upsert=True)
+        made = users.find_one_and_update(
+            {"k": 1}, {"$setOnInsert": {"_id": f"id{n}"}, "$inc": {"n": 1}}, upsert=True
+        )
         assert (made.id, made.fields) == ("id1", {"k": 1, "n": n})
     with pytest.raises(QueryError, match="'x' to 'y'"):
         users.find_one_and_update({"_id": "x"}, {"$set": {"_id": "y"}}, upsert=True)
@@ -232,7 +255,9 @@ def test_short_updates_do_what_long_ones_do(amount):
         for old, name in product(OLD, ("n", "new")):
             results = set()
             update = {"$inc": {name: amount}, "$set": {"m": old}}
-            for whole, change in product((update, update | {"$unset": {"nothing": 1}}), (partial(users.update, "a"), claim)):
+            for whole, change in product(
+                (update, update | {"$unset": {"nothing": 1}}), (partial(users.update, "a"), claim)
+            ):
                 users.put("a", {"n": old, "k": 1})
                 try:
                     change(whole)

@@ -117,7 +117,12 @@ def test_of_several_alternatives_none_is_inserted(users):
 
 
 @pytest.mark.parametrize(
-    "filter", [{"key": {"$all": [1, 2]}}, {"$or": [{"$and": [{"key": 1}, {"key": 2}]}]}, {"key": {"$eq": 1, "$all": [2]}}]
+    "filter",
+    [
+        {"key": {"$all": [1, 2]}},
+        {"$or": [{"$and": [{"key": 1}, {"key": 2}]}]},
+        {"key": {"$eq": 1, "$all": [2]}},
+    ],
 )
 def test_two_values_of_one_field_are_refused(users, filter):
     with pytest.raises(QueryError, match="'key' is wanted to be 1 and 2"):

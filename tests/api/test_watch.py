@@ -135,7 +135,7 @@ def test_next_waits_and_gives_up(users):
     assert watch.next(0) is None
     assert watch.next(0.02) is None
     heard = []
-    thread = threading.Thread(target=lambda: heard.append(watch.next()))  # no deadline: joined with one
+    thread = threading.Thread(target=lambda: heard.append(watch.next()))  # no deadline: joined
     thread.start()
     users.put("a", {})
     join(thread)
@@ -305,7 +305,11 @@ def test_a_filter_of_ids(users):
     seen = [(event.kind, event.id) for event in drain(watch)]
     assert seen == [("insert", "a"), ("delete", "a"), ("delete", "kept")]
     seen = [(event.kind, event.id) for event in drain(either)]
-    assert seen == [("insert", "b"), ("insert", "c"), *(("delete", id) for id in ("a", "b", "kept"))]
+    assert seen == [
+        ("insert", "b"),
+        ("insert", "c"),
+        *(("delete", id) for id in ("a", "b", "kept")),
+    ]
     with pytest.raises(QueryError):
         users.watch({"_id": {"$nonsense": 1}})
 

@@ -21,7 +21,9 @@ def batch(db, kind, fields=None, **options):
 
 
 def merge(db):
-    db["sessions"].aggregate([{"$set": {"marked": True}}, {"$merge": {"into": "sessions", "whenNotMatched": "discard"}}])
+    db["sessions"].aggregate(
+        [{"$set": {"marked": True}}, {"$merge": {"into": "sessions", "whenNotMatched": "discard"}}]
+    )
 
 
 WRITES = {
@@ -31,7 +33,9 @@ WRITES = {
     "batch update": lambda db: batch(db, "update", MARK, upsert=True),
     "batch replace": lambda db: batch(db, "replace", {"marked": True}),
     "batch delete": lambda db: batch(db, "delete"),
-    "transact": lambda db: db.transact(then=[BatchOperation("update", "sessions", fields=MARK, filter=USERS)]).results[0],
+    "transact": lambda db: db.transact(
+        then=[BatchOperation("update", "sessions", fields=MARK, filter=USERS)]
+    ).results[0],
     "$merge": merge,
 }
 

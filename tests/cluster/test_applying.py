@@ -30,7 +30,16 @@ VALUES = [
     [[1] * 253], [[1] * 254], [{"a": "x" * 200}] * 3, {"$a": 1}, {"": 1}, {"\x01": ["tuple", [1]]}, {"é" * 200: 1},
     nested(127), nested(128),
 ]  # fmt: skip
-FIELDS = [*({"a": value} for value in VALUES), {}, {"$set": {"a": 2}}, {"$a": 1}, {"b": 1, "a": 2}, {"\x01": 1}, [1], 5]
+FIELDS = [
+    *({"a": value} for value in VALUES),
+    {},
+    {"$set": {"a": 2}},
+    {"$a": 1},
+    {"b": 1, "a": 2},
+    {"\x01": 1},
+    [1],
+    5,
+]
 
 
 def outcome(collection, method, id, fields):
@@ -45,9 +54,15 @@ def outcome(collection, method, id, fields):
 def test_as_in_a_local_collection(tmp_path):
     with Cluster(tmp_path, 1) as cluster:
         db = cluster.nodes["n1"]
-        both = [db.create_collection(name.upper(), consistency=name) for name in ("local", "strong")]
+        both = [
+            db.create_collection(name.upper(), consistency=name) for name in ("local", "strong")
+        ]
         calls = [(method, "a", fields) for fields in FIELDS for method in ("put", "put", "update")]
-        calls += [(method, id, {"a": 1}) for id in ("b", "é", "", 5) for method in ("replace", "update", "insert") * 2]
+        calls += [
+            (method, id, {"a": 1})
+            for id in ("b", "é", "", 5)
+            for method in ("replace", "update", "insert") * 2
+        ]
         for call in calls:
             local, strong = (outcome(each, *call) for each in both)
             assert strong == local, call
@@ -62,19 +77,37 @@ def test_each_call_of_an_entry_has_its_own_time(tmp_path):
     """Also one that is refused, and one that the core leaves to Python."""
     members, replies = Members(("n1",)), []
     replica = Replica(str(tmp_path), {}, members, 1, lambda entry, given: replies.extend(given))
-    create = encoded({"method": "_create_collection", "args": ["c", None], "kwargs": {"consistency": "strong"}})
+    create = encoded(
+        {"method": "_create_collection", "args": ["c", None], "kwargs": {"consistency": "strong"}}
+    )
     replica.apply(2, 1, Entry(1, 1, 1, 100, [create]), members)
     named = ["c", replica.db["c"]._number]
     calls = [
         encoded({"method": method, "collection": named, "args": [id, fields]})
         for method, id, fields in (
-            ("put", "a", {"n": 1}), ("put", "b", {"n": 1}), ("insert", "b", {"n": 1}), ("put", "c", {"n": 1}),
-            ("update", "c", {"$inc": {"n": 1}}), ("put", "d", {"n": 1}),
+            ("put", "a", {"n": 1}),
+            ("put", "b", {"n": 1}),
+            ("insert", "b", {"n": 1}),
+            ("put", "c", {"n": 1}),
+            ("update", "c", {"$inc": {"n": 1}}),
+            ("put", "d", {"n": 1}),
         )
-    ]  # fmt: skip
+    ]
     replica.apply(3, 1, Entry(1, 2, 2, 1000, calls), members)
-    assert {each.id: each._stamp for each in replica.db["c"].scan()} == {"a": 1001, "b": 1002, "c": 1005, "d": 1006}
-    assert [type(getattr(each, "error", each)) for each in replies[1:]] == [int, int, velocity.DuplicateKeyError, int, int, int]
+    assert {each.id: each._stamp for each in replica.db["c"].scan()} == {
+        "a": 1001,
+        "b": 1002,
+        "c": 1005,
+        "d": 1006,
+    }
+    assert [type(getattr(each, "error", each)) for each in replies[1:]] == [
+        int,
+        int,
+        velocity.DuplicateKeyError,
+        int,
+        int,
+        int,
+    ]
     replica.close()
 
 
@@ -85,16 +118,27 @@ def applied(path, entries):
     beginning = [
         {"method": "_create_collection", "args": ["c", None], "kwargs": {"consistency": "strong"}},
         {"method": "create_index", "collection": named, "args": ["n"], "kwargs": {"unique": True}},
-        {"method": "put", "collection": named, "args": ["brief", {"n": -1}], "kwargs": {"ttl": 1e-6}},
+        {
+            "method": "put",
+            "collection": named,
+            "args": ["brief", {"n": -1}],
+            "kwargs": {"ttl": 1e-6},
+        },
     ]
-    with closing(Replica(str(path), {}, members, 1, lambda entry, given: replies.extend(given))) as replica:
+    with closing(
+        Replica(str(path), {}, members, 1, lambda entry, given: replies.extend(given))
+    ) as replica:
         for index, (time, calls) in enumerate([(100, beginning), *entries], 2):
-            messages = [encoded({"method": call["method"], "collection": named} | call) for call in calls]
+            messages = [
+                encoded({"method": call["method"], "collection": named} | call) for call in calls
+            ]
             if index == 2:
                 messages[0] = encoded(calls[0])
             replica.apply(index, 1, Entry(1, index, index, time, messages), members)
         with fixed_time(2000):
-            found = {each.id: (each.version, each._times, each.fields) for each in replica.db["c"].scan()}
+            found = {
+                each.id: (each.version, each._times, each.fields) for each in replica.db["c"].scan()
+            }
     return [type(each.error) if isinstance(each, Failure) else each for each in replies], found
 
 
@@ -105,21 +149,33 @@ def test_calls_that_are_applied_together_do_what_they_do_alone(tmp_path, refused
     calls = [{"method": "put", "args": [str(chance.randrange(40)), {"n": n}]} for n in range(400)]
     for at in range(len(calls)):
         if chance.random() < refused:
-            calls[at] = chance.choice([{"method": "put", "args": ["x", {"n": at - 1}]}, calls[at - 1] | {"method": "insert"}])
+            calls[at] = chance.choice(
+                [
+                    {"method": "put", "args": ["x", {"n": at - 1}]},
+                    calls[at - 1] | {"method": "insert"},
+                ]
+            )
     calls[50] = {"method": "update", "args": ["brief", {"n": -2}]}
     calls[110] = {"method": "insert", "args": ["brief", {"n": -3}]}
     together = applied(tmp_path / "together", [(1000, calls)])
     assert together == applied(tmp_path / "alone", [(1000, [call]) for call in calls])
     replies = together[0][3:]
     assert (replies[50], replies[110]) == (2, 1)
-    assert {velocity.UniqueError, velocity.DuplicateKeyError} <= set(replies) if refused else min(replies) == 1
+    assert (
+        {velocity.UniqueError, velocity.DuplicateKeyError} <= set(replies)
+        if refused
+        else min(replies) == 1
+    )
 
 
 def test_eventual_documents_reach_other_nodes_as_they_are(tmp_path):
     """The second time their names are known, and no Python reads them."""
 
     def state(db):
-        return {each.id: (each.version, repr(each.fields), each.created, each.expires) for each in db["logs"].scan()}
+        return {
+            each.id: (each.version, repr(each.fields), each.created, each.expires)
+            for each in db["logs"].scan()
+        }
 
     with Cluster(tmp_path, 2) as cluster:
         one, other = cluster.nodes.values()

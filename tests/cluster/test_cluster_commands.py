@@ -22,7 +22,12 @@ from velocity.py.cli import main  # noqa: E402
 @pytest.fixture
 def certificates(tmp_path, capsys):
     made = tmp_path / "certs"
-    assert main(["cluster", "init-certs", str(made), "n1=127.0.0.1", "n2=127.0.0.1,localhost", "admin"]) == 0
+    assert (
+        main(
+            ["cluster", "init-certs", str(made), "n1=127.0.0.1", "n2=127.0.0.1,localhost", "admin"]
+        )
+        == 0
+    )
     assert capsys.readouterr().out.split()[:3] == ["admin.key", "admin.pem", "ca.key"]
     return made
 
@@ -38,20 +43,38 @@ def options_of(made, name):
 
 def test_nodes_and_commands(tmp_path, certificates, capsys):
     one, two = (f"127.0.0.1:{port}" for port in free_ports(2))
-    arguments = ["serve", "--node-id", "n1", "-d", str(tmp_path / "n1"), "--listen", one, "--metadata", "rack=1"]
+    arguments = [
+        "serve",
+        "--node-id",
+        "n1",
+        "-d",
+        str(tmp_path / "n1"),
+        "--listen",
+        one,
+        "--metadata",
+        "rack=1",
+    ]
     process = Program(
         [sys.executable, "-m", "velocity", *arguments, *options_of(certificates, "n1")],
-        cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+        cwd=ROOT,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
     )
     with process:
         try:
             assert process.stdout.readline() == f"ready {one}\n"
             asked = ["--connect", one, *options_of(certificates, "admin")]
             tls = TLSConfig(*files_of(certificates, "n2"))
-            with VelocityDB(Config(tmp_path / "n2", cluster=ClusterConfig("n2", two, join=one, tls=tls))) as db:
+            with VelocityDB(
+                Config(tmp_path / "n2", cluster=ClusterConfig("n2", two, join=one, tls=tls))
+            ) as db:
                 db.create_collection("jobs", consistency="strong").put("a", {})
                 assert main(["cluster", "members", *asked]) == 0
-                assert [line.split()[:2] for line in capsys.readouterr().out.splitlines()] == [["n1", one], ["n2", two]]
+                assert [line.split()[:2] for line in capsys.readouterr().out.splitlines()] == [
+                    ["n1", one],
+                    ["n2", two],
+                ]
                 wrong = ClusterConfig("n3", f"127.0.0.1:{free_ports(1)[0]}", join=one, tls=tls)
 
                 def is_refused():
@@ -64,7 +87,10 @@ def test_nodes_and_commands(tmp_path, certificates, capsys):
                 db.cluster.leave()
             assert main(["cluster", "add", "n4", two, *asked]) == 0
             assert main(["cluster", "members", "--json", *asked]) == 0
-            members = {each["node_id"]: each for each in map(json.loads, capsys.readouterr().out.splitlines())}
+            members = {
+                each["node_id"]: each
+                for each in map(json.loads, capsys.readouterr().out.splitlines())
+            }
             assert members["n1"]["metadata"] == {"rack": "1"} and members["n1"]["role"] == "leader"
             assert members["n1"]["lag"] is None and members["n4"]["lag"] >= 0
             assert [members[name]["state"] for name in ("n2", "n3")] == ["left", "left"]
@@ -87,13 +113,23 @@ def test_certificates_are_never_replaced(certificates, capsys):
         assert main(["cluster", "init-certs", str(certificates), wrong]) == 2
 
 
-@pytest.mark.parametrize(("arguments", "says"), {
-    ("--peer", "n2=127.0.0.1:9"): "give --node-id, too",
-    ("--node-id", "n1"): "give --listen HOST:PORT once",
-    ("--node-id", "n1", "--listen", "127.0.0.1:9", "--peer", "n2"): "--peer n2: wants a name",
-    ("--node-id", "n1", "--listen", "127.0.0.1:9", "--peer", "n1=127.0.0.1:8"): "'n1' is this node",
-    ("--node-id", "n1", "--listen", "10.0.0.1:9"): "is beyond this machine",
-}.items())
+@pytest.mark.parametrize(
+    ("arguments", "says"),
+    {
+        ("--peer", "n2=127.0.0.1:9"): "give --node-id, too",
+        ("--node-id", "n1"): "give --listen HOST:PORT once",
+        ("--node-id", "n1", "--listen", "127.0.0.1:9", "--peer", "n2"): "--peer n2: wants a name",
+        (
+            "--node-id",
+            "n1",
+            "--listen",
+            "127.0.0.1:9",
+            "--peer",
+            "n1=127.0.0.1:8",
+        ): "'n1' is this node",
+        ("--node-id", "n1", "--listen", "10.0.0.1:9"): "is beyond this machine",
+    }.items(),
+)
 def test_what_is_no_node(tmp_path, capsys, arguments, says):
     assert main(["serve", "-d", str(tmp_path / "d"), *arguments]) == 2
     assert says in capsys.readouterr().err

@@ -36,8 +36,11 @@ def test_no_process_is_given_out_twice(tmp_path):
     about = json.dumps([str(tmp_path), cluster.addresses, "n3"])
     child = Program(
         [sys.executable, "-m", "support.colony_node", about],
-        cwd=ROOT / "tests", stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
-    )  # fmt: skip
+        cwd=ROOT / "tests",
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    )
     try:
         one, two = cluster.start("n1"), cluster.start("n2")
         assert child.stdout.readline() == "ready\n"

@@ -23,18 +23,28 @@ WAITING, RUN = {"state": "waiting"}, {"$set": {"state": "running"}}
 
 
 def call(method, *args, **kwargs):
-    collection = {} if method in ("_create_collection", "batch", "transact") else {"collection": ["jobs", 2]}
+    collection = (
+        {} if method in ("_create_collection", "batch", "transact") else {"collection": ["jobs", 2]}
+    )
     return encoded({"method": method, **collection, "args": list(args), "kwargs": kwargs})
 
 
 def applied(path, index, logged, read_first):
     """The reply to one call and the documents after it, on a new replica."""
     members, replies = Members(("n1",)), []
-    jobs = [(id, {**WAITING, "priority": 1, "n": n, "until": THEN + timedelta(days=n - 2.5)}) for n, id in enumerate(IDS)]
+    jobs = [
+        (id, {**WAITING, "priority": 1, "n": n, "until": THEN + timedelta(days=n - 2.5)})
+        for n, id in enumerate(IDS)
+    ]
     setup = [call("_create_collection", "jobs", None, consistency="strong"), call("put_many", jobs)]
-    setup += [call("create_index", "n", unique=True), *([call("create_index", index)] if index else [])]
+    setup += [
+        call("create_index", "n", unique=True),
+        *([call("create_index", index)] if index else []),
+    ]
     time = int(THEN.timestamp()) * 10**9
-    with closing(Replica(str(path), {}, members, 1, lambda entry, given: replies.extend(given))) as replica:
+    with closing(
+        Replica(str(path), {}, members, 1, lambda entry, given: replies.extend(given))
+    ) as replica:
         replica.apply(2, 1, Entry(1, 1, 1, time, setup), members)
         assert not any(isinstance(reply, Failure) for reply in replies)
         if read_first:  # caches plans on this node only
@@ -42,7 +52,9 @@ def applied(path, index, logged, read_first):
                 replica.db["jobs"].find_one(WAITING, sort)
         replica.apply(3, 1, Entry(1, 2, 2, time, [logged]), members)
         assert not isinstance(replies[-1], Failure), replies[-1]
-        return getattr(replies[-1], "id", replies[-1]), {job.id: (job.version, job.fields) for job in replica.db["jobs"].scan()}
+        return getattr(replies[-1], "id", replies[-1]), {
+            job.id: (job.version, job.fields) for job in replica.db["jobs"].scan()
+        }
 
 
 SOME = {"$and": [WAITING, {"_id": {"$in": IDS[::-1]}}]}
@@ -50,11 +62,22 @@ SOME = {"$and": [WAITING, {"_id": {"$in": IDS[::-1]}}]}
 CALLS = {
     "claim among candidates": (call("find_one_and_update", SOME, RUN, sort="-priority"), IDS[:1]),
     "delete among candidates": (call("find_one_and_delete", SOME, sort="priority"), IDS[:1]),
-    "upsert that finds matches": (call("find_one_and_update", WAITING, RUN, sort="-priority", upsert=True), IDS[:1]),
+    "upsert that finds matches": (
+        call("find_one_and_update", WAITING, RUN, sort="-priority", upsert=True),
+        IDS[:1],
+    ),
     "upsert without a sort": (call("find_one_and_update", WAITING, RUN, upsert=True), IDS[:1]),
     "limited upsert": (call("update_where", WAITING, RUN, limit=3, upsert=True), IDS[:3]),
-    "batch": (call("batch", [BatchOperation("delete", "jobs", filter=WAITING, limit=2)] * 2), IDS[:4]),
-    "transact": (call("transact", [], [BatchOperation("update", "jobs", fields=RUN, filter={}, limit=2)], []), IDS[:2]),
+    "batch": (
+        call("batch", [BatchOperation("delete", "jobs", filter=WAITING, limit=2)] * 2),
+        IDS[:4],
+    ),
+    "transact": (
+        call(
+            "transact", [], [BatchOperation("update", "jobs", fields=RUN, filter={}, limit=2)], []
+        ),
+        IDS[:2],
+    ),
     "unique keys that move": (call("update_where", WAITING, {"$inc": {"n": -1}}), IDS),
     "$$NOW in a filter": (call("delete_where", {"$expr": {"$lt": ["$until", "$$NOW"]}}), IDS[:3]),
     "$$NOW in an update": (call("update", "j07", [{"$set": {"seen": "$$NOW"}}]), ["j07"]),
@@ -67,7 +90,10 @@ CALLS = {
 @pytest.mark.parametrize("name", CALLS)
 def test_replicas_apply_a_call_alike(tmp_path, name, index):
     logged, expected = CALLS[name]
-    one, other = (applied(tmp_path / str(read_first), index, logged, read_first) for read_first in (False, True))
+    one, other = (
+        applied(tmp_path / str(read_first), index, logged, read_first)
+        for read_first in (False, True)
+    )
     assert one == other
     changed = [id for id in IDS if id not in one[1] or one[1][id][0] > 1]
     assert changed == expected if expected else 0 < len(changed) < len(IDS)
@@ -89,7 +115,14 @@ def test_a_rejected_output_changes_nothing(cluster, stage):
         return [engine.list_collections() for engine in db._all_engines()]
 
     before = catalogs()
-    for source, target in ("strong", "new"), ("strong", "strong"), ("eventual", "new"), ("eventual", "strong"), ("local", "strong"), ("local", "eventual"):  # fmt: skip
+    for source, target in (
+        ("strong", "new"),
+        ("strong", "strong"),
+        ("eventual", "new"),
+        ("eventual", "strong"),
+        ("local", "strong"),
+        ("local", "eventual"),
+    ):
         for stages in [], [{"$match": {"n": 0}}]:
             with pytest.raises(velocity.ConsistencyError):
                 db[source].aggregate([*stages, {stage: target}])
@@ -101,10 +134,15 @@ def test_a_rejected_output_changes_nothing(cluster, stage):
 
 
 def test_tied_claims_on_several_nodes_take_each_job_once(cluster):
-    handles = [db.create_collection("queue", consistency="strong", if_not_exists=True) for db in cluster.nodes.values()]
+    handles = [
+        db.create_collection("queue", consistency="strong", if_not_exists=True)
+        for db in cluster.nodes.values()
+    ]
     handles[0].create_index(["state", "-priority"])
     handles[0].put_many((id, {**WAITING, "priority": 1}) for id in IDS[:12])
-    taken = [handles[n % 2].find_one_and_update(WAITING, RUN, sort="-priority").id for n in range(12)]
+    taken = [
+        handles[n % 2].find_one_and_update(WAITING, RUN, sort="-priority").id for n in range(12)
+    ]
     assert sorted(taken) == IDS[:12]
     cluster.agree()
 

@@ -59,7 +59,12 @@ def test_the_newest_write_stays_on_all_nodes(cluster):
     assert three["logs"].delete("a0") and not three["logs"].delete("a0")
     del three["logs"]["a1"]
     assert two["logs"].delete_where({"n": {"$gte": 10}}) == 10
-    one.batch([BatchOperation("delete", "logs", id="a2"), BatchOperation("put", "logs", id="c", fields={"n": 3})])
+    one.batch(
+        [
+            BatchOperation("delete", "logs", id="a2"),
+            BatchOperation("put", "logs", id="c", fields={"n": 3}),
+        ]
+    )
     converged(cluster, {f"a{n}": {"n": n} for n in range(3, 10)} | {"b": {"n": 2}, "c": {"n": 3}})
     assert three["logs"].explain({"n": 3})["index"] == ["n_1"]
     with velocity.connect(cluster.addresses["n1"]) as client:
@@ -129,13 +134,17 @@ def test_documents_larger_than_an_entry(cluster):
     one, two, _ = cluster.nodes.values()
     large = one.create_collection("large", consistency="eventual")
     large.put("text", {"text": "x" * (15 << 20)})
-    large.put("names", {"list": [{f"a name that is sent each time {n % 9}": n} for n in range(250_000)]})
+    large.put(
+        "names", {"list": [{f"a name that is sent each time {n % 9}": n} for n in range(250_000)]}
+    )
     large.put("small", {"n": 1})
     eventually(lambda: all("small" in db["large"] for db in cluster.nodes.values()))
     for db in cluster.nodes.values():
         assert len(db["large"]["text"]["text"]) == 15 << 20
         assert len(db["large"]["names"]["list"]) == 250_000
-        eventually(lambda own=db._eventual.own: list(own.scan(prefix="piece/")) == [])  # none is kept
+        eventually(
+            lambda own=db._eventual.own: list(own.scan(prefix="piece/")) == []
+        )  # none is kept
     two["large"].delete("text")
     eventually(lambda: all("text" not in db["large"] for db in cluster.nodes.values()))
 
@@ -238,7 +247,9 @@ def test_nothing_is_lost_when_all_processes_are_killed(tmp_path):
         nodes.kill_all()
         nodes.start_all()
         with contextlib.ExitStack() as stack:
-            clients = [stack.enter_context(velocity.connect(each, timeout=30)) for each in nodes.running()]
+            clients = [
+                stack.enter_context(velocity.connect(each, timeout=30)) for each in nodes.running()
+            ]
             all_have(clients, {f"{k}-{n}": {"n": n} for k in range(3) for n in range(50) if n != k})
 
 
@@ -260,7 +271,9 @@ def test_methods_of_the_database_are_those_of_the_collection(cluster):
         one.put(level, "a", {"n": 1})
         one.put(level, "b", {"n": 2})
         assert one.delete(level, "a") and [each.id for each in one.scan(level)] == ["b"]
-        eventually(lambda level=level: all(list(db[level]) == ["b"] for db in cluster.nodes.values()))
+        eventually(
+            lambda level=level: all(list(db[level]) == ["b"] for db in cluster.nodes.values())
+        )
     with pytest.raises(ConsistencyError):
         one.find_one_and_update("eventual", {}, {"$set": {"n": 3}})
 
@@ -283,10 +296,18 @@ def test_own_writes_come_back_when_their_collection_was_made_anew(tmp_path):
     state = State(str(tmp_path), {}, "n1", members, 1, lambda entry, replies: None)
 
     def apply(index, call):
-        state.apply(index, 1, entries.pack(entries.Entry(1, index, index, time.time_ns(), [call])), members)
+        state.apply(
+            index, 1, entries.pack(entries.Entry(1, index, index, time.time_ns(), [call])), members
+        )
 
     def create(name):
-        return encoded({"method": "_create_collection", "args": [name, None], "kwargs": {"consistency": "eventual"}})
+        return encoded(
+            {
+                "method": "_create_collection",
+                "args": [name, None],
+                "kwargs": {"consistency": "eventual"},
+            }
+        )
 
     apply(2, create("logs"))
     state.eventual["logs"].put("a", {})

@@ -46,7 +46,11 @@ def test_each_thread_gets_its_own_answers(cluster):
                 if jobs.put(f"own{n}", {"i": i, "text": "é" * 1000 * i}) != i + 1:
                     wrong.append(n)
                 found = jobs.get("shared")
-                counts[n] += bool(jobs.compare_and_swap("shared", value={"n": found["n"] + 1}, expected_version=found.version))
+                counts[n] += bool(
+                    jobs.compare_and_swap(
+                        "shared", value={"n": found["n"] + 1}, expected_version=found.version
+                    )
+                )
                 with pytest.raises(velocity.DuplicateKeyError, match=f"'own{n}'"):
                     jobs.insert(f"own{n}", {})
 
@@ -60,7 +64,10 @@ def test_reads_on_a_follower_share_a_connection_and_see_all(tmp_path):
     with Cluster(tmp_path, 2, timeout=60) as cluster:
         leader = eventually(cluster.nodes["n1"].cluster.leader)
         (follower,) = set(cluster.nodes) - {leader}
-        made = [cluster.nodes[leader].create_collection(level, consistency=level) for level in ("strong", "quorum")]
+        made = [
+            cluster.nodes[leader].create_collection(level, consistency=level)
+            for level in ("strong", "quorum")
+        ]
         with velocity.connect(cluster.addresses[follower], timeout=60) as db:
             assert [db[each.name].get("none", 5) for each in made] == [5, 5]
             right = []

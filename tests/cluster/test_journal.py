@@ -39,7 +39,12 @@ def test_the_disk_is_as_its_model(tmp_path, monkeypatch):
     for _ in range(12):
         disk = journal_disk.JournalDisk(str(tmp_path / "journal"), "n1", MEMBERS, 1)
         real = Journal(disk)
-        assert (real.term, real.vote, real.rows, real.size) == (model.term, model.vote, model.rows, model.size)
+        assert (real.term, real.vote, real.rows, real.size) == (
+            model.term,
+            model.vote,
+            model.rows,
+            model.size,
+        )
         real.commit = model.commit
         for _ in range(25):
             chosen = choose.random(), choose.random()

@@ -38,7 +38,11 @@ def test_a_member_that_is_gone(tmp_path, monkeypatch):
         assert set(shown) == {"n1", "n2", "n3"} and shown[away]["lag"] > 1
         assert [each["role"] for each in shown.values()].count("leader") == 1
         cluster.start(away)
-        eventually(lambda: all(db.health().checks["cluster"].startswith("ok") for db in cluster.nodes.values()))
+        eventually(
+            lambda: all(
+                db.health().checks["cluster"].startswith("ok") for db in cluster.nodes.values()
+            )
+        )
 
 
 def test_what_a_follower_knows(tmp_path, monkeypatch):
@@ -47,8 +51,12 @@ def test_what_a_follower_knows(tmp_path, monkeypatch):
         leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
         cluster.nodes[leader].create_collection("jobs", consistency="strong")
         name, follower = next(each for each in cluster.nodes.items() if each[0] != leader)
-        eventually(lambda: follower.cluster.lags().get(name, 9) < 1 and 0 < follower.stats().lag < 1)
-        ahead = eventually(lambda: (said := follower._node.roster.clocks()) and len(said) == 2 and said)
+        eventually(
+            lambda: follower.cluster.lags().get(name, 9) < 1 and 0 < follower.stats().lag < 1
+        )
+        ahead = eventually(
+            lambda: (said := follower._node.roster.clocks()) and len(said) == 2 and said
+        )
         assert all(-1 < by <= 0 for by in ahead.values())
         assert follower.health().checks["clock"] == "ok"
         with velocity.connect(cluster.addresses[name]) as client:
@@ -69,7 +77,9 @@ def test_a_weaker_read_says_how_old_it_may_be(tmp_path):
     with Cluster(tmp_path, 2) as cluster:
         leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
         name, follower = next(each for each in cluster.nodes.items() if each[0] != leader)
-        follower.create_collection("jobs", consistency="strong").put_many({"a": {"n": [1]}, "b": {}}.items())
+        follower.create_collection("jobs", consistency="strong").put_many(
+            {"a": {"n": [1]}, "b": {}}.items()
+        )
         newest = follower["jobs"]["a"]
         assert newest.staleness == follower["jobs"].find().staleness == 0
         with velocity.connect(cluster.addresses[name]) as client:
@@ -78,8 +88,14 @@ def test_a_weaker_read_says_how_old_it_may_be(tmp_path):
             lag = eventually(lambda: (seconds := follower.stats().lag) > 0.2 and seconds)
             for jobs in handles:
                 one, default = jobs.get("a", consistency="local"), [newest]
-                assert (one.fields, one.version, one.modified) == (newest.fields, 1, newest.modified)
+                assert (one.fields, one.version, one.modified) == (
+                    newest.fields,
+                    1,
+                    newest.modified,
+                )
                 many, none = jobs.get_many(["a", "x"], consistency="eventual")
-                results = [jobs.find(filter, limit=1, consistency="local") for filter in ({}, {"n": 2})]
+                results = [
+                    jobs.find(filter, limit=1, consistency="local") for filter in ({}, {"n": 2})
+                ]
                 assert min(each.staleness for each in (one, many, *results, results[0][0])) >= lag
                 assert none is None and jobs.get("x", default, consistency="local") is default

@@ -16,7 +16,9 @@ from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 
 
 def roles(db):
-    return {member.node_id: member.role for member in db.cluster.members() if member.state != "left"}
+    return {
+        member.node_id: member.role for member in db.cluster.members() if member.state != "left"
+    }
 
 
 def test_nodes_come_and_go_under_load(tmp_path):
@@ -37,15 +39,21 @@ def test_nodes_come_and_go_under_load(tmp_path):
         four = cluster.join("n4", "n3", metadata={"rack": 4})
         assert four["counts"]["c"]["n"] > 0
         assert "n4" in roles(four)
-        eventually(lambda: any(member.node_id == "n4" and member.state == "alive" for member in seen))
+        eventually(
+            lambda: any(member.node_id == "n4" and member.state == "alive" for member in seen)
+        )
         assert {member.metadata.get("rack") for member in two.cluster.members()} == {None, 4}
 
         leaves = next(name for name in ("n1", "n3") if name != two.cluster.leader())
         two.cluster.remove_node(leaves)  # the learner takes its seat
         eventually(lambda: roles(two).get("n4") == "voter")
         assert leaves not in roles(two)
-        eventually(lambda: any((member.node_id, member.state) == (leaves, "left") for member in seen))
-        with pytest.raises(velocity.UnavailableError, match=f"node '{leaves}' has left its cluster"):
+        eventually(
+            lambda: any((member.node_id, member.state) == (leaves, "left") for member in seen)
+        )
+        with pytest.raises(
+            velocity.UnavailableError, match=f"node '{leaves}' has left its cluster"
+        ):
             eventually(lambda: cluster.nodes[leaves]["counts"].put("x", {}) is None)
         assert cluster.nodes[leaves]["counts"].get("c", consistency="local")["n"] > 0
 
@@ -66,7 +74,9 @@ def test_all_that_a_node_knew_have_gone(tmp_path):
     with Cluster(tmp_path, timeout=60) as cluster:
         one = cluster.nodes["n1"]
         one.create_collection("jobs", consistency="strong").put("a", {})
-        eventually(lambda: cluster.nodes["n3"]._node.replica.members.cluster)  # it knows which one it is of
+        eventually(
+            lambda: cluster.nodes["n3"]._node.replica.members.cluster
+        )  # it knows which one it is of
         cluster.agree()
         cluster.stop("n3")
         for new in ("n4", "n5"):
@@ -77,7 +87,9 @@ def test_all_that_a_node_knew_have_gone(tmp_path):
             four.cluster.remove_node(old)
             cluster.stop(old)
         assert cluster.start("n3")["jobs"]["a"].version == 1  # it was away
-        assert cluster.join("n6", "n4")["jobs"]["a"].version == 1  # the log begins with those who have gone
+        assert (
+            cluster.join("n6", "n4")["jobs"]["a"].version == 1
+        )  # the log begins with those who have gone
         cluster.agree()
 
 
@@ -99,7 +111,9 @@ def test_what_is_no_way_to_join(tmp_path):
             db.create_collection("c").put("a", {})
         with pytest.raises(velocity.ConfigError, match="belongs to node 'n1', not to 'n7'"):
             cluster.stop("n1")
-            VelocityDB(Config(tmp_path / "n1", cluster=ClusterConfig("n7", cluster.addresses["n1"])))
+            VelocityDB(
+                Config(tmp_path / "n1", cluster=ClusterConfig("n7", cluster.addresses["n1"]))
+            )
         alone = ClusterConfig("n8", "127.0.0.1:9", join=cluster.addresses["n1"])
         with pytest.raises(velocity.UnavailableError, match="no server answers"):
             VelocityDB(Config(tmp_path / "n8", cluster=alone, timeout=0.1))

@@ -55,7 +55,9 @@ def test_a_read_on_a_follower_counts_once_for_the_cache(tmp_path):
     with Cluster(tmp_path, 2, storage_mode="persistent", timeout=60) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="quorum").put("a", {})
         cluster.agree()
-        follower = eventually(lambda: [db for name, db in cluster.nodes.items() if db.cluster.leader() != name])[0]
+        follower = eventually(
+            lambda: [db for name, db in cluster.nodes.items() if db.cluster.leader() != name]
+        )[0]
         replica = follower._node.replica.db
 
         def hits_of_a_read():
@@ -75,7 +77,9 @@ def ways_to_write(db, client):
         lambda id: db["stock"].put(id, {}),
         lambda id: client["stock"].put(id, {}),
         lambda id: db["stock"].update_where({"_id": id}, {"$set": {"n": 1}}, upsert=True),
-        lambda id: client.batch([BatchOperation("put", name, id=id, fields={}) for name in ("jobs", "stock")]),
+        lambda id: client.batch(
+            [BatchOperation("put", name, id=id, fields={}) for name in ("jobs", "stock")]
+        ),
         lambda id: run_async(AsyncVelocityDB(db, Runner())["stock"].put(id, {})),
         in_transaction,
     ]
@@ -89,8 +93,15 @@ def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
         jobs = cluster.nodes[leader].create_collection("jobs", consistency="strong")
         cluster.agree()
         with contextlib.ExitStack() as stack:
-            clients = [stack.enter_context(velocity.connect(cluster.addresses[each], timeout=60)) for each in (leader, follower)]
-            ways = [way for each in zip((leader, follower), clients) for way in ways_to_write(cluster.nodes[each[0]], each[1])]
+            clients = [
+                stack.enter_context(velocity.connect(cluster.addresses[each], timeout=60))
+                for each in (leader, follower)
+            ]
+            ways = [
+                way
+                for each in zip((leader, follower), clients)
+                for way in ways_to_write(cluster.nodes[each[0]], each[1])
+            ]
             with disk_stands_still(f"{slow}/journal"):
                 writes = [threads.submit(way, f"w{n}") for n, way in enumerate(ways)]
                 eventually(lambda: len(stock) == len(ways))
@@ -101,6 +112,8 @@ def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
         assert stock.update("w0", {"n": 1}) == 2
         cluster.stop(slow)
         jobs.put("b", {})
-        with pytest.raises(velocity.UnavailableError, match="not the 3 nodes that quorum_size asks for") as error:
+        with pytest.raises(
+            velocity.UnavailableError, match="not the 3 nodes that quorum_size asks for"
+        ) as error:
             cluster.nodes[leader]._node.await_copies(3, 0.1)
         assert error.value.outcome == "unknown"

@@ -24,7 +24,10 @@ HOST = "127.0.0.1"
 def relay(listener, port):
     """Pass one connection on; all that its client has sent."""
     sent = b""
-    with accept(listener) as client, socket.create_connection((HOST, port), timeout=DEADLINE) as server:
+    with (
+        accept(listener) as client,
+        socket.create_connection((HOST, port), timeout=DEADLINE) as server,
+    ):
         while data := receive(source := select.select([client, server], [], [], DEADLINE)[0][0]):
             sent += data if source is client else b""
             (server if source is client else client).sendall(data)
@@ -33,7 +36,10 @@ def relay(listener, port):
 
 def say(port, data, context=None):
     """Until the node ends the connection."""
-    with contextlib.suppress(OSError), socket.create_connection((HOST, port), timeout=DEADLINE) as plain:
+    with (
+        contextlib.suppress(OSError),
+        socket.create_connection((HOST, port), timeout=DEADLINE) as plain,
+    ):
         with context.wrap_socket(plain, server_hostname=HOST) if context else plain as connected:
             connected.sendall(data)
             wait_until_closed(connected)
@@ -41,18 +47,27 @@ def say(port, data, context=None):
 
 def test_strangers_are_refused(tmp_path, caplog):
     for authority in ("ours", "theirs"):
-        assert main(["cluster", "init-certs", str(tmp_path / authority), f"n1={HOST}", f"n2={HOST}"]) == 0
+        assert (
+            main(["cluster", "init-certs", str(tmp_path / authority), f"n1={HOST}", f"n2={HOST}"])
+            == 0
+        )
 
     def tls(name, by="ours"):
-        return TLSConfig(tmp_path / "ours/ca.pem", tmp_path / by / f"{name}.pem", tmp_path / by / f"{name}.key")
+        return TLSConfig(
+            tmp_path / "ours/ca.pem", tmp_path / by / f"{name}.pem", tmp_path / by / f"{name}.key"
+        )
 
     port, other = free_ports(2)
     address = f"{HOST}:{port}"
-    with velocity.open(tmp_path / "n1", cluster=ClusterConfig("n1", address, tls=tls("n1")), timeout=60) as db:
+    with velocity.open(
+        tmp_path / "n1", cluster=ClusterConfig("n1", address, tls=tls("n1")), timeout=60
+    ) as db:
         db.create_collection("jobs", consistency="strong")
         with socket.create_server((HOST, 0)) as listener, ThreadPoolExecutor() as threads:
             recorded = threads.submit(relay, listener, port)
-            with velocity.connect(f"{HOST}:{listener.getsockname()[1]}", tls=tls("n2"), timeout=60) as client:
+            with velocity.connect(
+                f"{HOST}:{listener.getsockname()[1]}", tls=tls("n2"), timeout=60
+            ) as client:
                 client["jobs"].put("a", {})
         strangers = {
             "replayed frames": (recorded.result(DEADLINE), None),
@@ -64,7 +79,10 @@ def test_strangers_are_refused(tmp_path, caplog):
             caplog.clear()
             say(port, *stranger)
             eventually(lambda: "a connection was" in caplog.text)
-        with velocity.open(tmp_path / "n2", cluster=ClusterConfig("n2", f"{HOST}:{other}", {"n1": address}, tls=tls("n2"))):
+        with velocity.open(
+            tmp_path / "n2",
+            cluster=ClusterConfig("n2", f"{HOST}:{other}", {"n1": address}, tls=tls("n2")),
+        ):
             eventually(lambda: "'n2' is no node of this cluster" in caplog.text)
         with velocity.connect(address, tls=tls("n2"), timeout=60) as client:
             assert client["jobs"].put("a", {}) == 2

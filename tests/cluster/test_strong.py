@@ -41,7 +41,9 @@ def test_all_nodes_have_one_state(cluster):
     jobs.create_index("state")
     assert two["jobs"].insert("a", {"n": 1, "state": "waiting"}) == 1
     assert three["jobs"]["a"]["n"] == 1
-    with pytest.raises(velocity.DuplicateKeyError, match="collection 'jobs' already has a document 'a'"):
+    with pytest.raises(
+        velocity.DuplicateKeyError, match="collection 'jobs' already has a document 'a'"
+    ):
         three["jobs"].insert("a", {})
     with pytest.raises(velocity.UniqueError):
         two["jobs"].put("b", {"n": 1})
@@ -50,7 +52,12 @@ def test_all_nodes_have_one_state(cluster):
     assert two["jobs"].update_where({"state": "waiting"}, {"$inc": {"n": 10}}) == 2
     assert three["jobs"].put_many((f"m{n}", {"n": 100 + n}) for n in range(50)) == 50
     two["jobs"].put("brief", {"n": -1}, ttl=0.2)
-    two.batch([velocity.BatchOperation("delete", "jobs", id="m0"), velocity.BatchOperation("put", "jobs", id="x", fields={})])
+    two.batch(
+        [
+            velocity.BatchOperation("delete", "jobs", id="m0"),
+            velocity.BatchOperation("put", "jobs", id="x", fields={}),
+        ]
+    )
     with three.transaction() as tx:
         tx.update("jobs", "a", {"seen": tx.get("jobs", "x").version})
     assert one["jobs"]["a"]["seen"] == 1
@@ -92,7 +99,9 @@ def test_what_is_no_id_stops_no_node(cluster):
 
 def test_calls_on_a_closed_node_do_not_wait(tmp_path):
     cluster = ClusterConfig("n1", f"127.0.0.1:{free_ports(1)[0]}")
-    with velocity.VelocityDB(velocity.Config(tmp_path / "n1", cluster=cluster, timeout=100_000)) as db:
+    with velocity.VelocityDB(
+        velocity.Config(tmp_path / "n1", cluster=cluster, timeout=100_000)
+    ) as db:
         things = db.create_collection("things", consistency="strong")
     for call in (lambda: things.get("a"), things.find, lambda: things.put("a", {})):
         with pytest.raises(velocity.DatabaseClosedError):
@@ -105,10 +114,16 @@ def test_claims_are_given_out_once(cluster):
     taken = []
 
     def claim(db):
-        while job := db["jobs"].find_one_and_update({"state": "waiting"}, {"$set": {"state": "taken"}}):
+        while job := db["jobs"].find_one_and_update(
+            {"state": "waiting"}, {"$set": {"state": "taken"}}
+        ):
             taken.append(job.id)
 
-    threads = [threading.Thread(target=claim, args=(db,)) for db in cluster.nodes.values() for _ in range(3)]
+    threads = [
+        threading.Thread(target=claim, args=(db,))
+        for db in cluster.nodes.values()
+        for _ in range(3)
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -157,7 +172,9 @@ def test_local_collections_stay_local(cluster):
     assert "cache" in one and "cache" not in two
     one.create_collection("jobs", consistency="strong")
     with pytest.raises(velocity.ConsistencyError, match="not of several kinds"):
-        one.batch([velocity.BatchOperation("put", name, id="x", fields={}) for name in ("cache", "jobs")])
+        one.batch(
+            [velocity.BatchOperation("put", name, id="x", fields={}) for name in ("cache", "jobs")]
+        )
 
 
 def test_without_a_majority(cluster):
@@ -167,7 +184,9 @@ def test_without_a_majority(cluster):
     jobs.put("a", {})
     for name in names[1:]:
         cluster.stop(name)
-    with pytest.raises(velocity.UnavailableError, match="a majority of n1, n2, n3 must run") as error:
+    with pytest.raises(
+        velocity.UnavailableError, match="a majority of n1, n2, n3 must run"
+    ) as error:
         jobs.put("b", {})
     assert error.value.outcome in ("unknown", "not-applied")
     with pytest.raises(velocity.UnavailableError):
@@ -265,7 +284,9 @@ def test_handles_outlast_a_snapshot(tmp_path):
         one = cluster.nodes["n1"]
         jobs = one.create_collection("jobs", consistency="strong")
         jobs.put("a", {})
-        eventually(lambda: jobs["a"].version and jobs._here is not None)  # which is read under a lease
+        eventually(
+            lambda: jobs["a"].version and jobs._here is not None
+        )  # which is read under a lease
         with one._node._driving:
             one._node.replica.db.backup(tmp_path / "snapshot")
             one._node.replica.install(str(tmp_path / "snapshot"))

@@ -12,7 +12,9 @@ from velocity import ClusterConfig, Config, FieldType, Schema, VelocityDB  # noq
 
 
 def documents(collection):
-    return [(d.id, d.fields, d.version, d.created, d.modified, d.expires) for d in collection.scan()]
+    return [
+        (d.id, d.fields, d.version, d.created, d.modified, d.expires) for d in collection.scan()
+    ]
 
 
 @pytest.fixture
@@ -57,7 +59,10 @@ def test_a_single_node_becomes_the_first(tmp_path, directory):
                 client.backup(tmp_path / "more.vdb", since=tmp_path / "client.vdb")
         velocity.restore(tmp_path / "client.vdb", tmp_path / "restored")
         with VelocityDB(Config(tmp_path / "restored")) as restored:
-            assert documents(restored["jobs"]) == documents(one["jobs"]) and len(restored["cache"]) == 1
+            assert (
+                documents(restored["jobs"]) == documents(one["jobs"])
+                and len(restored["cache"]) == 1
+            )
         assert not list(directory.glob(".backup-*"))
         two.cluster.leave()
         velocity.restore(tmp_path / "all.vdb", tmp_path / "alone")
@@ -65,7 +70,9 @@ def test_a_single_node_becomes_the_first(tmp_path, directory):
             assert documents(alone["jobs"]) == documents(one["jobs"])
         assert not list(directory.glob("replicated.*"))
         cluster.stop("n1")
-        for path in directory.iterdir():  # as if it had died before the old collections were dropped
+        for (
+            path
+        ) in directory.iterdir():  # as if it had died before the old collections were dropped
             if path.is_file():
                 path.unlink()
         for name, data in old.items():

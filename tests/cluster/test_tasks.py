@@ -24,7 +24,9 @@ async def opened(cluster, client):
     """The database of the tasks, and the node n1."""
     config = cluster.config("n1")
     async with contextlib.AsyncExitStack() as stack:
-        db = await stack.enter_async_context(aio.open(config.data_dir, cluster=config.cluster, **cluster.settings))
+        db = await stack.enter_async_context(
+            aio.open(config.data_dir, cluster=config.cluster, **cluster.settings)
+        )
         node = db._sync._node
         if client:
             db = await stack.enter_async_context(aio.connect(config.cluster.listen, timeout=60))

@@ -40,7 +40,11 @@ def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
         for name in nodes.processes:
             eventually(lambda name=name: any(log_of(nodes, name)[1]))
             entries, newer = log_of(nodes, name)
-            lists = [at for at, entry in enumerate(entries) if entry[:1] == MEMBERS and unpack_members(entry).version == 2]
+            lists = [
+                at
+                for at, entry in enumerate(entries)
+                if entry[:1] == MEMBERS and unpack_members(entry).version == 2
+            ]
             assert newer.index(True) > lists[0]
         old_release_is_refused(nodes, monkeypatch)
         nodes.start("n3", speaks=NEWER)
@@ -49,21 +53,28 @@ def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
 
 def old_release_is_refused(nodes, monkeypatch):
     """This process is one."""
+
     def start(name, data="data"):
         monkeypatch.chdir(nodes.directory / name)
         return VelocityDB(Config(data, cluster=ClusterConfig(name, f"unix:{name}", join="unix:n1")))
 
     nodes.links.add("n4")
-    with pytest.raises(velocity.ConfigError, match="'n4' speaks version 1 .* version 2: upgrade node 'n4'"):
+    with pytest.raises(
+        velocity.ConfigError, match="'n4' speaks version 1 .* version 2: upgrade node 'n4'"
+    ):
         start("n4")
     nodes.stop("n3")
-    with pytest.raises(velocity.ConfigError, match="speak version 2 to each other, and this release version 1"):
+    with pytest.raises(
+        velocity.ConfigError, match="speak version 2 to each other, and this release version 1"
+    ):
         start("n3")
     # Who was away when the others went on finds out when it meets them.
     says = "node 'n3' speaks version 1 of what nodes say to each other, and the cluster of node 'n1' version 2: upgrade"
     with start("n3", nodes.directory / "before") as late, nodes.connect() as db:
         eventually(lambda: says in late.health().checks["cluster"])
-        eventually(lambda: says in {each.node_id: each.trouble for each in db.cluster.members()}["n3"])
+        eventually(
+            lambda: says in {each.node_id: each.trouble for each in db.cluster.members()}["n3"]
+        )
         assert not late.health().ok and db.health().ok
 
 
@@ -76,11 +87,18 @@ def test_a_call_of_a_newer_release(tmp_path):
             with pytest.raises(velocity.QueryError, match="knows no call 'put_better'"):
                 client["jobs"]._call("put_better", "a", {"n": 1})
             assert client["jobs"].put("a", {}) == 2
-        with pytest.raises(velocity.DatabaseClosedError, match="a newer release wrote 'put_better' .* upgrade this node"):
-            one._node.write(encoded({"method": "put_better", "collection": ["jobs", 1], "args": ["a", {}]}), 60)
+        with pytest.raises(
+            velocity.DatabaseClosedError,
+            match="a newer release wrote 'put_better' .* upgrade this node",
+        ):
+            one._node.write(
+                encoded({"method": "put_better", "collection": ["jobs", 1], "args": ["a", {}]}), 60
+            )
         assert not one.health().ok and "has stopped" in one.health().checks["cluster"]
         with pytest.raises(velocity.UnavailableError) as error:
             one["jobs"].put("b", {})
         assert error.value.outcome == "not-applied"
-        with pytest.raises(velocity.UnavailableError, match="no server answers"):  # clients go to other nodes
+        with pytest.raises(
+            velocity.UnavailableError, match="no server answers"
+        ):  # clients go to other nodes
             eventually(lambda: velocity.connect(cluster.addresses["n1"], timeout=0.1).close())

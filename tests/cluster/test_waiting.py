@@ -106,7 +106,9 @@ def test_each_task_goes_on_as_itself(waiting):
     loop, waits, tasks = waiting(work, work, work)
     assert not any(task.done() for task in tasks)
     loop.set_exception_handler(lambda *_: loop.stop())
-    threading.Thread(target=wake_tasks, args=(loop, [TaskWait(loop), *waits])).start()  # nobody awaits the first
+    threading.Thread(
+        target=wake_tasks, args=(loop, [TaskWait(loop), *waits])
+    ).start()  # nobody awaits the first
     assert loop.run_until_complete(asyncio.gather(*tasks)) == list(zip(waits, tasks))
 
 
@@ -136,5 +138,5 @@ def test_a_task_that_ends_the_loop_leaves_the_others_for_its_next_run(waiting):
     wake_tasks(loop, waits)
     with pytest.raises(SystemExit):
         loop.run_forever()
-    assert leaving.exception() and not other.done()  # no deadline: a task's exception() does not wait
+    assert leaving.exception() and not other.done()  # no deadline: exception() does not wait
     loop.run_until_complete(other)

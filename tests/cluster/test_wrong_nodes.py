@@ -38,7 +38,7 @@ def test_peers_that_nobody_reaches(tmp_path):
 
 
 def test_a_node_of_another_cluster(tmp_path):
-    port, = free_ports(1)
+    (port,) = free_ports(1)
     with Cluster(tmp_path, 1) as cluster:
         one = cluster.addresses["n1"]
         with start(tmp_path / "n2", "n2", f"127.0.0.1:{port}", peers={"n1": one}) as two:
@@ -48,12 +48,14 @@ def test_a_node_of_another_cluster(tmp_path):
 
 
 def test_a_node_that_names_a_member_of_another_cluster(tmp_path):
-    port, = free_ports(1)
+    (port,) = free_ports(1)
     with Cluster(tmp_path, 1) as cluster:
         one, mine = cluster.addresses["n1"], f"127.0.0.1:{port}"
         with start(tmp_path / "other", "o1", mine) as other:
             eventually(lambda: other._node.replica.members.cluster)
-        with pytest.raises(velocity.ConfigError, match="is of another cluster than this node's directory"):
+        with pytest.raises(
+            velocity.ConfigError, match="is of another cluster than this node's directory"
+        ):
             start(tmp_path / "other", "o1", mine, join=one)
         cluster.join("n2", "n1")
         cluster.stop("n2")
@@ -84,12 +86,19 @@ def test_founders_that_name_other_nodes(tmp_path):
 
 
 def test_a_majority_that_is_too_large(tmp_path):
-    with pytest.raises(velocity.ConfigError, match="quorum_size: writes cannot wait for 2 nodes: the cluster begins with 1"):
-        VelocityDB(Config(tmp_path / "n1", cluster=ClusterConfig("n1", "127.0.0.1:9"), quorum_size=2))
+    with pytest.raises(
+        velocity.ConfigError,
+        match="quorum_size: writes cannot wait for 2 nodes: the cluster begins with 1",
+    ):
+        VelocityDB(
+            Config(tmp_path / "n1", cluster=ClusterConfig("n1", "127.0.0.1:9"), quorum_size=2)
+        )
 
 
 def test_without_the_extra(monkeypatch):
-    monkeypatch.setitem(sys.modules, "pysyncobj", None)  # which Python takes for one that is not installed
+    monkeypatch.setitem(
+        sys.modules, "pysyncobj", None
+    )  # which Python takes for one that is not installed
     with pytest.raises(velocity.ConfigError, match=r'pip install "\.\[cluster\]"'):
         ClusterConfig("n1", "127.0.0.1:9")
 

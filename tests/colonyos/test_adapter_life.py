@@ -248,6 +248,7 @@ def test_a_level_stays_as_it_was_made(config):
 
 def test_many_threads_open_one_database():
     with VelocityDB() as db:
+
         def work(number):
             with ColonyOSAdapter(db) as adapter:
                 adapter.add_user(User("c", str(number), f"u{number}"))

@@ -28,7 +28,9 @@ from velocity.py.colonyos.store import now
 GENERAL, NAMED = "general", "named"
 
 
-def candidates(adapter, pool=GENERAL, colony="c", type="t", location="", sizes=SIZES, count=100, name="e"):
+def candidates(
+    adapter, pool=GENERAL, colony="c", type="t", location="", sizes=SIZES, count=100, name="e"
+):
     if pool == GENERAL:
         return adapter.find_candidates(colony, type, location, *sizes, count)
     return adapter.find_candidates_by_name(colony, name, type, location, *sizes, count)
@@ -56,9 +58,13 @@ def test_colony_and_type(adapter):
 def test_each_resource(adapter, at):
     """What the process wants is the executor's to the last unit, then one short."""
     wants = [
-        ("cpu", "500m", 500), ("mem", "2Mi", 2 * 2**20), ("storage", "3Ki", 3 * 2**10),
-        ("nodes", 3, 3), ("processes", 4, 4), ("processespernode", 5, 5),
-    ][at]  # fmt: skip
+        ("cpu", "500m", 500),
+        ("mem", "2Mi", 2 * 2**20),
+        ("storage", "3Ki", 3 * 2**10),
+        ("nodes", 3, 3),
+        ("processes", 4, 4),
+        ("processespernode", 5, 5),
+    ][at]
     process = add(adapter, conditions={wants[0]: wants[1]})
     enough, short = list(SIZES), list(SIZES)
     enough[at], short[at] = wants[2], wants[2] - 1
@@ -96,10 +102,14 @@ def test_location_ignores_case(adapter, wants, has):
 
 
 POOLS = {
-    "none": ([], True, False), "star": (["*"], True, False), "me": (["e"], False, True),
-    "me and others": (["x", "e"], False, True), "other": (["x"], False, False),
-    "star and other": (["*", "x"], False, False), "star and me": (["*", "e"], False, True),
-}  # fmt: skip
+    "none": ([], True, False),
+    "star": (["*"], True, False),
+    "me": (["e"], False, True),
+    "me and others": (["x", "e"], False, True),
+    "other": (["x"], False, False),
+    "star and other": (["*", "x"], False, False),
+    "star and me": (["*", "e"], False, True),
+}
 
 
 @pytest.mark.parametrize("pool", POOLS)
@@ -114,10 +124,16 @@ def test_pools(adapter, pool):
 
 def test_one_queue_of_both_pools_and_all_locations(adapter):
     made = [
-        add(adapter, priority=n % 4,
-            conditions={"executornames": [[], ["e"], ["e", "x"]][n % 3], "locationname": ["", "home"][n % 2]})
+        add(
+            adapter,
+            priority=n % 4,
+            conditions={
+                "executornames": [[], ["e"], ["e", "x"]][n % 3],
+                "locationname": ["", "home"][n % 2],
+            },
+        )
         for n in range(24)
-    ]  # fmt: skip
+    ]
     other = add(adapter, priority=9, conditions={"executornames": ["x"]})
     wanted = ids(sorted(made, key=lambda p: p.prioritytime))
     general = [p for p in made if not stored(adapter, p).spec.conditions.executornames]
@@ -140,13 +156,18 @@ def test_a_priority_is_worth_a_day(adapter, monkeypatch):
     ages = {"old": 86_400 + 1, "day": 86_400 - 1, "new": 0}
     made = {}
     for name, age in ages.items():
-        monkeypatch.setattr("velocity.py.colonyos.process_queue.now", lambda a=age: moment - timedelta(seconds=a))
+        monkeypatch.setattr(
+            "velocity.py.colonyos.process_queue.now", lambda a=age: moment - timedelta(seconds=a)
+        )
         made[name] = add(adapter, priority=int(name == "new"))
     monkeypatch.undo()
     assert [claim(adapter).processid for _ in ages] == ids([made["old"], made["new"], made["day"]])
 
 
-@given(st.lists(st.tuples(st.integers(-50_000, 50_000), st.integers(0, 3)), max_size=12), st.integers(0, 4))
+@given(
+    st.lists(st.tuples(st.integers(-50_000, 50_000), st.integers(0, 3)), max_size=12),
+    st.integers(0, 4),
+)
 def test_the_first_candidate_is_the_least(jobs, memory):
     with ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter:
         made = [add(adapter, priority=p, conditions={"mem": f"{mem}Mi"}) for p, mem in jobs]
@@ -179,7 +200,9 @@ def test_of_two_that_assign_one_succeeds(adapter):
 
 
 def executor(adapter, name="e", **fields):
-    made = Executor(executorid=f"id of {name}", executorname=name, executortype="t", colonyname="c", **fields)
+    made = Executor(
+        executorid=f"id of {name}", executorname=name, executortype="t", colonyname="c", **fields
+    )
     adapter.add_executor(made)
     return made
 

@@ -30,11 +30,19 @@ def submit(adapter, count, seed):
         runs = int(chance.lognormvariate(7, 2))
         names = [[], [], [], ["*"], [f"{type}-site"], [f"{type}-site", "elsewhere"]][number % 6]
         process = add(
-            adapter, type=type, priority=2 if runs < 300 else 1 if runs < 5000 else 0,
-            initiatorname=f"user{int(chance.paretovariate(0.8)) % 200}", funcname="job", maxexectime=runs,
-            conditions={"executornames": names, "locationname": ["", "Site"][number % 2], "nodes": 1,
-                        "mem": f"{chance.randrange(1, 9)}Gi"},
-        )  # fmt: skip
+            adapter,
+            type=type,
+            priority=2 if runs < 300 else 1 if runs < 5000 else 0,
+            initiatorname=f"user{int(chance.paretovariate(0.8)) % 200}",
+            funcname="job",
+            maxexectime=runs,
+            conditions={
+                "executornames": names,
+                "locationname": ["", "Site"][number % 2],
+                "nodes": 1,
+                "mem": f"{chance.randrange(1, 9)}Gi",
+            },
+        )
         queues[type].append((process.prioritytime, number, process.processid))
     return {type: [id for _, _, id in sorted(queue)] for type, queue in queues.items()}
 

@@ -48,9 +48,7 @@ def set_state(adapter):
 
     def set_state(id, state, colony="c"):
         sequence = adapter._data.sequence.next()
-        put_record(
-            adapter, "processes", id, colonyname=colony, state=state, statesequence=sequence
-        )
+        put_record(adapter, "processes", id, colonyname=colony, state=state, statesequence=sequence)
 
     return set_state
 
@@ -125,9 +123,10 @@ def test_of_many_all_are_added_or_none(adapter, place, bad):
     adapter.add_attribute(attribute("there"))
     given = [attribute("a"), attribute("b")]
     wrong = {
-        "there": attribute("there"), "twice": attribute("a"),
+        "there": attribute("there"),
+        "twice": attribute("a"),
         "field": Attribute(targetid="p", value=None),
-    }.get(bad, bad)  # fmt: skip
+    }.get(bad, bad)
     given.insert(place, wrong)
     error = DuplicateKeyError if bad in ("there", "twice") else SchemaError
     with pytest.raises(error, match="already exists" if error is DuplicateKeyError else None):
@@ -229,8 +228,9 @@ def test_the_state_is_set_by_each_step_of_a_process(adapter):
     adapter.add_executor(Executor("e1", "t", "e", "c"))
 
     def added(id):
-        process = Process.create(FunctionSpec(conditions=Conditions("c", executortype="t"),
-                                              env={"k": "v"}))  # fmt: skip
+        process = Process.create(
+            FunctionSpec(conditions=Conditions("c", executortype="t"), env={"k": "v"})
+        )
         process.processid = id
         adapter.add_process(process)
         return process
@@ -310,7 +310,7 @@ ALL = [f"{colony}{graph}{state}" for colony in "cd" for graph in "-gh" for state
         ("by_target_id", ["cg1"], ["cg1"]),
         ("", [], [*ALL, "own"]),
     ],
-)  # fmt: skip
+)
 def test_removing_all_of_some(adapter, set_state, method, arguments, gone):
     place(adapter, set_state)
     name = f"remove_all_attributes_{method}".rstrip("_")
@@ -374,12 +374,21 @@ def test_what_is_no_attribute_is_refused(adapter, bad):
 @pytest.mark.parametrize(
     ("field", "bad"),
     [
-        *((field, bad) for field in ("attributeid", "targetid", "targetcolonyname",
-                                     "targetprocessgraphid", "key", "value")
-          for bad in (None, 5, "\ud800")),
+        *(
+            (field, bad)
+            for field in (
+                "attributeid",
+                "targetid",
+                "targetcolonyname",
+                "targetprocessgraphid",
+                "key",
+                "value",
+            )
+            for bad in (None, 5, "\ud800")
+        ),
         *((field, bad) for field in ("state", "attributetype") for bad in (None, "1", 1.5, 2**63)),
     ],
-)  # fmt: skip
+)
 def test_fields_are_of_their_types(adapter, field, bad):
     with pytest.raises(SchemaError):
         adapter.add_attribute(dataclasses.replace(attribute("k"), **{field: bad}))
@@ -397,18 +406,23 @@ def test_arguments_are_of_their_types(adapter, bad):
         "get_attribute": [(bad, "k", ENV), ("p", bad, ENV), ("p", "k", "3"), ("p", "k", None)],
         "get_attributes": [(bad,)],
         "get_attributes_by_type": [(bad, ENV), ("p", "3")],
-        "update_attribute": [(Attribute(attributeid=bad),),
-                             (dataclasses.replace(attribute("k"), value=bad),)],
+        "update_attribute": [
+            (Attribute(attributeid=bad),),
+            (dataclasses.replace(attribute("k"), value=bad),),
+        ],
         "set_attribute_state": [(bad, FAILED), ("p", "3"), ("p", None)],
         "remove_attribute_by_id": [(bad,)],
         "remove_all_attributes_by_colony_name": [(bad,)],
         "remove_all_attributes_by_colony_name_with_state": [(bad, 0), ("c", "0")],
         "remove_all_attributes_by_process_graph_id": [(bad,)],
         "remove_all_attributes_in_process_graphs_by_colony_name": [(bad,)],
-        "remove_all_attributes_in_process_graphs_by_colony_name_with_state": [(bad, 0), ("c", None)],
+        "remove_all_attributes_in_process_graphs_by_colony_name_with_state": [
+            (bad, 0),
+            ("c", None),
+        ],
         "remove_attributes_by_target_id": [(bad, ENV), ("p", "3")],
         "remove_all_attributes_by_target_id": [(bad,)],
-    }  # fmt: skip
+    }
     for name, wrong in calls.items():
         for arguments in wrong:
             with pytest.raises(SchemaError):

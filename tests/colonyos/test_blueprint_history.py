@@ -14,8 +14,12 @@ MOMENT = now()
 
 
 def entry(blueprintid="b", generation=1, minutes=0, **fields):
-    return BlueprintHistory(blueprintid=blueprintid, generation=generation,
-                            timestamp=MOMENT + timedelta(minutes=minutes), **fields)
+    return BlueprintHistory(
+        blueprintid=blueprintid,
+        generation=generation,
+        timestamp=MOMENT + timedelta(minutes=minutes),
+        **fields,
+    )
 
 
 def added(adapter, *args, **fields):
@@ -93,7 +97,9 @@ def test_history_is_read_by_index(adapter):
     assert (plan["index"], plan["documents_examined"]) == (["generation"], 1)
 
 
-@pytest.mark.parametrize("wrong", [{"spec": {"a": b"b"}}, {"status": {1: 2}}, {"kind": 5}, {"historyid": 7}])
+@pytest.mark.parametrize(
+    "wrong", [{"spec": {"a": b"b"}}, {"status": {1: 2}}, {"kind": 5}, {"historyid": 7}]
+)
 def test_wrong_entries_are_refused(adapter, wrong):
     with pytest.raises(SchemaError):
         added(adapter, **wrong)

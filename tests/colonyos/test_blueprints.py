@@ -27,7 +27,9 @@ def added(adapter, *args, **fields):
 
 
 def a_definition(name="d", namespace="ns", kind="Kind", group="group", **fields):
-    definition = BlueprintDefinition.create(name, group, "v1", kind, "kinds", "Namespaced", "type", "reconcile")
+    definition = BlueprintDefinition.create(
+        name, group, "v1", kind, "kinds", "Namespaced", "type", "reconcile"
+    )
     definition.metadata.colonyname = namespace
     for field, value in fields.items():
         setattr(definition, field, value)
@@ -77,12 +79,36 @@ class TestBlueprints:
         assert adapter.get_blueprint_by_name("other", "b") is None
 
     def test_lists_are_by_namespace_and_name(self, adapter):
-        for namespace, name, kind in [("y", "b", "K"), ("x", "c", "K"), ("y", "a", "K"), ("x", "a", "L"), ("x", "B", "K")]:
+        for namespace, name, kind in [
+            ("y", "b", "K"),
+            ("x", "c", "K"),
+            ("y", "a", "K"),
+            ("x", "a", "L"),
+            ("x", "B", "K"),
+        ]:
             added(adapter, name, namespace, kind)
-        assert names(adapter.get_blueprints()) == [("x", "B"), ("x", "a"), ("x", "c"), ("y", "a"), ("y", "b")]
-        assert names(adapter.get_blueprints_by_namespace("x")) == [("x", "B"), ("x", "a"), ("x", "c")]
-        assert names(adapter.get_blueprints_by_kind("K")) == [("x", "B"), ("x", "c"), ("y", "a"), ("y", "b")]
-        assert names(adapter.get_blueprints_by_namespace_and_kind("x", "K")) == [("x", "B"), ("x", "c")]
+        assert names(adapter.get_blueprints()) == [
+            ("x", "B"),
+            ("x", "a"),
+            ("x", "c"),
+            ("y", "a"),
+            ("y", "b"),
+        ]
+        assert names(adapter.get_blueprints_by_namespace("x")) == [
+            ("x", "B"),
+            ("x", "a"),
+            ("x", "c"),
+        ]
+        assert names(adapter.get_blueprints_by_kind("K")) == [
+            ("x", "B"),
+            ("x", "c"),
+            ("y", "a"),
+            ("y", "b"),
+        ]
+        assert names(adapter.get_blueprints_by_namespace_and_kind("x", "K")) == [
+            ("x", "B"),
+            ("x", "c"),
+        ]
         assert adapter.get_blueprints_by_namespace("z") == adapter.get_blueprints_by_kind("k") == []
         assert adapter.get_blueprints_by_namespace_and_kind("y", "L") == []
         assert (adapter.count_blueprints(), adapter.count_blueprints_by_namespace("x")) == (5, 3)
@@ -94,7 +120,12 @@ class TestBlueprints:
         added(adapter, "e", kind="Other", location="berlin")
 
         def found(location):
-            return [name for _, name in names(adapter.get_blueprints_by_namespace_kind_and_location("ns", "Kind", location))]
+            return [
+                name
+                for _, name in names(
+                    adapter.get_blueprints_by_namespace_kind_and_location("ns", "Kind", location)
+                )
+            ]
 
         assert found("berlin") == found("BeRLiN") == ["a", "c"]
         assert found("OSLO") == ["b"]
@@ -105,13 +136,17 @@ class TestBlueprints:
     def test_an_update_replaces_the_whole(self, adapter):
         blueprint = added(adapter, status={"old": 1}, location="Oslo")
         other = added(adapter, "other")
-        changed = a_blueprint("new", "ns2", "Kind2", "Bergen", blueprintid=blueprint.blueprintid, spec={"a": 1})
+        changed = a_blueprint(
+            "new", "ns2", "Kind2", "Bergen", blueprintid=blueprint.blueprintid, spec={"a": 1}
+        )
         changed.metadata.generation = 17
         adapter.update_blueprint(changed)
         assert adapter.get_blueprint_by_id(blueprint.blueprintid) == changed
         assert adapter.get_blueprint_by_name("ns", "b") is None
         assert adapter.get_blueprint_by_name("ns2", "new") == changed
-        assert adapter.get_blueprints_by_namespace_kind_and_location("ns2", "Kind2", "BERGEN") == [changed]
+        assert adapter.get_blueprints_by_namespace_kind_and_location("ns2", "Kind2", "BERGEN") == [
+            changed
+        ]
         assert adapter.get_blueprint_by_name("ns", "other") == other
 
     def test_an_update_cannot_take_a_name(self, adapter):
@@ -143,7 +178,9 @@ class TestBlueprints:
             with pytest.raises(NotFoundError):
                 adapter.update_blueprint_status(absent, {})
 
-    @pytest.mark.parametrize("status", [None, [], "x", {"a": float("nan")}, {"a": b"b"}, {1: 2}, {"a": {1}}])
+    @pytest.mark.parametrize(
+        "status", [None, [], "x", {"a": float("nan")}, {"a": b"b"}, {1: 2}, {"a": {1}}]
+    )
     def test_wrong_states_are_refused(self, adapter, status):
         blueprint = added(adapter, status={"old": 1})
         with pytest.raises(SchemaError):
@@ -201,11 +238,23 @@ class TestBlueprints:
             ({"kind": "3", "namespace": "3"}, ["name"], "kind", 10),
         ]:
             plan = blueprints.explain(wanted, sort=sort)
-            assert (plan["index"], plan["order"], plan["documents_examined"]) == ([index], "index", examined)
+            assert (plan["index"], plan["order"], plan["documents_examined"]) == (
+                [index],
+                "index",
+                examined,
+            )
 
-    @pytest.mark.parametrize("wrong", [
-        {"blueprintid": None}, {"kind": None}, {"metadata": None}, {"metadata": {}}, {"spec": {"a": {1, 2}}}, {"spec": {1: "a"}},
-    ])
+    @pytest.mark.parametrize(
+        "wrong",
+        [
+            {"blueprintid": None},
+            {"kind": None},
+            {"metadata": None},
+            {"metadata": {}},
+            {"spec": {"a": {1, 2}}},
+            {"spec": {1: "a"}},
+        ],
+    )
     def test_wrong_ones_are_refused(self, adapter, wrong):
         with pytest.raises(SchemaError):
             added(adapter, **wrong)
@@ -217,14 +266,18 @@ class TestDefinitions:
         definition = a_definition()
         definition.spec.names.shortNames = ["k"]
         adapter.add_blueprint_definition(definition)
-        assert adapter.get_blueprint_definition_by_id(definition.blueprintdefinitionid) == definition
+        assert (
+            adapter.get_blueprint_definition_by_id(definition.blueprintdefinitionid) == definition
+        )
         assert adapter.get_blueprint_definition_by_name("ns", "d") == definition
         assert definition.kind == "BlueprintDefinition"
 
     def test_an_empty_id_becomes_a_new_one(self, adapter):
         definition = defined(adapter, blueprintdefinitionid="")
         assert len(definition.blueprintdefinitionid) == 64
-        assert adapter.get_blueprint_definition_by_id(definition.blueprintdefinitionid) == definition
+        assert (
+            adapter.get_blueprint_definition_by_id(definition.blueprintdefinitionid) == definition
+        )
 
     def test_id_and_name_are_unique(self, adapter):
         id = defined(adapter).blueprintdefinitionid
@@ -244,10 +297,23 @@ class TestDefinitions:
         assert adapter.get_blueprint_definition_by_kind("kind") is None
 
     def test_lists_are_by_name(self, adapter):
-        for namespace, name, group in [("y", "b", "g"), ("y", "c", "h"), ("x", "b", "h"), ("x", "a", "g")]:
+        for namespace, name, group in [
+            ("y", "b", "g"),
+            ("y", "c", "h"),
+            ("x", "b", "h"),
+            ("x", "a", "g"),
+        ]:
             defined(adapter, name, namespace, group=group)
-        assert names(adapter.get_blueprint_definitions()) == [("x", "a"), ("y", "b"), ("x", "b"), ("y", "c")]
-        assert names(adapter.get_blueprint_definitions_by_namespace("y")) == [("y", "b"), ("y", "c")]
+        assert names(adapter.get_blueprint_definitions()) == [
+            ("x", "a"),
+            ("y", "b"),
+            ("x", "b"),
+            ("y", "c"),
+        ]
+        assert names(adapter.get_blueprint_definitions_by_namespace("y")) == [
+            ("y", "b"),
+            ("y", "c"),
+        ]
         assert names(adapter.get_blueprint_definitions_by_group("g")) == [("x", "a"), ("y", "b")]
         assert adapter.get_blueprint_definitions_by_namespace("z") == []
         assert adapter.get_blueprint_definitions_by_group("z") == []

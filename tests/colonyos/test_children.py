@@ -24,7 +24,9 @@ def node(name, *dependencies, **fields):
 
 @pytest.fixture
 def adapter(adapter):
-    adapter.add_executor(Executor(executorid="e", executorname="e", executortype="t", colonyname="c"))
+    adapter.add_executor(
+        Executor(executorid="e", executorname="e", executortype="t", colonyname="c")
+    )
     return adapter
 
 
@@ -32,7 +34,9 @@ def workflow(adapter, *nodes):
     """A graph of which the first node runs; it, and the processes by nodename."""
     graph = adapter.add_workflow("c", WorkflowSpec("c", list(nodes)), "i", "n")
     assert adapter.assign_process("c", "e").spec.nodename == nodes[0].nodename
-    return graph.processgraphid, {adapter.get_process_by_id(id).spec.nodename: id for id in graph.processids}
+    return graph.processgraphid, {
+        adapter.get_process_by_id(id).spec.nodename: id for id in graph.processids
+    }
 
 
 def run_all(adapter):
@@ -48,12 +52,27 @@ def test_a_child_beside_the_others(adapter):
     graph, ids = workflow(adapter, node("a"), node("b", "a"))
     process = Process.create(spec("other", nodename="new", env={"A": "1"}))
     made = []
-    changed = changes_of_one_step(adapter, lambda: made.append(adapter.add_child(graph, ids["a"], "", process, "e")))
-    assert changed == {"processes": {ids["a"], process.processid}, "attributes": changed["attributes"]}
+    changed = changes_of_one_step(
+        adapter, lambda: made.append(adapter.add_child(graph, ids["a"], "", process, "e"))
+    )
+    assert changed == {
+        "processes": {ids["a"], process.processid},
+        "attributes": changed["attributes"],
+    }
     (child,) = made
     assert child == stored(adapter, process) and process.submissiontime == child.submissiontime
-    assert (child.state, child.waitforparents, child.parents, child.processgraphid) == (WAITING, True, [ids["a"]], graph)
-    assert (child.initiatorid, child.initiatorname, child.spec.maxexectime, child.spec.env) == ("i", "n", -1, {"A": "1"})
+    assert (child.state, child.waitforparents, child.parents, child.processgraphid) == (
+        WAITING,
+        True,
+        [ids["a"]],
+        graph,
+    )
+    assert (child.initiatorid, child.initiatorname, child.spec.maxexectime, child.spec.env) == (
+        "i",
+        "n",
+        -1,
+        {"A": "1"},
+    )
     assert child.spec.conditions.colonyname == "c" and process.spec.conditions.colonyname == "other"
     assert adapter.assign_process("c", "e") is None  # it waits
     adapter.close_successful(ids["a"], ["a"])
@@ -68,7 +87,12 @@ def test_a_child_that_another_waits_for(adapter):
     assert adapter.get_process_graph_by_id(graph).rootprocessids == [ids["a"]]
     adapter.close_successful(ids["a"], ["a"])
     ran = run_all(adapter)
-    assert dict(ran) == {"new b": ["a"], "new root": ["a"], "b": ["a", "new b"], "root": ["new root"]}
+    assert dict(ran) == {
+        "new b": ["a"],
+        "new root": ["a"],
+        "b": ["a", "new b"],
+        "root": ["new root"],
+    }
     assert adapter.get_process_graph_by_id(graph).state == SUCCESS
 
 
@@ -77,7 +101,13 @@ def test_a_child_in_between(adapter):
     for name in ("first", "second"):
         adapter.add_child(graph, ids["a"], "", Process.create(node(name)), "e", True)
     adapter.close_successful(ids["a"], ["a"])
-    assert run_all(adapter) == [("second", ["a"]), ("first", ["second"]), ("b", ["first"]), ("c", ["first"]), ("d", ["b", "c"])]
+    assert run_all(adapter) == [
+        ("second", ["a"]),
+        ("first", ["second"]),
+        ("b", ["first"]),
+        ("c", ["first"]),
+        ("d", ["b", "c"]),
+    ]
 
 
 def test_what_is_refused_changes_nothing(adapter):
@@ -96,7 +126,7 @@ def test_what_is_refused_changes_nothing(adapter):
         (SchemaError, (graph, ids["a"], "", None, "e")),
         (SchemaError, (graph, ids["a"], "", Process.create(node("new", args=[{1}])), "e")),
         (SchemaError, (graph, ids["a"], None, new, "e")),
-    ]  # fmt: skip
+    ]
     for error, arguments in refused:
         with pytest.raises(error):
             adapter.add_child(*arguments)

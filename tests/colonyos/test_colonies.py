@@ -134,8 +134,11 @@ def test_fields_are_strings(adapter, field, bad):
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
 def test_arguments_are_strings(adapter, bad):
     adapter.add_colony(Colony("1", "c"))
-    for method in (adapter.get_colony_by_id, adapter.get_colony_by_name,
-                   adapter.remove_colony_by_name):  # fmt: skip
+    for method in (
+        adapter.get_colony_by_id,
+        adapter.get_colony_by_name,
+        adapter.remove_colony_by_name,
+    ):
         with pytest.raises(SchemaError):
             method(bad)
     for arguments in [(bad, "d"), ("c", bad)]:

@@ -34,19 +34,49 @@ from velocity.py.colonyos.snapshots import Snapshots
 from velocity.py.colonyos.store import now
 
 GROUPS = [
-    Generators, GeneratorArgs, GeneratorRuns, Crons, CronRuns, Logs, Files, FileLabels, Snapshots, Blueprints,
-    BlueprintDefinitions, BlueprintHistories, Retention,
+    Generators,
+    GeneratorArgs,
+    GeneratorRuns,
+    Crons,
+    CronRuns,
+    Logs,
+    Files,
+    FileLabels,
+    Snapshots,
+    Blueprints,
+    BlueprintDefinitions,
+    BlueprintHistories,
+    Retention,
 ]
 RIGHT = {
-    "generator": Generator, "generator_arg": GeneratorArg, "cron": Cron, "file": File, "snapshot": Snapshot,
-    "blueprint": Blueprint, "sd": BlueprintDefinition, "history": BlueprintHistory,
-    "next_run": now, "last_run": now, "count": int, "limit": int, "days": int, "since": int, "timestamp": int,
-    "generation": int, "retention_period": int, "exact": bool, "status": dict,
+    "generator": Generator,
+    "generator_arg": GeneratorArg,
+    "cron": Cron,
+    "file": File,
+    "snapshot": Snapshot,
+    "blueprint": Blueprint,
+    "sd": BlueprintDefinition,
+    "history": BlueprintHistory,
+    "next_run": now,
+    "last_run": now,
+    "count": int,
+    "limit": int,
+    "days": int,
+    "since": int,
+    "timestamp": int,
+    "generation": int,
+    "retention_period": int,
+    "exact": bool,
+    "status": dict,
 }
 MAY_BE_NONE = {"now", "added"}
 MAY_BE_NONE_IN = {  # by method
     name: {"colony_name"}
-    for name in ("get_logs_by_executor", "get_logs_by_executor_since", "get_logs_by_executor_latest")
+    for name in (
+        "get_logs_by_executor",
+        "get_logs_by_executor_since",
+        "get_logs_by_executor_latest",
+    )
 }
 
 METHODS = [
@@ -93,5 +123,9 @@ def test_none_and_wrong_types(adapter, method, names):
             given = {**arguments(names), name: wrong}
             with pytest.raises(SchemaError):
                 getattr(adapter, method)(**given)
-    stored = [name for name in adapter._db.list_collections() if name != "security" and len(adapter._db[name])]
+    stored = [
+        name
+        for name in adapter._db.list_collections()
+        if name != "security" and len(adapter._db[name])
+    ]
     assert stored == []

@@ -49,7 +49,9 @@ def matches(expression, wall):
     fields = expression.split()
     shown = (wall.second, wall.minute, wall.hour, wall.day, wall.month, wall.isoweekday() % 7)
     ok = [allows(*each) for each in zip(fields, range(6), shown)]
-    stars = any(part in ("*", "?", "*/1", "?/1") for place in (3, 5) for part in fields[place].split(","))
+    stars = any(
+        part in ("*", "?", "*/1", "?/1") for place in (3, 5) for part in fields[place].split(",")
+    )
     return all(ok[:3]) and ok[4] and ((ok[3] and ok[5]) if stars else (ok[3] or ok[5]))
 
 
@@ -72,7 +74,9 @@ def fields(draw, place):
         value = draw(st.integers(low, high))
         names = MONTHS if place == 4 else DAYS if place == 5 else []
         if names and draw(st.booleans()):
-            return value, draw(st.sampled_from([str.lower, str.upper, str.title]))(names[value - low])
+            return value, draw(st.sampled_from([str.lower, str.upper, str.title]))(
+                names[value - low]
+            )
         return value, draw(st.sampled_from(["", "0"])) + str(value)
 
     def part():
@@ -82,7 +86,9 @@ def fields(draw, place):
         elif shape == "n":
             span = number()[1]
         else:
-            span = "-".join(text for _, text in sorted((number(), number()), key=lambda pair: pair[0]))
+            span = "-".join(
+                text for _, text in sorted((number(), number()), key=lambda pair: pair[0])
+            )
         return span + draw(st.sampled_from(["", "", "", "/1", "/2", "/7", "/20", "/100"]))
 
     return ",".join(part() for _ in range(draw(st.sampled_from([1, 1, 2, 3]))))
@@ -99,7 +105,9 @@ CHANGES = {  # moments (UTC) at which clocks were changed, by zone
     "America/Toronto": ["1919-03-31T04:30:00"],  # from half past eleven to half past midnight
     "Asia/Kolkata": ["2024-06-30T18:30:00"],
 }
-MOMENTS = st.sampled_from([(zone, text) for zone, texts in CHANGES.items() for text in texts]).flatmap(
+MOMENTS = st.sampled_from(
+    [(zone, text) for zone, texts in CHANGES.items() for text in texts]
+).flatmap(
     lambda pair: st.integers(-9000, 9000).map(
         lambda seconds: (at(pair[1]) + timedelta(seconds=seconds)).astimezone(ZoneInfo(pair[0]))
     )
@@ -125,7 +133,10 @@ def test_the_next_match_is_the_first_second_that_matches(expression, moment, mic
         assert matches(expression, found.astimezone(moment.tzinfo))
 
 
-@given(st.tuples(*(fields(place) for place in (3, 4, 5))), st.datetimes(datetime(1999, 1, 1), datetime(2101, 1, 1)))
+@given(
+    st.tuples(*(fields(place) for place in (3, 4, 5))),
+    st.datetimes(datetime(1999, 1, 1), datetime(2101, 1, 1)),
+)
 def test_the_next_day_is_the_first_day_that_matches(days, now):
     expression = " ".join(("0 0 0", *days))
     found, day = next_run(expression, now.replace(tzinfo=UTC)), now.date()
@@ -137,7 +148,9 @@ def test_the_next_day_is_the_first_day_that_matches(days, now):
     assert found == ZERO_TIME
 
 
-ROBFIG = [line.split(" | ") for line in """\
+ROBFIG = [
+    line.split(" | ")
+    for line in """\
 2012-07-09T14:45:00 | 0 0/15 * * * * | 2012-07-09T15:00:00
 2012-07-09T14:59:59 | 0 0/15 * * * * | 2012-07-09T15:00:00
 2012-07-09T15:45:00 | 0 20-35/15 * * * * | 2012-07-09T16:20:00
@@ -173,7 +186,8 @@ ROBFIG = [line.split(" | ") for line in """\
 2012-07-09T00:00:00 | 0 0 0 */10 * Sun | 2012-07-11T00:00:00
 2024-02-07T00:00:00 | 0 0 0 */1 * 1 | 2024-02-12T00:00:00
 2024-02-07T00:00:00 | 0 0 0 *,5/2 * 1 | 2024-02-12T00:00:00
-2024-02-07T00:00:00 | 0 0 0 1-31 * 1 | 2024-02-08T00:00:00""".splitlines()]
+2024-02-07T00:00:00 | 0 0 0 1-31 * 1 | 2024-02-08T00:00:00""".splitlines()
+]
 
 
 @pytest.mark.parametrize("now, expression, expected", ROBFIG)
@@ -185,10 +199,18 @@ def test_what_robfig_cron_says(now, expression, expected):
         assert next_run(expression, start.astimezone(ZoneInfo("Asia/Tokyo"))) == end
 
 
-@pytest.mark.parametrize("word, fields", [
-    ("@yearly", "0 0 0 1 1 *"), ("@annually", "0 0 0 1 1 *"), ("@monthly", "0 0 0 1 * *"), ("@weekly", "0 0 0 * * 0"),
-    ("@daily", "0 0 0 * * *"), ("@midnight", "0 0 0 * * *"), ("@hourly", "0 0 * * * *"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "word, fields",
+    [
+        ("@yearly", "0 0 0 1 1 *"),
+        ("@annually", "0 0 0 1 1 *"),
+        ("@monthly", "0 0 0 1 * *"),
+        ("@weekly", "0 0 0 * * 0"),
+        ("@daily", "0 0 0 * * *"),
+        ("@midnight", "0 0 0 * * *"),
+        ("@hourly", "0 0 * * * *"),
+    ],
+)
 @given(st.datetimes(datetime(1990, 1, 1), datetime(2090, 1, 1)))
 def test_words_for_usual_expressions(word, fields, now):
     now = now.replace(tzinfo=ZoneInfo("Europe/Stockholm"))
@@ -205,7 +227,9 @@ def test_every(text, seconds):
     assert next_run(f"TZ=Asia/Tokyo @every {text}", now) == next_run(f"@every {text}", now)
 
 
-@pytest.mark.parametrize("expression", ["0 0 0 31 2 *", "0 0 0 30 feb ?", "0 0 0 31 4,6,9,11 *", "0 0 0 31/2 4 ?"])
+@pytest.mark.parametrize(
+    "expression", ["0 0 0 31 2 *", "0 0 0 30 feb ?", "0 0 0 31 4,6,9,11 *", "0 0 0 31/2 4 ?"]
+)
 def test_what_never_comes_is_zero_time(expression):
     assert next_run(expression, at("2026-01-01T00:00:00")) == ZERO_TIME
 
@@ -249,7 +273,11 @@ def test_expressions_are_text(expression):
 
 @pytest.mark.parametrize("now", [datetime(2026, 1, 1), "2026-01-01", 5])
 def test_now_is_an_aware_time(now):
-    for cron in (Cron(cronexpression="* * * * * *"), Cron(interval=5), Cron(cronexpression="@every 1s")):
+    for cron in (
+        Cron(cronexpression="* * * * * *"),
+        Cron(interval=5),
+        Cron(cronexpression="@every 1s"),
+    ):
         with pytest.raises(SchemaError, match="now"):
             cron.next_run(now)
     with pytest.raises(SchemaError, match="now"):
@@ -261,7 +289,10 @@ def test_without_now_it_is_now():
     runs = [Cron(cronexpression="* * * * * *").next_run(), Cron(interval=1).next_run()]
     after = datetime.now(UTC)
     assert all(before < run <= after + SECOND for run in runs)
-    assert Cron(nextrun=before).has_expired() and not Cron(nextrun=after + timedelta(days=1)).has_expired()
+    assert (
+        Cron(nextrun=before).has_expired()
+        and not Cron(nextrun=after + timedelta(days=1)).has_expired()
+    )
 
 
 def test_an_interval_goes_before_the_expression():

@@ -28,16 +28,32 @@ MINUTE = timedelta(minutes=1)
 
 def a_spec(colonyname="c", **dependencies):
     """dependencies: by nodename."""
-    return WorkflowSpec(colonyname=colonyname, functionspecs=[
-        FunctionSpec(nodename=name, funcname="f", conditions=Conditions(
-            colonyname=colonyname, executortype="t", dependencies=list(parents)))
-        for name, parents in (dependencies or {"a": ""}).items()
-    ]).to_json()
+    return WorkflowSpec(
+        colonyname=colonyname,
+        functionspecs=[
+            FunctionSpec(
+                nodename=name,
+                funcname="f",
+                conditions=Conditions(
+                    colonyname=colonyname, executortype="t", dependencies=list(parents)
+                ),
+            )
+            for name, parents in (dependencies or {"a": ""}).items()
+        ],
+    ).to_json()
 
 
 def added(adapter, name="cron", interval=60, spec=None, **fields):
-    cron = Cron(cronid=name, name=name, colonyname="c", interval=interval, initiatorid="id",
-                initiatorname="initiator", workflowspec=spec or a_spec(), **fields)
+    cron = Cron(
+        cronid=name,
+        name=name,
+        colonyname="c",
+        interval=interval,
+        initiatorid="id",
+        initiatorname="initiator",
+        workflowspec=spec or a_spec(),
+        **fields,
+    )
     adapter.add_cron(cron)
     return name
 
@@ -67,18 +83,32 @@ def test_a_cron_starts_past_its_time(adapter):
     later = START + MINUTE + timedelta(seconds=1)
     [graph] = adapter.run_crons(later)
     cron = adapter.get_cron_by_id(id)
-    assert (cron.nextrun, cron.lastrun, cron.prevprocessgraphid) == (later + MINUTE, later, graph.processgraphid)
+    assert (cron.nextrun, cron.lastrun, cron.prevprocessgraphid) == (
+        later + MINUTE,
+        later,
+        graph.processgraphid,
+    )
     stored = adapter.get_process_graph_by_id(graph.processgraphid)
-    assert (stored.colonyname, stored.initiatorid, stored.initiatorname, stored.state) == ("c", "id", "initiator", WAITING)
+    assert (stored.colonyname, stored.initiatorid, stored.initiatorname, stored.state) == (
+        "c",
+        "id",
+        "initiator",
+        WAITING,
+    )
     assert adapter.run_crons(later) == []
     assert len(adapter.run_crons(later + 2 * MINUTE)) == 1
 
 
 def test_starting_is_one_step(adapter):
     id, graphs = started(adapter), []
-    changed = changes_of_one_step(adapter, lambda: graphs.extend(adapter.run_crons(START + 2 * MINUTE)))
-    assert changed == {"crons": {id}, "processes": set(graphs[0].processids),
-                       "processgraphs": {graphs[0].processgraphid}}
+    changed = changes_of_one_step(
+        adapter, lambda: graphs.extend(adapter.run_crons(START + 2 * MINUTE))
+    )
+    assert changed == {
+        "crons": {id},
+        "processes": set(graphs[0].processids),
+        "processgraphs": {graphs[0].processgraphid},
+    }
 
 
 def test_an_expression_says_when(adapter):
@@ -129,7 +159,10 @@ def test_processes_that_are_gone_put_out_nothing(adapter):
     assert nodes(adapter, graph)["a"].input == []
 
 
-@pytest.mark.parametrize("state, goes_on", [(WAITING, False), (RUNNING, False), (SUCCESS, True), (FAILED, True), (CANCELLED, False)])
+@pytest.mark.parametrize(
+    "state, goes_on",
+    [(WAITING, False), (RUNNING, False), (SUCCESS, True), (FAILED, True), (CANCELLED, False)],
+)
 def test_a_cron_waits_for_its_previous_graph_if_it_has_to(adapter, state, goes_on):
     id = started(adapter, waitforprevprocessgraph=True)
     started(adapter, "hasty")
@@ -150,10 +183,14 @@ def test_crons_run_in_the_order_of_adding(adapter):
     assert [list(nodes(adapter, graph)) for graph in graphs] == [["c"], ["a"], ["b"]]
 
 
-@pytest.mark.parametrize("bad, error", [
-    ({"interval": -1, "cronexpression": "bad"}, QueryError),
-    ({"spec": "no JSON"}, SchemaError), ({"spec": a_spec("another colony")}, SchemaError),
-])
+@pytest.mark.parametrize(
+    "bad, error",
+    [
+        ({"interval": -1, "cronexpression": "bad"}, QueryError),
+        ({"spec": "no JSON"}, SchemaError),
+        ({"spec": a_spec("another colony")}, SchemaError),
+    ],
+)
 def test_a_bad_cron_is_no_hindrance_and_stays_as_it_is(adapter, bad, error):
     added(adapter, "bad", nextrun=START, **bad)
     added(adapter, "good", nextrun=START)
@@ -191,7 +228,9 @@ def test_one_is_run_at_once(adapter):
     id = started(adapter)
     other = started(adapter, "other")
     graphs = []
-    changed = changes_of_one_step(adapter, lambda: graphs.append(adapter.run_cron(id, START + MINUTE / 2)))
+    changed = changes_of_one_step(
+        adapter, lambda: graphs.append(adapter.run_cron(id, START + MINUTE / 2))
+    )
     assert changed["crons"] == {id} and len(changed["processgraphs"]) == 1
     cron = adapter.get_cron_by_id(id)
     assert cron.prevprocessgraphid == graphs[0].processgraphid
@@ -212,7 +251,12 @@ def test_one_that_waits_for_its_previous_workflow_is_not_run(adapter, state, goe
 
 def test_one_that_cannot_be_run(adapter):
     added(adapter, "bad", spec="{")
-    for id, error in (("absent", NotFoundError), ("", NotFoundError), (None, SchemaError), ("bad", SchemaError)):
+    for id, error in (
+        ("absent", NotFoundError),
+        ("", NotFoundError),
+        (None, SchemaError),
+        ("bad", SchemaError),
+    ):
         with pytest.raises(error):
             adapter.run_cron(id)
     with pytest.raises(SchemaError):

@@ -13,8 +13,16 @@ from velocity.py.colonyos.store import now
 
 
 def a_cron(name="cron", colonyname="c", interval=-1, **fields):
-    return Cron(name=name, colonyname=colonyname, cronexpression="0 * * * * *", interval=interval,
-                workflowspec='{"functionspecs": []}', initiatorid="i", initiatorname="in", **fields)
+    return Cron(
+        name=name,
+        colonyname=colonyname,
+        cronexpression="0 * * * * *",
+        interval=interval,
+        workflowspec='{"functionspecs": []}',
+        initiatorid="i",
+        initiatorname="in",
+        **fields,
+    )
 
 
 def added(adapter, *args, **fields):
@@ -24,8 +32,14 @@ def added(adapter, *args, **fields):
 
 
 def test_a_cron_reads_back_as_it_was_added(adapter):
-    cron = a_cron(cronid="id", random=True, nextrun=now(), lastrun=now() - timedelta(days=1),
-                  prevprocessgraphid="graph", waitforprevprocessgraph=True)
+    cron = a_cron(
+        cronid="id",
+        random=True,
+        nextrun=now(),
+        lastrun=now() - timedelta(days=1),
+        prevprocessgraphid="graph",
+        waitforprevprocessgraph=True,
+    )
     adapter.add_cron(cron)
     assert adapter.get_cron_by_id("id") == cron
     assert adapter.get_cron_by_name("c", "cron") == cron

@@ -38,10 +38,22 @@ from velocity.py.colonyos import (
 
 HEARD = datetime(2024, 5, 6, 7, 8, 9, 123456, tzinfo=timezone.utc)
 CAPABILITIES = Capabilities(
-    [Hardware("pi", 2, "4000m", 4, "8Gi", "64Gi", GPU("none", "0Gi", 0, 0), "linux", "arm64",
-              ["10.0.0.1"])],
+    [
+        Hardware(
+            "pi",
+            2,
+            "4000m",
+            4,
+            "8Gi",
+            "64Gi",
+            GPU("none", "0Gi", 0, 0),
+            "linux",
+            "arm64",
+            ["10.0.0.1"],
+        )
+    ],
     [Software("python", "interpreter", "3.12")],
-)  # fmt: skip
+)
 ALLOCATIONS = Allocations({"p": Project(1, 2, 3, 4, 5, 6), "$q.r": Project()})
 
 
@@ -61,10 +73,18 @@ def clock():
 
 def test_an_executor_reads_back_as_added(adapter):
     given = executor(
-        "e", "1", state=APPROVED, requirefuncreg=True, commissiontime=HEARD,
-        lastheardfromtime=HEARD, locationname="home", capabilities=CAPABILITIES,
-        allocations=ALLOCATIONS, blueprintid="b", blueprintgen=7,
-    )  # fmt: skip
+        "e",
+        "1",
+        state=APPROVED,
+        requirefuncreg=True,
+        commissiontime=HEARD,
+        lastheardfromtime=HEARD,
+        locationname="home",
+        capabilities=CAPABILITIES,
+        allocations=ALLOCATIONS,
+        blueprintid="b",
+        blueprintgen=7,
+    )
     passed = dataclasses.replace(given)
     begin = clock()
     adapter.add_executor(passed)
@@ -103,18 +123,33 @@ def test_a_name_is_taken_in_its_colony_only(adapter, state):
 
 def test_one_that_was_removed_is_registered_again(adapter):
     first = executor(
-        "e", "1", requirefuncreg=True, lastheardfromtime=HEARD, locationname="home",
-        capabilities=CAPABILITIES, allocations=ALLOCATIONS, blueprintid="b", blueprintgen=7,
-    )  # fmt: skip
+        "e",
+        "1",
+        requirefuncreg=True,
+        lastheardfromtime=HEARD,
+        locationname="home",
+        capabilities=CAPABILITIES,
+        allocations=ALLOCATIONS,
+        blueprintid="b",
+        blueprintgen=7,
+    )
     adapter.add_executor(first)
     adapter.add_executor(executor("later"))
     adapter.remove_executor_by_name("c", "e")
     again = Executor(
-        executorid="2", executortype="perl", executorname="e", colonyname="c", state=APPROVED,
-        requirefuncreg=False, lastheardfromtime=HEARD + timedelta(days=1), locationname="away",
-        capabilities=Capabilities([], [Software("perl")]), allocations=Allocations(),
-        blueprintid="b2", blueprintgen=8,
-    )  # fmt: skip
+        executorid="2",
+        executortype="perl",
+        executorname="e",
+        colonyname="c",
+        state=APPROVED,
+        requirefuncreg=False,
+        lastheardfromtime=HEARD + timedelta(days=1),
+        locationname="away",
+        capabilities=Capabilities([], [Software("perl")]),
+        allocations=Allocations(),
+        blueprintid="b2",
+        blueprintgen=8,
+    )
     begin = clock()
     adapter.add_executor(again)
     read = adapter.get_executor_by_name("c", "e")
@@ -355,7 +390,9 @@ def test_a_requeued_process_keeps_its_place(adapter):
     adapter.add_executor(executor("e", "1"))
     added = []
     for name in ("first", "second", "third"):
-        spec = FunctionSpec(nodename=name, maxexectime=60, conditions=Conditions("c", executortype="t"))
+        spec = FunctionSpec(
+            nodename=name, maxexectime=60, conditions=Conditions("c", executortype="t")
+        )
         added.append(Process.create(spec))
         adapter.add_process(added[-1])
 
@@ -395,8 +432,14 @@ def test_requeued_processes_are_pending_for_their_attributes(adapter, processes)
     ("fields", "deadline"),
     [
         ({"maxexectime": 60}, Processes.STARTED + timedelta(seconds=60)),
-        ({"maxexectime": 60, "execdeadline": Processes.SET}, Processes.STARTED + timedelta(seconds=60)),
-        ({"maxexectime": 60, "execdeadline": Processes.SET, "execdeadlineset": True}, Processes.SET),
+        (
+            {"maxexectime": 60, "execdeadline": Processes.SET},
+            Processes.STARTED + timedelta(seconds=60),
+        ),
+        (
+            {"maxexectime": 60, "execdeadline": Processes.SET, "execdeadlineset": True},
+            Processes.SET,
+        ),
         ({"maxexectime": 0, "execdeadline": Processes.SET}, Processes.SET),
         ({"maxexectime": -1}, ZERO_TIME),
         ({"maxexectime": 60, "starttime": ZERO_TIME, "execdeadline": Processes.SET}, Processes.SET),
@@ -481,8 +524,12 @@ def test_an_id_changes_where_colony_and_old_id_match(adapter, processes):
 
 
 def test_what_is_returned_is_a_snapshot(adapter):
-    given = executor("e", "1", capabilities=Capabilities([Hardware("pi")], []),
-                     allocations=Allocations({"p": Project(1)}))  # fmt: skip
+    given = executor(
+        "e",
+        "1",
+        capabilities=Capabilities([Hardware("pi")], []),
+        allocations=Allocations({"p": Project(1)}),
+    )
     adapter.add_executor(given)
     before = adapter.get_executor_by_id("1")
     given.capabilities.hardware[0].model = "changed"
@@ -493,15 +540,22 @@ def test_what_is_returned_is_a_snapshot(adapter):
         read.allocations.projects["q"] = Project()
         read.executorname = "changed"
     assert adapter.get_executor_by_name("c", "e") == executor(
-        "e", "1", commissiontime=adapter.get_executor_by_id("1").commissiontime,
-        capabilities=Capabilities([Hardware("pi")], []), allocations=Allocations({"p": Project(1)}),
-    )  # fmt: skip
+        "e",
+        "1",
+        commissiontime=adapter.get_executor_by_id("1").commissiontime,
+        capabilities=Capabilities([Hardware("pi")], []),
+        allocations=Allocations({"p": Project(1)}),
+    )
 
 
 @pytest.mark.parametrize("bad", [None, {}, "e", 5, Executor])
 def test_what_is_no_executor_is_refused(adapter, bad):
-    for method in (adapter.add_executor, adapter.approve_executor, adapter.reject_executor,
-                   adapter.mark_alive):  # fmt: skip
+    for method in (
+        adapter.add_executor,
+        adapter.approve_executor,
+        adapter.reject_executor,
+        adapter.mark_alive,
+    ):
         with pytest.raises(SchemaError, match="executor"):
             method(bad)
     assert adapter.get_executors() == []
@@ -510,15 +564,24 @@ def test_what_is_no_executor_is_refused(adapter, bad):
 @pytest.mark.parametrize(
     ("field", "bad"),
     [
-        *((field, bad) for field in ("executorid", "executortype", "executorname", "colonyname",
-                                     "locationname", "blueprintid")
-          for bad in (None, 5, "\ud800")),
+        *(
+            (field, bad)
+            for field in (
+                "executorid",
+                "executortype",
+                "executorname",
+                "colonyname",
+                "locationname",
+                "blueprintid",
+            )
+            for bad in (None, 5, "\ud800")
+        ),
         *(("requirefuncreg", bad) for bad in (None, 1, "yes")),
         *(("lastheardfromtime", bad) for bad in (None, 5, "now", datetime(2024, 1, 1))),
         *(("blueprintgen", bad) for bad in (None, "1", 1.5, 2**63)),
         *((field, bad) for field in ("capabilities", "allocations") for bad in (None, {}, [])),
     ],
-)  # fmt: skip
+)
 def test_fields_are_of_their_types(adapter, field, bad):
     with pytest.raises(SchemaError):
         adapter.add_executor(dataclasses.replace(executor("e"), **{field: bad}))
@@ -536,10 +599,13 @@ def test_fields_are_of_their_types(adapter, field, bad):
 def test_arguments_are_of_their_types(adapter, bad):
     adapter.add_executor(executor("e", "1"))
     before = adapter.get_executors()
-    for method in (adapter.get_executor_by_id, adapter.get_executors_by_colony_name,
-                   adapter.get_executors_by_blueprint_id,
-                   adapter.remove_executors_by_colony_name,
-                   adapter.count_executors_by_colony_name):  # fmt: skip
+    for method in (
+        adapter.get_executor_by_id,
+        adapter.get_executors_by_colony_name,
+        adapter.get_executors_by_blueprint_id,
+        adapter.remove_executors_by_colony_name,
+        adapter.count_executors_by_colony_name,
+    ):
         with pytest.raises(SchemaError):
             method(bad)
     for arguments in [(bad, "e"), ("c", bad)]:
@@ -564,7 +630,9 @@ def test_arguments_are_of_their_types(adapter, bad):
 
 def test_an_executor_by_colony_and_id(adapter):
     for colony in "cd":
-        adapter.add_executor(Executor(executorid="same", executorname=f"of {colony}", colonyname=colony))
+        adapter.add_executor(
+            Executor(executorid="same", executorname=f"of {colony}", colonyname=colony)
+        )
     for colony, name in ((None, "of c"), ("c", "of c"), ("d", "of d")):
         assert adapter.get_executor_by_id("same", colony_name=colony).executorname == name
     assert adapter.get_executor_by_id("same", colony_name="x") is None

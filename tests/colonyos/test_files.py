@@ -11,10 +11,30 @@ from velocity.py.colonyos.store import now
 
 
 def a_file(name="f", label="/a", colonyname="c", **fields):
-    return File(name=name, label=label, colonyname=colonyname, size=1234, checksum="sum", checksumalg="SHA256",
-                ref=Reference(protocol="s3", s3object=S3Object(
-                    server="host", port=443, tls=True, accesskey="a", secretkey="b", region="r", encryptionkey="k",
-                    encryptionalg="AES", object=f"object of {name}", bucket="bucket")), **fields)
+    return File(
+        name=name,
+        label=label,
+        colonyname=colonyname,
+        size=1234,
+        checksum="sum",
+        checksumalg="SHA256",
+        ref=Reference(
+            protocol="s3",
+            s3object=S3Object(
+                server="host",
+                port=443,
+                tls=True,
+                accesskey="a",
+                secretkey="b",
+                region="r",
+                encryptionkey="k",
+                encryptionalg="AES",
+                object=f"object of {name}",
+                bucket="bucket",
+            ),
+        ),
+        **fields,
+    )
 
 
 def added(adapter, *args, **fields):
@@ -138,7 +158,11 @@ def test_files_are_listed_in_the_order_of_adding(adapter):
     three = added(adapter, "a", "/b")
     four = added(adapter, "z", "/b")
     added(adapter, "z", "/b", "other")
-    assert ids(adapter.get_files("c")) == ids(adapter.get_files_by_colony_name("c")) == [one, two, three, four]
+    assert (
+        ids(adapter.get_files("c"))
+        == ids(adapter.get_files_by_colony_name("c"))
+        == [one, two, three, four]
+    )
     assert ids(adapter.get_files_by_label("c", "/b")) == [one, three, four]
     assert ids(adapter.get_files_by_name("c", "a")) == [two, three]
     assert adapter.get_files("none") == adapter.get_files_by_label("c", "/") == []
@@ -207,7 +231,9 @@ def test_exact_wants_a_file_at_the_label_itself(adapter):
     assert labels(adapter.get_file_labels_by_name("c", "/a", False)) == [("/a/b", 1)]
 
 
-@pytest.mark.parametrize("label", ["/a.b", "/a*", "/a|c", "/a\\d", "/a[b]", "/ä\U0010ffff", "/a b\n", "%_"])
+@pytest.mark.parametrize(
+    "label", ["/a.b", "/a*", "/a|c", "/a\\d", "/a[b]", "/ä\U0010ffff", "/a b\n", "%_"]
+)
 def test_labels_stand_for_themselves(adapter, label):
     added(adapter, label=label), added(adapter, label=label + "/b"), added(adapter, label="/axb")
     for exact in (True, False):
@@ -224,7 +250,11 @@ def test_files_are_read_by_index(adapter):
     assert (plan["index"], plan["order"], plan["covered"]) == (["revisions"], "index", True)
     assert plan["documents_examined"] <= 2
     plan = files.explain({"colonyname": "0", "label": "/4"}, sort=["name", "sequencenr"])
-    assert (plan["index"], plan["order"], plan["documents_examined"]) == (["revisions"], "index", 30)
+    assert (plan["index"], plan["order"], plan["documents_examined"]) == (
+        ["revisions"],
+        "index",
+        30,
+    )
     plan = files.explain({"colonyname": "0", "name": "1"}, sort="sequencenr")
     assert (plan["index"], plan["order"], plan["documents_examined"]) == (["names"], "index", 50)
     plan = files.explain({"colonyname": "0"}, sort="sequencenr", limit=10)
@@ -238,10 +268,21 @@ def test_what_is_read_is_the_reader_s_own(adapter):
     assert adapter.get_file_by_id("c", "id").ref.s3object.object == "object of f"
 
 
-@pytest.mark.parametrize("wrong", [
-    {"colonyname": None}, {"label": 1}, {"name": None}, {"size": "1"}, {"size": 2**63}, {"checksum": None},
-    {"ref": None}, {"ref": {}}, {"fileid": None}, {"fileid": 7},
-])
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"colonyname": None},
+        {"label": 1},
+        {"name": None},
+        {"size": "1"},
+        {"size": 2**63},
+        {"checksum": None},
+        {"ref": None},
+        {"ref": {}},
+        {"fileid": None},
+        {"fileid": 7},
+    ],
+)
 def test_wrong_files_are_refused(adapter, wrong):
     file = a_file()
     for name, value in wrong.items():

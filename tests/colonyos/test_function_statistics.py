@@ -13,7 +13,9 @@ from velocity.py.colonyos import Executor, Function
 @pytest.fixture
 def adapter(adapter):
     for name in "ef":
-        adapter.add_executor(Executor(executorid=f"id {name}", executorname=name, executortype="t", colonyname="c"))
+        adapter.add_executor(
+            Executor(executorid=f"id {name}", executorname=name, executortype="t", colonyname="c")
+        )
         for funcname in ("f", "g"):
             adapter.add_function(Function(f"{name}{funcname}", name, "t", "c", funcname))
     return adapter
@@ -34,14 +36,25 @@ def test_a_call_is_counted_with_the_end_of_its_process(adapter):
     for calls in range(1, 5):
         id = run(adapter)
         ended = []
-        changed = changes_of_one_step(adapter, lambda id=id, ended=ended: ended.append(adapter.close_successful(id, statistics=True)))
+        changed = changes_of_one_step(
+            adapter,
+            lambda id=id, ended=ended: ended.append(adapter.close_successful(id, statistics=True)),
+        )
         assert changed == {"processes": {id}, "functions": {"ef"}}
         waits.append(ended[0][0])
         runs.append(ended[0][1])
         told = adapter.get_function_by_id("ef")
         assert told.counter == calls
-        assert (told.minwaittime, told.maxwaittime, told.avgwaittime) == (min(waits), max(waits), pytest.approx(sum(waits) / calls))
-        assert (told.minexectime, told.maxexectime, told.avgexectime) == (min(runs), max(runs), pytest.approx(sum(runs) / calls))
+        assert (told.minwaittime, told.maxwaittime, told.avgwaittime) == (
+            min(waits),
+            max(waits),
+            pytest.approx(sum(waits) / calls),
+        )
+        assert (told.minexectime, told.maxexectime, told.avgexectime) == (
+            min(runs),
+            max(runs),
+            pytest.approx(sum(runs) / calls),
+        )
     adapter.close_successful(id, statistics=True)  # it has ended before
     assert counters(adapter) == {"ef": 4, "eg": 0, "ff": 0, "fg": 0}
 

@@ -27,9 +27,18 @@ def ids(functions):
 
 def test_a_function_reads_back_as_added(adapter):
     given = function(
-        "1", description="counts", args=ARGS, counter=7, minwaittime=0.5, maxwaittime=1.5,
-        minexectime=2.5, maxexectime=3.5, avgwaittime=1.0, avgexectime=3.0, locationname="home",
-    )  # fmt: skip
+        "1",
+        description="counts",
+        args=ARGS,
+        counter=7,
+        minwaittime=0.5,
+        maxwaittime=1.5,
+        minexectime=2.5,
+        maxexectime=3.5,
+        avgwaittime=1.0,
+        avgexectime=3.0,
+        locationname="home",
+    )
     assert adapter.add_function(given) is None
     assert adapter.get_function_by_id("1") == given
     assert adapter.get_functions_by_executor_name("c", "e") == [given]
@@ -99,14 +108,21 @@ def test_statistics_of_every_match(adapter):
     for each in others:
         adapter.add_function(each)
     numbers = {
-        "counter": 5, "minwaittime": 1.0, "maxwaittime": 2.0, "minexectime": 3.0, "maxexectime": 4.0,
-        "avgwaittime": 1.5, "avgexectime": 3.5,
-    }  # fmt: skip
+        "counter": 5,
+        "minwaittime": 1.0,
+        "maxwaittime": 2.0,
+        "minexectime": 3.0,
+        "maxexectime": 4.0,
+        "avgwaittime": 1.5,
+        "avgexectime": 3.5,
+    }
     changed = changes_of_one_step(
         adapter, lambda: adapter.update_function_stats("c", "e", "f", 5, 1, 2.0, 3.0, 4, 1.5, 3.5)
     )
     assert changed == {"functions": {"1", "2"}}
-    assert adapter.get_function_by_id("1") == function("1", description="kept", args=ARGS, **numbers)
+    assert adapter.get_function_by_id("1") == function(
+        "1", description="kept", args=ARGS, **numbers
+    )
     assert adapter.get_function_by_id("2") == function("2", **numbers)
     for each in others:
         assert adapter.get_function_by_id(each.functionid) == each
@@ -128,9 +144,14 @@ def test_updating_replaces_the_whole(adapter):
 
 def test_removing(adapter):
     for id, name, executor, colony in [
-        ("1", "f", "e", "c"), ("2", "f", "e", "c"), ("3", "g", "e", "c"), ("4", "f", "o", "c"),
-        ("5", "f", "e", "d"), ("6", "f", "e", "d"), ("7", "f", "e", "z"),
-    ]:  # fmt: skip
+        ("1", "f", "e", "c"),
+        ("2", "f", "e", "c"),
+        ("3", "g", "e", "c"),
+        ("4", "f", "o", "c"),
+        ("5", "f", "e", "d"),
+        ("6", "f", "e", "d"),
+        ("7", "f", "e", "z"),
+    ]:
         adapter.add_function(function(id, name, executor, colony))
     adapter.remove_function_by_name("c", "e", "f")
     assert ids(adapter.get_functions("c")) == ["3", "4"]
@@ -180,15 +201,28 @@ def test_what_is_no_function_is_refused(adapter, bad):
 @pytest.mark.parametrize(
     ("field", "bad"),
     [
-        *((field, bad) for field in ("functionid", "executorname", "executortype", "colonyname",
-                                     "funcname", "description", "locationname")
-          for bad in (None, 5, "\ud800")),
+        *(
+            (field, bad)
+            for field in (
+                "functionid",
+                "executorname",
+                "executortype",
+                "colonyname",
+                "funcname",
+                "description",
+                "locationname",
+            )
+            for bad in (None, 5, "\ud800")
+        ),
         *(("counter", bad) for bad in (None, "5", 1.5, True, 2**63)),
-        *((field, bad) for field in ("minwaittime", "maxexectime", "avgwaittime")
-          for bad in (None, "1.0", True)),
+        *(
+            (field, bad)
+            for field in ("minwaittime", "maxexectime", "avgwaittime")
+            for bad in (None, "1.0", True)
+        ),
         *(("args", bad) for bad in (None, "n", [None], ["n"], [{"name": "n"}])),
     ],
-)  # fmt: skip
+)
 def test_fields_are_of_their_types(adapter, field, bad):
     adapter.add_function(function("1"))
     with pytest.raises(SchemaError):
@@ -201,14 +235,21 @@ def test_fields_are_of_their_types(adapter, field, bad):
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
 def test_arguments_are_strings(adapter, bad):
     adapter.add_function(function("1"))
-    one = (adapter.get_function_by_id, adapter.remove_function_by_id, adapter.get_functions,
-           adapter.get_functions_by_colony_name, adapter.remove_functions_by_colony_name,
-           adapter.count_functions_by_colony_name)  # fmt: skip
+    one = (
+        adapter.get_function_by_id,
+        adapter.remove_function_by_id,
+        adapter.get_functions,
+        adapter.get_functions_by_colony_name,
+        adapter.remove_functions_by_colony_name,
+        adapter.count_functions_by_colony_name,
+    )
     for method in one:
         with pytest.raises(SchemaError):
             method(bad)
-    for method in (adapter.get_functions_by_executor_name,
-                   adapter.remove_functions_by_executor_name):  # fmt: skip
+    for method in (
+        adapter.get_functions_by_executor_name,
+        adapter.remove_functions_by_executor_name,
+    ):
         for arguments in [(bad, "e"), ("c", bad)]:
             with pytest.raises(SchemaError):
                 method(*arguments)
@@ -217,8 +258,7 @@ def test_arguments_are_strings(adapter, bad):
             adapter.get_functions_by_executor_names(*arguments)
     numbers = (1, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)
     for arguments in [(bad, "e", "f"), ("c", bad, "f"), ("c", "e", bad)]:
-        for method in (adapter.get_functions_by_executor_and_name,
-                       adapter.remove_function_by_name):  # fmt: skip
+        for method in (adapter.get_functions_by_executor_and_name, adapter.remove_function_by_name):
             with pytest.raises(SchemaError):
                 method(*arguments)
         with pytest.raises(SchemaError):

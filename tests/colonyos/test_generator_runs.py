@@ -15,16 +15,33 @@ from velocity.py.colonyos.store import now
 
 def a_spec(colonyname="c"):
     """Two roots, and one node that waits for both."""
-    def node(name, *dependencies):
-        return FunctionSpec(nodename=name, funcname="f", args=["own"], conditions=Conditions(
-            colonyname=colonyname, executortype="t", dependencies=list(dependencies)))
 
-    return WorkflowSpec(colonyname=colonyname, functionspecs=[node("a"), node("b"), node("c", "a", "b")]).to_json()
+    def node(name, *dependencies):
+        return FunctionSpec(
+            nodename=name,
+            funcname="f",
+            args=["own"],
+            conditions=Conditions(
+                colonyname=colonyname, executortype="t", dependencies=list(dependencies)
+            ),
+        )
+
+    return WorkflowSpec(
+        colonyname=colonyname, functionspecs=[node("a"), node("b"), node("c", "a", "b")]
+    ).to_json()
 
 
 def added(adapter, name="g", colonyname="c", trigger=3, timeout=0, spec=None):
-    generator = Generator(generatorid=name, name=name, colonyname=colonyname, trigger=trigger, timeout=timeout,
-                          initiatorid="id", initiatorname="initiator", workflowspec=spec or a_spec(colonyname))
+    generator = Generator(
+        generatorid=name,
+        name=name,
+        colonyname=colonyname,
+        trigger=trigger,
+        timeout=timeout,
+        initiatorid="id",
+        initiatorname="initiator",
+        workflowspec=spec or a_spec(colonyname),
+    )
     adapter.add_generator(generator)
     return name
 
@@ -52,7 +69,10 @@ def test_packing_adds_an_arg_and_notes_the_first(adapter):
     pack(adapter, id, "2")
     assert adapter.get_generator_by_id(id).firstpack == first
     args = adapter.get_generator_args(id, 10)
-    assert [(each.arg, each.generatorid, each.colonyname) for each in args] == [("1", id, "colony"), ("2", id, "colony")]
+    assert [(each.arg, each.generatorid, each.colonyname) for each in args] == [
+        ("1", id, "colony"),
+        ("2", id, "colony"),
+    ]
     for absent in ("absent", ""):
         with pytest.raises(NotFoundError):
             adapter.pack_generator(absent, "1")
@@ -72,7 +92,11 @@ def test_a_workflow_is_submitted_for_each_trigger_of_args(adapter):
     assert adapter.get_generator_by_id(id).lastrun == moment
     for graph in graphs:
         stored = adapter.get_process_graph_by_id(graph.processgraphid)
-        assert (stored.colonyname, stored.initiatorid, stored.initiatorname) == ("c", "id", "initiator")
+        assert (stored.colonyname, stored.initiatorid, stored.initiatorname) == (
+            "c",
+            "id",
+            "initiator",
+        )
     assert adapter.run_generators() == []
 
 
@@ -83,8 +107,12 @@ def test_packing_and_submitting_are_one_step_each(adapter):
     pack(adapter, id, "2", "3")
     args, graphs = {each.id for each in adapter.get_generator_args(id, 9)}, []
     changed = changes_of_one_step(adapter, lambda: graphs.extend(adapter.run_generators()))
-    assert changed == {"generators": {id}, "generatorargs": args, "processes": set(graphs[0].processids),
-                       "processgraphs": {graphs[0].processgraphid}}
+    assert changed == {
+        "generators": {id},
+        "generatorargs": args,
+        "processes": set(graphs[0].processids),
+        "processgraphs": {graphs[0].processgraphid},
+    }
 
 
 def test_nothing_is_submitted_below_the_trigger(adapter):

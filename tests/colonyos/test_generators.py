@@ -12,8 +12,16 @@ from velocity.py.colonyos.store import now
 
 
 def a_generator(name="g", colonyname="c", **fields):
-    return Generator(name=name, colonyname=colonyname, trigger=10, timeout=60,
-                     workflowspec='{"functionspecs": []}', initiatorid="i", initiatorname="in", **fields)
+    return Generator(
+        name=name,
+        colonyname=colonyname,
+        trigger=10,
+        timeout=60,
+        workflowspec='{"functionspecs": []}',
+        initiatorid="i",
+        initiatorname="in",
+        **fields,
+    )
 
 
 def added(adapter, *args, **fields):
@@ -146,14 +154,19 @@ def test_each_removal_is_one_step(adapter):
     changed = changes_of_one_step(adapter, lambda: adapter.remove_generator_by_id("a"))
     assert changed == {"generators": {"a"}, "generatorargs": set(args)}
     args = [each.id for each in pack(adapter, "b", "3", "4")]
-    changed = changes_of_one_step(adapter, lambda: adapter.remove_all_generators_by_colony_name("c"))
+    changed = changes_of_one_step(
+        adapter, lambda: adapter.remove_all_generators_by_colony_name("c")
+    )
     assert changed == {"generators": {"b"}, "generatorargs": set(args)}
 
 
-@pytest.mark.parametrize("remove", [
-    lambda adapter: adapter.remove_generator_by_id("a"),
-    lambda adapter: adapter.remove_generator_by_name("c", "first"),
-])
+@pytest.mark.parametrize(
+    "remove",
+    [
+        lambda adapter: adapter.remove_generator_by_id("a"),
+        lambda adapter: adapter.remove_generator_by_name("c", "first"),
+    ],
+)
 def test_a_generator_goes_with_its_args(adapter, remove):
     added(adapter, "first", generatorid="a")
     added(adapter, "second", generatorid="b")

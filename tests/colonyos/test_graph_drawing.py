@@ -21,25 +21,49 @@ def drawn(adapter, *nodes):
 
 
 def test_a_diamond_with_a_way_around(adapter):
-    graph, nodes = drawn(adapter, node("a"), node("b", "a"), node("c", "a"), node("d", "b", "c", "a"), node("alone"))
+    graph, nodes = drawn(
+        adapter, node("a"), node("b", "a"), node("c", "a"), node("d", "b", "c", "a"), node("alone")
+    )
     assert [each.id for each in graph.nodes] == graph.processids
-    assert {name: each.type for name, each in nodes.items()} == {"a": "input", "b": "", "c": "", "d": "output", "alone": "input"}
+    assert {name: each.type for name, each in nodes.items()} == {
+        "a": "input",
+        "b": "",
+        "c": "",
+        "d": "output",
+        "alone": "input",
+    }
     rows = {name: each.position.y for name, each in nodes.items()}
-    assert rows["a"] == rows["alone"] < rows["b"] == rows["c"] < rows["d"]  # below all of its parents
+    assert (
+        rows["a"] == rows["alone"] < rows["b"] == rows["c"] < rows["d"]
+    )  # below all of its parents
     assert len({(each.position.x, each.position.y) for each in graph.nodes}) == 5
     names = {each.id: name for name, each in nodes.items()}
-    assert sorted(names[each.source] + names[each.target] for each in graph.edges) == ["ab", "ac", "ad", "bd", "cd"]
-    assert all(each.id == f"{each.source}-{each.target}" and not each.animated for each in graph.edges)
+    assert sorted(names[each.source] + names[each.target] for each in graph.edges) == [
+        "ab",
+        "ac",
+        "ad",
+        "bd",
+        "cd",
+    ]
+    assert all(
+        each.id == f"{each.source}-{each.target}" and not each.animated for each in graph.edges
+    )
     assert ProcessGraph.from_json(graph.to_json()) == graph
 
 
 def test_states_show(adapter):
-    adapter.add_executor(Executor(executorid="e", executorname="e", executortype="t", colonyname="c"))
+    adapter.add_executor(
+        Executor(executorid="e", executorname="e", executortype="t", colonyname="c")
+    )
     graph, before = drawn(adapter, node("a"), node("b", "a"))
     adapter.assign_process("c", "e")
     after = adapter.draw_process_graph(graph.processgraphid)
     assert [each.animated for each in after.edges] == [True]
-    assert after.nodes[0].style.background != before["a"].style.background == after.nodes[1].style.background
+    assert (
+        after.nodes[0].style.background
+        != before["a"].style.background
+        == after.nodes[1].style.background
+    )
 
 
 def test_what_is_not_there(adapter):

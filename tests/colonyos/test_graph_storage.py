@@ -29,11 +29,14 @@ class Memory:
     def __init__(self, shape, states=None):
         self.processes = {
             id: Process(
-                processid=id, parents=list(parents), children=list(children),
-                waitforparents=bool(parents), state=(states or {}).get(id, WAITING),
+                processid=id,
+                parents=list(parents),
+                children=list(children),
+                waitforparents=bool(parents),
+                state=(states or {}).get(id, WAITING),
             )
             for id, (parents, children) in shape.items()
-        }  # fmt: skip
+        }
         self.read, self.written = [], []
 
     def get_process_by_id(self, process_id):
@@ -78,10 +81,13 @@ def test_the_walk():
         ({"a": FAILED}, [("b", FAILED), ("d", FAILED), ("c", FAILED)], FAILED),
         ({"a": CANCELLED}, [], CANCELLED),
         (dict.fromkeys("abcd", SUCCESS), [("b", False), ("d", False), ("c", False)], SUCCESS),
-        ({"a": SUCCESS, "b": SUCCESS, "c": SUCCESS, "d": FAILED},
-         [("b", False), ("d", False), ("c", False)], FAILED),
+        (
+            {"a": SUCCESS, "b": SUCCESS, "c": SUCCESS, "d": FAILED},
+            [("b", False), ("d", False), ("c", False)],
+            FAILED,
+        ),
     ],
-)  # fmt: skip
+)
 def test_resolving(states, written, state):
     made, memory = graph(states=states)
     made.resolve()

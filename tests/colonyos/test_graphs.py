@@ -26,8 +26,12 @@ from velocity.py.colonyos.graphs import NEWEST_FIRST
 from velocity.py.colonyos.store import now
 
 NAMES = {
-    WAITING: "waiting", RUNNING: "running", SUCCESS: "successful", FAILED: "failed", CANCELLED: "cancelled",
-}  # fmt: skip
+    WAITING: "waiting",
+    RUNNING: "running",
+    SUCCESS: "successful",
+    FAILED: "failed",
+    CANCELLED: "cancelled",
+}
 
 
 def graph(adapter, colony="c", state=WAITING, **fields):
@@ -49,11 +53,23 @@ def graph_ids(graphs):
 
 def test_what_is_stored(adapter):
     moment = now()
-    made = graph(adapter, state=RUNNING, initiatorid="i", initiatorname="n", rootprocessids=["a", "b"],
-                 starttime=moment, endtime=moment, processids=["a"], nodes=[GraphNode()], edges=[Edge()])  # fmt: skip
+    made = graph(
+        adapter,
+        state=RUNNING,
+        initiatorid="i",
+        initiatorname="n",
+        rootprocessids=["a", "b"],
+        starttime=moment,
+        endtime=moment,
+        processids=["a"],
+        nodes=[GraphNode()],
+        edges=[Edge()],
+    )
     found = read(adapter, made)
     assert moment <= found.submissiontime <= now()
-    assert found == ProcessGraph(made.processgraphid, "i", "n", "c", ["a", "b"], RUNNING, found.submissiontime)
+    assert found == ProcessGraph(
+        made.processgraphid, "i", "n", "c", ["a", "b"], RUNNING, found.submissiontime
+    )
     assert adapter.get_process_graph_by_id("absent") is adapter.get_process_graph_by_id("") is None
 
 
@@ -130,7 +146,13 @@ def test_removers_take_the_graph_and_all_its_processes(adapter):
             made = graph(adapter, colony, state)
             graphs[colony, state] = made.processgraphid
             members[made.processgraphid] = [
-                add(adapter, colony=colony, state=each, processgraphid=made.processgraphid, env={"A": "1"})
+                add(
+                    adapter,
+                    colony=colony,
+                    state=each,
+                    processgraphid=made.processgraphid,
+                    env={"A": "1"},
+                )
                 for each in NAMES
             ]
     outside = add(adapter, env={"A": "1"})
@@ -185,13 +207,18 @@ class Memory:
 def shaped(edges, states, roots=None):
     """A graph over a Memory. edges: "ab ac": a is the parent of b and c."""
     names = sorted({name for edge in edges for name in edge} | set(states))
-    made = {name: Process(processid=name, state=states.get(name, WAITING), parents=[], children=[]) for name in names}
+    made = {
+        name: Process(processid=name, state=states.get(name, WAITING), parents=[], children=[])
+        for name in names
+    }
     for parent, child in edges:
         made[parent].children.append(child)
         made[child].parents.append(parent)
         made[child].waitforparents = True
     made_graph = ProcessGraph.create("c")
-    made_graph.rootprocessids = [n for n in names if not made[n].parents] if roots is None else roots
+    made_graph.rootprocessids = (
+        [n for n in names if not made[n].parents] if roots is None else roots
+    )
     storage = Memory(*made.values())
     made_graph.set_storage(storage)
     return made_graph, storage
@@ -213,9 +240,12 @@ def test_the_walk():
 def test_counts_of_the_walk():
     made, _ = shaped([], dict(zip("abcdefghi", [0, 1, 1, 2, 2, 2, 3, 4, 4])))
     assert [
-        made.wait_processes(), made.running_processes(), made.successful_processes(), made.failed_processes(),
+        made.wait_processes(),
+        made.running_processes(),
+        made.successful_processes(),
+        made.failed_processes(),
         made.cancelled_processes(),
-    ] == [1, 2, 3, 1, 2]  # fmt: skip
+    ] == [1, 2, 3, 1, 2]
 
 
 def test_a_deep_graph_is_no_recursion():
@@ -260,13 +290,18 @@ def test_resolving(edges, states, graph_state, after, waits):
     states = {each[0]: int(each[1]) for each in states.split()}
     made, storage = shaped(edges.split(), states)
     made.resolve()
-    assert storage.graph_states == [(made.processgraphid, graph_state)] and made.state == graph_state
+    assert (
+        storage.graph_states == [(made.processgraphid, graph_state)] and made.state == graph_state
+    )
     assert " ".join(f"{id}{p.state}" for id, p in sorted(storage.processes.items())) == after
     assert "".join(id for id, p in sorted(storage.processes.items()) if p.waitforparents) == waits
     assert sorted(storage.reads) == sorted(storage.processes)
 
 
-@given(st.lists(st.tuples(st.integers(0, 6), st.integers(0, 6)), max_size=9), st.lists(st.integers(0, 4), min_size=7, max_size=7))
+@given(
+    st.lists(st.tuples(st.integers(0, 6), st.integers(0, 6)), max_size=9),
+    st.lists(st.integers(0, 4), min_size=7, max_size=7),
+)
 def test_resolving_is_what_the_rules_say(pairs, states):
     edges = sorted({(f"{min(p)}", f"{max(p)}") for p in pairs if p[0] != p[1]})
     states = {f"{n}": state for n, state in enumerate(states)}
@@ -282,15 +317,26 @@ def test_resolving_is_what_the_rules_say(pairs, states):
         return
     assert {id: p.state for id, p in storage.processes.items()} == states
     all_states = set(states.values())
-    expected = (FAILED if FAILED in all_states else CANCELLED if CANCELLED in all_states
-                else SUCCESS if all_states == {SUCCESS} else RUNNING if all_states & {SUCCESS, RUNNING} else WAITING)  # fmt: skip
+    expected = (
+        FAILED
+        if FAILED in all_states
+        else CANCELLED
+        if CANCELLED in all_states
+        else SUCCESS
+        if all_states == {SUCCESS}
+        else RUNNING
+        if all_states & {SUCCESS, RUNNING}
+        else WAITING
+    )
     assert made.state == expected
 
 
 def test_resolving_in_the_adapter(adapter):
     made = ProcessGraph.create("c")
     root = add(adapter, processgraphid=made.processgraphid)
-    child = add(adapter, processgraphid=made.processgraphid, parents=[root.processid], waitforparents=True)
+    child = add(
+        adapter, processgraphid=made.processgraphid, parents=[root.processid], waitforparents=True
+    )
     adapter.set_children(root.processid, [child.processid])
     made.add_root(root.processid)
     adapter.add_process_graph(made)

@@ -45,9 +45,12 @@ NAMED_SPEC = FunctionSpec(
     "echo", "echo", ["hi", 2], {}, 1, -1, -1, -1, Conditions("dev", ["e1"], "python")
 )
 FREE_SPEC = FunctionSpec(
-    funcname="sum", kwargs={"l": ["x"]}, env={"code": "cHJpbnQoMSk="}, channels=["c"],
+    funcname="sum",
+    kwargs={"l": ["x"]},
+    env={"code": "cHJpbnQoMSk="},
+    channels=["c"],
     conditions=Conditions("dev", [], "cli", dependencies=["echo"], cpu="1000m", mem="10Gi"),
-)  # fmt: skip
+)
 
 
 @pytest.mark.parametrize("text, spec", [(NAMED, NAMED_SPEC), (FREE, FREE_SPEC)])
@@ -62,11 +65,17 @@ def test_workflows_and_crons_that_it_sends():
     workflow = WorkflowSpec("dev", [NAMED_SPEC, FREE_SPEC])
     assert WorkflowSpec.from_json(text) == workflow
     sent = {
-        "name": "c", "colonyname": "dev", "interval": -1, "waitforprevprocessgrap": True,  # its spelling
-        "cronexpression": "0/1 * * * * *", "workflowspec": text,
-    }  # fmt: skip
+        "name": "c",
+        "colonyname": "dev",
+        "interval": -1,
+        "waitforprevprocessgrap": True,  # its spelling
+        "cronexpression": "0/1 * * * * *",
+        "workflowspec": text,
+    }
     cron = Cron.from_dict(sent)
-    assert cron == Cron(name="c", colonyname="dev", interval=-1, cronexpression="0/1 * * * * *", workflowspec=text)
+    assert cron == Cron(
+        name="c", colonyname="dev", interval=-1, cronexpression="0/1 * * * * *", workflowspec=text
+    )
     assert WorkflowSpec.from_json(cron.workflowspec) == workflow
 
 
@@ -95,7 +104,10 @@ def test_what_it_wants_of_a_process():
              "submissiontime", "starttime", "endtime", "waitdeadline", "execdeadline")  # fmt: skip
     assert all(type(written[key]) is str for key in texts)
     assert all(type(written[key]) is int for key in ("state", "prioritytime", "retries"))
-    assert all(type(written[key]) is list for key in ("attributes", "parents", "children", "in", "out", "errors"))
+    assert all(
+        type(written[key]) is list
+        for key in ("attributes", "parents", "children", "in", "out", "errors")
+    )
     assert written["isassigned"] is False and written["waitforparents"] is False
     assert written["spec"]["conditions"]["executortype"] == "python"
     assert Process.from_json(json.dumps(written)) == process
@@ -106,22 +118,42 @@ def test_what_it_wants_of_a_graph():
     graph.add_root("p")
     graph.nodes, graph.edges = [GraphNode("p")], [Edge("e", "p", "q", True)]
     written = graph.to_dict()
-    assert written["nodes"] == [{
-        "id": "p", "data": {"label": ""}, "position": {"x": 0, "y": 0}, "type": "",
-        "style": {"color": "", "background": ""},
-    }]  # fmt: skip
+    assert written["nodes"] == [
+        {
+            "id": "p",
+            "data": {"label": ""},
+            "position": {"x": 0, "y": 0},
+            "type": "",
+            "style": {"color": "", "background": ""},
+        }
+    ]
     assert written["edges"] == [{"id": "e", "source": "p", "target": "q", "animated": True}]
     assert written["rootprocessids"] == ["p"] and written["processids"] == []
 
 
 def test_allocations_without_projects_stay_null(adapter):
     """What a Go program sends that has set none, and what it gets back."""
-    sent = {"executorid": "e", "executorname": "e", "executortype": "t", "colonyname": "c", "allocations": {"projects": None}}
+    sent = {
+        "executorid": "e",
+        "executorname": "e",
+        "executortype": "t",
+        "colonyname": "c",
+        "allocations": {"projects": None},
+    }
     executor = Executor.from_dict(sent)
     assert executor.allocations.projects == {}
     adapter.add_executor(executor)
-    for each in (executor, adapter.get_executor_by_id("e"), copy.deepcopy(executor), pickle.loads(pickle.dumps(executor))):
-        assert each.to_dict()["allocations"] == json.loads(each.to_json())["allocations"] == {"projects": None}
+    for each in (
+        executor,
+        adapter.get_executor_by_id("e"),
+        copy.deepcopy(executor),
+        pickle.loads(pickle.dumps(executor)),
+    ):
+        assert (
+            each.to_dict()["allocations"]
+            == json.loads(each.to_json())["allocations"]
+            == {"projects": None}
+        )
     executor.allocations.projects["p"] = Project(1)
     assert executor.to_dict()["allocations"]["projects"]["p"]["allocatedcpu"] == 1
     for given in ({}, {"projects": {}}):

@@ -68,7 +68,9 @@ def test_the_types_are_those_of_the_specification():
 def test_attributes_are_the_keys_in_order_and_empty_by_default(name):
     fields = fields_of(name)
     made = BY_NAME[name]()
-    assert [each.name for each in dataclasses.fields(made)] == [attribute_of(key) for key, _, _ in fields]
+    assert [each.name for each in dataclasses.fields(made)] == [
+        attribute_of(key) for key, _, _ in fields
+    ]
     for key, kind, optional in fields:
         value = getattr(made, attribute_of(key))
         if optional and kind in BY_NAME:
@@ -94,7 +96,12 @@ def test_empty_optional_keys_are_left_out_and_all_others_written(name):
 def test_missing_and_null_keys_are_the_default_and_unknown_ones_are_nothing(name):
     cls = BY_NAME[name]
     nulls = {key: None for key, _, _ in fields_of(name)}
-    for read in (cls.from_dict({}), cls.from_json("{}"), cls.from_dict(nulls), cls.from_json(json.dumps(nulls))):
+    for read in (
+        cls.from_dict({}),
+        cls.from_json("{}"),
+        cls.from_dict(nulls),
+        cls.from_json(json.dumps(nulls)),
+    ):
         assert read == cls()
     made = full(name)
     extended = made.to_dict() | {"no key of ours": [1], "processID": "x"}
@@ -162,16 +169,22 @@ def test_input_and_output_are_in_and_out():
 
 
 def test_optional_values_that_are_not_empty_are_written():
-    assert SchemaProperty(default=0, items=SchemaProperty()).to_dict() == {"default": 0, "items": {}}
+    assert SchemaProperty(default=0, items=SchemaProperty()).to_dict() == {
+        "default": 0,
+        "items": {},
+    }
     assert SchemaProperty(default="", properties={"a": SchemaProperty("string")}).to_dict() == {
-        "default": "", "properties": {"a": {"type": "string"}},
-    }  # fmt: skip
+        "default": "",
+        "properties": {"a": {"type": "string"}},
+    }
     assert BlueprintDefinitionSpec(schema=ValidationSchema()).to_dict()["schema"] == {}
     assert SchemaProperty.from_json('{"items": {"items": {"type": "x"}}}').items.items.type == "x"
 
 
 def test_tuples_are_lists_and_none_is_the_default():
-    spec = FunctionSpec(args=(1, (2,)), kwargs=None, fs=None, conditions=Conditions(executornames=None, gpu=None))
+    spec = FunctionSpec(
+        args=(1, (2,)), kwargs=None, fs=None, conditions=Conditions(executornames=None, gpu=None)
+    )
     for read in (FunctionSpec.from_dict(spec.to_dict()), FunctionSpec.from_json(spec.to_json())):
         assert read == FunctionSpec(args=[1, [2]], fs=Filesystem())
         assert read.conditions.executornames == []
@@ -205,13 +218,16 @@ def test_a_bound_method_from_before_the_first_use_works():
     assert write() == write() and json.loads(write())["name"] == "a"
 
 
-@pytest.mark.parametrize("text, time", [
-    (ZERO_TEXT, ZERO_TIME),
-    ("2026-11-24T20:41:30Z", datetime(2026, 11, 24, 20, 41, 30)),
-    ("2026-11-24T20:41:30.5Z", datetime(2026, 11, 24, 20, 41, 30, 500_000)),
-    ("2026-11-24T20:41:30.000001Z", datetime(2026, 11, 24, 20, 41, 30, 1)),
-    ("9999-12-31T23:59:59.999999Z", datetime(9999, 12, 31, 23, 59, 59, 999_999)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "text, time",
+    [
+        (ZERO_TEXT, ZERO_TIME),
+        ("2026-11-24T20:41:30Z", datetime(2026, 11, 24, 20, 41, 30)),
+        ("2026-11-24T20:41:30.5Z", datetime(2026, 11, 24, 20, 41, 30, 500_000)),
+        ("2026-11-24T20:41:30.000001Z", datetime(2026, 11, 24, 20, 41, 30, 1)),
+        ("9999-12-31T23:59:59.999999Z", datetime(9999, 12, 31, 23, 59, 59, 999_999)),
+    ],
+)
 def test_times_are_written_in_utc_with_the_digits_they_need(text, time):
     time = time.replace(tzinfo=timezone.utc)
     assert Process(starttime=time).to_dict()["starttime"] == text
@@ -222,16 +238,19 @@ def test_times_are_written_in_utc_with_the_digits_they_need(text, time):
         assert Process(starttime=time.astimezone(elsewhere)).to_dict()["starttime"] == text
 
 
-@pytest.mark.parametrize("text, time", [
-    ("2026-11-24T20:41:30.123456789Z", datetime(2026, 11, 24, 20, 41, 30, 123_456)),
-    ("2026-11-24T20:41:30.9999999Z", datetime(2026, 11, 24, 20, 41, 30, 999_999)),
-    ("2026-11-24T20:41:30.1+02:00", datetime(2026, 11, 24, 18, 41, 30, 100_000)),
-    ("2026-11-24T20:41:30-09:30", datetime(2026, 11, 25, 6, 11, 30)),
-    ("2026-11-24t20:41:30.12z", datetime(2026, 11, 24, 20, 41, 30, 120_000)),
-    ("0001-01-01T01:00:00+01:00", ZERO_TIME),
-    ("0000-12-31T19:03:58-04:56", ZERO_TIME),  # ZERO_TIME in New York, as Go writes it
-    ("0001-01-01T00:30:00+01:00", ZERO_TIME),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "text, time",
+    [
+        ("2026-11-24T20:41:30.123456789Z", datetime(2026, 11, 24, 20, 41, 30, 123_456)),
+        ("2026-11-24T20:41:30.9999999Z", datetime(2026, 11, 24, 20, 41, 30, 999_999)),
+        ("2026-11-24T20:41:30.1+02:00", datetime(2026, 11, 24, 18, 41, 30, 100_000)),
+        ("2026-11-24T20:41:30-09:30", datetime(2026, 11, 25, 6, 11, 30)),
+        ("2026-11-24t20:41:30.12z", datetime(2026, 11, 24, 20, 41, 30, 120_000)),
+        ("0001-01-01T01:00:00+01:00", ZERO_TIME),
+        ("0000-12-31T19:03:58-04:56", ZERO_TIME),  # ZERO_TIME in New York, as Go writes it
+        ("0001-01-01T00:30:00+01:00", ZERO_TIME),
+    ],
+)
 def test_times_are_read_with_any_offset_and_nine_digits(text, time):
     read = Process.from_dict({"starttime": text}).starttime
     assert read == time.replace(tzinfo=timezone.utc) and read.tzinfo is timezone.utc
@@ -239,4 +258,6 @@ def test_times_are_read_with_any_offset_and_nine_digits(text, time):
 
 def test_datetimes_are_read_as_they_are():
     time = datetime(2026, 1, 1, 12, tzinfo=timezone(timedelta(hours=2)))
-    assert Process.from_dict({"starttime": time}).starttime.isoformat() == "2026-01-01T10:00:00+00:00"
+    assert (
+        Process.from_dict({"starttime": time}).starttime.isoformat() == "2026-01-01T10:00:00+00:00"
+    )

@@ -41,7 +41,9 @@ def test_a_value_of_a_wrong_type_is_named(name):
             setattr(made, attribute_of(key), value)
             with pytest.raises(SchemaError, match=named):
                 made.to_dict()
-            if value is not True and not (kind == "b" and value in (0, 1)):  # numbers stand for these
+            if value is not True and not (
+                kind == "b" and value in (0, 1)
+            ):  # numbers stand for these
                 with pytest.raises(SchemaError, match=named):
                     made.to_json()
 
@@ -90,7 +92,10 @@ CYCLE.append(CYCLE)
     ([0] * 20 + [{1: 1}], "[20]"), ([0] * 20 + [math.inf], "[20]"), ({str(k): {2: 1} for k in range(20)}, ".0"),
 ])  # fmt: skip
 def test_what_json_cannot_hold_is_named_with_its_place(value, place):
-    for field, given, at in (("args", [value], f"args[0]{place}"), ("kwargs", {"k": value}, f"kwargs.k{place}")):
+    for field, given, at in (
+        ("args", [value], f"args[0]{place}"),
+        ("kwargs", {"k": value}, f"kwargs.k{place}"),
+    ):
         spec = FunctionSpec(**{field: given})
         for write in (spec.to_dict, spec.to_json):
             with pytest.raises(SchemaError, match=re.escape(f"FunctionSpec.{at}: ")):
@@ -108,7 +113,11 @@ def test_values_that_never_end_or_are_too_long():
 
 @pytest.mark.parametrize("value", [math.nan, math.inf, 10**400])
 def test_floats_are_finite(value):
-    for act in (lambda: Location.from_dict({"long": value}), Location(long=value).to_json, Location(long=value).to_dict):
+    for act in (
+        lambda: Location.from_dict({"long": value}),
+        Location(long=value).to_json,
+        Location(long=value).to_dict,
+    ):
         with pytest.raises(SchemaError, match="Location.long"):
             act()
 
@@ -141,6 +150,11 @@ def test_subclasses_of_plain_types_are_written_as_such():
     class Name(str):
         """Text, as a program may have it."""
 
-    process = Process(Name("id"), state=State.DONE, input=[State.DONE, Name("x"), {Name("k"): True}])
-    for read in (Process.from_json(process.to_json()), Process.from_dict(json.loads(json.dumps(process.to_dict())))):
+    process = Process(
+        Name("id"), state=State.DONE, input=[State.DONE, Name("x"), {Name("k"): True}]
+    )
+    for read in (
+        Process.from_json(process.to_json()),
+        Process.from_dict(json.loads(json.dumps(process.to_dict()))),
+    ):
         assert read == Process("id", state=2, input=[2, "x", {"k": True}])

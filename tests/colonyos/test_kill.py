@@ -24,19 +24,30 @@ PLAIN, WORKFLOWS = 2500, 120
 
 
 def node(name, number, *dependencies):
-    return spec("", nodename=name, label=str(number), conditions={"dependencies": list(dependencies)})
+    return spec(
+        "", nodename=name, label=str(number), conditions={"dependencies": list(dependencies)}
+    )
 
 
 def fill(adapter):
     for number in range(EXECUTORS):
         name = f"e{number}"
-        adapter.add_executor(Executor(executorid=name, executorname=name, executortype="t", colonyname="c"))
+        adapter.add_executor(
+            Executor(executorid=name, executorname=name, executortype="t", colonyname="c")
+        )
     for number in range(PLAIN):
-        add(adapter, label=str(number), priority=number % 3, env={"A": "1"} if number % 7 == 0 else {})
+        add(
+            adapter,
+            label=str(number),
+            priority=number % 3,
+            env={"A": "1"} if number % 7 == 0 else {},
+        )
     for number in range(WORKFLOWS):
         at = PLAIN + 3 * number
-        adapter.add_workflow("c", WorkflowSpec("c", [
-            node("a", at), node("b", at + 1, "a"), node("c", at + 2, "a", "b")]))  # fmt: skip
+        adapter.add_workflow(
+            "c",
+            WorkflowSpec("c", [node("a", at), node("b", at + 1, "a"), node("c", at + 2, "a", "b")]),
+        )
 
 
 def check_graphs(adapter):
@@ -60,7 +71,9 @@ def check_graphs(adapter):
             assert again.state == before or (before, again.state) == (WAITING, RUNNING)
 
 
-@pytest.mark.parametrize("settings", [{"sync_writes": False}, {"sync_writes": True}], ids=["", "sync"])
+@pytest.mark.parametrize(
+    "settings", [{"sync_writes": False}, {"sync_writes": True}], ids=["", "sync"]
+)
 def test_killed_while_it_assigns(tmp_path, settings):
     config = {"data_dir": str(tmp_path / "d"), "storage_mode": "persistent", **settings}
     with ColonyOSAdapter(Config(**config)) as adapter:

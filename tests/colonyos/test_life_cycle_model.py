@@ -39,7 +39,13 @@ from velocity.py.colonyos.store import now
 
 STATES = (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)
 CLOCKS = ("process_queue", "process_life", "process_finders", "timeouts")
-NAMES = {WAITING: "waiting", RUNNING: "running", SUCCESS: "successful", FAILED: "failed", CANCELLED: "cancelled"}
+NAMES = {
+    WAITING: "waiting",
+    RUNNING: "running",
+    SUCCESS: "successful",
+    FAILED: "failed",
+    CANCELLED: "cancelled",
+}
 
 
 @dataclass
@@ -94,8 +100,13 @@ class Model:
         self.retries += 1
 
     def candidate(self, name, type, memory):
-        return (self.state == WAITING and self.executor is None and self.type == type
-                and self.mem <= memory and (not self.names or name in self.names))  # fmt: skip
+        return (
+            self.state == WAITING
+            and self.executor is None
+            and self.type == type
+            and self.mem <= memory
+            and (not self.names or name in self.names)
+        )
 
     def seen(self):
         return {
@@ -111,11 +122,16 @@ class LifeCycle(RuleBasedStateMachine):
 
     @initialize(durable=st.booleans())
     def open(self, durable):
-        self.dir = tempfile.mkdtemp(dir=os.environ.get("PYTEST_DEBUG_TEMPROOT")) if durable else None
+        self.dir = (
+            tempfile.mkdtemp(dir=os.environ.get("PYTEST_DEBUG_TEMPROOT")) if durable else None
+        )
         self.models: dict[str, Model] = {}
         self.time, self.added = now(), 0
         self.patches = [
-            mock.patch(f"velocity.py.colonyos.{module}.{'time_now' if module == 'timeouts' else 'now'}", lambda: self.time)
+            mock.patch(
+                f"velocity.py.colonyos.{module}.{'time_now' if module == 'timeouts' else 'now'}",
+                lambda: self.time,
+            )
             for module in CLOCKS
         ]
         for patch in self.patches:
@@ -146,17 +162,43 @@ class LifeCycle(RuleBasedStateMachine):
     def pick(self, which) -> Model:
         return list(self.models.values())[which % len(self.models)]
 
-    @rule(priority=st.integers(-2, 2), names=st.sampled_from([[], ["*"], ["a"], ["a", "b"]]), type=st.sampled_from("tu"),
-          mem=st.integers(0, 3), maxwait=st.sampled_from([-1, 0, 5]), maxexec=st.sampled_from([-1, 0, 5]),
-          maxretries=st.integers(-1, 2), env=st.booleans(), ticks=st.integers(0, 1))  # fmt: skip
+    @rule(
+        priority=st.integers(-2, 2),
+        names=st.sampled_from([[], ["*"], ["a"], ["a", "b"]]),
+        type=st.sampled_from("tu"),
+        mem=st.integers(0, 3),
+        maxwait=st.sampled_from([-1, 0, 5]),
+        maxexec=st.sampled_from([-1, 0, 5]),
+        maxretries=st.integers(-1, 2),
+        env=st.booleans(),
+        ticks=st.integers(0, 1),
+    )
     def add(self, priority, names, type, mem, maxwait, maxexec, maxretries, env, ticks):
         moment = self.tick(ticks)
-        process = add(self.adapter, type=type, priority=priority, maxwaittime=maxwait, maxexectime=maxexec,
-                      maxretries=maxretries, env={"E": "1"} if env else {},
-                      conditions={"executornames": names, "mem": f"{mem}Mi"})  # fmt: skip
+        process = add(
+            self.adapter,
+            type=type,
+            priority=priority,
+            maxwaittime=maxwait,
+            maxexectime=maxexec,
+            maxretries=maxretries,
+            env={"E": "1"} if env else {},
+            conditions={"executornames": names, "mem": f"{mem}Mi"},
+        )
         self.added += 1
-        model = Model(process.processid, self.added, priority, [] if names == ["*"] else names, type, mem, maxwait, maxexec,
-                      maxretries, moment, process.prioritytime)  # fmt: skip
+        model = Model(
+            process.processid,
+            self.added,
+            priority,
+            [] if names == ["*"] else names,
+            type,
+            mem,
+            maxwait,
+            maxexec,
+            maxretries,
+            moment,
+            process.prioritytime,
+        )
         if env:
             model.attributes["E"] = ["1", ENV, 0]
         if maxwait > 0:
@@ -180,7 +222,11 @@ class LifeCycle(RuleBasedStateMachine):
     @rule(name=st.sampled_from("abc"), memory=st.integers(0, 3))
     def assign_process(self, name, memory):
         self.tick()
-        fit = [each for each in self.models.values() if not self.paused and each.candidate(name, "t", memory)]
+        fit = [
+            each
+            for each in self.models.values()
+            if not self.paused and each.candidate(name, "t", memory)
+        ]
         first = min(fit, key=lambda each: (each.prioritytime, each.number), default=None)
         began = now()
         process = self.adapter.assign_process("c", name, memory=memory * 2**20)
@@ -201,11 +247,16 @@ class LifeCycle(RuleBasedStateMachine):
     def assign(self, which, name):
         model, moment = self.pick(which), self.tick()
         process = Process(processid=model.id)
-        if self.refused(lambda: self.adapter.assign(name, process), model.executor is not None or model.state == CANCELLED):
+        if self.refused(
+            lambda: self.adapter.assign(name, process),
+            model.executor is not None or model.state == CANCELLED,
+        ):
             return
         model.run(name, moment)
         assert (process.state, process.starttime, process.execdeadline) in (
-            (RUNNING, moment, model.execdeadline), (RUNNING, moment, ZERO_TIME))  # fmt: skip
+            (RUNNING, moment, model.execdeadline),
+            (RUNNING, moment, ZERO_TIME),
+        )
 
     def refused(self, call, forbidden):
         if not forbidden:
@@ -231,8 +282,12 @@ class LifeCycle(RuleBasedStateMachine):
             model.retry(moment)
 
     @precondition(lambda self: self.models)
-    @rule(which=st.integers(0, 99), state=st.sampled_from([SUCCESS, FAILED, CANCELLED]), close=st.booleans(),
-          statistics=st.booleans())  # fmt: skip
+    @rule(
+        which=st.integers(0, 99),
+        state=st.sampled_from([SUCCESS, FAILED, CANCELLED]),
+        close=st.booleans(),
+        statistics=st.booleans(),
+    )
     def finish(self, which, state, close, statistics):
         model, moment = self.pick(which), self.tick()
         with mock.patch("velocity.py.colonyos.workflows.now", lambda: moment):
@@ -245,9 +300,14 @@ class LifeCycle(RuleBasedStateMachine):
                 done = self.refused(lambda: step(model.id), model.state not in (RUNNING, SUCCESS))
             elif state == FAILED:
                 step = self.adapter.close_failed if close else self.adapter.mark_failed
-                done = self.refused(lambda: step(model.id, ["why"]), model.state not in (WAITING, RUNNING))
+                done = self.refused(
+                    lambda: step(model.id, ["why"]), model.state not in (WAITING, RUNNING)
+                )
             else:
-                done = self.refused(lambda: self.adapter.mark_cancelled(model.id), model.state not in (WAITING, RUNNING))
+                done = self.refused(
+                    lambda: self.adapter.mark_cancelled(model.id),
+                    model.state not in (WAITING, RUNNING),
+                )
         if not done:
             model.finish(state, moment)
             if state == FAILED:
@@ -264,14 +324,22 @@ class LifeCycle(RuleBasedStateMachine):
     def time_out(self, seconds, count):
         moment, handled = self.tick(seconds), set()
         for model in self.models.values():
-            if model.state == RUNNING and model.maxexec != -1 and ZERO_TIME < model.execdeadline < moment:
+            if (
+                model.state == RUNNING
+                and model.maxexec != -1
+                and ZERO_TIME < model.execdeadline < moment
+            ):
                 handled.add(model.id)
                 if -1 < model.maxretries <= model.retries:
                     model.finish(FAILED, moment)
                     model.errors = ["Maximum execution time limit exceeded"]
                 else:
                     model.retry(moment)
-            elif model.state == WAITING and model.maxwait > 0 and ZERO_TIME < model.waitdeadline < moment:
+            elif (
+                model.state == WAITING
+                and model.maxwait > 0
+                and ZERO_TIME < model.waitdeadline < moment
+            ):
                 handled.add(model.id)
                 model.finish(FAILED, moment)
                 model.errors = ["Maximum waiting time limit exceeded"]
@@ -285,7 +353,12 @@ class LifeCycle(RuleBasedStateMachine):
             assert {name: getattr(process, name) for name in seen} == seen
 
     @precondition(lambda self: self.models)
-    @rule(which=st.integers(0, 99), key=st.sampled_from("EFG"), type=st.sampled_from([IN, ENV]), value=st.sampled_from("xy"))
+    @rule(
+        which=st.integers(0, 99),
+        key=st.sampled_from("EFG"),
+        type=st.sampled_from([IN, ENV]),
+        value=st.sampled_from("xy"),
+    )
     def attribute(self, which, key, type, value):
         model = self.pick(which)
         attribute = Attribute.create(model.id, "c", "", type, key, value)
@@ -311,7 +384,11 @@ class LifeCycle(RuleBasedStateMachine):
 
     @rule()
     def unknown(self):
-        for call in (self.adapter.mark_successful, self.adapter.mark_cancelled, self.adapter.close_successful):
+        for call in (
+            self.adapter.mark_successful,
+            self.adapter.mark_cancelled,
+            self.adapter.close_successful,
+        ):
             try:
                 call("unknown")
             except NotFoundError:
@@ -329,13 +406,20 @@ class LifeCycle(RuleBasedStateMachine):
         if not hasattr(self, "adapter"):
             return
         assert self.adapter.are_assignments_paused("c") == self.paused
-        assert {each.executorname: each.counter for each in self.adapter.get_functions("c")} == self.calls
+        assert {
+            each.executorname: each.counter for each in self.adapter.get_functions("c")
+        } == self.calls
         assert self.adapter.count_processes() == len(self.models)
-        assert len(self.adapter._data.attributes) == sum(len(each.attributes) for each in self.models.values())
+        assert len(self.adapter._data.attributes) == sum(
+            len(each.attributes) for each in self.models.values()
+        )
         for id, model in self.models.items():
             process = self.adapter.get_process_by_id(id)
             assert {name: getattr(process, name) for name in model.seen()} == model.seen()
-            assert {each.key: [each.value, each.attributetype, each.state] for each in process.attributes} == model.attributes
+            assert {
+                each.key: [each.value, each.attributetype, each.state]
+                for each in process.attributes
+            } == model.attributes
             assert process.spec.env == {
                 key: value for key, (value, type, _) in model.attributes.items() if type == ENV
             }
@@ -345,8 +429,9 @@ class LifeCycle(RuleBasedStateMachine):
         if not hasattr(self, "adapter"):
             return
         orders = {
-            WAITING: lambda each: (each.prioritytime, each.number), RUNNING: lambda each: (each.start, each.number),
-        }  # fmt: skip
+            WAITING: lambda each: (each.prioritytime, each.number),
+            RUNNING: lambda each: (each.start, each.number),
+        }
         for state, name in NAMES.items():
             there = [each for each in self.models.values() if each.state == state]
             if state in orders:

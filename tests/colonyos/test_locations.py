@@ -131,11 +131,14 @@ def test_what_is_no_location_is_refused(adapter, bad):
 @pytest.mark.parametrize(
     ("field", "bad"),
     [
-        *((field, bad) for field in ("locationid", "name", "colonyname", "description")
-          for bad in (None, 5, b"x", "\ud800")),
+        *(
+            (field, bad)
+            for field in ("locationid", "name", "colonyname", "description")
+            for bad in (None, 5, b"x", "\ud800")
+        ),
         *((field, bad) for field in ("long", "lat") for bad in (None, "5", True, [1.0])),
     ],
-)  # fmt: skip
+)
 def test_fields_are_of_their_types(adapter, field, bad):
     with pytest.raises(SchemaError, match=field):
         adapter.add_location(dataclasses.replace(location("home"), **{field: bad}))
@@ -149,9 +152,12 @@ def test_arguments_are_strings(adapter, bad):
         for arguments in [(bad, "home"), ("c", bad)]:
             with pytest.raises(SchemaError):
                 method(*arguments)
-    for method in (adapter.get_location_by_id, adapter.remove_location_by_id,
-                   adapter.get_locations_by_colony_name,
-                   adapter.remove_locations_by_colony_name):  # fmt: skip
+    for method in (
+        adapter.get_location_by_id,
+        adapter.remove_location_by_id,
+        adapter.get_locations_by_colony_name,
+        adapter.remove_locations_by_colony_name,
+    ):
         with pytest.raises(SchemaError):
             method(bad)
     assert names(adapter) == ["home"]

@@ -22,8 +22,13 @@ def texts(logs):
 
 def test_a_line_reads_back_as_it_was_added(adapter):
     adapter.add_log("process", "colony", "executor", 1_700_000_000_123_456_789, "message\n")
-    line = Log(processid="process", colonyname="colony", executorname="executor",
-               message="message\n", timestamp=1_700_000_000_123_456_789)
+    line = Log(
+        processid="process",
+        colonyname="colony",
+        executorname="executor",
+        message="message\n",
+        timestamp=1_700_000_000_123_456_789,
+    )
     assert adapter.get_logs_by_process_id("process", 10) == [line]
     assert adapter.get_logs_by_executor("executor", 10) == [line]
 
@@ -35,10 +40,14 @@ def test_the_process_may_be_absent_or_empty(adapter):
     assert texts(adapter.get_logs_by_executor("e", 10)) == ["no process", "a process"]
 
 
-@pytest.mark.parametrize("read", [
-    lambda adapter, limit: adapter.get_logs_by_process_id("p", limit),
-    lambda adapter, limit: adapter.get_logs_by_executor("e", limit),
-], ids=["process", "executor"])
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda adapter, limit: adapter.get_logs_by_process_id("p", limit),
+        lambda adapter, limit: adapter.get_logs_by_executor("e", limit),
+    ],
+    ids=["process", "executor"],
+)
 def test_lines_come_by_timestamp_then_in_the_order_of_adding(adapter, read):
     for msg, timestamp in [("c", 3), ("a", 1), ("b2", 2), ("b1", 2), ("z", -5)]:
         add(adapter, msg, timestamp)
@@ -50,10 +59,14 @@ def test_lines_come_by_timestamp_then_in_the_order_of_adding(adapter, read):
         read(adapter, -1)
 
 
-@pytest.mark.parametrize("read", [
-    lambda adapter, *rest: adapter.get_logs_by_process_id_since("p", *rest),
-    lambda adapter, *rest: adapter.get_logs_by_executor_since("e", *rest),
-], ids=["process", "executor"])
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda adapter, *rest: adapter.get_logs_by_process_id_since("p", *rest),
+        lambda adapter, *rest: adapter.get_logs_by_executor_since("e", *rest),
+    ],
+    ids=["process", "executor"],
+)
 def test_since_is_strict(adapter, read):
     for timestamp in (5, 1, 3, 3, 2):
         add(adapter, f"{timestamp}", timestamp)
@@ -66,10 +79,14 @@ def test_since_is_strict(adapter, read):
         read(adapter, -1, 0)
 
 
-@pytest.mark.parametrize("read", [
-    lambda adapter, limit: adapter.get_logs_by_process_id_latest("p", limit),
-    lambda adapter, limit: adapter.get_logs_by_executor_latest("e", limit),
-], ids=["process", "executor"])
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda adapter, limit: adapter.get_logs_by_process_id_latest("p", limit),
+        lambda adapter, limit: adapter.get_logs_by_executor_latest("e", limit),
+    ],
+    ids=["process", "executor"],
+)
 def test_the_latest_come_oldest_first(adapter, read):
     for msg, timestamp in [("c", 3), ("a", 1), ("b1", 2), ("b2", 2)]:
         add(adapter, msg, timestamp)
@@ -109,7 +126,17 @@ def test_lines_are_removed_by_process_and_altogether(adapter):
 
 
 def test_a_search_finds_the_text_as_it_stands(adapter):
-    for msg in ("50% of it", "50 of it", "a_b", "axb", "A_B", "a.b", "two\nlines of it", "", "(x|y)*"):
+    for msg in (
+        "50% of it",
+        "50 of it",
+        "a_b",
+        "axb",
+        "A_B",
+        "a.b",
+        "two\nlines of it",
+        "",
+        "(x|y)*",
+    ):
         add(adapter, msg)
     add(adapter, "50% elsewhere", colony="other")
 
@@ -171,18 +198,32 @@ def test_lines_are_read_by_index(adapter, field):
 def test_a_search_looks_at_the_days_asked_for_only(adapter):
     for number in range(500):
         add(adapter, "m", added=now() - timedelta(days=number), colony=f"{number % 2}")
-    wanted = {"colonyname": "0", "added": {"$gte": now() - timedelta(days=10)},
-              "message": {"$regex": "m"}}
+    wanted = {
+        "colonyname": "0",
+        "added": {"$gte": now() - timedelta(days=10)},
+        "message": {"$regex": "m"},
+    }
     plan = adapter._data.logs.explain(wanted, sort="sequence", limit=100)
     assert plan["index"] == ["colony"] and plan["documents_examined"] == 5
     assert len(adapter.search_logs("0", "m", 10, 100)) == 5
 
 
-@pytest.mark.parametrize("wrong", [
-    {"process": None}, {"colony": 1}, {"executor": b"e"}, {"timestamp": True}, {"timestamp": 1.5},
-    {"timestamp": 2**63}, {"timestamp": None}, {"msg": None}, {"added": "yesterday"},
-    {"added": datetime(2030, 1, 1)}, {"added": 5},
-])
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"process": None},
+        {"colony": 1},
+        {"executor": b"e"},
+        {"timestamp": True},
+        {"timestamp": 1.5},
+        {"timestamp": 2**63},
+        {"timestamp": None},
+        {"msg": None},
+        {"added": "yesterday"},
+        {"added": datetime(2030, 1, 1)},
+        {"added": 5},
+    ],
+)
 def test_wrong_lines_are_refused(adapter, wrong):
     with pytest.raises(SchemaError):
         add(adapter, **{"msg": "m", **wrong})
@@ -208,7 +249,9 @@ def test_executors_of_one_name_in_several_colonies(adapter):
     assert len(adapter.get_logs_by_executor("e", 10)) == 6
     for colony, lines in (("c", ["c0", "c2", "c4"]), ("d", ["d1", "d3", "d5"]), ("", [])):
         assert texts(adapter.get_logs_by_executor("e", 10, colony_name=colony)) == lines
-        assert texts(adapter.get_logs_by_executor_since("e", 10, 1, colony_name=colony)) == lines[1:]
+        assert (
+            texts(adapter.get_logs_by_executor_since("e", 10, 1, colony_name=colony)) == lines[1:]
+        )
         assert texts(adapter.get_logs_by_executor_latest("e", 2, colony_name=colony)) == lines[1:]
     with pytest.raises(SchemaError):
         adapter.get_logs_by_executor("e", 10, colony_name=5)

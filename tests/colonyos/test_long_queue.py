@@ -70,8 +70,9 @@ def test_the_queue_is_an_index(long, names, location, memory):
 
 
 @pytest.mark.parametrize(
-    ("by", "index"), [({"executor_type": TYPE}, "listing"), ({"label": "l1"}, "listing_label")],
-)  # fmt: skip
+    ("by", "index"),
+    [({"executor_type": TYPE}, "listing"), ({"label": "l1"}, "listing_label")],
+)
 def test_its_lists_are_indexes(long, by, index):
     where = listing(WAITING, COLONY, **{"executor_type": "", "label": "", "initiator": "", **by})
     plan = long._data.processes.explain(where, FIRST, 10)

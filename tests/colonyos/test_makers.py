@@ -46,7 +46,13 @@ def test_a_new_process_waits():
     process = Process.create(spec)
     assert is_id(process.processid) and process.processid != Process.create(spec).processid
     assert process == Process(process.processid, spec=spec) and process.spec is spec
-    assert (process.state, process.isassigned, process.input, process.output, process.errors) == (WAITING, False, [], [], [])
+    assert (process.state, process.isassigned, process.input, process.output, process.errors) == (
+        WAITING,
+        False,
+        [],
+        [],
+        [],
+    )
 
 
 @pytest.mark.parametrize("spec", [None, {}, "spec", Process()])
@@ -79,7 +85,9 @@ def test_the_time_of_submission_sets_the_priority_time(priority):
     process = a_process(priority=priority)
     process.set_submission_time(NOON + MICROSECOND)
     assert process.submissiontime == NOON + MICROSECOND
-    assert process.prioritytime == (int(NOON.timestamp()) * 10**9 + 1000) - priority * 86_400 * 10**9
+    assert (
+        process.prioritytime == (int(NOON.timestamp()) * 10**9 + 1000) - priority * 86_400 * 10**9
+    )
     process.set_submission_time(datetime(1969, 12, 31, 23, 59, 59, 999_999, timezone.utc))
     assert process.prioritytime == -1000 - priority * 86_400 * 10**9
     with pytest.raises(SchemaError, match="submissiontime"):
@@ -88,13 +96,27 @@ def test_the_time_of_submission_sets_the_priority_time(priority):
 
 def test_an_attribute_has_the_id_that_its_place_decides():
     attribute = Attribute.create("target", "dev", "graph", ENV, "key", "value")
-    assert attribute == Attribute(hashlib.sha3_256(b"targetkey3").hexdigest(), "target", "dev", "graph", 0, ENV, "key", "value")
-    assert attribute.attributeid == Attribute.create("target", "x", "y", ENV, "key", "other").attributeid
+    assert attribute == Attribute(
+        hashlib.sha3_256(b"targetkey3").hexdigest(),
+        "target",
+        "dev",
+        "graph",
+        0,
+        ENV,
+        "key",
+        "value",
+    )
+    assert (
+        attribute.attributeid
+        == Attribute.create("target", "x", "y", ENV, "key", "other").attributeid
+    )
 
 
 def test_new_graphs_and_generator_args():
     graph = ProcessGraph.create("dev")
-    assert is_id(graph.processgraphid) and graph == ProcessGraph(graph.processgraphid, colonyname="dev")
+    assert is_id(graph.processgraphid) and graph == ProcessGraph(
+        graph.processgraphid, colonyname="dev"
+    )
     graph.add_root("a")
     graph.add_root("b")
     assert graph.rootprocessids == ["a", "b"]
@@ -110,19 +132,34 @@ def test_blueprints():
     assert about_now(metadata.createdAt) and metadata.createdAt == metadata.updatedAt
     created = metadata.createdAt = metadata.updatedAt = NOON
     blueprint.set_status("phase", "up")
-    assert (blueprint.status, metadata.generation) == ({"phase": "up"}, 1) and about_now(metadata.updatedAt)
+    assert (blueprint.status, metadata.generation) == ({"phase": "up"}, 1) and about_now(
+        metadata.updatedAt
+    )
     metadata.updatedAt = NOON
     blueprint.set_spec("speed", [1])
-    assert (blueprint.spec, metadata.generation) == ({"speed": [1]}, 2) and about_now(metadata.updatedAt)
+    assert (blueprint.spec, metadata.generation) == ({"speed": [1]}, 2) and about_now(
+        metadata.updatedAt
+    )
     assert metadata.createdAt == created
 
 
 def test_a_blueprint_definition():
-    made = BlueprintDefinition.create("robots", "g.io", "v1", "Robot", "robots", "Namespaced", "robotics", "reconcile")
+    made = BlueprintDefinition.create(
+        "robots", "g.io", "v1", "Robot", "robots", "Namespaced", "robotics", "reconcile"
+    )
     names, handler = made.spec.names, made.spec.handler
-    assert is_id(made.blueprintdefinitionid) and made.kind == "BlueprintDefinition" and made.metadata.name == "robots"
+    assert (
+        is_id(made.blueprintdefinitionid)
+        and made.kind == "BlueprintDefinition"
+        and made.metadata.name == "robots"
+    )
     assert (made.spec.group, made.spec.version, made.spec.scope) == ("g.io", "v1", "Namespaced")
-    assert (names.kind, names.listKind, names.singular, names.plural) == ("Robot", "RobotList", "robot", "robots")
+    assert (names.kind, names.listKind, names.singular, names.plural) == (
+        "Robot",
+        "RobotList",
+        "robot",
+        "robots",
+    )
     assert (handler.executorType, handler.functionName) == ("robotics", "reconcile")
     assert about_now(made.metadata.createdAt)
 
@@ -136,9 +173,23 @@ def test_a_blueprint_history_shares_nothing():
     blueprint.status["joints"]["a"] = 2
     assert (made.spec, made.status) == ({"arms": [1]}, {"joints": {"a": 1}})
     assert is_id(made.historyid) and about_now(made.timestamp)
-    assert (made.blueprintid, made.kind, made.namespace, made.name, made.generation, made.changedby, made.changetype) == (
-        blueprint.blueprintid, "Robot", "dev", "r2", 2, "me", "update",
-    )  # fmt: skip
+    assert (
+        made.blueprintid,
+        made.kind,
+        made.namespace,
+        made.name,
+        made.generation,
+        made.changedby,
+        made.changetype,
+    ) == (
+        blueprint.blueprintid,
+        "Robot",
+        "dev",
+        "r2",
+        2,
+        "me",
+        "update",
+    )
 
 
 @pytest.mark.parametrize("trigger, count, due", [
@@ -150,14 +201,24 @@ def test_generators_are_due_by_count(trigger, count, due):
     assert late.due(count, NOON) == (due or int(count > 0))
 
 
-@pytest.mark.parametrize("now, due", [
-    (NOON + 10 * SECOND, 0), (NOON + 11 * SECOND - MICROSECOND, 0), (NOON + 11 * SECOND, 1), (NOON, 0), (NOON - SECOND, 0),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "now, due",
+    [
+        (NOON + 10 * SECOND, 0),
+        (NOON + 11 * SECOND - MICROSECOND, 0),
+        (NOON + 11 * SECOND, 1),
+        (NOON, 0),
+        (NOON - SECOND, 0),
+    ],
+)
 def test_generators_are_due_by_time_in_whole_seconds(now, due):
     since = NOON + timedelta(microseconds=999_999)
     assert Generator(trigger=9, timeout=10, lastrun=since).due(1, now) == due
     assert Generator(trigger=9, timeout=10, firstpack=since).due(1, now) == due
-    assert Generator(trigger=9, timeout=10, firstpack=ZERO_TIME + SECOND, lastrun=since).due(8, now) == due
+    assert (
+        Generator(trigger=9, timeout=10, firstpack=ZERO_TIME + SECOND, lastrun=since).due(8, now)
+        == due
+    )
     assert Generator(trigger=9, timeout=10, lastrun=since).due(0, now) == 0
     assert Generator(trigger=9, timeout=0, lastrun=since).due(1, now) == 0
     assert Generator(trigger=9, timeout=10).due(1, now) == 0  # neither ran nor packed

@@ -11,7 +11,9 @@ from velocity.py.colonyos import Colony, ColonyOSAdapter, Executor
 
 
 def executor(adapter, colony="c"):
-    adapter.add_executor(Executor(executorid=f"e of {colony}", executorname="e", executortype="t", colonyname=colony))
+    adapter.add_executor(
+        Executor(executorid=f"e of {colony}", executorname="e", executortype="t", colonyname=colony)
+    )
 
 
 def test_nothing_is_given_until_it_is_resumed(adapter):
@@ -22,7 +24,9 @@ def test_nothing_is_given_until_it_is_resumed(adapter):
     adapter.pause_assignments("c")
     assert adapter.are_assignments_paused("c") and not adapter.are_assignments_paused("d")
     assert adapter.assign_process("c", "e") is None
-    assert adapter.get_executor_by_name("c", "e").lastheardfromtime.year > 1  # it is alive all the same
+    assert (
+        adapter.get_executor_by_name("c", "e").lastheardfromtime.year > 1
+    )  # it is alive all the same
     assert adapter.assign_process("d", "e") is not None
     with pytest.raises(NotFoundError):
         adapter.assign_process("c", "absent")
@@ -65,6 +69,10 @@ def test_many_at_once(adapter):
 
 
 def test_names_are_texts(adapter):
-    for call in (adapter.pause_assignments, adapter.resume_assignments, adapter.are_assignments_paused):
+    for call in (
+        adapter.pause_assignments,
+        adapter.resume_assignments,
+        adapter.are_assignments_paused,
+    ):
         with pytest.raises(SchemaError):
             call(None)

@@ -36,12 +36,19 @@ from velocity.py.colonyos.store import now
 
 DAY_NS = 86_400 * 10**9
 JSON = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False)
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | st.floats(allow_nan=False, allow_infinity=False)
     | st.text(st.characters(exclude_categories=["Cs"]), max_size=6),
-    lambda inner: st.lists(inner, max_size=3)
-    | st.dictionaries(st.text(st.characters(exclude_categories=["Cs"]), max_size=4), inner, max_size=3),
+    lambda inner: (
+        st.lists(inner, max_size=3)
+        | st.dictionaries(
+            st.text(st.characters(exclude_categories=["Cs"]), max_size=4), inner, max_size=3
+        )
+    ),
     max_leaves=8,
-)  # fmt: skip
+)
 
 
 class Text(str):
@@ -83,9 +90,21 @@ def test_times_beyond_what_a_time_can_say(adapter):
 
 
 def test_a_state_and_an_assignment_are_taken_as_they_are(adapter):
-    process = add(adapter, state=FAILED, isassigned=True, assignedexecutorid="x", waitforparents=True,
-                  initiatorid="i", initiatorname="n", processgraphid="g", parents=["p"], children=["q"],
-                  input=[1], output=[{"a": 2**80}], errors=["e"])  # fmt: skip
+    process = add(
+        adapter,
+        state=FAILED,
+        isassigned=True,
+        assignedexecutorid="x",
+        waitforparents=True,
+        initiatorid="i",
+        initiatorname="n",
+        processgraphid="g",
+        parents=["p"],
+        children=["q"],
+        input=[1],
+        output=[{"a": 2**80}],
+        errors=["e"],
+    )
     assert stored(adapter, process).to_dict() == process.to_dict() | {
         "spec": stored(adapter, process).spec.to_dict()
     }
@@ -126,8 +145,13 @@ def test_env_becomes_attributes_in_the_same_step(adapter):
     changed = changes_of_one_step(adapter, lambda: adapter.add_process(process))
     assert changed["processes"] == {process.processid} and len(changed["attributes"]) == 2
     found = adapter.get_attributes(process.processid)
-    assert [(each.key, each.value, each.attributetype) for each in found] == [("A", "1", ENV), ("B", "2", ENV)]
-    assert {(each.targetcolonyname, each.targetprocessgraphid, each.state) for each in found} == {("c", "g", 0)}
+    assert [(each.key, each.value, each.attributetype) for each in found] == [
+        ("A", "1", ENV),
+        ("B", "2", ENV),
+    ]
+    assert {(each.targetcolonyname, each.targetprocessgraphid, each.state) for each in found} == {
+        ("c", "g", 0)
+    }
     assert process.attributes == found == stored(adapter, process).attributes
     assert stored(adapter, process).spec.env == {"A": "1", "B": "2"}
     read = stored(adapter, process)
@@ -160,7 +184,14 @@ def test_cpu_is_read_back_normalised(adapter, given_, cpu):
 
 @pytest.mark.parametrize(
     ("given_", "mem"),
-    [("", "0Mi"), ("10G", "9536Mi"), ("1Gi", "1024Mi"), ("2tib", "2097152Mi"), ("1023Ki", "0Mi"), ("5MB", "4Mi")],
+    [
+        ("", "0Mi"),
+        ("10G", "9536Mi"),
+        ("1Gi", "1024Mi"),
+        ("2tib", "2097152Mi"),
+        ("1023Ki", "0Mi"),
+        ("5MB", "4Mi"),
+    ],
 )
 def test_memory_is_read_back_normalised(adapter, given_, mem):
     sizes = {"mem": given_, "storage": given_, "gpu": GPU(mem=given_, count=1)}
@@ -174,15 +205,41 @@ def test_executor_names(adapter, names):
     assert found.spec.conditions.executornames == ([] if names == ["*"] else names)
 
 
-@given(args=st.lists(JSON, max_size=3), kwargs=st.dictionaries(st.text("ab.$:", max_size=3), JSON, max_size=3),
-       out=st.lists(JSON, max_size=2))  # fmt: skip
+@given(
+    args=st.lists(JSON, max_size=3),
+    kwargs=st.dictionaries(st.text("ab.$:", max_size=3), JSON, max_size=3),
+    out=st.lists(JSON, max_size=2),
+)
 def test_a_specification_goes_round(args, kwargs, out):
     whole = FunctionSpec(
-        "node", "f", args, kwargs, -7, 5, 6, -1,
-        Conditions("c", ["a"], "t", "Home", ["x", "y"], 1, "5m", 2, 3, "4Mi", "5Mi", GPU("g", "6Mi", 7, 8), 9),
-        "label", Filesystem("/m", [SnapshotMount("s", "l", "d", True)], [SyncDirMount("l", "d")]),
-        {"E": "1"}, ["ch"],
-    )  # fmt: skip
+        "node",
+        "f",
+        args,
+        kwargs,
+        -7,
+        5,
+        6,
+        -1,
+        Conditions(
+            "c",
+            ["a"],
+            "t",
+            "Home",
+            ["x", "y"],
+            1,
+            "5m",
+            2,
+            3,
+            "4Mi",
+            "5Mi",
+            GPU("g", "6Mi", 7, 8),
+            9,
+        ),
+        "label",
+        Filesystem("/m", [SnapshotMount("s", "l", "d", True)], [SyncDirMount("l", "d")]),
+        {"E": "1"},
+        ["ch"],
+    )
     with ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter:
         process = Process.create(whole)
         process.input, process.output = args, out
@@ -201,7 +258,9 @@ def test_plain_arguments_are_fields_of_the_document(adapter, value):
     assert repr(stored(adapter, process).spec.args) == repr([value])
 
 
-@pytest.mark.parametrize("value", [2**63, -(2**63) - 1, "\ud800", "\xe9", [1], {"a": 1}, (1, 2), Text("a")])
+@pytest.mark.parametrize(
+    "value", [2**63, -(2**63) - 1, "\ud800", "\xe9", [1], {"a": 1}, (1, 2), Text("a")]
+)
 def test_all_arguments_come_back_as_json_has_them(adapter, value):
     process = add(adapter, args=[value], kwargs={"a": value, "\ud800": 1})
     found = stored(adapter, process).spec
@@ -221,7 +280,12 @@ def test_threads_may_make_a_specification_at_once(adapter):
 
 def test_what_is_read_is_a_snapshot_like_any_other(adapter):
     process = add(adapter, args=[1, {"a": [2]}], env={"A": "1"}, parents=["p"])
-    for read in (copy.copy, copy.deepcopy, lambda it: pickle.loads(pickle.dumps(it)), lambda it: it):
+    for read in (
+        copy.copy,
+        copy.deepcopy,
+        lambda it: pickle.loads(pickle.dumps(it)),
+        lambda it: it,
+    ):
         found = read(stored(adapter, process))
         assert found == stored(adapter, process) and repr(found) == repr(stored(adapter, process))
         found.spec.args[1]["a"].append(3)

@@ -29,12 +29,18 @@ from velocity.py.colonyos.process_finders import FIRST, listing, order_of
 from velocity.py.colonyos.store import now
 
 FINDERS = {
-    WAITING: "waiting", RUNNING: "running", SUCCESS: "successful", FAILED: "failed", CANCELLED: "cancelled",
-}  # fmt: skip
+    WAITING: "waiting",
+    RUNNING: "running",
+    SUCCESS: "successful",
+    FAILED: "failed",
+    CANCELLED: "cancelled",
+}
 
 
 def find(adapter, state, colony="c", type="", label="", initiator="", count=100):
-    return getattr(adapter, f"find_{FINDERS[state]}_processes")(colony, type, label, initiator, count)
+    return getattr(adapter, f"find_{FINDERS[state]}_processes")(
+        colony, type, label, initiator, count
+    )
 
 
 def bring(adapter, process, state):
@@ -89,14 +95,21 @@ def test_one_filter_applies(adapter, state):
     for type in ("a", "b"):
         for initiatorname in ("", "u", "v"):
             for label in ("", "l", "m"):
-                bring(adapter, add(adapter, type=type, initiatorname=initiatorname, label=label), state)
+                bring(
+                    adapter,
+                    add(adapter, type=type, initiatorname=initiatorname, label=label),
+                    state,
+                )
     of = lambda **by: [  # noqa: E731
-        (p.spec.conditions.executortype, p.initiatorname, p.spec.label) for p in find(adapter, state, **by)
+        (p.spec.conditions.executortype, p.initiatorname, p.spec.label)
+        for p in find(adapter, state, **by)
     ]
     assert len(of()) == 18
     assert {each[0] for each in of(type="a", initiator="u", label="l")} == {"a"}
     assert len(of(type="a", initiator="u", label="l")) == 9
-    assert {each[1] for each in of(initiator="u", label="l")} == {"u"} and len(of(initiator="u")) == 6
+    assert {each[1] for each in of(initiator="u", label="l")} == {"u"} and len(
+        of(initiator="u")
+    ) == 6
     assert {each[2] for each in of(label="l")} == {"l"} and len(of(label="l")) == 6
     assert of(type="none") == of(initiator="none") == of(label="none") == []
 
@@ -136,7 +149,9 @@ def test_submitted_lately(adapter, monkeypatch):
     moment = now()
     made = []
     for age in (100, 50, 10):
-        monkeypatch.setattr("velocity.py.colonyos.process_queue.now", lambda a=age: moment - timedelta(seconds=a))
+        monkeypatch.setattr(
+            "velocity.py.colonyos.process_queue.now", lambda a=age: moment - timedelta(seconds=a)
+        )
         made.append(add(adapter))
     monkeypatch.undo()
     assert ids(adapter.find_processes_by_colony_name("c", 60, WAITING)) == ids(made[1:])
@@ -147,7 +162,9 @@ def test_submitted_lately(adapter, monkeypatch):
     assert adapter.find_processes_by_colony_name("foreign", 60, WAITING) == []
     for process in made[::-1]:
         adapter.assign("e" if process is not made[1] else "other", process)
-    assert ids(adapter.find_processes_by_executor_id("c", "e", 999, RUNNING)) == ids([made[0], made[2]])
+    assert ids(adapter.find_processes_by_executor_id("c", "e", 999, RUNNING)) == ids(
+        [made[0], made[2]]
+    )
     assert ids(adapter.find_processes_by_executor_id("c", "e", 60, RUNNING)) == ids([made[2]])
     assert adapter.find_processes_by_executor_id("c", "e", 999, SUCCESS) == []
     assert adapter.find_processes_by_executor_id("foreign", "e", 999, RUNNING) == []
@@ -164,7 +181,11 @@ def test_counts(adapter):
     for number, (_, name) in enumerate(FINDERS.items()):
         assert getattr(adapter, f"count_{name}_processes")() == 6 * (number + 1)
         by_colony = getattr(adapter, f"count_{name}_processes_by_colony_name")
-        assert (by_colony("c"), by_colony("d"), by_colony("")) == (2 * (number + 1), 4 * (number + 1), 0)
+        assert (by_colony("c"), by_colony("d"), by_colony("")) == (
+            2 * (number + 1),
+            4 * (number + 1),
+            0,
+        )
 
 
 # --- removal
@@ -192,8 +213,13 @@ REMOVERS = {
     },
     "remove_all_processes_by_process_graph_id": (("g",), {"c", "d"}, {"g"}, ALL),
     "remove_all_processes_in_process_graphs_by_colony_name": (("c",), {"c"}, {"g"}, ALL),
-    "remove_all_processes_in_process_graphs_by_colony_name_with_state": (("c", FAILED), {"c"}, {"g"}, {FAILED}),
-}  # fmt: skip
+    "remove_all_processes_in_process_graphs_by_colony_name_with_state": (
+        ("c", FAILED),
+        {"c"},
+        {"g"},
+        {FAILED},
+    ),
+}
 
 
 @pytest.mark.parametrize("remover", REMOVERS)
@@ -201,9 +227,10 @@ def test_removers_take_their_processes_and_exactly_their_attributes(adapter, rem
     arguments, colonies, graphs, states = REMOVERS[remover]
     made = place(adapter)
     gone = {
-        id for id, (colony, graph, state) in made.items()
+        id
+        for id, (colony, graph, state) in made.items()
         if colony in colonies and graph in graphs and state in states
-    }  # fmt: skip
+    }
     changed = changes_of_one_step(adapter, lambda: getattr(adapter, remover)(*arguments))
     assert changed["processes"] == gone and len(changed["attributes"]) == len(gone)
     assert {each.processid for each in adapter.get_processes()} == set(made) - gone
@@ -236,10 +263,19 @@ def test_no_graph_has_an_empty_id(adapter):
 def filled(adapter):
     """Enough processes that a scan would show."""
     for n in range(600):
-        process = add(adapter, type=f"t{n % 2}", label=f"l{n % 2}", initiatorname=f"i{n % 2}",
-                      processgraphid=f"g{n}" if n % 3 == 0 else "", maxwaittime=int(n % 50 == 1),
-                      conditions={"executornames": ["e"] if n % 5 == 0 else [], "mem": f"{n}Mi",
-                                  "locationname": ["", "Home", "away"][n % 3]})  # fmt: skip
+        process = add(
+            adapter,
+            type=f"t{n % 2}",
+            label=f"l{n % 2}",
+            initiatorname=f"i{n % 2}",
+            processgraphid=f"g{n}" if n % 3 == 0 else "",
+            maxwaittime=int(n % 50 == 1),
+            conditions={
+                "executornames": ["e"] if n % 5 == 0 else [],
+                "mem": f"{n}Mi",
+                "locationname": ["", "Home", "away"][n % 3],
+            },
+        )
         if n % 10 == 0:
             adapter.assign(f"e{n % 20}", process)
     return adapter
@@ -251,15 +287,22 @@ def test_claims_and_candidates_by_index_in_order(filled):
             for sizes in ((RESOURCE_MAX,) * 3 + (COUNT_MAX,) * 3, (4000, 2**40, 2**40, 1, 2, 3)):
                 where = candidates("c", "t1", names, location, *sizes)
                 plan = filled._data.processes.explain(where, QUEUE_ORDER, 1)
-                assert (plan["plan"], plan["index"], plan["order"]) == ("index", ["queue"], "index"), plan
+                assert (plan["plan"], plan["index"], plan["order"]) == (
+                    "index",
+                    ["queue"],
+                    "index",
+                ), plan
                 assert plan["documents_examined"] <= 8
 
 
 @pytest.mark.parametrize(
     ("by", "index"),
-    [({"executor_type": "t1"}, "listing"), ({"initiator": "i1"}, "listing_initiator"),
-     ({"label": "l1"}, "listing_label")],
-)  # fmt: skip
+    [
+        ({"executor_type": "t1"}, "listing"),
+        ({"initiator": "i1"}, "listing_initiator"),
+        ({"label": "l1"}, "listing_label"),
+    ],
+)
 @pytest.mark.parametrize("state", FINDERS)
 def test_finders_by_index_in_order(filled, state, by, index):
     where = listing(state, "c", **{"executor_type": "", "label": "", "initiator": "", **by})
@@ -274,13 +317,24 @@ def test_other_finders_by_index(filled):
     recent = {"$gte": now() - timedelta(seconds=60)}
     for where, sort, index in (
         ({"state": RUNNING}, FIRST, "listing"),
-        ({"colonyname": "c", "state": RUNNING, "submissiontime": {"$gte": now()}},
-         ["submissiontime", "sequence"], "submitted"),
-        ({"assignedexecutorid": "e0", "colonyname": "c", "state": RUNNING, "submissiontime": recent},
-         ["submissiontime", "sequence"], "assigned"),
+        (
+            {"colonyname": "c", "state": RUNNING, "submissiontime": {"$gte": now()}},
+            ["submissiontime", "sequence"],
+            "submitted",
+        ),
+        (
+            {
+                "assignedexecutorid": "e0",
+                "colonyname": "c",
+                "state": RUNNING,
+                "submissiontime": recent,
+            },
+            ["submissiontime", "sequence"],
+            "assigned",
+        ),
         ({"processgraphid": "g30"}, None, "graph"),
         ({**MAY_WAIT_FOR_A_TIME, "waitdeadline": {"$lt": now()}}, None, "waitdeadline"),
-    ):  # fmt: skip
+    ):
         plan = processes.explain(where, sort)
         assert plan["plan"] in ("index", "intersection") and index in plan["index"], (where, plan)
         assert plan["documents_examined"] <= 320
@@ -289,8 +343,14 @@ def test_other_finders_by_index(filled):
 def test_counts_by_index_look_at_no_document(filled, monkeypatch):
     for way in ("_count_filter", "_count_plan"):  # which look at documents
         monkeypatch.setattr(f"velocity.py.colonyos.store.Collection.{way}", None, raising=False)
-    assert filled.count_running_processes() == 60 == filled.count_running_processes_by_colony_name("c")
-    assert filled.count_waiting_processes() == 540 == filled.count_waiting_processes_by_colony_name("c")
+    assert (
+        filled.count_running_processes() == 60 == filled.count_running_processes_by_colony_name("c")
+    )
+    assert (
+        filled.count_waiting_processes()
+        == 540
+        == filled.count_waiting_processes_by_colony_name("c")
+    )
 
 
 def test_what_is_of_a_wrong_type(adapter):

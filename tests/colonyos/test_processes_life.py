@@ -71,9 +71,15 @@ def test_assigning(adapter, by, maxexectime):
     after = found.starttime + 60 * SECOND if maxexectime == 60 else before.execdeadline
     assert found.execdeadline == given.execdeadline == after
     assert (given.state, given.isassigned, given.assignedexecutorid, given.starttime) == (
-        RUNNING, True, "e", found.starttime)  # fmt: skip
+        RUNNING,
+        True,
+        "e",
+        found.starttime,
+    )
     expected = {"state", "isassigned", "assignedexecutorid", "starttime", "attributes"}
-    assert differences(before, found) == expected | ({"execdeadline"} if maxexectime == 60 else set())
+    assert differences(before, found) == expected | (
+        {"execdeadline"} if maxexectime == 60 else set()
+    )
     assert attribute_states(adapter, process) == {RUNNING}
 
 
@@ -120,7 +126,12 @@ STEPS = {
     "mark_failed": lambda adapter, p: adapter.mark_failed(p.processid, ["new"]),
     "mark_cancelled": lambda adapter, p: adapter.mark_cancelled(p.processid),
 }
-BECOMES = {"assign": RUNNING, "mark_successful": SUCCESS, "mark_failed": FAILED, "mark_cancelled": CANCELLED}
+BECOMES = {
+    "assign": RUNNING,
+    "mark_successful": SUCCESS,
+    "mark_failed": FAILED,
+    "mark_cancelled": CANCELLED,
+}
 FORBIDDEN = {
     "assign": {RUNNING, SUCCESS, FAILED, CANCELLED},
     "mark_successful": {WAITING, FAILED, CANCELLED},
@@ -150,7 +161,9 @@ def test_which_state_forbids_which_step(adapter, step, state):
     if step == "assign":
         return
     assert moment <= found.endtime <= now()
-    expected = {"state", "endtime", "attributes"} - ({"state", "attributes"} if state == BECOMES[step] else set())
+    expected = {"state", "endtime", "attributes"} - (
+        {"state", "attributes"} if state == BECOMES[step] else set()
+    )
     assert differences(before, found) == expected | ({"errors"} if step == "mark_failed" else set())
     assert found.errors == (["new"] if step == "mark_failed" else before.errors)
     assert passed == process  # marks take an id: no object changes
@@ -175,9 +188,11 @@ def test_one_that_failed_while_it_waited_may_be_assigned(adapter):
 def test_the_object_passed_is_as_the_stored_one(adapter):
     process = stored(adapter, add(adapter, env={"k": "v"}, maxwaittime=5, maxexectime=5))
     for step in (
-        lambda: adapter.assign("e", process), lambda: adapter.unassign(process),
-        lambda: adapter.assign("f", process), lambda: adapter.reset_process(process),
-    ):  # fmt: skip
+        lambda: adapter.assign("e", process),
+        lambda: adapter.unassign(process),
+        lambda: adapter.assign("f", process),
+        lambda: adapter.reset_process(process),
+    ):
         step()
         assert process == stored(adapter, process)
 
@@ -217,7 +232,9 @@ def test_a_step_that_comes_between(adapter, monkeypatch, step):
     with pytest.raises(ProcessStateError):
         STEPS[step](adapter, process)
     found = stored(adapter, process)
-    assert (found.assignedexecutorid, found.errors) == (("else", []) if step == "assign" else ("e", ["else"]))
+    assert (found.assignedexecutorid, found.errors) == (
+        ("else", []) if step == "assign" else ("e", ["else"])
+    )
 
 
 def test_another_process_under_the_same_id(adapter, monkeypatch):
@@ -237,7 +254,9 @@ def test_another_process_under_the_same_id(adapter, monkeypatch):
     monkeypatch.setattr(process_life, "document_by_id", then_added_again)
     with pytest.raises(ProcessStateError):
         adapter.mark_successful(process.processid)
-    assert stored(adapter, process).errors == ["again"] and stored(adapter, process).state == CANCELLED
+    assert (
+        stored(adapter, process).errors == ["again"] and stored(adapter, process).state == CANCELLED
+    )
 
 
 def test_the_times_that_marking_tells(adapter):
@@ -245,7 +264,9 @@ def test_the_times_that_marking_tells(adapter):
     adapter.assign("e", process)
     waited, took = adapter.mark_successful(process.processid)
     found = stored(adapter, process)
-    assert waited == (found.starttime - found.submissiontime).total_seconds() == found.waiting_time()
+    assert (
+        waited == (found.starttime - found.submissiontime).total_seconds() == found.waiting_time()
+    )
     assert took == (found.endtime - found.starttime).total_seconds() == found.processing_time()
     again, longer = adapter.mark_successful(process.processid)
     assert again == waited and longer > took
@@ -283,10 +304,15 @@ def test_a_change_of_state_writes_the_process_alone(adapter):
 
 @pytest.mark.parametrize(
     ("set", "field", "value"),
-    [("set_input", "input", [1, {"a": 2**90}]), ("set_output", "output", [[], None]), ("set_errors", "errors", ["a"]),
-     ("set_parents", "parents", ["a", "b"]), ("set_children", "children", ["c"]),
-     ("set_wait_for_parents", "waitforparents", True)],
-)  # fmt: skip
+    [
+        ("set_input", "input", [1, {"a": 2**90}]),
+        ("set_output", "output", [[], None]),
+        ("set_errors", "errors", ["a"]),
+        ("set_parents", "parents", ["a", "b"]),
+        ("set_children", "children", ["c"]),
+        ("set_wait_for_parents", "waitforparents", True),
+    ],
+)
 def test_setters(adapter, set, field, value):
     process, other = in_state(adapter, RUNNING), add(adapter)
     before, untouched = stored(adapter, process), stored(adapter, other)
@@ -314,7 +340,11 @@ def test_deadlines_that_are_set(adapter):
     adapter.unassign(process)
     assert stored(adapter, process).execdeadline == zone
     adapter.assign("e", process)  # sets it anew
-    assert stored(adapter, process).execdeadline == process.execdeadline == process.starttime + 60 * SECOND
+    assert (
+        stored(adapter, process).execdeadline
+        == process.execdeadline
+        == process.starttime + 60 * SECOND
+    )
     for bad in (None, "2020-01-01T00:00:00Z", now().replace(tzinfo=None)):
         with pytest.raises(SchemaError):
             adapter.set_exec_deadline(process, bad)
@@ -327,11 +357,18 @@ def test_deadlines_that_are_set(adapter):
 
 
 def test_a_removed_executor_gives_back_what_it_runs(adapter):
-    adapter.add_executor(Executor(executorid="e", executorname="n", executortype="t", colonyname="c"))
+    adapter.add_executor(
+        Executor(executorid="e", executorname="n", executortype="t", colonyname="c")
+    )
     running, done = in_state(adapter, RUNNING, maxexectime=60), in_state(adapter, SUCCESS)
     adapter.remove_executor_by_name("c", "n")
     found = stored(adapter, running)
-    assert (found.state, found.isassigned, found.assignedexecutorid, found.retries) == (WAITING, False, "", 0)
+    assert (found.state, found.isassigned, found.assignedexecutorid, found.retries) == (
+        WAITING,
+        False,
+        "",
+        0,
+    )
     assert (found.starttime, found.endtime) == (ZERO_TIME, ZERO_TIME)
     assert (found.execdeadline, found.prioritytime) == (running.execdeadline, running.prioritytime)
     assert stored(adapter, done).assignedexecutorid == "e"
@@ -353,9 +390,14 @@ def test_one_reading_of_the_clock(adapter, monkeypatch):
     clock = (began + n * SECOND for n in range(1, 99))
     for module in ("process_life", "process_queue"):
         monkeypatch.setattr(f"velocity.py.colonyos.{module}.now", lambda: next(clock))
-    for step in (lambda: adapter.assign("e", process), lambda: adapter.unassign(process),
-                 lambda: adapter.reset_process(process), lambda: adapter.assign("e", process),
-                 lambda: adapter.mark_successful(process.processid), lambda: add(adapter)):  # fmt: skip
+    for step in (
+        lambda: adapter.assign("e", process),
+        lambda: adapter.unassign(process),
+        lambda: adapter.reset_process(process),
+        lambda: adapter.assign("e", process),
+        lambda: adapter.mark_successful(process.processid),
+        lambda: add(adapter),
+    ):
         before = next(clock)
         step()
         assert next(clock) - before == 2 * SECOND

@@ -62,8 +62,18 @@ def test_only_text_is_an_amount(value):
             read(value)
 
 
-@pytest.mark.parametrize("given_text, normal", [("", "0Mi"), ("10G", "9536Mi"), ("10Gi", "10240Mi"), ("1Mi", "1Mi"),
-                                                ("1023Ki", "0Mi"), ("1024Ki", "1Mi"), ("1T", "953674Mi")])  # fmt: skip
+@pytest.mark.parametrize(
+    "given_text, normal",
+    [
+        ("", "0Mi"),
+        ("10G", "9536Mi"),
+        ("10Gi", "10240Mi"),
+        ("1Mi", "1Mi"),
+        ("1023Ki", "0Mi"),
+        ("1024Ki", "1Mi"),
+        ("1T", "953674Mi"),
+    ],
+)
 def test_sizes_are_read_back_in_mebibytes(given_text, normal):
     assert size_text(size_bytes(given_text)) == normal
     assert size_text(size_bytes(normal)) == normal

@@ -30,7 +30,11 @@ HOUR = 3600
 
 
 def add_process(adapter, state=WAITING, colonyname="c", **fields):
-    spec = FunctionSpec(funcname="f", conditions=Conditions(colonyname=colonyname, executortype="t"), env={"key": "value"})
+    spec = FunctionSpec(
+        funcname="f",
+        conditions=Conditions(colonyname=colonyname, executortype="t"),
+        env={"key": "value"},
+    )
     process = Process.create(spec)
     for name, value in fields.items():
         setattr(process, name, value)
@@ -64,7 +68,10 @@ def age(adapter, hours, *collections):
 
 
 def test_successful_processes_go_with_their_attributes(adapter):
-    ids = {state: add_process(adapter, state) for state in (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)}
+    ids = {
+        state: add_process(adapter, state)
+        for state in (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)
+    }
     adapter.apply_retention_policy(0)
     left = {each.processid for each in adapter.get_processes()}
     assert left == set(ids.values()) - {ids[SUCCESS]}
@@ -123,7 +130,9 @@ def test_an_attribute_added_later_counts_by_its_own_state(adapter):
 
 
 def test_successful_graphs_go(adapter):
-    ids = {state: add_graph(adapter, state) for state in (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)}
+    ids = {
+        state: add_graph(adapter, state) for state in (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)
+    }
     age(adapter, 2, "processgraphs")
     young = add_graph(adapter, SUCCESS)
     adapter.apply_retention_policy(HOUR)
@@ -136,10 +145,18 @@ def test_logs_go_by_the_time_of_adding_whatever_they_are_of(adapter):
     failed = add_process(adapter, FAILED)
     for colony in ("", "a", "b", "z"):
         for hours in (3, 2, 0):
-            adapter.add_log(failed, colony, "e", hours, "m", added=now() - timedelta(hours=hours, minutes=1))
+            adapter.add_log(
+                failed, colony, "e", hours, "m", added=now() - timedelta(hours=hours, minutes=1)
+            )
     adapter.add_log(failed, "young", "e", 0, "m")
     adapter.apply_retention_policy(2 * HOUR)
-    assert [adapter.count_logs(colony) for colony in ("", "a", "b", "z", "young")] == [1, 1, 1, 1, 1]
+    assert [adapter.count_logs(colony) for colony in ("", "a", "b", "z", "young")] == [
+        1,
+        1,
+        1,
+        1,
+        1,
+    ]
     adapter.apply_retention_policy(0)
     assert adapter.get_logs_by_process_id(failed, 10) == []
     assert adapter.get_process_by_id(failed) is not None
@@ -147,11 +164,15 @@ def test_logs_go_by_the_time_of_adding_whatever_they_are_of(adapter):
 
 def test_old_logs_are_found_by_index(adapter):
     for number in range(1000):
-        adapter.add_log("p", f"{number % 10}", "e", 0, "m", added=now() - timedelta(hours=number // 100))
+        adapter.add_log(
+            "p", f"{number % 10}", "e", 0, "m", added=now() - timedelta(hours=number // 100)
+        )
     logs = adapter._data.logs
     plan = logs.explain({"colonyname": "3", "added": {"$lte": now() - timedelta(hours=8.5)}})
     assert (plan["index"], plan["documents_examined"]) == (["colony"], 10)
-    plan = logs.explain({"colonyname": {"$gt": "3"}}, sort=["colonyname", "added", "sequence"], limit=1)
+    plan = logs.explain(
+        {"colonyname": {"$gt": "3"}}, sort=["colonyname", "added", "sequence"], limit=1
+    )
     assert (plan["index"], plan["order"]) == (["colony"], "index")
     assert plan["documents_examined"] <= 2
 
@@ -180,7 +201,9 @@ def test_wrong_periods_are_refused(adapter, period):
 
 def test_a_workflow_that_goes_on_keeps_what_it_has_done(adapter):
     conditions = Conditions(colonyname="c", executortype="t")
-    adapter.add_executor(Executor(executorid="e", executorname="e", executortype="t", colonyname="c"))
+    adapter.add_executor(
+        Executor(executorid="e", executorname="e", executortype="t", colonyname="c")
+    )
     first = FunctionSpec(nodename="a", funcname="a", conditions=conditions)
     second = FunctionSpec(
         nodename="b", funcname="b", conditions=dataclasses.replace(conditions, dependencies=["a"])

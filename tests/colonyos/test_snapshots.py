@@ -24,7 +24,11 @@ def test_a_snapshot_holds_the_newest_files_of_the_moment(adapter):
     x = add_file(adapter, "/a", "x")
     z = add_file(adapter, "/a/b", "z")
     b = add_file(adapter, "/a/B", "b")
-    add_file(adapter, "/ab", "other"), add_file(adapter, "/a-b", "other"), add_file(adapter, "/", "other")
+    (
+        add_file(adapter, "/ab", "other"),
+        add_file(adapter, "/a-b", "other"),
+        add_file(adapter, "/", "other"),
+    )
     add_file(adapter, "/a", "x", "other")
     before = now()
     snapshot = adapter.create_snapshot("c", "/a", "name")
@@ -95,8 +99,14 @@ def test_absent_snapshots_are_not_found(adapter):
 
 
 def test_a_snapshot_can_be_added_as_it_is(adapter):
-    snapshot = Snapshot(snapshotid="id", colonyname="c", label="/a/", name="n", fileids=["1", "2"],
-                        added=now() - timedelta(days=3))
+    snapshot = Snapshot(
+        snapshotid="id",
+        colonyname="c",
+        label="/a/",
+        name="n",
+        fileids=["1", "2"],
+        added=now() - timedelta(days=3),
+    )
     adapter.add_snapshot(snapshot)
     assert adapter.get_snapshot_by_id("c", "id") == snapshot
     with pytest.raises(DuplicateKeyError, match="already exists"):
@@ -110,7 +120,9 @@ def test_a_snapshot_can_be_added_as_it_is(adapter):
 def test_snapshots_are_listed_the_newest_first(adapter):
     moment = now()
     for name, hours in (("b", 2), ("a", 1), ("d", 2), ("c", 3)):
-        adapter.add_snapshot(Snapshot(colonyname="c", name=name, added=moment + timedelta(hours=hours)))
+        adapter.add_snapshot(
+            Snapshot(colonyname="c", name=name, added=moment + timedelta(hours=hours))
+        )
     adapter.create_snapshot("other", "/a", "o")
     assert [each.name for each in adapter.get_snapshots_by_colony_name("c")] == ["c", "d", "b", "a"]
     assert [each.name for each in adapter.get_snapshots("c")] == ["b", "a", "d", "c"]

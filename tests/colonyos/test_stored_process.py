@@ -46,7 +46,12 @@ def all_read(made):
 
 
 FULL = Process(
-    "id", spec=FunctionSpec(funcname="f", args=[1]), parents=["a"], input=[2], output=[{"b": 3}], errors=["e"]
+    "id",
+    spec=FunctionSpec(funcname="f", args=[1]),
+    parents=["a"],
+    input=[2],
+    output=[{"b": 3}],
+    errors=["e"],
 )
 
 
@@ -62,7 +67,12 @@ def test_values_are_made_when_they_are_looked_at_and_then_once():
     assert set(vars(process)) == {"spec"}
     assert set(vars(process.spec)) == {"args"}
     assert process.input is process.input and process.children == []
-    assert (process.processid, process.state, process.output, process.errors) == ("id", 0, [{"b": 3}], ["e"])
+    assert (process.processid, process.state, process.output, process.errors) == (
+        "id",
+        0,
+        [{"b": 3}],
+        ["e"],
+    )
 
 
 def test_what_is_set_is_kept():
@@ -74,9 +84,13 @@ def test_what_is_set_is_kept():
 
 
 COPIES = [
-    copy.copy, copy.deepcopy, lambda process: pickle.loads(pickle.dumps(process)), dataclasses.replace,
-    lambda made: type(made).from_dict(made.to_dict()), lambda made: type(made).from_json(made.to_json()),
-]  # fmt: skip
+    copy.copy,
+    copy.deepcopy,
+    lambda process: pickle.loads(pickle.dumps(process)),
+    dataclasses.replace,
+    lambda made: type(made).from_dict(made.to_dict()),
+    lambda made: type(made).from_json(made.to_json()),
+]
 
 
 @given(objects(Process), st.lists(objects(Attribute), max_size=2), st.sampled_from(COPIES))

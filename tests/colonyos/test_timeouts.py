@@ -47,7 +47,12 @@ def test_one_that_runs_too_long_is_tried_again_as_often_as_it_may_be(adapter, ma
         if 0 <= maxretries <= tried:
             assert (found.state, found.errors, found.retries) == (FAILED, [EXECUTION], tried)
             return
-        assert (found.state, found.isassigned, found.errors, found.retries) == (WAITING, False, [], tried + 1)
+        assert (found.state, found.isassigned, found.errors, found.retries) == (
+            WAITING,
+            False,
+            [],
+            tried + 1,
+        )
         adapter.assign("e", process)
     assert maxretries < 0
 
@@ -66,7 +71,10 @@ def test_one_without_a_limit_runs_for_ever(adapter, maxexectime):
 
 
 def test_a_deadline_that_was_set_counts(adapter):
-    limited, never = running(adapter, maxexectime=10, maxretries=-1), running(adapter, maxexectime=-1)
+    limited, never = (
+        running(adapter, maxexectime=10, maxretries=-1),
+        running(adapter, maxexectime=-1),
+    )
     moment = now()
     for process in (limited, never):
         adapter.set_exec_deadline(process, moment - SECOND)
@@ -108,14 +116,22 @@ def test_a_graph_fails_with_its_process(adapter):
     def node(name, *dependencies, **fields):
         return spec("", nodename=name, conditions={"dependencies": list(dependencies)}, **fields)
 
-    graph = adapter.add_workflow("c", WorkflowSpec("c", [node("a", maxexectime=10), node("b", "a")]))
+    graph = adapter.add_workflow(
+        "c", WorkflowSpec("c", [node("a", maxexectime=10), node("b", "a")])
+    )
     root = adapter.get_process_by_id(graph.processids[0])
     adapter.assign("e", root)
-    changed = changes_of_one_step(adapter, lambda: adapter.handle_timeouts(root.execdeadline + SECOND))
+    changed = changes_of_one_step(
+        adapter, lambda: adapter.handle_timeouts(root.execdeadline + SECOND)
+    )
     assert changed == {"processes": set(graph.processids), "processgraphs": {graph.processgraphid}}
     assert adapter.get_process_graph_by_id(graph.processgraphid).state == FAILED
-    retried = adapter.add_workflow("c", WorkflowSpec("c", [node("a", maxexectime=10, maxretries=3)]))
-    adapter.add_executor(Executor(executorid="e", executorname="e", executortype="t", colonyname="c"))
+    retried = adapter.add_workflow(
+        "c", WorkflowSpec("c", [node("a", maxexectime=10, maxretries=3)])
+    )
+    adapter.add_executor(
+        Executor(executorid="e", executorname="e", executortype="t", colonyname="c")
+    )
     root = adapter.assign_process("c", "e")
     assert adapter.handle_timeouts(root.execdeadline + SECOND) == 1
     assert stored(adapter, root).state == WAITING
@@ -146,9 +162,12 @@ def test_those_that_were_handled_are_given(adapter):
     moment = now() + 60 * SECOND
     handled = adapter.time_out_processes(moment)
     assert handled == [stored(adapter, each) for each in (retried, ended, waited)]
-    assert [(each.state, each.errors) for each in handled] == [(WAITING, []), (FAILED, [EXECUTION]), (FAILED, [WAITED])]
+    assert [(each.state, each.errors) for each in handled] == [
+        (WAITING, []),
+        (FAILED, [EXECUTION]),
+        (FAILED, [WAITED]),
+    ]
     assert adapter.time_out_processes(moment) == []
-
 
 
 class Asked:
@@ -175,11 +194,17 @@ def test_a_look_reads_what_is_due_and_no_other(adapter):
     for due in range(2):
         processes = Asked(adapter._data.processes)
         data = SimpleNamespace(processes=processes)
-        assert len(list(timeouts._ran_too_long(data, moment))) == len(list(timeouts._waited_too_long(data, moment))) == due
+        assert (
+            len(list(timeouts._ran_too_long(data, moment)))
+            == len(list(timeouts._waited_too_long(data, moment)))
+            == due
+        )
         for filter, sort, limit in processes.asked:
             if "maxwaittime" not in filter:  # those that run are in the index of waiting, too
                 plan = processes.collection.explain(filter, sort=sort, limit=limit)
-                assert plan["plan"] == "index" and plan["documents_examined"] == plan["returned"] <= 1
+                assert (
+                    plan["plan"] == "index" and plan["documents_examined"] == plan["returned"] <= 1
+                )
         running(adapter, maxexectime=50)
         add(adapter, maxwaittime=50)
 

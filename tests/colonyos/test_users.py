@@ -166,8 +166,12 @@ def test_fields_are_strings(adapter, field, bad):
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
 def test_arguments_are_strings(adapter, bad):
     adapter.add_user(user("a", userid="1"))
-    two = (adapter.get_user_by_id, adapter.get_user_by_name, adapter.remove_user_by_id,
-           adapter.remove_user_by_name)  # fmt: skip
+    two = (
+        adapter.get_user_by_id,
+        adapter.get_user_by_name,
+        adapter.remove_user_by_id,
+        adapter.remove_user_by_name,
+    )
     for method in two:
         for arguments in [(bad, "a"), ("c", bad)]:
             with pytest.raises(SchemaError):

@@ -42,12 +42,25 @@ class Workflow(RuleBasedStateMachine):
     def submit(self, dependencies):
         self.adapter = ColonyOSAdapter(Config(storage_mode="memory-only"))
         self.adapter.add_executor(Executor("e", "t", "e", "c"))
-        parents = [sorted(f"n{at}" for at in wanted if at < number) for number, wanted in enumerate(dependencies)]
-        graph = self.adapter.add_workflow("c", WorkflowSpec("c", [
-            spec(nodename=f"n{number}", conditions={"dependencies": its}) for number, its in enumerate(parents)
-        ]))  # fmt: skip
+        parents = [
+            sorted(f"n{at}" for at in wanted if at < number)
+            for number, wanted in enumerate(dependencies)
+        ]
+        graph = self.adapter.add_workflow(
+            "c",
+            WorkflowSpec(
+                "c",
+                [
+                    spec(nodename=f"n{number}", conditions={"dependencies": its})
+                    for number, its in enumerate(parents)
+                ],
+            ),
+        )
         self.graph, self.state = graph.processgraphid, WAITING
-        self.nodes = {f"n{n}": Node(id, its, waits=bool(its)) for n, (id, its) in enumerate(zip(graph.processids, parents))}
+        self.nodes = {
+            f"n{n}": Node(id, its, waits=bool(its))
+            for n, (id, its) in enumerate(zip(graph.processids, parents))
+        }
         for name, node in self.nodes.items():
             for parent in node.parents:
                 self.nodes[parent].children.append(name)
@@ -60,7 +73,10 @@ class Workflow(RuleBasedStateMachine):
         return [name for name, node in self.nodes.items() if node.state in states]
 
     def resolve(self):
-        parents = {name: {self.nodes[each].state for each in node.parents} for name, node in self.nodes.items()}
+        parents = {
+            name: {self.nodes[each].state for each in node.parents}
+            for name, node in self.nodes.items()
+        }
         for name, node in self.nodes.items():
             node.waits = node.waits and not parents[name] <= {SUCCESS}
         if any(FAILED in states for states in parents.values()):
@@ -68,9 +84,16 @@ class Workflow(RuleBasedStateMachine):
                 node.state = FAILED
         states = {node.state for node in self.nodes.values()}
         self.state = (
-            FAILED if FAILED in states else CANCELLED if CANCELLED in states else SUCCESS if states == {SUCCESS}
-            else RUNNING if states & {SUCCESS, RUNNING} else WAITING
-        )  # fmt: skip
+            FAILED
+            if FAILED in states
+            else CANCELLED
+            if CANCELLED in states
+            else SUCCESS
+            if states == {SUCCESS}
+            else RUNNING
+            if states & {SUCCESS, RUNNING}
+            else WAITING
+        )
 
     @rule()
     def assign(self):
@@ -101,8 +124,14 @@ class Workflow(RuleBasedStateMachine):
         running, waiting = self.those(RUNNING), self.those(WAITING)
         parent, name = running[which % len(running)], f"n{len(self.nodes)}"
         follows = waiting[child % len(waiting)] if waiting and child >= 0 else ""
-        made = self.adapter.add_child(self.graph, self.nodes[parent].id, self.nodes[follows].id if follows else "",
-                                      Process.create(spec(nodename=name)), "e", insert)  # fmt: skip
+        made = self.adapter.add_child(
+            self.graph,
+            self.nodes[parent].id,
+            self.nodes[follows].id if follows else "",
+            Process.create(spec(nodename=name)),
+            "e",
+            insert,
+        )
         new = self.nodes[name] = Node(made.processid, [parent], waits=True)
         if insert:
             new.children, self.nodes[parent].children = self.nodes[parent].children, [name]

@@ -27,7 +27,9 @@ from velocity.py.colonyos import (
 
 
 def node(name, *dependencies, colony="", **fields):
-    return spec(colony=colony, nodename=name, conditions={"dependencies": list(dependencies)}, **fields)
+    return spec(
+        colony=colony, nodename=name, conditions={"dependencies": list(dependencies)}, **fields
+    )
 
 
 DIAMOND = [node("a"), node("b", "a"), node("c", "a"), node("d", "b", "c")]
@@ -35,7 +37,9 @@ DIAMOND = [node("a"), node("b", "a"), node("c", "a"), node("d", "b", "c")]
 
 @pytest.fixture
 def adapter(adapter):
-    adapter.add_executor(Executor(executorid="e", executorname="e", executortype="t", colonyname="c"))
+    adapter.add_executor(
+        Executor(executorid="e", executorname="e", executortype="t", colonyname="c")
+    )
     return adapter
 
 
@@ -54,32 +58,59 @@ def graph_state(adapter, graph):
 
 
 def test_what_a_workflow_becomes(adapter):
-    specs = [*copy.deepcopy(DIAMOND), node("e", "a", "a", maxexectime=7, env={"A": "1"}), node("f", colony="c")]
+    specs = [
+        *copy.deepcopy(DIAMOND),
+        node("e", "a", "a", maxexectime=7, env={"A": "1"}),
+        node("f", colony="c"),
+    ]
     workflow = WorkflowSpec("c", specs)
     before, made = copy.deepcopy(workflow), []
     changed = changes_of_one_step(
-        adapter, lambda: made.append(adapter.add_workflow("c", workflow, "i", "n", input=[1, {"x": 2}]))
+        adapter,
+        lambda: made.append(adapter.add_workflow("c", workflow, "i", "n", input=[1, {"x": 2}])),
     )
     (graph,) = made
     assert workflow == before
     assert changed["processgraphs"] == {graph.processgraphid}
     assert changed["processes"] == set(graph.processids) and len(changed["attributes"]) == 1
-    assert (graph.colonyname, graph.initiatorid, graph.initiatorname, graph.state) == ("c", "i", "n", WAITING)
+    assert (graph.colonyname, graph.initiatorid, graph.initiatorname, graph.state) == (
+        "c",
+        "i",
+        "n",
+        WAITING,
+    )
     found = members(adapter, graph)
     assert list(found) == ["a", "b", "c", "d", "e", "f"]
     id = {name: process.processid for name, process in found.items()}
     assert graph.rootprocessids == [id["a"], id["f"]]
-    assert adapter.get_process_graph_by_id(graph.processgraphid).rootprocessids == graph.rootprocessids
+    assert (
+        adapter.get_process_graph_by_id(graph.processgraphid).rootprocessids == graph.rootprocessids
+    )
     assert {name: p.parents for name, p in found.items()} == {
-        "a": [], "b": [id["a"]], "c": [id["a"]], "d": [id["b"], id["c"]], "e": [id["a"]], "f": []}  # fmt: skip
+        "a": [],
+        "b": [id["a"]],
+        "c": [id["a"]],
+        "d": [id["b"], id["c"]],
+        "e": [id["a"]],
+        "f": [],
+    }
     assert found["a"].children == [id["b"], id["c"], id["e"]] and found["d"].children == []
     assert {name for name, p in found.items() if p.waitforparents} == {"b", "c", "d", "e"}
-    assert {name: p.spec.maxexectime for name, p in found.items()} == dict.fromkeys("abcdf", -1) | {"e": 7}
+    assert {name: p.spec.maxexectime for name, p in found.items()} == dict.fromkeys("abcdf", -1) | {
+        "e": 7
+    }
     assert {p.spec.conditions.colonyname for p in found.values()} == {"c"}
-    assert {(p.initiatorid, p.initiatorname, p.processgraphid) for p in found.values()} == {("i", "n", graph.processgraphid)}
+    assert {(p.initiatorid, p.initiatorname, p.processgraphid) for p in found.values()} == {
+        ("i", "n", graph.processgraphid)
+    }
     assert {p.submissiontime for p in found.values()} == {graph.submissiontime}
-    assert {name: p.input for name, p in found.items() if p.input} == dict.fromkeys("af", [1, {"x": 2}])
-    assert found["e"].spec.env == {"A": "1"} and found["e"].attributes[0].targetprocessgraphid == graph.processgraphid
+    assert {name: p.input for name, p in found.items() if p.input} == dict.fromkeys(
+        "af", [1, {"x": 2}]
+    )
+    assert (
+        found["e"].spec.env == {"A": "1"}
+        and found["e"].attributes[0].targetprocessgraphid == graph.processgraphid
+    )
     graph.set_storage(adapter)
     assert graph.processes() == 6
 
@@ -156,10 +187,18 @@ def test_closing_is_one_step(adapter):
     graph = adapter.add_workflow("c", WorkflowSpec("c", DIAMOND))
     found = members(adapter, graph)
     changed = changes_of_one_step(adapter, lambda: adapter.assign_process("c", "e"))
-    assert changed == {"executors": changed["executors"], "processes": {found["a"].processid},
-                       "processgraphs": {graph.processgraphid}}  # fmt: skip
-    changed = changes_of_one_step(adapter, lambda: adapter.close_successful(found["a"].processid, [1]))
-    assert changed == {"processes": {found[name].processid for name in "abc"}, "processgraphs": {graph.processgraphid}}
+    assert changed == {
+        "executors": changed["executors"],
+        "processes": {found["a"].processid},
+        "processgraphs": {graph.processgraphid},
+    }
+    changed = changes_of_one_step(
+        adapter, lambda: adapter.close_successful(found["a"].processid, [1])
+    )
+    assert changed == {
+        "processes": {found[name].processid for name in "abc"},
+        "processgraphs": {graph.processgraphid},
+    }
 
 
 def test_a_failure_takes_the_graph_along(adapter):
@@ -176,7 +215,9 @@ def test_a_failure_takes_the_graph_along(adapter):
 
 
 def test_a_failed_leaf_leaves_its_siblings(adapter):
-    graph = adapter.add_workflow("c", WorkflowSpec("c", [node("a"), node("b", "a"), node("c", "a")]))
+    graph = adapter.add_workflow(
+        "c", WorkflowSpec("c", [node("a"), node("b", "a"), node("c", "a")])
+    )
     adapter.close_successful(adapter.assign_process("c", "e").processid)
     b, c = adapter.assign_process("c", "e"), adapter.assign_process("c", "e")
     adapter.close_failed(b.processid, ["why"])
@@ -212,7 +253,9 @@ def test_cancelling(adapter):
     graph = adapter.add_workflow("c", WorkflowSpec("c", DIAMOND))
     adapter.close_successful(adapter.assign_process("c", "e").processid)
     adapter.assign_process("c", "e")
-    changed = changes_of_one_step(adapter, lambda: adapter.cancel_process_graph(graph.processgraphid))
+    changed = changes_of_one_step(
+        adapter, lambda: adapter.cancel_process_graph(graph.processgraphid)
+    )
     assert len(changed["processes"]) == 3
     assert states(adapter, graph) == "a2b4c4d4" and graph_state(adapter, graph) == CANCELLED
     assert adapter.get_process_graph_by_id(graph.processgraphid).endtime > ZERO_TIME
@@ -232,7 +275,10 @@ def test_cancelling_one_that_failed_ends_its_other_branches(adapter):
     assert states(adapter, graph) == "a3b1b20" and graph_state(adapter, graph) == FAILED
     adapter.cancel_process_graph(graph.processgraphid)
     assert states(adapter, graph) == "a3b4b24" and graph_state(adapter, graph) == CANCELLED
-    for call in (lambda: adapter.close_successful(b.processid), lambda: adapter.cancel_process_graph(graph.processgraphid)):
+    for call in (
+        lambda: adapter.close_successful(b.processid),
+        lambda: adapter.cancel_process_graph(graph.processgraphid),
+    ):
         with pytest.raises(ProcessStateError):
             call()
     assert graph_state(adapter, graph) == CANCELLED
@@ -252,7 +298,9 @@ def test_nothing_is_left_to_cancel_of_one_that_has_ended(adapter):
 def test_a_graph_that_changes_while_it_is_closed(adapter):
     """Two parents close at once: whichever comes second releases the child."""
     for _ in range(15):
-        graph = adapter.add_workflow("c", WorkflowSpec("c", [node("a"), node("b"), node("c", "a", "b")]))
+        graph = adapter.add_workflow(
+            "c", WorkflowSpec("c", [node("a"), node("b"), node("c", "a", "b")])
+        )
         taken = [adapter.assign_process("c", "e") for _ in range(2)]
         run_threads(lambda n, taken=taken: adapter.close_successful(taken[n].processid, [n]), 2)
         last = adapter.assign_process("c", "e")

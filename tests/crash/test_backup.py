@@ -28,7 +28,9 @@ def write_history(db, batches):
     for n in batches:
         id, other = f"d{n % DOCUMENTS}", f"t{n % 50}"
         operations = [velocity.BatchOperation("put", name, id=id, fields={"n": n}) for name in "ab"]
-        operations.append(velocity.BatchOperation("put", "many", id=f"m{n % MANY}", fields={"n": n}))
+        operations.append(
+            velocity.BatchOperation("put", "many", id=f"m{n % MANY}", fields={"n": n})
+        )
         if n // 50 % 2:
             operations.append(velocity.BatchOperation("delete", "a", id=other))
         else:

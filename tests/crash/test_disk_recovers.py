@@ -91,7 +91,9 @@ def test_a_segment_that_cannot_be_shortened_is_sealed(error, persistent, small_s
     assert contents(persistent.open()["users"]) == expected
 
 
-def test_synced_writes_continue_while_the_manifest_has_no_room(persistent, small_segments, tmp_path):
+def test_synced_writes_continue_while_the_manifest_has_no_room(
+    persistent, small_segments, tmp_path
+):
     db = persistent.open(sync_writes=True)
     users = db.create_collection("users")
     with fault("rename", errno.ENOSPC):

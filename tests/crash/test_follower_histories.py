@@ -31,7 +31,9 @@ def test_a_random_history(seed, tmp_path, segments_of_a_few_windows):
     db = velocity.open(directory, **SETTINGS[seed % len(SETTINGS)])
     with Owner(directory, read_only=True) as reader:
         reader.do("db.close(); from support.histories import check_history")
-        reader.start(f"check_history({str(directory)!r}, {str(tmp_path / 'progress')!r}, {seed}, {LENGTH})")
+        reader.start(
+            f"check_history({str(directory)!r}, {str(tmp_path / 'progress')!r}, {seed}, {LENGTH})"
+        )
         resume = 0
         for number, step in enumerate(make_history(seed, LENGTH)[0], 1):
             if number == resume:

@@ -65,7 +65,9 @@ def test_overwrites_compaction_and_kills(mode, tmp_path):
             owner.do("import time\nwhile not users.count() == 50: time.sleep(0.01)")
             reader.refresh(timeout=60)
             begun = reader.stats().sequence
-            for _ in repeat_until(lambda reader=reader, goal=begun + 10_000: reader.stats().sequence >= goal):
+            for _ in repeat_until(
+                lambda reader=reader, goal=begun + 10_000: reader.stats().sequence >= goal
+            ):
                 newest = look(reader, newest)
     reader.refresh()
     with velocity.open(tmp_path / "data") as db:
@@ -81,12 +83,18 @@ def test_a_follower_that_was_stopped(tmp_path):
         for round in range(3):
             reader.do("db.refresh()")
             reader.stop()
-            owner.do(f'[users.put(str(n % 60), {{"n": n, "x": bytes(2000)}}) for n in range({round}, 3000)]')
+            owner.do(
+                f'[users.put(str(n % 60), {{"n": n, "x": bytes(2000)}}) for n in range({round}, 3000)]'
+            )
             owner.do(f'users.delete("{round}"); db.create_collection("c{round}"); db.compact()')
             reader.stop(signal.SIGCONT)
             reader.do("db.refresh()")
-            reader.do(f'assert sorted(d["n"] for d in db["users"].values()) == [n for n in range(2940, 3000) if n % 60 != {round}]')
-            reader.do(f'assert db.list_collections() == [*(f"c{{n}}" for n in range({round} + 1)), "users"]')
+            reader.do(
+                f'assert sorted(d["n"] for d in db["users"].values()) == [n for n in range(2940, 3000) if n % 60 != {round}]'
+            )
+            reader.do(
+                f'assert db.list_collections() == [*(f"c{{n}}" for n in range({round} + 1)), "users"]'
+            )
 
 
 READ_UNTIL_NEW = """
@@ -118,9 +126,15 @@ def test_beside_a_full_disk(tmp_path):
         owner.do(OVERWRITE)
         owner.do("from crash.test_full_disk import SmallDisk; from pathlib import Path")
         with velocity.open(tmp_path / "data", read_only=True) as reader:
-            owner.do(f"disk = SmallDisk(Path({str(tmp_path / 'data')!r}), 3 << 20); disk.__enter__()")
+            owner.do(
+                f"disk = SmallDisk(Path({str(tmp_path / 'data')!r}), 3 << 20); disk.__enter__()"
+            )
             for begin in range(0, 2000, 500):
-                owner.do(f'[users.put(f"u{{n % 50}}", {{"n": n, "x": bytes(5000)}}) for n in range({begin}, {begin} + 500)]')
+                owner.do(
+                    f'[users.put(f"u{{n % 50}}", {{"n": n, "x": bytes(5000)}}) for n in range({begin}, {begin} + 500)]'
+                )
                 reader.refresh()
-                assert sorted(d["n"] for d in reader["users"].values()) == list(range(begin + 450, begin + 500))
+                assert sorted(d["n"] for d in reader["users"].values()) == list(
+                    range(begin + 450, begin + 500)
+                )
             owner.do("assert disk.met")

@@ -88,8 +88,16 @@ def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
         inside[1:1] = ["--user", "--map-root-user"]
     path = {"PYTHONPATH": os.pathsep.join(sys.path), "IMAGE": str(tmp_path / "image")}
     environment = {**os.environ, **path}
-    if not sys.platform.startswith("linux") or subprocess.run(
-        [*inside, "true"], env=environment, capture_output=True, timeout=DEADLINE
-    ).returncode:
+    if (
+        not sys.platform.startswith("linux")
+        or subprocess.run(
+            [*inside, "true"], env=environment, capture_output=True, timeout=DEADLINE
+        ).returncode
+    ):
         pytest.skip("this machine lets nobody mount a small file system")
-    subprocess.run([*inside, sys.executable, FULL, "/mnt/data", mode], check=True, env=environment, timeout=DEADLINE)
+    subprocess.run(
+        [*inside, sys.executable, FULL, "/mnt/data", mode],
+        check=True,
+        env=environment,
+        timeout=DEADLINE,
+    )

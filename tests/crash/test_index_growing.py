@@ -33,7 +33,9 @@ def progress(db):
 
 
 def half_built(db, fields, **options):
-    return Held(lambda: db["jobs"].create_index(fields, **options), when=lambda: progress(db)[1] > 0)
+    return Held(
+        lambda: db["jobs"].create_index(fields, **options), when=lambda: progress(db)[1] > 0
+    )
 
 
 def write(jobs):
@@ -51,7 +53,9 @@ def write(jobs):
 def agree(jobs, documents):
     entries = engine.find_index(jobs, "tags_1_n_1").scan(b"", None)
     assert [tuple(values) for values, _ in entries] == sorted(
-        (tag, d["n"]) for d in documents for tag in (d["tags"] if isinstance(d["tags"], list) else [d["tags"]])
+        (tag, d["n"])
+        for d in documents
+        for tag in (d["tags"] if isinstance(d["tags"], list) else [d["tags"]])
     )
 
 
@@ -75,7 +79,9 @@ def test_duplicates_are_found_on_disk(db):
     build = half_built(db, "n", unique=True)
     jobs.put("twin", {"n": MANY - 1})
     error = build.end()
-    assert isinstance(error, UniqueError) and f"'j{MANY - 1}'" in str(error) and "'twin'" in str(error)
+    assert (
+        isinstance(error, UniqueError) and f"'j{MANY - 1}'" in str(error) and "'twin'" in str(error)
+    )
     jobs.delete("twin")
     jobs.create_index("n", unique=True)
     with pytest.raises(UniqueError):

@@ -49,7 +49,9 @@ run("interrupted")
 """
 
 
-@pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="needs LD_PRELOAD and a compiler")
+@pytest.mark.skipif(
+    sys.platform != "linux" or not shutil.which("cc"), reason="needs LD_PRELOAD and a compiler"
+)
 def test_backup_restore_and_repair_survive_interrupted_calls(tmp_path):
     source = LIBRARY + "".join(f"INTERRUPT({name}, -1)\n" for name in CALLS.split())
     library = tmp_path / "interrupt.so"
@@ -59,6 +61,10 @@ def test_backup_restore_and_repair_survive_interrupted_calls(tmp_path):
     environment = {**os.environ, "LD_PRELOAD": preload, "PYTHONPATH": os.pathsep.join(sys.path)}
     with open(tmp_path / "output", "w") as output:
         result = subprocess.run(
-            [sys.executable, "-c", PROGRAM], cwd=tmp_path, env=environment, stderr=output, timeout=DEADLINE
+            [sys.executable, "-c", PROGRAM],
+            cwd=tmp_path,
+            env=environment,
+            stderr=output,
+            timeout=DEADLINE,
         )
     assert result.returncode == 0, (tmp_path / "output").read_text()

@@ -255,7 +255,9 @@ def test_no_descriptor_to_sync_the_directory(durable):
 def test_a_file_system_without_shared_mappings(tmp_path, error):
     with (
         fault("map", error),
-        pytest.raises(StorageError, match="no shared mappings; put the database on a local disk") as refused,
+        pytest.raises(
+            StorageError, match="no shared mappings; put the database on a local disk"
+        ) as refused,
         velocity.open(tmp_path / "data") as db,
     ):
         db.create_collection("users").put("a", {})

@@ -34,7 +34,9 @@ def test_a_cold_read_passes_the_runs_that_lack_its_document(persistent):
     assert len(newer) == 2
     reads = []
     with small(persistent) as db:
-        engine.file_watch(lambda point, path, to, done, error: done and point == "read" and reads.append(path))
+        engine.file_watch(
+            lambda point, path, to, done, error: done and point == "read" and reads.append(path)
+        )
         try:
             assert all(db["jobs"][str(n)]["n"] == n for n in range(1000))
         finally:
@@ -85,7 +87,9 @@ def test_large_runs_of_trees_are_joined_late(persistent):
     names = (f"{n:0>8}{'.' * 500}" for n in range(16_000))
     for life in range(1, 9):
         with persistent.open() as db:
-            db.create_collection("jobs", if_not_exists=True).put_many((next(names), {}) for _ in range(2000))
+            db.create_collection("jobs", if_not_exists=True).put_many(
+                (next(names), {}) for _ in range(2000)
+            )
         assert len(listed(persistent.path, TREES)) == (life if life < 8 else 1)
         assert len(listed(persistent.path, MAPS)) < 4
 
@@ -98,7 +102,9 @@ def test_leaves_that_are_copied_keep_keys_and_counts(persistent, seed):
         with persistent.open() as db:
             jobs = db.create_collection("jobs", if_not_exists=True)
             jobs.create_index("n")
-            gone = sorted(expected)[chance.randrange(len(expected) + 1) :][: chance.choice([3, 2000])]
+            gone = sorted(expected)[chance.randrange(len(expected) + 1) :][
+                : chance.choice([3, 2000])
+            ]
             jobs.delete_many(gone)
             new = [*range(first, first + 4000), *chance.sample(range(24_000), 3)]
             new = {f"{n:05}{'.' * (n % 7)}": n for n in new}

@@ -61,7 +61,9 @@ def test_acknowledged_writes_survive(killed, compact):
             least = acknowledged if killed.keeps_all else flushed
             at = History(seed).find(recovered(db), least, acknowledged + 1)
             indexes = (OF_SCHEMA, *LATE)
-            check_indexes(db, [(name, index) for name in db.list_collections() for index in indexes])
+            check_indexes(
+                db, [(name, index) for name in db.list_collections() for index in indexes]
+            )
             check_refused(db)
             health = db.health()
             assert health.ok or not killed.keeps_all, health.checks

@@ -96,8 +96,18 @@ def mounted(tmp_path, kind):
     with image.open("wb") as file:
         file.truncate(320 << 20)
     make = shutil.which(f"mkfs.{kind}", path=f"{os.environ['PATH']}:/usr/sbin:/sbin")
-    done = make and not subprocess.run([make, "-q", "-f", image], capture_output=True, timeout=DEADLINE).returncode
-    if not done or subprocess.run(["mount", "-o", "loop", image, place], capture_output=True, timeout=DEADLINE).returncode:
+    done = (
+        make
+        and not subprocess.run(
+            [make, "-q", "-f", image], capture_output=True, timeout=DEADLINE
+        ).returncode
+    )
+    if (
+        not done
+        or subprocess.run(
+            ["mount", "-o", "loop", image, place], capture_output=True, timeout=DEADLINE
+        ).returncode
+    ):
         yield None
         return
     try:

@@ -151,14 +151,23 @@ def test_a_crash_in_a_compaction_leaves_a_list_that_fits(durable, small_segments
             begun.append(db["one"].put("a", {"data": bytes(300_000)}))
             db.flush()
         if done and point == "rename":
-            images.append(image(durable.path, durable.path.parent / f"crashed{threading.get_ident()}-{len(images)}"))
+            images.append(
+                image(
+                    durable.path,
+                    durable.path.parent / f"crashed{threading.get_ident()}-{len(images)}",
+                )
+            )
 
     with durable.open() as db:
         expected = contents(db["users"])
         engine.file_watch(copy)
         db["one"].put("a", {})  # garbage, whatever was compacted by now
         db.compact()
-        engine.file_watch(lambda point, path, *_: point == "remove" and path.endswith("RUNS") and removed.append(path))
+        engine.file_watch(
+            lambda point, path, *_: (
+                point == "remove" and path.endswith("RUNS") and removed.append(path)
+            )
+        )
     assert begun and any((crashed / "RUNS.tmp").exists() for crashed in images)
     for crashed in images:
         with Store(durable.mode, crashed).open() as db:
@@ -169,7 +178,9 @@ def test_a_crash_in_a_compaction_leaves_a_list_that_fits(durable, small_segments
 def test_packed_documents_that_are_replaced_are_listed_sooner(persistent):
     """Opening after a kill would unpack a block for each. So few fill no journal, and start no compaction."""
     with persistent.open() as db:
-        db.create_collection("users").put_many((f"u{n}", {}) for n in [*range(150_000), *range(100)])
+        db.create_collection("users").put_many(
+            (f"u{n}", {}) for n in [*range(150_000), *range(100)]
+        )
         db.compact()
     before = (persistent.path / "RUNS").read_bytes()
     with persistent.open() as db:

@@ -26,7 +26,9 @@ def prepared(durable):
 def fill_segment(durable, data):
     """The first segment, of 16 MiB, but for its end."""
     write(data, 0, 3_800)
-    eventually(lambda: data.put("d0", {"n": 0, "data": bytes(SIZE)}) and unbegun(durable.path), every=0.02)
+    eventually(
+        lambda: data.put("d0", {"n": 0, "data": bytes(SIZE)}) and unbegun(durable.path), every=0.02
+    )
 
 
 def write(data, first, end):

@@ -22,7 +22,9 @@ def damaged(request, tmp_path):
         users = db.create_collection("users", consistency="strong")
         for n in range(COUNT):
             users.put(f"u{n}", {"old": n})
-        users.put_many((f"u{n}", {"n": n, "x": random.Random(n).randbytes(500)}) for n in range(COUNT))
+        users.put_many(
+            (f"u{n}", {"n": n, "x": random.Random(n).randbytes(500)}) for n in range(COUNT)
+        )
         users.delete_many([f"u{n}" for n in range(0, COUNT, 10)])
         db.create_collection("dropped").put("a", {"b": 1})
         db.drop_collection("dropped")

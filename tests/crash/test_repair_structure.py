@@ -61,13 +61,20 @@ def compacted(tmp_path):
 
 def test_a_flipped_bit_outside_the_blocks_loses_nothing(compacted):
     c = compacted
-    offsets = [*range(0, HEADER, 11), *range(c.table + 8, c.size - FOOTER, 13), *range(c.size - FOOTER, c.size, 5)]
+    offsets = [
+        *range(0, HEADER, 11),
+        *range(c.table + 8, c.size - FOOTER, 13),
+        *range(c.size - FOOTER, c.size, 5),
+    ]
     assert [offset for offset in offsets if c.lost_by_flip(c.segment, offset)] == []
 
 
 def test_a_flipped_bit_in_a_block_loses_at_most_that_block(compacted):
     c = compacted
-    assert max(c.lost_by_flip(c.segment, offset) for offset in range(HEADER, c.table, 1499)) <= PER_BLOCK
+    assert (
+        max(c.lost_by_flip(c.segment, offset) for offset in range(HEADER, c.table, 1499))
+        <= PER_BLOCK
+    )
 
 
 def test_blocks_are_found_without_their_table(compacted):

@@ -103,7 +103,9 @@ def test_opening_reads_one_page_of_a_run(durable):
         db = durable.open()
     finally:
         engine.file_watch(None)
-    assert [path for path in read if path.endswith(".run")] == [str(path) for path in runs(durable.path)]
+    assert [path for path in read if path.endswith(".run")] == [
+        str(path) for path in runs(durable.path)
+    ]
     assert memory(db["jobs"])["n_1"] == EMPTY
 
 
@@ -130,7 +132,9 @@ def test_what_was_read_of_indexes_is_given_back(bounded):
         def read_all():
             assert len(list(jobs)) == 20_000
             assert jobs.count({"name": {"$gte": ""}}) == 20_000
-            assert [doc["name"] for doc in jobs.find(sort="name")] == [f"name {n:06}" for n in range(20_000)]
+            assert [doc["name"] for doc in jobs.find(sort="name")] == [
+                f"name {n:06}" for n in range(20_000)
+            ]
             return db.stats().extra["index_memory"]
 
         read_all()

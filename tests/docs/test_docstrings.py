@@ -11,7 +11,9 @@ import pytest
 import velocity
 
 
-@pytest.mark.parametrize("name", ["velocity", "velocity.py.embedded.collection", "velocity.py.schema.definition"])
+@pytest.mark.parametrize(
+    "name", ["velocity", "velocity.py.embedded.collection", "velocity.py.schema.definition"]
+)
 def test_examples_are_right(name):
     module = importlib.import_module(name)
     result = doctest.testmod(module)

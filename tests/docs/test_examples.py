@@ -52,12 +52,19 @@ def run_examples(page, tmp_path, monkeypatch):
 def test_the_commands_of_the_tutorial_run_after_its_examples(tmp_path, monkeypatch):
     """So a newcomer gets from nothing to a restored backup."""
     run_examples("docs/tutorial.md", tmp_path, monkeypatch)
-    commands = re.findall(r"^velocity (.*)", (ROOT / "docs/tutorial.md").read_text(encoding="utf-8"), re.MULTILINE)
+    commands = re.findall(
+        r"^velocity (.*)", (ROOT / "docs/tutorial.md").read_text(encoding="utf-8"), re.MULTILINE
+    )
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
     said = [
         subprocess.run(
             [sys.executable, "-m", "velocity", *shlex.split(command)],
-            check=True, stdout=subprocess.PIPE, text=True, cwd=tmp_path, env=environment, timeout=DEADLINE,
+            check=True,
+            stdout=subprocess.PIPE,
+            text=True,
+            cwd=tmp_path,
+            env=environment,
+            timeout=DEADLINE,
         ).stdout
         for command in commands
     ]
@@ -69,7 +76,13 @@ def test_the_readme_can_be_pasted_into_an_interpreter(tmp_path):
     text = "\n".join(source for _, source in examples("README.md"))
     environment = os.environ | {"PYTHONPATH": str(ROOT), "PYTHONWARNINGS": ""}
     done = subprocess.run(
-        [sys.executable, "-i", "-q"], input=text, capture_output=True, text=True, cwd=tmp_path, env=environment, timeout=DEADLINE
+        [sys.executable, "-i", "-q"],
+        input=text,
+        capture_output=True,
+        text=True,
+        cwd=tmp_path,
+        env=environment,
+        timeout=DEADLINE,
     )
     assert "Error" not in done.stderr, done.stderr
     assert "Ada 1\n" in done.stdout and "\nJohn Doe 1 " in done.stdout

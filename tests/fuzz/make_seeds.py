@@ -128,7 +128,9 @@ def seed_wire():
     from velocity._core.engine import Answers, RemoteNames
 
     with velocity.open() as db:
-        db.create_collection("users").put_many([("a", {"n": 1, "s": "x"}), ("b", {"n": {"s": [1]}})])
+        db.create_collection("users").put_many(
+            [("a", {"n": 1, "s": "x"}), ("b", {"n": {"s": [1]}})]
+        )
         names, answers = RemoteNames("users", 1), Answers(db._engine)
         names.get("a").answer(answers.answer(16, names.get("a").payload))
         calls = {
@@ -141,12 +143,24 @@ def seed_wire():
         }
         for name, call in calls.items():
             kept.add("hot", name, bytes([call.kind % 2, 2]) + call.payload)
-            kept.add("mailbox", name, struct.pack("<BI", call.kind, len(call.payload)) + call.payload)
+            kept.add(
+                "mailbox", name, struct.pack("<BI", call.kind, len(call.payload)) + call.payload
+            )
             answer = answers.answer(call.kind, call.payload)
-            kept.add("hot", f"answer-{name}", bytes([128 + (3 if name == "get_many" else 1), 2]) + answer)
-            kept.add("frames", name, b"\7" + frames_of((1, call.kind, [call.payload]), (2, 6, [b""])))
-    kept.add("frames", "pieces", b"\3" + frames_of((1, 4, [b"one", b"", b"two"]), (1, 4, [b"three"])))
-    kept.add("frames", "mixed", b"\3" + frames_of((1, 4, [b"one", b"two"]))[:15] + frames_of((2, 4, [b""])))
+            kept.add(
+                "hot", f"answer-{name}", bytes([128 + (3 if name == "get_many" else 1), 2]) + answer
+            )
+            kept.add(
+                "frames", name, b"\7" + frames_of((1, call.kind, [call.payload]), (2, 6, [b""]))
+            )
+    kept.add(
+        "frames", "pieces", b"\3" + frames_of((1, 4, [b"one", b"", b"two"]), (1, 4, [b"three"]))
+    )
+    kept.add(
+        "frames",
+        "mixed",
+        b"\3" + frames_of((1, 4, [b"one", b"two"]))[:15] + frames_of((2, 4, [b""])),
+    )
     kept.add("frames", "length", b"\1" + bytes(12))
     kept.add("mailbox", "kind", struct.pack("<BI", 4, 3) + b"abc")
     kept.add("mailbox", "size", struct.pack("<BI", 16, 0xFFFFFFFF) + b"abc")
@@ -182,7 +196,9 @@ def seed_runs(directory):
     root = page(1, b"\0\0" + struct.pack("<Iq", 1, 1), b"\0\2m" + struct.pack("<Iq", 2, 2))
     kept.add("run", "tree", b"\0\1a" + leaves + root)
     for name, word in ("filter", b"\xff"), ("wrong-filter", b"\0"):
-        kept.add("run", name, b"\0\1a" + leaves + root + struct.pack("<HI", 4092, 0xFFFF) + word * 4088)
+        kept.add(
+            "run", name, b"\0\1a" + leaves + root + struct.pack("<HI", 4092, 0xFFFF) + word * 4088
+        )
     kept.add("run", "no-child", b"\0\1a" + root.replace(b"m\2", b"m\7"))
     kept.add("run", "list", b"\1" + (directory / "RUNS").read_bytes()[:-8])
 

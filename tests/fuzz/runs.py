@@ -40,9 +40,13 @@ def write_run(directory, pages):
     listed = (directory / "RUNS").read_bytes()
     space, segments = struct.unpack_from("<I8xI", listed, 48)
     root = max((n for n, page in enumerate(pages, 1) if page[4:8] != FILTER), default=1)
-    info = struct.pack("<QQQIII4x", ID, 0, 1, len(pages) + 1, root, pages[root - 1][4] % HEIGHT_MAX + 1)
+    info = struct.pack(
+        "<QQQIII4x", ID, 0, 1, len(pages) + 1, root, pages[root - 1][4] % HEIGHT_MAX + 1
+    )
     counts = struct.pack("<QIIII", ID + 1, space, 1, 0, segments)
-    (directory / "RUNS").write_bytes(sealed(listed[:40] + counts + info + listed[-8 - 40 * segments : -8]))
+    (directory / "RUNS").write_bytes(
+        sealed(listed[:40] + counts + info + listed[-8 - 40 * segments : -8])
+    )
 
 
 def run(data):

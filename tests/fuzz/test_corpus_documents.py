@@ -46,15 +46,24 @@ def filter(log, input):
         documents = {id: data[id].to_dict() for id in valid(bodies)}
         fields = [item for fields in documents.values() for item in list(fields.items())[:4]]
         for name, value in [*fields, ("n1", 1), ("n9.n1", "x"), ("x1", None)]:
-            for condition in (value, {"$gte": value}, {"$in": [value, 1]}, {"$not": {"$lt": value}},
-                              {"$type": "string"}, {"$regex": "a"}, {"$elemMatch": {"$ne": value}}):  # fmt: skip
+            for condition in (
+                value,
+                {"$gte": value},
+                {"$in": [value, 1]},
+                {"$not": {"$lt": value}},
+                {"$type": "string"},
+                {"$regex": "a"},
+                {"$elemMatch": {"$ne": value}},
+            ):
                 try:
                     alone = Filter({name: condition})
                 except QueryError:
                     continue
                 with suppress(*REFUSED):  # a pattern on a text that is none
                     found = {document.id for document in data.find({name: condition})}
-                    assert found & documents.keys() == {id for id in documents if alone.matches(documents[id])}
+                    assert found & documents.keys() == {
+                        id for id in documents if alone.matches(documents[id])
+                    }
         return len(documents) == len(bodies)
 
 
@@ -93,7 +102,10 @@ def group(log, input):
     input.byte()
     shape = input.byte()
     paths = [input.path() for _ in range(shape & 3)]
-    fields = [(("$sum", "$sum", "$avg", "$min", "$max")[input.byte() % 5], input.path()) for _ in range(shape >> 3 & 7)]
+    fields = [
+        (("$sum", "$sum", "$avg", "$min", "$max")[input.byte() % 5], input.path())
+        for _ in range(shape >> 3 & 7)
+    ]
     bodies = [input.body(), input.body()]
     names = {f"k{n}": f"${path}" for n, path in enumerate(paths)}
     totals = {f"f{n}": {op: f"${path}"} for n, (op, path) in enumerate(fields)}

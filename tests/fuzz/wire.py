@@ -58,7 +58,10 @@ def mailbox(data):
     with tempfile.TemporaryDirectory() as directory, velocity.open() as db:
         users = db.create_collection("users")
         users.put("a", {"n": 1, "s": 2})
-        with velocity.serve(db, f"unix:{directory}/s") as server, MailCaller(server.addresses[0], users) as caller:
+        with (
+            velocity.serve(db, f"unix:{directory}/s") as server,
+            MailCaller(server.addresses[0], users) as caller,
+        ):
             if caller.ask(kind, data[5 : 5 + size].ljust(min(size, 1 << 20), b"\0")) is WAITING:
                 raise ValueError("it was refused")
 
@@ -67,10 +70,19 @@ def call(data):
     """A replica stores the fields that the call's bytes are decoded to."""
     fields, members = decoded(data)["args"][1], Members(("n1",))
     before = [
-        encoded({"method": "_create_collection", "args": ["c", None], "kwargs": {"consistency": "strong"}}),
+        encoded(
+            {
+                "method": "_create_collection",
+                "args": ["c", None],
+                "kwargs": {"consistency": "strong"},
+            }
+        ),
         encoded({"method": "put", "collection": ["c", 2], "args": ["a", {"n0": 0, "n1": 0}]}),
     ]
-    with tempfile.TemporaryDirectory() as directory, closing(Replica(directory, {}, members, 1, lambda *_: None)) as node:
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        closing(Replica(directory, {}, members, 1, lambda *_: None)) as node,
+    ):
         node.apply(2, 1, Entry(1, 1, 1, 100, [*before, data]), members)
         assert node.db["c"]["a"].version == 2 and node.db["c"]["a"].fields.items() >= fields.items()
 
@@ -82,7 +94,9 @@ def sent(data):
         Merge(documents, notes, [data], None, unspelled).apply()
         id, clock, node, version, _, _, fields = unspelled(data)
         assert notes[id].fields == {"clock": clock, "node": node}
-        assert [(each.version, each.fields) for each in documents.scan()] == ([] if fields is None else [(version, fields)])
+        assert [(each.version, each.fields) for each in documents.scan()] == (
+            [] if fields is None else [(version, fields)]
+        )
 
 
 TARGETS = [frames, hot, mailbox, call, sent]

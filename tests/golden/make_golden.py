@@ -82,7 +82,9 @@ def expected() -> dict[str, dict[str, tuple[int, dict]]]:
         },
         "large": {f"large {n}": (1, {"data": bytes([n]) * 20_000}) for n in range(20)},
         "strong": {"a": (1, {"level": "strong"})},
-        "described": {"a": (1, {"mail": "a", "age": 4, "since": SCHEMA["fields"]["since"]["default"]})},
+        "described": {
+            "a": (1, {"mail": "a", "age": 4, "since": SCHEMA["fields"]["since"]["default"]})
+        },
     }
 
 

@@ -64,7 +64,10 @@ def test_expiry_levels_and_times(golden):
 def test_schema_and_indexes(golden):
     described = golden.open()["described"]
     assert described.schema == Schema.from_dict(make_golden.SCHEMA)
-    assert [(index.name, index.unique) for index in described.indexes] == [("mail_1_unique", True), ("age_1", False)]
+    assert [(index.name, index.unique) for index in described.indexes] == [
+        ("mail_1_unique", True),
+        ("age_1", False),
+    ]
     with pytest.raises(UniqueError):
         described.insert("b", {"mail": "a"})
     with pytest.raises(SchemaError):
@@ -93,9 +96,13 @@ def test_it_can_be_written_to(golden):
 
 def test_the_first_opening_may_be_cut_off_anywhere(golden, tmp_path):
     """By a kill or a power cut after each call on files, up to the end of its first compaction."""
-    disk = Disk(golden.path, synced({path.name: path.read_bytes() for path in golden.path.iterdir()}))
+    disk = Disk(
+        golden.path, synced({path.name: path.read_bytes() for path in golden.path.iterdir()})
+    )
     images, chance = [], random.Random(golden.mode)
-    disk.on_call = lambda point, name, done: done and point not in UNCHANGING and images.append(disk.image())
+    disk.on_call = lambda point, name, done: (
+        done and point not in UNCHANGING and images.append(disk.image())
+    )
     with watched(disk), golden.open() as db:
         db.compact()
     states = [files for image in images for files in (image.files(), power_loss(image, chance)[0])]

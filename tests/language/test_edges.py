@@ -31,7 +31,14 @@ def answer(call):
 @pytest.mark.parametrize("expression, wanted", CASES["expressions"])
 def test_expressions(some, expression, wanted):
     some.put("00", {"name": "a"})
-    assert answer(lambda: some.aggregate([{"$match": {"name": "a"}}, {"$project": {"r": expression}}])[0]["r"]) == wanted
+    assert (
+        answer(
+            lambda: some.aggregate([{"$match": {"name": "a"}}, {"$project": {"r": expression}}])[0][
+                "r"
+            ]
+        )
+        == wanted
+    )
 
 
 @pytest.mark.parametrize("documents, pipeline, wanted", CASES["pipelines"])

@@ -60,8 +60,10 @@ def test_it_uses_the_index():
         jobs.put_many((f"{n}", {"n": n, "m": n % 7}) for n in range(5000))
         jobs.create_index("n")
         for expression, count in (
-            ({"$eq": ["$n", 7]}, 1), ({"$gt": ["$n", 4990]}, 9), ({"$and": [{"$lte": [4990, "$n"]}, {"$eq": ["$m", 0]}]}, 2),
-        ):  # fmt: skip
+            ({"$eq": ["$n", 7]}, 1),
+            ({"$gt": ["$n", 4990]}, 9),
+            ({"$and": [{"$lte": [4990, "$n"]}, {"$eq": ["$m", 0]}]}, 2),
+        ):
             plan = jobs.explain({"$expr": expression})
             assert (plan["plan"], plan["returned"]) == ("index", count)
             assert plan["documents_examined"] <= 10
@@ -69,10 +71,17 @@ def test_it_uses_the_index():
 
 
 def test_fields_are_compared_by_the_core(things):
-    pairs = [({"$gt": ["$a", "$c"]}), {"$eq": ["$c", "$a"]}, {"$not": [{"$lt": ["$a.b", "$c"]}]}, {"$or": ["$a", {"$eq": ["$c", 2]}]}]
+    pairs = [
+        ({"$gt": ["$a", "$c"]}),
+        {"$eq": ["$c", "$a"]},
+        {"$not": [{"$lt": ["$a.b", "$c"]}]},
+        {"$or": ["$a", {"$eq": ["$c", 2]}]},
+    ]
     for expression in pairs:
         found = sorted(each.id for each in things.find({"$expr": expression}))
-        staged = things.aggregate([{"$project": {"is": expression}}, {"$match": {"$expr": {"$cond": ["$is", 1, 0]}}}])
+        staged = things.aggregate(
+            [{"$project": {"is": expression}}, {"$match": {"$expr": {"$cond": ["$is", 1, 0]}}}]
+        )
         assert found == sorted(each["_id"] for each in staged)
 
 

@@ -27,7 +27,9 @@ def same(a, b):
     return type(a) is type(b) and a == b
 
 
-@pytest.mark.parametrize("name, argument, wanted", CASES, ids=[f"{c[0]} {c[1]!r:.40}" for c in CASES])
+@pytest.mark.parametrize(
+    "name, argument, wanted", CASES, ids=[f"{c[0]} {c[1]!r:.40}" for c in CASES]
+)
 def test_values(name, argument, wanted, some):
     expression = {name: argument}
     if wanted is cases.REFUSED:
@@ -51,5 +53,7 @@ def test_every_operator_has_a_case():
 
 
 def test_refusals_say_that_a_value_is_missing(some):
-    with pytest.raises(velocity.QueryError, match=r"\$in: wants a list to look in, not a missing value"):
+    with pytest.raises(
+        velocity.QueryError, match=r"\$in: wants a list to look in, not a missing value"
+    ):
         some.aggregate([{"$project": {"is": {"$in": [1, "$absent"]}}}])

@@ -22,7 +22,11 @@ def alike(a, b):
     if isinstance(a, float) or isinstance(b, float):
         return type(a) is type(b) and math.isclose(a, b, rel_tol=1e-12)
     if isinstance(a, dict):
-        return isinstance(b, dict) and a.keys() == b.keys() and all(alike(a[name], b[name]) for name in a)
+        return (
+            isinstance(b, dict)
+            and a.keys() == b.keys()
+            and all(alike(a[name], b[name]) for name in a)
+        )
     if isinstance(a, list):
         return isinstance(b, list) and len(a) == len(b) and all(map(alike, a, b))
     return type(a) is type(b) and a == b
@@ -46,7 +50,9 @@ def test_results(name, db):
     first = db[next(iter(collections))]
     found = first.aggregate(pipeline)
     assert as_bag(found, wanted), found
-    for field in {field for fields in next(iter(collections.values())).values() for field in fields}:
+    for field in {
+        field for fields in next(iter(collections.values())).values() for field in fields
+    }:
         first.create_index(field)
     assert as_bag(first.aggregate(pipeline), wanted)
     if "$documents" not in pipeline[0]:
@@ -54,7 +60,9 @@ def test_results(name, db):
 
 
 def test_every_stage_has_a_case():
-    assert set(STAGES) == {name.split()[0] for name in PIPELINES if name.split()[0] in STAGES} | OTHERS
+    assert (
+        set(STAGES) == {name.split()[0] for name in PIPELINES if name.split()[0] in STAGES} | OTHERS
+    )
 
 
 @pytest.fixture
@@ -73,8 +81,15 @@ def test_sample(sales):
 def test_out_replaces_a_collection(sales, db):
     db.create_collection("old").put("gone", {})
     for name in ("old", "new"):
-        assert sales.aggregate([{"$match": {"shop": "x"}}, {"$project": {"n": 1}}, {"$out": name}]) == []
-        assert {id: each.to_dict() for id, each in db[name].items()} == {"a": {"n": 10}, "c": {"n": 4}, "d": {"n": 6}}
+        assert (
+            sales.aggregate([{"$match": {"shop": "x"}}, {"$project": {"n": 1}}, {"$out": name}])
+            == []
+        )
+        assert {id: each.to_dict() for id, each in db[name].items()} == {
+            "a": {"n": 10},
+            "c": {"n": 4},
+            "d": {"n": 6},
+        }
     assert sales.aggregate([{"$group": {"_id": {"shop": "$shop"}}}, {"$out": "new"}]) == []
     assert list(db["new"]) == ['{"shop":"x"}', '{"shop":"y"}']
 
@@ -84,9 +99,14 @@ MERGED = {
     "replace": ({"whenMatched": "replace"}, {"x": {"n": 20}, "y": {"n": 5}}),
     "keep": ({"whenMatched": "keepExisting"}, {"x": {"n": 1, "old": 1}, "y": {"n": 5}}),
     "discard": ({"whenNotMatched": "discard"}, {"x": {"n": 20, "old": 1}}),
-    "add": ({"let": {"more": "$n"}, "whenMatched": [{"$set": {"n": {"$add": ["$n", "$$new.n", "$$more"]}}}]},
-            {"x": {"n": 41, "old": 1}, "y": {"n": 5}}),
-}  # fmt: skip
+    "add": (
+        {
+            "let": {"more": "$n"},
+            "whenMatched": [{"$set": {"n": {"$add": ["$n", "$$new.n", "$$more"]}}}],
+        },
+        {"x": {"n": 41, "old": 1}, "y": {"n": 5}},
+    ),
+}
 
 
 @pytest.mark.parametrize("name", MERGED)
@@ -102,7 +122,11 @@ def test_merge_by_other_fields(sales, db):
     sums = db.create_collection("sums")
     sums.put("one", {"shop": "x", "n": 0})
     keep = {"$project": {"shop": 1, "n": 1}}
-    merge = {"into": "sums", "on": "shop", "whenMatched": [{"$set": {"n": {"$add": ["$n", "$$new.n"]}}}]}
+    merge = {
+        "into": "sums",
+        "on": "shop",
+        "whenMatched": [{"$set": {"n": {"$add": ["$n", "$$new.n"]}}}],
+    }
     sales.aggregate([keep, {"$merge": merge}])
     assert sorted((each["shop"], each["n"]) for each in sums.values()) == [("x", 20), ("y", 5)]
     assert sums["one"]["n"] == 20
@@ -116,11 +140,14 @@ def test_merge_writes_all_or_nothing(sales, db):
     assert list(sums) == ["d"]
 
 
-@pytest.mark.parametrize("stages", [
-    [{"$merge": {"into": "new", "whenNotMatched": "fail"}}],
-    [{"$merge": {"into": "new", "on": "missing"}}],
-    [{"$limit": 1}, {"$set": {"_id": ""}}, {"$out": "new"}],
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "stages",
+    [
+        [{"$merge": {"into": "new", "whenNotMatched": "fail"}}],
+        [{"$merge": {"into": "new", "on": "missing"}}],
+        [{"$limit": 1}, {"$set": {"_id": ""}}, {"$out": "new"}],
+    ],
+)
 def test_a_failed_output_creates_no_collection(sales, db, stages):
     with pytest.raises(velocity.VelocityError):
         sales.aggregate(stages)
@@ -128,18 +155,36 @@ def test_a_failed_output_creates_no_collection(sales, db, stages):
 
 
 REFUSED = {
-    "out in the middle": ([{"$out": "x"}, {"$limit": 1}], r"stage 0: \$out: wants to be the last stage"),
+    "out in the middle": (
+        [{"$out": "x"}, {"$limit": 1}],
+        r"stage 0: \$out: wants to be the last stage",
+    ),
     "out in a facet": ([{"$facet": {"a": [{"$out": "x"}]}}], r"\$out: not inside \$facet"),
     "documents behind": ([{"$limit": 1}, {"$documents": []}], "wants to be the first stage"),
-    "boundaries": ([{"$bucket": {"groupBy": "$n", "boundaries": [3, 1]}}], "wants values that ascend"),
-    "outside": ([{"$bucket": {"groupBy": "$n", "boundaries": [0, 5]}}], "is outside the boundaries"),
-    "series": ([{"$bucketAuto": {"groupBy": "$n", "buckets": 1, "granularity": "R6"}}], "'R6' is no series"),
+    "boundaries": (
+        [{"$bucket": {"groupBy": "$n", "boundaries": [3, 1]}}],
+        "wants values that ascend",
+    ),
+    "outside": (
+        [{"$bucket": {"groupBy": "$n", "boundaries": [0, 5]}}],
+        "is outside the boundaries",
+    ),
+    "series": (
+        [{"$bucketAuto": {"groupBy": "$n", "buckets": 1, "granularity": "R6"}}],
+        "'R6' is no series",
+    ),
     "root": ([{"$replaceWith": "$n"}], "wants an object as the new document, not int"),
-    "window": ([{"$setWindowFields": {"output": {"a": {"$sum": 1, "window": {"documents": [-1, 1]}}}}}], "wants a sortBy"),
+    "window": (
+        [{"$setWindowFields": {"output": {"a": {"$sum": 1, "window": {"documents": [-1, 1]}}}}}],
+        "wants a sortBy",
+    ),
     "redact": ([{"$redact": "$n"}], r"wants \$\$KEEP"),
-    "variable": ([{"$lookup": {"from": "x", "as": "a", "pipeline": [{"$match": {"$expr": "$$who"}}]}}], r"'\$\$who': unknown variable"),
+    "variable": (
+        [{"$lookup": {"from": "x", "as": "a", "pipeline": [{"$match": {"$expr": "$$who"}}]}}],
+        r"'\$\$who': unknown variable",
+    ),
     "union": ([{"$unionWith": {"coll": 1}}], "coll: wants a collection's name"),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", REFUSED)
@@ -157,14 +202,18 @@ def test_a_join_by_an_index_is_the_same(path):
         left.put_many((f"{at}", {"v": value} if at else {}) for at, value in enumerate(values))
         right.put_many((f"{n}", {"k": f"{n}", "o": {"k": [f"{n}", None]}}) for n in range(200))
         right.put("null", {"n": 1})
-        stages = [{"$lookup": {"from": "right", "localField": "v", "foreignField": path, "as": "r"}}]
+        stages = [
+            {"$lookup": {"from": "right", "localField": "v", "foreignField": path, "as": "r"}}
+        ]
         plain = left.aggregate(stages)
         if path != "_id":
             right.create_index(path)
         for again in (left.aggregate(stages), left.aggregate([{"$unionWith": "right"}, *stages])):
             for one in plain:
                 found = next(each for each in again if each["_id"] == one["_id"])
-                assert sorted(each["_id"] for each in found["r"]) == sorted(each["_id"] for each in one["r"])
+                assert sorted(each["_id"] for each in found["r"]) == sorted(
+                    each["_id"] for each in one["r"]
+                )
 
 
 def test_what_comes_first_uses_indexes():
@@ -174,7 +223,13 @@ def test_what_comes_first_uses_indexes():
         jobs.create_index("n")
         match = {"$match": {"n": {"$lt": 10}}}
         assert not jobs._reads_much(match["$match"]) and jobs._reads_much({"n": {"$gte": 0}})
-        assert sum(each["c"] for each in jobs.aggregate([match, {"$group": {"_id": "$g", "c": {"$sum": 1}}}])) == 10
+        assert (
+            sum(
+                each["c"]
+                for each in jobs.aggregate([match, {"$group": {"_id": "$g", "c": {"$sum": 1}}}])
+            )
+            == 10
+        )
         page = [{"$sort": {"n": -1}}, {"$skip": 2}, {"$limit": 2}, {"$project": {"_id": 0, "n": 1}}]
         assert jobs.aggregate(page) == [{"n": 24_997}, {"n": 24_996}]
         assert jobs.aggregate([match, *page]) == [{"n": 7}, {"n": 6}]

@@ -6,31 +6,67 @@ import pytest
 
 from velocity import BatchOperation, QueryError
 
-START = {"n": 12, "l": [5, 9, 1], "rows": [{"k": "a", "v": 1, "in": [1, 8]}, {"k": "b", "v": 7, "in": [9]}], "o": {"x": 1}}
+START = {
+    "n": 12,
+    "l": [5, 9, 1],
+    "rows": [{"k": "a", "v": 1, "in": [1, 8]}, {"k": "b", "v": 7, "in": [9]}],
+    "o": {"x": 1},
+}
 
 # name: (filter, update, array filters, the fields that are changed)
 UPDATES = {
     "$": ({"l": 9}, {"$set": {"l.$": 0}}, None, {"l": [5, 0, 1]}),
     "$ by a comparison": ({"l": {"$lt": 5}}, {"$inc": {"l.$": 10}}, None, {"l": [5, 9, 11]}),
-    "$ of an object": ({"rows.k": "b"}, {"$set": {"rows.$.v": 0}}, None, {"rows": [START["rows"][0], {"k": "b", "v": 0, "in": [9]}]}),
-    "$ by $elemMatch": ({"rows": {"$elemMatch": {"k": "a", "v": 1}}}, {"$unset": {"rows.$.in": ""}}, None,
-                        {"rows": [{"k": "a", "v": 1}, START["rows"][1]]}),
+    "$ of an object": (
+        {"rows.k": "b"},
+        {"$set": {"rows.$.v": 0}},
+        None,
+        {"rows": [START["rows"][0], {"k": "b", "v": 0, "in": [9]}]},
+    ),
+    "$ by $elemMatch": (
+        {"rows": {"$elemMatch": {"k": "a", "v": 1}}},
+        {"$unset": {"rows.$.in": ""}},
+        None,
+        {"rows": [{"k": "a", "v": 1}, START["rows"][1]]},
+    ),
     "$ in an $or": ({"$or": [{"n": 0}, {"l": 1}]}, {"$set": {"l.$": 0}}, None, {"l": [5, 9, 0]}),
     "$[]": ({}, {"$mul": {"l.$[]": 2}}, None, {"l": [10, 18, 2]}),
-    "$[] twice": ({}, {"$inc": {"rows.$[].in.$[]": 1}}, None,
-                  {"rows": [{"k": "a", "v": 1, "in": [2, 9]}, {"k": "b", "v": 7, "in": [10]}]}),
+    "$[] twice": (
+        {},
+        {"$inc": {"rows.$[].in.$[]": 1}},
+        None,
+        {"rows": [{"k": "a", "v": 1, "in": [2, 9]}, {"k": "b", "v": 7, "in": [10]}]},
+    ),
     "$[name]": ({}, {"$set": {"l.$[big]": 0}}, [{"big": {"$gte": 5}}], {"l": [0, 0, 1]}),
-    "$[name] of objects": ({}, {"$push": {"rows.$[r].in": 0}}, [{"$or": [{"r.k": "a"}, {"r.v": 1}]}],
-                           {"rows": [{"k": "a", "v": 1, "in": [1, 8, 0]}, START["rows"][1]]}),
-    "two names": ({}, {"$inc": {"rows.$[r].in.$[x]": 1}}, [{"r.k": "a"}, {"x": {"$gt": 5}}],
-                  {"rows": [{"k": "a", "v": 1, "in": [1, 9]}, START["rows"][1]]}),
+    "$[name] of objects": (
+        {},
+        {"$push": {"rows.$[r].in": 0}},
+        [{"$or": [{"r.k": "a"}, {"r.v": 1}]}],
+        {"rows": [{"k": "a", "v": 1, "in": [1, 8, 0]}, START["rows"][1]]},
+    ),
+    "two names": (
+        {},
+        {"$inc": {"rows.$[r].in.$[x]": 1}},
+        [{"r.k": "a"}, {"x": {"$gt": 5}}],
+        {"rows": [{"k": "a", "v": 1, "in": [1, 9]}, START["rows"][1]]},
+    ),
     "$pullAll": ({}, {"$pullAll": {"l": [1, 5.0, 7]}}, None, {"l": [9]}),
     "$bit": ({}, {"$bit": {"n": {"and": 10, "or": 1}}}, None, {"n": 9}),
     "$bit of nothing": ({}, {"$bit": {"new": {"xor": 5}}}, None, {"new": 5}),
-    "a pipeline": ({}, [{"$set": {"n": {"$add": ["$n", "$o.x"]}}}, {"$set": {"m": "$n"}}, {"$unset": "o"}], None, {"n": 13, "m": 13, "o": ...}),
-    "a replacement": ({}, [{"$replaceWith": {"n": {"$size": "$l"}}}], None, {"n": 3, "l": ..., "rows": ..., "o": ...}),
+    "a pipeline": (
+        {},
+        [{"$set": {"n": {"$add": ["$n", "$o.x"]}}}, {"$set": {"m": "$n"}}, {"$unset": "o"}],
+        None,
+        {"n": 13, "m": 13, "o": ...},
+    ),
+    "a replacement": (
+        {},
+        [{"$replaceWith": {"n": {"$size": "$l"}}}],
+        None,
+        {"n": 3, "l": ..., "rows": ..., "o": ...},
+    ),
     "a projection": ({}, [{"$project": {"n": 1}}], None, {"l": ..., "rows": ..., "o": ...}),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", UPDATES)
@@ -63,21 +99,36 @@ def test_every_way_does_the_same(name, db):
 
 REFUSED = {
     "no match": ({"n": 12}, {"$set": {"l.$": 1}}, None, "the filter says nothing about an element"),
-    "no list": ({}, {"$set": {"o.$[]": 1}}, None, r"\$\[\] wants a list in front of it, and there is dict"),
+    "no list": (
+        {},
+        {"$set": {"o.$[]": 1}},
+        None,
+        r"\$\[\] wants a list in front of it, and there is dict",
+    ),
     "nothing": ({}, {"$set": {"new.$[]": 1}}, None, "there is nothing"),
     "unknown name": ({}, {"$set": {"l.$[x]": 1}}, None, "no filter of this name"),
     "unused": ({}, {"$set": {"l": 1}}, [{"x": 1}], r"no path of the update uses \$\[x\]"),
-    "two in one": ({}, {"$set": {"l.$[x]": 1}}, [{"x": 1, "y": 1}], r"\[0\]: wants a filter whose paths all begin"),
+    "two in one": (
+        {},
+        {"$set": {"l.$[x]": 1}},
+        [{"x": 1, "y": 1}],
+        r"\[0\]: wants a filter whose paths all begin",
+    ),
     "twice": ({}, {"$set": {"l.$[x]": 1}}, [{"x": 1}, {"x": 2}], "has a filter already"),
     "capital": ({}, {"$set": {"l.$[X]": 1}}, [{"X": 1}], "cannot stand here"),
     "conflict": ({}, {"$set": {"l.$[]": 1, "l.$[x]": 2}}, [{"x": 5}], "changed twice"),
     "rename": ({}, {"$rename": {"rows.$[].v": "w"}}, None, "not for"),
-    "stage": ({}, [{"$group": {"_id": 1}}], None, r"update: stage 0: \$group: unknown stage; known: .*\$set"),
+    "stage": (
+        {},
+        [{"$group": {"_id": 1}}],
+        None,
+        r"update: stage 0: \$group: unknown stage; known: .*\$set",
+    ),
     "id": ({}, [{"$set": {"_id": "y"}}], None, "a document's id cannot be changed"),
     "filters of fields": ({}, {"n": 1}, [{"x": 1}], "wants an update with operators"),
     "bits": ({}, {"$bit": {"l": {"and": 1}}}, None, "not a number but list"),
     "bits of what": ({}, {"$bit": {"n": {"not": 1}}}, None, "known: and or xor"),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", REFUSED)
@@ -93,14 +144,20 @@ def test_upserts(users):
     assert users.update_where({"name": "ann"}, {"$inc": {"n": 1}}, upsert=True) == 1
     assert users.update_where({"name": "ann"}, {"$inc": {"n": 1}}, upsert=True) == 1
     assert [each.to_dict() for each in users.values()] == [{"name": "ann", "n": 2}]
-    assert users.update_where({"_id": "b"}, [{"$set": {"n": {"$ifNull": ["$n", 5]}}}], upsert=True) == 1
+    assert (
+        users.update_where({"_id": "b"}, [{"$set": {"n": {"$ifNull": ["$n", 5]}}}], upsert=True)
+        == 1
+    )
     assert users["b"].to_dict() == {"n": 5}
     assert users.update_where({"name": "cid"}, {"n": 1}) == 0
 
 
 def test_a_claim_with_a_time_to_live(users):
     users.put("a", {"state": "waiting"})
-    assert users.find_one_and_update({"state": "waiting"}, {"state": "held"}, ttl=500).expires is not None
+    assert (
+        users.find_one_and_update({"state": "waiting"}, {"state": "held"}, ttl=500).expires
+        is not None
+    )
     made = users.find_one_and_update({"state": "new"}, {"n": 1}, upsert=True, ttl=500)
     assert made.expires is not None and made["state"] == "new"
 
@@ -113,7 +170,15 @@ def test_find_one_and_delete(users):
 
 
 def test_distinct(users):
-    documents = [{"a": 1}, {"a": [1, 2, [3]]}, {"a": {"b": 5}}, {"a": None}, {}, {"a": [{"b": 6}, {"b": [7, 5.0]}]}, {"a": "x"}]
+    documents = [
+        {"a": 1},
+        {"a": [1, 2, [3]]},
+        {"a": {"b": 5}},
+        {"a": None},
+        {},
+        {"a": [{"b": 6}, {"b": [7, 5.0]}]},
+        {"a": "x"},
+    ]
     users.put_many((f"{at}", fields) for at, fields in enumerate(documents))
     assert users.distinct("a") == [None, 1, 2, "x", {"b": 5}, {"b": 6}, {"b": [7, 5.0]}, [3]]
     assert users.distinct("a.b") == [5, 6, 7]
@@ -135,7 +200,7 @@ PROJECTIONS = {
     "$elemMatch of none": ({"n": 1, "rows": {"$elemMatch": {"v": 5}}}, {"n": 12}),
     "found": ({"l.$": 1}, {"l": [9]}),
     "found, in a list": (["l.$"], {"l": [9]}),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", PROJECTIONS)
@@ -151,8 +216,13 @@ def test_projections(name, users):
 
 def test_wrong_projections(users):
     users.put("x", START)
-    for fields, text in ((["a", "-b"], "either fields to keep or"), ({"n": 1, "l": 0}, "either kept"), ({"l.$": 1}, "wants a filter in front"),
-                         (["l.$"], "wants a filter in front"), ("a", "wants a list of fields or a projection")):  # fmt: skip
+    for fields, text in (
+        (["a", "-b"], "either fields to keep or"),
+        ({"n": 1, "l": 0}, "either kept"),
+        ({"l.$": 1}, "wants a filter in front"),
+        (["l.$"], "wants a filter in front"),
+        ("a", "wants a list of fields or a projection"),
+    ):
         with pytest.raises(QueryError, match=text):
             users.find({}, fields=fields)
 
@@ -160,15 +230,21 @@ def test_wrong_projections(users):
 def test_a_batch_of_what_is_found(users, db):
     users.put_many((f"{n}", {"n": n}) for n in range(4))
     operation = BatchOperation
-    assert db.batch([
-        operation("insert", "users", id="4", fields={"n": 4}),
-        operation("update", "users", filter={"n": {"$gt": 2}}, fields={"$inc": {"n": 10}}),
-        operation("replace", "users", filter={"n": 14}, fields={"m": 1}, limit=1),
-        operation("delete", "users", filter={"n": {"$lt": 5}}, limit=2),
-        operation("update", "users", filter={"k": 5}, fields={"$set": {"v": 1}}, upsert=True),
-        operation("replace", "users", filter={"_id": "new"}, fields={"v": 2}, upsert=True),
-    ]) == [1, 2, 1, 2, 1, 1]  # fmt: skip
-    assert users.count({"n": {"$lt": 5}}) == 1 and users["4"].to_dict() == {"m": 1} and users["3"]["n"] == 13
+    assert db.batch(
+        [
+            operation("insert", "users", id="4", fields={"n": 4}),
+            operation("update", "users", filter={"n": {"$gt": 2}}, fields={"$inc": {"n": 10}}),
+            operation("replace", "users", filter={"n": 14}, fields={"m": 1}, limit=1),
+            operation("delete", "users", filter={"n": {"$lt": 5}}, limit=2),
+            operation("update", "users", filter={"k": 5}, fields={"$set": {"v": 1}}, upsert=True),
+            operation("replace", "users", filter={"_id": "new"}, fields={"v": 2}, upsert=True),
+        ]
+    ) == [1, 2, 1, 2, 1, 1]
+    assert (
+        users.count({"n": {"$lt": 5}}) == 1
+        and users["4"].to_dict() == {"m": 1}
+        and users["3"]["n"] == 13
+    )
     assert users.find_one({"k": 5})["v"] == 1 and users["new"]["v"] == 2
     for wrong, text in (
         (operation("insert", "users", filter={}, fields={}), "takes an id, and no filter"),

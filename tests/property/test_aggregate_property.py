@@ -30,9 +30,13 @@ numbers = st.one_of(
     st.floats(-100, 100, width=32),
 )
 scalars = st.one_of(
-    st.none(), st.booleans(), numbers, st.sampled_from(["", "x", "xy", "é", "z" * 70]),
-    st.sampled_from([b"", b"x"]), times,
-)  # fmt: skip
+    st.none(),
+    st.booleans(),
+    numbers,
+    st.sampled_from(["", "x", "xy", "é", "z" * 70]),
+    st.sampled_from([b"", b"x"]),
+    times,
+)
 values = st.recursive(
     scalars,
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.sampled_from(NAMES), inner),
@@ -52,8 +56,12 @@ def expressions(depth=2):
     pair = st.lists(inner, min_size=2, max_size=2)
     return st.one_of(
         simple,
-        st.tuples(st.sampled_from(list(naive.COMPARISONS)), pair).map(lambda item: {item[0]: item[1]}),
-        st.tuples(st.sampled_from(["$and", "$or", "$ifNull"]), pair).map(lambda item: {item[0]: item[1]}),
+        st.tuples(st.sampled_from(list(naive.COMPARISONS)), pair).map(
+            lambda item: {item[0]: item[1]}
+        ),
+        st.tuples(st.sampled_from(["$and", "$or", "$ifNull"]), pair).map(
+            lambda item: {item[0]: item[1]}
+        ),
         st.lists(inner, min_size=3, max_size=3).map(lambda items: {"$cond": items}),
         st.lists(inner, min_size=1, max_size=1).map(lambda items: {"$not": items}),
         st.dictionaries(st.sampled_from(NAMES), inner, min_size=1, max_size=2),
@@ -91,7 +99,10 @@ matches = st.dictionaries(
     max_size=2,
 ).map(lambda spec: {"$match": spec})
 sorts = st.dictionaries(
-    st.sampled_from(["a", "b", "a.b", "b.0", "_id"]), st.sampled_from([1, -1]), min_size=1, max_size=3
+    st.sampled_from(["a", "b", "a.b", "b.0", "_id"]),
+    st.sampled_from([1, -1]),
+    min_size=1,
+    max_size=3,
 ).map(lambda spec: {"$sort": spec})
 unwinds = st.fixed_dictionaries(
     {"path": st.sampled_from(["$a", "$a.b", "$c"])},

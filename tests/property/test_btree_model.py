@@ -41,8 +41,11 @@ class BTreeModel(RuleBasedStateMachine):
     def remove(self, key):
         self._remove(key)
 
-    @rule(seed=st.integers(0, 2**32), count=st.sampled_from([3, 30, 300, 3000]),
-          order=st.sampled_from(["any", "up", "down"]))
+    @rule(
+        seed=st.integers(0, 2**32),
+        count=st.sampled_from([3, 30, 300, 3000]),
+        order=st.sampled_from(["any", "up", "down"]),
+    )
     def insert_many(self, seed, count, order):
         rng = random.Random(seed)
         keys = [self.draw_key(rng) for _ in range(count)]
@@ -63,8 +66,11 @@ class BTreeModel(RuleBasedStateMachine):
         self.tree.reserve(0)
 
     @precondition(lambda self: self.model)
-    @rule(seed=st.integers(0, 2**32), share=st.sampled_from([0.1, 0.5, 0.9, 1.0]),
-          order=st.sampled_from(["any", "up", "down"]))
+    @rule(
+        seed=st.integers(0, 2**32),
+        share=st.sampled_from([0.1, 0.5, 0.9, 1.0]),
+        order=st.sampled_from(["any", "up", "down"]),
+    )
     def remove_many(self, seed, share, order):
         rng = random.Random(seed)
         keys = sorted(key for key in self.model if rng.random() < share)
@@ -80,7 +86,7 @@ class BTreeModel(RuleBasedStateMachine):
         for key in [self.draw_key(rng) for _ in range(5)] + rng.sample(keys, min(5, len(keys))):
             at = bisect_left(keys, key)
             assert (key in self.tree) == (key in self.model)
-            assert self.tree.scan(key, limit=20) == keys[at:at + 20]
+            assert self.tree.scan(key, limit=20) == keys[at : at + 20]
             assert self.tree.scan(key, reverse=True, limit=20) == keys[:at][:-21:-1]
             end = self.draw_key(rng)
             within = max(0, bisect_left(keys, end) - at)
@@ -121,7 +127,9 @@ class SharedPrefixes(BTreeModel):
 
     def draw_key(self, rng):
         depth = rng.choice([0, 0, 1, 3, 400, 1000])
-        return b"\xff" * (depth // 2) + b"p" * (depth - depth // 2) + rng.randbytes(rng.randrange(4))
+        return (
+            b"\xff" * (depth // 2) + b"p" * (depth - depth // 2) + rng.randbytes(rng.randrange(4))
+        )
 
 
 def few_examples(machine):

@@ -27,10 +27,19 @@ class Model:
         self.collection = collection
         self.random = Random(seed)
         cases = Cases(seed)
-        self.bodies = [cases.document() | {"n": n * 7919 % 100 / (1 + n % 2)} for n in range(BODIES)]
-        self.filters = [None, {"a": cases.any_value()}, {"n": {"$gte": 20, "$lt": 70}}, cases.filter(),
-                        cases.filter()]  # fmt: skip
-        self.matching = [[spec is None or matches(body, spec) for body in self.bodies] for spec in self.filters]
+        self.bodies = [
+            cases.document() | {"n": n * 7919 % 100 / (1 + n % 2)} for n in range(BODIES)
+        ]
+        self.filters = [
+            None,
+            {"a": cases.any_value()},
+            {"n": {"$gte": 20, "$lt": 70}},
+            cases.filter(),
+            cases.filter(),
+        ]
+        self.matching = [
+            [spec is None or matches(body, spec) for body in self.bodies] for spec in self.filters
+        ]
         self.documents: dict[str, int] = {}
         self.put(range(COUNT))
 
@@ -67,7 +76,9 @@ class Model:
             if spec is not None:
                 assert self.collection._count_filter(spec) == sum(wanted.values()), spec
             for names in (["n"], ["a", "b"]):
-                rows = zip(*(data.objects() for data in self.collection._columns(names, spec)), strict=True)
+                rows = zip(
+                    *(data.objects() for data in self.collection._columns(names, spec)), strict=True
+                )
                 expected = Counter()
                 for at, count in wanted.items():
                     expected[shown(self.bodies[at].get(name) for name in names)] += count
@@ -79,8 +90,10 @@ class Model:
         """The naive evaluator gathers the bodies; how many documents have each is a weight."""
         fields = {"n": {"$count": {}}, "sum": {"$sum": "$n"}, "least": {"$min": "$n"}}
         found = self.collection.aggregate([{"$match": spec}, {"$group": {"_id": key, **fields}}])
-        groups = naive.run([{"$group": {"_id": key, "of": {"$push": "$at"}, "least": {"$min": "$n"}}}],
-                           [{"at": at, **self.bodies[at]} for at in wanted])  # fmt: skip
+        groups = naive.run(
+            [{"$group": {"_id": key, "of": {"$push": "$at"}, "least": {"$min": "$n"}}}],
+            [{"at": at, **self.bodies[at]} for at in wanted],
+        )
         by_id = {repr(naive.order(row["_id"])): row for row in found}
         assert len(by_id) == len(found) == len(groups)
         for row in groups:

@@ -51,7 +51,10 @@ def test_columns_are_what_the_documents_say(tmp_path_factory, bodies, wanted, bo
         check(collection, model, wanted)
 
 
-@given(st.lists(st.tuples(st.integers(0, 9), st.text("ab", max_size=3)), max_size=60), st.integers(0, 9))
+@given(
+    st.lists(st.tuples(st.integers(0, 9), st.text("ab", max_size=3)), max_size=60),
+    st.integers(0, 9),
+)
 def test_rows_of_a_filter_are_those_that_match(pairs, bound):
     with velocity.open() as db:
         collection = db.create_collection("c")
@@ -59,6 +62,9 @@ def test_rows_of_a_filter_are_those_that_match(pairs, bound):
         # The second condition is one on which Python decides.
         filter = {"n": {"$lt": bound}, "s": {"$regex": "^(a|b)b*$"}}
         ids, s = collection._columns([None, "s"], filter)
-        wanted = {d.id: d["s"] for d in collection.values() if d["n"] < bound and d["s"]
-                  and not d["s"][1:].strip("b")}  # fmt: skip
+        wanted = {
+            d.id: d["s"]
+            for d in collection.values()
+            if d["n"] < bound and d["s"] and not d["s"][1:].strip("b")
+        }
         assert dict(zip(ids.objects(), s.objects())) == wanted and ids.count == len(wanted)

@@ -172,9 +172,14 @@ class Machine(RuleBasedStateMachine):
             assert contents(self.db[each]) == self.models[each].contents()
 
     @rule(
-        name=which, id=ids, expected=st.none() | partial, value=small, version=st.none() | st.integers(1, 4),
-        replace=st.booleans(), truth=st.booleans(),
-    )  # fmt: skip
+        name=which,
+        id=ids,
+        expected=st.none() | partial,
+        value=small,
+        version=st.none() | st.integers(1, 4),
+        replace=st.booleans(),
+        truth=st.booleans(),
+    )
     def compare_and_swap(self, name, id, expected, value, version, replace, truth):
         collection, model = self.both(name)
         if truth and id in model.documents:
@@ -230,8 +235,14 @@ class Machine(RuleBasedStateMachine):
             model.documents.get(id) for id in wanted
         ]
 
-    @rule(name=which, prefix=st.sampled_from([None, "a", "x", "é"]), start=st.none() | ids, end=st.none() | ids,
-          reverse=st.booleans(), limit=st.none() | st.integers(0, 4))  # fmt: skip
+    @rule(
+        name=which,
+        prefix=st.sampled_from([None, "a", "x", "é"]),
+        start=st.none() | ids,
+        end=st.none() | ids,
+        reverse=st.booleans(),
+        limit=st.none() | st.integers(0, 4),
+    )
     def scan(self, name, prefix, start, end, reverse, limit):
         collection, model = self.both(name)
         wanted = sorted(

@@ -29,12 +29,33 @@ NAMES = ["a", "b", "c", "name", "x.y", "Total", "é", "n 1"]
 INNER = ["a", "b", "$x", "$date", "$time", "$object", "a.b", "", "é"]
 KINDS = {  # each with a value that shows what its column is
     "bool": (True, lambda rng: rng.random() < 0.5),
-    "int": (7, lambda rng: rng.choice([0, 1, -1, 2**31, 2**53 + 1, -(2**63), 2**63 - 1, rng.randrange(1000)])),
-    "float": (0.5, lambda rng: rng.choice([-1.5, 2.0, 1e300, 5e-324, math.inf, -math.inf, math.nan, -0.0, 0.1])),
+    "int": (
+        7,
+        lambda rng: rng.choice(
+            [0, 1, -1, 2**31, 2**53 + 1, -(2**63), 2**63 - 1, rng.randrange(1000)]
+        ),
+    ),
+    "float": (
+        0.5,
+        lambda rng: rng.choice(
+            [-1.5, 2.0, 1e300, 5e-324, math.inf, -math.inf, math.nan, -0.0, 0.1]
+        ),
+    ),
     "text": ("word", lambda rng: rng.choice(TEXTS)),
-    "time": (datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc), lambda rng: datetime(
-        rng.choice([1969, 2024, 9998]), rng.randrange(1, 13), 3, 4, 5, 6, rng.choice([0, 1, 123456, 123000]), rng.choice(ZONES))),
-}  # fmt: skip
+    "time": (
+        datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc),
+        lambda rng: datetime(
+            rng.choice([1969, 2024, 9998]),
+            rng.randrange(1, 13),
+            3,
+            4,
+            5,
+            6,
+            rng.choice([0, 1, 123456, 123000]),
+            rng.choice(ZONES),
+        ),
+    ),
+}
 NESTED = ["json", "msgpack", "bson", "yaml"]
 TABLES = ["parquet", "arrow", "sqlite", "xlsx", "csv", "tsv"]
 
@@ -51,14 +72,19 @@ def anything(rng, depth=2):
 
 
 def trees(rng):
-    return {f"d{n}": {rng.choice(NAMES): anything(rng) for _ in range(rng.randrange(5))} for n in range(8)}
+    return {
+        f"d{n}": {rng.choice(NAMES): anything(rng) for _ in range(rng.randrange(5))}
+        for n in range(8)
+    }
 
 
 def table(rng):
     """Documents whose fields have one type each."""
     kinds = {name: rng.choice(list(KINDS)) for name in rng.sample(NAMES, 4)}
     made = {
-        f"{rng.choice(['d', 'é', '-'])}{n}": {name: KINDS[kind][1](rng) for name, kind in kinds.items() if rng.random() < 0.8}
+        f"{rng.choice(['d', 'é', '-'])}{n}": {
+            name: KINDS[kind][1](rng) for name, kind in kinds.items() if rng.random() < 0.8
+        }
         for n in range(8)
     }
     return {**made, "shows": {name: KINDS[kind][0] for name, kind in kinds.items()}}
@@ -73,11 +99,17 @@ def as_read(format, value):
     if isinstance(value, datetime):
         if format in ("sqlite", "xlsx"):
             return value.isoformat()
-        return value.replace(microsecond=value.microsecond // 1000 * 1000) if format == "bson" else value
+        return (
+            value.replace(microsecond=value.microsecond // 1000 * 1000)
+            if format == "bson"
+            else value
+        )
     if isinstance(value, bool):
         return int(value) if format == "sqlite" else f"{value}"
     if isinstance(value, (int, float)):
-        if format == "xlsx" and not (math.isfinite(value) and (isinstance(value, float) or abs(value) <= 2**53)):
+        if format == "xlsx" and not (
+            math.isfinite(value) and (isinstance(value, float) or abs(value) <= 2**53)
+        ):
             return str(value)
         if format == "sqlite" and value != value:
             return None
@@ -100,7 +132,9 @@ def copied(documents, directory, capsys, format, *options):
     with velocity.open(directory / "from") as db:
         db.create_collection("c").put_many(documents.items())
     file = directory / f"c.{format}"
-    code, said = run(capsys, "export", "c", "-d", directory / "from", "-o", file, "--format", format, *options)
+    code, said = run(
+        capsys, "export", "c", "-d", directory / "from", "-o", file, "--format", format, *options
+    )
     if code == 0:
         into = ["-c", "c", *options] if options else []
         code, said = run(capsys, "import", file, "-d", directory / "to", *into)
@@ -123,7 +157,9 @@ def test_exported_lines_hold_everything(format, seed, tmp_path, capsys):
 def test_documents_alone(format, seed, tmp_path, capsys):
     documents = trees(random.Random(seed))
     found = copied(documents, tmp_path, capsys, format, "--id-field", "key")
-    assert as_read(format, found) == {id: {"key": id, **as_read(format, fields)} for id, fields in documents.items()}
+    assert as_read(format, found) == {
+        id: {"key": id, **as_read(format, fields)} for id, fields in documents.items()
+    }
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -23,7 +23,9 @@ VALUES = {
     "floats": lambda chance: chance.choice(
         [chance.uniform(-5, 5), 0.0, -0.0, float("inf"), float("-inf"), float("nan"), 1e-310]
     ),
-    "numbers": lambda chance: chance.choice([chance.randrange(-3, 3), chance.uniform(-3, 3), 2**53 + 1]),
+    "numbers": lambda chance: chance.choice(
+        [chance.randrange(-3, 3), chance.uniform(-3, 3), 2**53 + 1]
+    ),
     "times": lambda chance: START + timedelta(hours=chance.randrange(-50, 50)),
     "missing": lambda chance: chance.choice([None, ..., chance.randrange(-5, 5)]),
     "texts": lambda chance: chance.choice(["a", "b", "", 5]),
@@ -37,14 +39,18 @@ def keys(documents, descending):
     def key(value):
         if value == []:
             return (-1,)
-        return (max if descending else min)(map(naive.order, value if isinstance(value, list) else [value]))
+        return (max if descending else min)(
+            map(naive.order, value if isinstance(value, list) else [value])
+        )
 
     return [key(doc.get("k")) for doc in documents]
 
 
 @pytest.mark.parametrize("kind", VALUES)
 @settings(max_examples=6)
-@given(seed=st.integers(0, 2**32), index=st.sampled_from([None, "k", "g"]), descending=st.booleans())
+@given(
+    seed=st.integers(0, 2**32), index=st.sampled_from([None, "k", "g"]), descending=st.booleans()
+)
 def test_pages_are_the_whole_in_order(kind, seed, index, descending):
     chance = Random(seed)
     with velocity.open() as db:

@@ -126,7 +126,9 @@ def test_documents_of_one_hash_that_expire_at_once_all_go(few_hashes):
     ("mode", "sync"), [("memory-only", False), ("memory-first", True), ("persistent", False)]
 )
 def test_documents_of_one_hash(few_hashes, mode, sync, tmp_path, monkeypatch):
-    monkeypatch.setattr("velocity.py.embedded.planner.plan.COST_FETCH", 0)  # an index before a scan of eight
+    monkeypatch.setattr(
+        "velocity.py.embedded.planner.plan.COST_FETCH", 0
+    )  # an index before a scan of eight
 
     class Chosen(Twins):
         pass

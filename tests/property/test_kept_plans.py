@@ -87,7 +87,9 @@ def test_kept_plans_answer_as_the_filter_says(count, seed):
                 assert len(c.find(filter, sort)) == right, filter
                 first = c.find_one(filter, sort)
                 assert (first is not None) == (right > 0)
-                assert len(c.find(filter, sort, limit=7, offset=3)) == min(7, max(right - 3, 0)), filter
+                assert len(c.find(filter, sort, limit=7, offset=3)) == min(7, max(right - 3, 0)), (
+                    filter
+                )
                 filter = with_other_values(filter, chance)
 
 

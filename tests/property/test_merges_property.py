@@ -23,7 +23,18 @@ INDEXES = [
     (["a", "b", "s", "t"], {"c": 1}),
     (["b", "s"], {"a": {"$in": [None, "me"]}}),
 ]
-SORTS = ["s", "-s", ["s", "t"], ["-s", "-t"], ["-s", "t"], ["s", "-t"], ["t"], ["b", "s"], ["a", "s"], ["s", "n"]]
+SORTS = [
+    "s",
+    "-s",
+    ["s", "t"],
+    ["-s", "-t"],
+    ["-s", "t"],
+    ["s", "-t"],
+    ["t"],
+    ["b", "s"],
+    ["a", "s"],
+    ["s", "n"],
+]
 
 
 class Cases:
@@ -35,7 +46,13 @@ class Cases:
     def fields(self, n):
         found = {"n": n}
         at = self.random.choice(self.lists or "-") if self.random.random() < 0.5 else None
-        for name, values in (("a", FRONT), ("b", FRONT[:4]), ("s", BEHIND), ("t", BEHIND), ("c", [1, 2])):
+        for name, values in (
+            ("a", FRONT),
+            ("b", FRONT[:4]),
+            ("s", BEHIND),
+            ("t", BEHIND),
+            ("c", [1, 2]),
+        ):
             if name == at:
                 found[name] = self.random.choices(values, k=self.random.randrange(4))
             elif self.random.random() < 0.9:
@@ -74,7 +91,9 @@ class Cases:
         spec, sort = self.query(), self.random.choice(SORTS)
         for turn in range(4):
             left = answers(documents, spec)
-            claimed = collection.find_one_and_update(spec, {"$set": {"b": f"claimed {turn}"}}, sort=sort)
+            claimed = collection.find_one_and_update(
+                spec, {"$set": {"b": f"claimed {turn}"}}, sort=sort
+            )
             assert (claimed is None) == (not left)
             if claimed is None:
                 return

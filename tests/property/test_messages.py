@@ -23,10 +23,12 @@ VALUES = st.recursive(
     | st.datetimes(timezones=st.just(timezone.utc))
     | st.datetimes()
     | st.timedeltas(),
-    lambda inner: st.lists(inner)
-    | st.tuples(inner, inner)
-    | st.dictionaries(st.text(st.sampled_from("\x01$ab")), inner)
-    | st.dictionaries(st.integers(), inner),
+    lambda inner: (
+        st.lists(inner)
+        | st.tuples(inner, inner)
+        | st.dictionaries(st.text(st.sampled_from("\x01$ab")), inner)
+        | st.dictionaries(st.integers(), inner)
+    ),
 )
 
 
@@ -53,10 +55,17 @@ def test_what_only_the_program_knows_keeps_its_name():
     assert not isinstance(came, Colour)
 
 
-WHOLE = encoded({"a": [1, "two", {"three": (4, 5)}], "document": velocity.Document("a", {"n": 2.5}), "": {}})
+WHOLE = encoded(
+    {"a": [1, "two", {"three": (4, 5)}], "document": velocity.Document("a", {"n": 2.5}), "": {}}
+)
 
 
-@given(st.binary() | st.lists(st.tuples(st.integers(0, len(WHOLE) - 1), st.integers(0, 255)), min_size=1, max_size=4))
+@given(
+    st.binary()
+    | st.lists(
+        st.tuples(st.integers(0, len(WHOLE) - 1), st.integers(0, 255)), min_size=1, max_size=4
+    )
+)
 def test_damage_is_refused_or_gives_other_values(damage):
     if not isinstance(damage, bytes):
         data = bytearray(WHOLE)

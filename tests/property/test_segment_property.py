@@ -61,9 +61,13 @@ frames = st.lists(
 )
 headers = st.fixed_dictionaries(
     {
-        "id": u64, "kind": st.sampled_from([1, 2, 4]), "base_seq": u64, "durable_seq": u64, "salt": u64,
+        "id": u64,
+        "kind": st.sampled_from([1, 2, 4]),
+        "base_seq": u64,
+        "durable_seq": u64,
+        "salt": u64,
         "first": u64,
-    }  # fmt: skip
+    }
 )
 # Damage, as (place, new byte): the place is taken modulo the size.
 damage = st.lists(st.tuples(st.integers(0, 2**20), st.integers(0, 255)), min_size=1, max_size=6)
@@ -156,28 +160,48 @@ def test_a_record_has_one_encoding(data, changes):
 @st.composite
 def manifests(draw):
     strings = st.binary(max_size=30)
-    collection = st.fixed_dictionaries({
-        "id": st.integers(0, 2**31), "level": st.integers(0, 3), "name": strings,
-        "names": st.just(b"") | st.binary(max_size=9).map(
-            lambda name: struct.pack("<II", 1, 1) + bytes([len(name)]) + name
-        ),
-        "metadata": strings, "documents": u64,
-    })
-    segment = st.fixed_dictionaries({
-        "id": st.integers(0, 2**63), "base_seq": u64, "last_seq": u64,
-        "salt": st.integers(0, 2**64 - 1), "size": st.integers(0, 1 << 30), "kind": st.sampled_from([1, 2]), "cleaned_stamp": i64,
-    })
+    collection = st.fixed_dictionaries(
+        {
+            "id": st.integers(0, 2**31),
+            "level": st.integers(0, 3),
+            "name": strings,
+            "names": st.just(b"")
+            | st.binary(max_size=9).map(
+                lambda name: struct.pack("<II", 1, 1) + bytes([len(name)]) + name
+            ),
+            "metadata": strings,
+            "documents": u64,
+        }
+    )
+    segment = st.fixed_dictionaries(
+        {
+            "id": st.integers(0, 2**63),
+            "base_seq": u64,
+            "last_seq": u64,
+            "salt": st.integers(0, 2**64 - 1),
+            "size": st.integers(0, 1 << 30),
+            "kind": st.sampled_from([1, 2]),
+            "cleaned_stamp": i64,
+        }
+    )
     clean = draw(st.integers(0, 1))
     segments = draw(st.lists(segment, max_size=4))
     firsts = draw(st.sets(st.integers(0, 2**53), min_size=len(segments), max_size=len(segments)))
     return {
-        "uuid": draw(st.binary(min_size=16, max_size=16)), "hash_seed": draw(u64),
+        "uuid": draw(st.binary(min_size=16, max_size=16)),
+        "hash_seed": draw(u64),
         "next_segment_id": draw(st.integers(2**63 + 1, 2**64 - 1)),
         "next_collection_id": draw(st.integers(2**31 + 1, 2**32 - 1)),
-        "clean": clean, "checkpoint": draw(u64) if clean else 0, "sealed_seq": draw(u64), "durable_seq": draw(u64),
-        "last_stamp": draw(i64), "collections": draw(st.lists(collection, max_size=4)),
+        "clean": clean,
+        "checkpoint": draw(u64) if clean else 0,
+        "sealed_seq": draw(u64),
+        "durable_seq": draw(u64),
+        "last_stamp": draw(i64),
+        "collections": draw(st.lists(collection, max_size=4)),
         "next_address": draw(st.integers(2**53 + 1, 2**64 - 1)),
-        "segments": [s | {"first": first} for s, first in zip(segments, sorted(firsts), strict=True)],
+        "segments": [
+            s | {"first": first} for s, first in zip(segments, sorted(firsts), strict=True)
+        ],
     }
 
 

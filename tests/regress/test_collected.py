@@ -26,7 +26,9 @@ def test_a_partial_index_of_a_database_in_a_cycle():
 
 def test_the_collector_does_not_see_the_filter_of_an_index():
     """What it does not see from the engine it takes for used, and does not empty."""
-    others = {id(o): o for o in gc.get_objects() if isinstance(o, Filter)}  # of tests before, not collected yet
+    others = {
+        id(o): o for o in gc.get_objects() if isinstance(o, Filter)
+    }  # of tests before, not collected yet
     with velocity.open() as db:
         users = db.create_collection("users")
         users.create_index(["name"], where={"age": {"$gt": 1}})

@@ -190,7 +190,12 @@ def test_a_batch_that_alternates_between_many_collections():
         names = [f"c{n}" for n in range(7)]
         for name in names:
             db.create_collection(name)
-        db.batch([BatchOperation("insert", names[n % 7], id=f"i{n}", fields={"n": n}) for n in range(7000)])
+        db.batch(
+            [
+                BatchOperation("insert", names[n % 7], id=f"i{n}", fields={"n": n})
+                for n in range(7000)
+            ]
+        )
         assert [len(db[name]) for name in names] == [1000] * 7
 
 
@@ -235,7 +240,9 @@ def test_expired_documents_whose_slots_look_alike(durable_mode, tmp_path):
         seed = manifest_load(str(tmp_path / "db"))["hash_seed"]
         seen, alike = {}, []
         for number in range(1_000_000):
-            other = seen.setdefault(xxhash.xxh3_64_intdigest(f"u{number}".encode(), seed) >> 34, number)
+            other = seen.setdefault(
+                xxhash.xxh3_64_intdigest(f"u{number}".encode(), seed) >> 34, number
+            )
             if other != number:
                 alike += [f"u{other}", f"u{number}"]
                 if len(alike) == 20:

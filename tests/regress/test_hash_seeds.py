@@ -32,7 +32,9 @@ def test_an_index_does_not_take_the_stored_keys_of_another_definition(tmp_path):
         db["c"].drop_index("a")
         db["c"].create_index("at0", name="a")
         image(tmp_path / "data", tmp_path / "now")
-    (tmp_path / "now" / "MANIFEST").replace(runs / "MANIFEST")  # a crash before the runs were stored
+    (tmp_path / "now" / "MANIFEST").replace(
+        runs / "MANIFEST"
+    )  # a crash before the runs were stored
     with velocity.open(runs, storage_mode="persistent") as db:
         assert [d.id for d in db["c"].find({"at0": 7})] == ["7"]
 

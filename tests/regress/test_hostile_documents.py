@@ -36,13 +36,17 @@ def test_a_column_of_a_name_that_is_none(log, mode):
 
 def test_characters_of_a_text_that_is_none(log, mode):
     """Bytes that begin no character had no room, and one that was cut off went on behind the text."""
-    with log.open([b"\x01\x02\x48" + b"\x80" * 8, b"\x01\x02\x41\xf0", b"\x01\x02\x44\xf7\xbf\xbf\xbf"], mode) as data:
+    with log.open(
+        [b"\x01\x02\x48" + b"\x80" * 8, b"\x01\x02\x41\xf0", b"\x01\x02\x44\xf7\xbf\xbf\xbf"], mode
+    ) as data:
         assert set(data.column("n1").tolist()) <= {"", "\0", "\ufffd"}
 
 
 def test_values_in_order_with_a_name_that_is_none(log, mode):
     """The name was read where none is."""
-    with log.open([of_object(UNKNOWN_FIELD), of_object(UNKNOWN_FIELD[:-1] + b"\xa1")], mode) as data:
+    with log.open(
+        [of_object(UNKNOWN_FIELD), of_object(UNKNOWN_FIELD[:-1] + b"\xa1")], mode
+    ) as data:
         assert len(data.find({"n1": {"$gte": {"a": 1}}})) == 2
         with pytest.raises(ValueError, match="malformed"):
             data.aggregate([{"$group": {"_id": None, "least": {"$min": "$n1"}}}])
@@ -50,7 +54,10 @@ def test_values_in_order_with_a_name_that_is_none(log, mode):
 
 def test_a_strict_schema_and_a_name_that_is_none(log, mode):
     """The name was to be told, and read where none is; then the error was what the stack held."""
-    with log.open([UNKNOWN_FIELD], mode) as data, pytest.raises(CorruptionError, match="the body of a document"):
+    with (
+        log.open([UNKNOWN_FIELD], mode) as data,
+        pytest.raises(CorruptionError, match="the body of a document"),
+    ):
         data.evolve({"name": "s", "strict": True, "fields": {"n0": {"type": "INT"}}})
 
 

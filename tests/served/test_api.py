@@ -13,7 +13,9 @@ SAMPLE = ("test_documents_verbs",)
 
 for module in SAMPLE:
     for name, each in vars(importlib.import_module(f"api.{module}")).items():
-        is_test = name.startswith("test_") and not any(part in f"{module}.py::{name}" for part in NOT_SERVED)
+        is_test = name.startswith("test_") and not any(
+            part in f"{module}.py::{name}" for part in NOT_SERVED
+        )
         if is_test or type(each).__name__ == "FixtureFunctionDefinition":
             assert globals().setdefault(name, each) is each, f"two are called {name}"
 

@@ -27,7 +27,11 @@ def test_commands_on_documents(run, served, tmp_path):
     lines = tmp_path / "more.jsonl"
     lines.write_text('{"id": "b", "n": 2}\n{"id": "c", "n": 3}\n')
     assert run("import", lines, "-c", "users", "--id-field", "id")[0] == 0
-    assert [json.loads(line)["fields"]["n"] for line in run("scan", "users")[1].splitlines()] == [1, 2, 3]
+    assert [json.loads(line)["fields"]["n"] for line in run("scan", "users")[1].splitlines()] == [
+        1,
+        2,
+        3,
+    ]
     assert run("export", "-o", tmp_path / "all.jsonl")[0] == 0
     assert len((tmp_path / "all.jsonl").read_text().splitlines()) == 3
     assert run("delete", "users", "a")[0] == 0
@@ -39,12 +43,18 @@ def test_commands_on_the_database(run):
     assert json.loads(run("stats", "--json")[1])["documents"] == 0
     assert run("compact")[0] == 0
     code, _, text = run("verify")
-    assert (code, text) == (2, "velocity verify: works on files: run it where they are, with --data-dir\n")
+    assert (code, text) == (
+        2,
+        "velocity verify: works on files: run it where they are, with --data-dir\n",
+    )
 
 
 def test_two_databases_at_once(run, tmp_path):
     code, _, text = run("status", "-d", tmp_path)
-    assert (code, text) == (2, "velocity status: --connect and --data-dir name two databases: give one\n")
+    assert (code, text) == (
+        2,
+        "velocity status: --connect and --data-dir name two databases: give one\n",
+    )
 
 
 def test_nobody_there(tmp_path, capsys):
@@ -54,7 +64,9 @@ def test_nobody_there(tmp_path, capsys):
 
 def test_a_backup_is_written_on_this_side(run, served, tmp_path):
     address, db = served
-    db.create_collection("users").put_many((f"u{n}", {"text": "x" * 999, "n": n}) for n in range(9000))
+    db.create_collection("users").put_many(
+        (f"u{n}", {"text": "x" * 999, "n": n}) for n in range(9000)
+    )
     first, second = tmp_path / "first.vdb", tmp_path / "second.vdb"
     assert run("backup", first)[0] == 0
     with velocity.connect(address) as remote:

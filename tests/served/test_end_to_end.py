@@ -35,7 +35,12 @@ def test_what_is_built_on_collections(served):
         remote.create_collection("users")
         users = remote.collection("users", type=User)
         users["a"] = User("Anna")
-        assert users["a"] == users.find_one({"name": "Anna"}) == db.collection("users", type=User)["a"] == User("Anna")
+        assert (
+            users["a"]
+            == users.find_one({"name": "Anna"})
+            == db.collection("users", type=User)["a"]
+            == User("Anna")
+        )
         double = remote.memoize(collection="doubles")(lambda n: 2 * n)
         assert [double(2), double(2)] == [4, 4] and double.cache_info()[:2] == (1, 1)
 
@@ -44,7 +49,10 @@ def test_errors_are_those_of_the_database(served):
     address, db = served
     db.create_collection("users").put("a", {})
     with velocity.connect(address) as remote:
-        for call in (lambda it: it["users"].insert("a", {}), lambda it: it["users"].put("b", {"x": [{1}]})):
+        for call in (
+            lambda it: it["users"].insert("a", {}),
+            lambda it: it["users"].put("b", {"x": [{1}]}),
+        ):
             with pytest.raises(velocity.VelocityError) as here:
                 call(db)
             with pytest.raises(type(here.value)) as there:
@@ -52,11 +60,20 @@ def test_errors_are_those_of_the_database(served):
             assert str(there.value) == str(here.value)
 
 
-@pytest.mark.parametrize("kind", [each for each in vars(errors).values() if type(each) is type], ids=lambda kind: kind.__name__)
+@pytest.mark.parametrize(
+    "kind",
+    [each for each in vars(errors).values() if type(each) is type],
+    ids=lambda kind: kind.__name__,
+)
 def test_each_error_travels(kind):
     error = kind("what is wrong")
     there = error_of(decoded(encoded(error_data(error))))
-    assert (type(there), str(there), there.args, vars(there)) == (kind, str(error), error.args, vars(error))
+    assert (type(there), str(there), there.args, vars(there)) == (
+        kind,
+        str(error),
+        error.args,
+        vars(error),
+    )
 
 
 def test_a_watch_ends_with_its_client(served):
@@ -69,7 +86,9 @@ def test_a_watch_ends_with_its_client(served):
 
 
 def test_nobody_is_there(tmp_path):
-    with pytest.raises(velocity.UnavailableError, match="no such socket.*velocity serve") as refused:
+    with pytest.raises(
+        velocity.UnavailableError, match="no such socket.*velocity serve"
+    ) as refused:
         velocity.connect(f"unix:{tmp_path}/none.sock", timeout=0)
     assert refused.value.outcome == "not-applied"
 

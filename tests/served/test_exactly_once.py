@@ -18,7 +18,11 @@ SERVERS = {
     "gunicorn-threads": ("gunicorn", f"{GUNICORN} --threads 3", SIGTERM),
     "gunicorn-gevent": ("gunicorn gevent", f"{GUNICORN} --worker-class gevent", SIGTERM),
     "gunicorn-preload": ("gunicorn", f"{GUNICORN} --preload", SIGTERM),
-    "gunicorn-preload-gevent": ("gunicorn gevent", f"{GUNICORN} --preload --worker-class gevent", SIGTERM),
+    "gunicorn-preload-gevent": (
+        "gunicorn gevent",
+        f"{GUNICORN} --preload --worker-class gevent",
+        SIGTERM,
+    ),
     "uvicorn": ("uvicorn", f"-m uvicorn {APP}:asgi --fd FD --workers 3 --lifespan off", SIGTERM),
     "uwsgi": ("pyuwsgi", f"{UWSGI} --max-requests 5 --min-worker-lifetime 0", SIGHUP),
     "uwsgi-threads": ("pyuwsgi", f"{UWSGI} --threads 3", SIGHUP),

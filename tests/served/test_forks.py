@@ -49,7 +49,9 @@ def in_fork(request):
 def waiting_threads(request):
     """For tests that fork while other threads of Python wait, and start threads in the child."""
     if sys.version_info >= (3, 13) and request.node.callspec.params["in_fork"] == "libc":
-        pytest.skip("without its hooks, this CPython keeps pointers into the stacks of waiting threads")
+        pytest.skip(
+            "without its hooks, this CPython keeps pointers into the stacks of waiting threads"
+        )
 
 
 @pytest.fixture(params=["owner", "client"])
@@ -112,7 +114,10 @@ def test_any_call_may_be_the_first_in_a_fork(db, in_fork):
 
 
 def test_a_fork_does_not_use_the_connections_of_its_parent(tmp_path, in_fork):
-    with Owner(tmp_path / "data", share=True), velocity.connect(f"unix:{tmp_path}/data/velocity.sock") as db:
+    with (
+        Owner(tmp_path / "data", share=True),
+        velocity.connect(f"unix:{tmp_path}/data/velocity.sock") as db,
+    ):
         users = db.create_collection("users")
         users.put("a", {"n": 1})
         inherited = db._pool._idle[-1]
@@ -232,7 +237,10 @@ for n in range(20):
 
 def test_a_busy_owner_that_forks_without_the_gil(tmp_path):
     """As the master of uWSGI does. A child hangs if a server thread held the GIL at that moment."""
-    with Owner(tmp_path, share=True) as owner, velocity.open(tmp_path, share=True, timeout=DEADLINE) as db:
+    with (
+        Owner(tmp_path, share=True) as owner,
+        velocity.open(tmp_path, share=True, timeout=DEADLINE) as db,
+    ):
         c = db.create_collection("c")
         c.put_many((str(n), {"n": n}) for n in range(200))
         owner.start(FORK_WITHOUT_GIL)

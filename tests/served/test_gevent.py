@@ -64,7 +64,9 @@ except velocity.ConfigError as error:
 """
 
 
-@pytest.mark.parametrize("start", [PATCH + IMPORT, IMPORT + PATCH], ids=["patched-first", "imported-first"])
+@pytest.mark.parametrize(
+    "start", [PATCH + IMPORT, IMPORT + PATCH], ids=["patched-first", "imported-first"]
+)
 def test_sharing_following_serving_and_watching(tmp_path, start):
     command = [sys.executable, "-c", start + PROGRAM, Path(__file__).with_name("certificates")]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE)

@@ -26,13 +26,19 @@ def test_the_language_over_the_wire(served):
         assert users.count({"$expr": {"$lt": ["$n", "$m"]}}) == 1
         operation = BatchOperation("update", "people", filter={"n": 1}, fields={"$inc": {"n": 1}})
         assert remote.batch([operation]) == [1]
-        assert users.aggregate([{"$set": {"n": {"$multiply": ["$n", 2]}}}, {"$project": {"_id": 0, "n": 1}}]) == [{"n": 4}]
+        assert users.aggregate(
+            [{"$set": {"n": {"$multiply": ["$n", 2]}}}, {"$project": {"_id": 0, "n": 1}}]
+        ) == [{"n": 4}]
         with pytest.raises(QueryError, match=r"\$nope: unknown expression"):
             users.aggregate([{"$set": {"n": {"$nope": 1}}}])
 
 
 def test_a_pipeline_that_writes_is_no_read():
-    assert only_reads("aggregate", [[{"$limit": 1}]]) and only_reads("aggregate", [[]]) and only_reads("find", [{}])
+    assert (
+        only_reads("aggregate", [[{"$limit": 1}]])
+        and only_reads("aggregate", [[]])
+        and only_reads("find", [{}])
+    )
     for last in ({"$out": "x"}, {"$merge": {"into": "x"}}):
         assert not only_reads("aggregate", [[{"$limit": 1}, last]])
     assert not only_reads("put", ["a", {}])

@@ -38,7 +38,11 @@ def db(request, owner, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     settings = {"timeout": DEADLINE, "default": str}
     shared = request.param == "shared"
-    with velocity.open("data", share=True, **settings) if shared else velocity.connect("unix:data/velocity.sock", **settings) as db:
+    with (
+        velocity.open("data", share=True, **settings)
+        if shared
+        else velocity.connect("unix:data/velocity.sock", **settings) as db
+    ):
         (tmp_path / "elsewhere").mkdir()
         os.chdir("elsewhere")
         yield db
@@ -53,10 +57,15 @@ def read_in_transaction(db):
 
 
 def test_a_name_leads_to_the_collection_that_has_it_now(owner, db):
-    for n, read in enumerate([
-        lambda: db["c"]["a"], lambda: db.get("c", "a"), lambda: db["c"].find_one(), lambda: read_in_transaction(db),
-        lambda: db.create_collection("c", if_not_exists=True)["a"],
-    ]):  # fmt: skip
+    for n, read in enumerate(
+        [
+            lambda: db["c"]["a"],
+            lambda: db.get("c", "a"),
+            lambda: db["c"].find_one(),
+            lambda: read_in_transaction(db),
+            lambda: db.create_collection("c", if_not_exists=True)["a"],
+        ]
+    ):
         old = db["c"]
         assert "a" in old and db["c"] is old
         owner.do(RECREATE % n)
@@ -110,7 +119,10 @@ def test_default_converts_the_values_of_documents_and_no_other_arguments(db):
 
 
 def test_the_owner_and_a_client_create_one_index_at_once(tmp_path):
-    with velocity.open(tmp_path, share=True) as own, velocity.connect(f"unix:{tmp_path}/velocity.sock") as client:
+    with (
+        velocity.open(tmp_path, share=True) as own,
+        velocity.connect(f"unix:{tmp_path}/velocity.sock") as client,
+    ):
         with ThreadPoolExecutor(4) as pool:
             for n in range(20):
                 own.create_collection(f"c{n}")
@@ -118,16 +130,23 @@ def test_the_owner_and_a_client_create_one_index_at_once(tmp_path):
                 assert [call.result(DEADLINE) for call in calls] == ["n_1"] * 4
 
 
-@pytest.mark.parametrize("error", [TimeoutError("late"), TimeoutError(errno.ETIMEDOUT, "late"), OSError("late"), EOFError()], ids=repr)
+@pytest.mark.parametrize(
+    "error",
+    [TimeoutError("late"), TimeoutError(errno.ETIMEDOUT, "late"), OSError("late"), EOFError()],
+    ids=repr,
+)
 def test_an_exception_of_a_signal_handler_ends_the_wait(owner, db, tmp_path, error):
     def interrupt(*_):
         raise error.with_traceback(None)
 
     c = db["c"]
     calls = (
-        c.count, lambda: c.put("b", {}), lambda: c.update("a", {"$inc": {"m": 1}}), lambda: c.get("a"),
+        c.count,
+        lambda: c.put("b", {}),
+        lambda: c.update("a", {"$inc": {"m": 1}}),
+        lambda: c.get("a"),
         lambda: velocity.open(tmp_path / "data", share=True, timeout=DEADLINE),
-    )  # fmt: skip
+    )
     before = signal.signal(signal.SIGVTALRM, interrupt)
     try:
         for call in calls:
@@ -168,7 +187,9 @@ print(flush=True)
 sys.stdin.readline()
 db.put("c", "first", {})
 """
-    with Program([sys.executable, "-c", program, tmp_path / "data"], stdin=PIPE, stdout=PIPE, stderr=PIPE) as heir:
+    with Program(
+        [sys.executable, "-c", program, tmp_path / "data"], stdin=PIPE, stdout=PIPE, stderr=PIPE
+    ) as heir:
         heir.stdout.readline()
         owner.do("db.close()")
         assert heir.communicate(b"\n") == (b"", b"")
@@ -177,7 +198,10 @@ db.put("c", "first", {})
 
 
 def test_a_write_in_flight_when_its_handle_is_closed_is_unknown(owner, tmp_path):
-    with velocity.open(tmp_path / "data", share=True, timeout=0.5) as db, ThreadPoolExecutor(1) as pool:
+    with (
+        velocity.open(tmp_path / "data", share=True, timeout=0.5) as db,
+        ThreadPoolExecutor(1) as pool,
+    ):
         c = db["c"]
         owner.pause()
         write = pool.submit(c.update, "a", {"$inc": {"n": 1}})

@@ -93,7 +93,10 @@ def test_a_fork_has_one_of_its_own(db, server):
     ids=["empty", "garbage", "a call", "kind 0", "kind 255"],
 )
 def test_garbage_is_refused(kind, payload, db, server):
-    with MailCaller(server.addresses[0], db["users"]) as remote, MailCaller(server.addresses[0], db["users"]) as other:
+    with (
+        MailCaller(server.addresses[0], db["users"]) as remote,
+        MailCaller(server.addresses[0], db["users"]) as other,
+    ):
         assert remote.ask(kind, payload) is WAITING
         assert b"no request of VelocityDB" in Raw.read_all(remote)
         assert other.get("a")["n"] == 0
@@ -122,7 +125,9 @@ sys.stdin.read()
 def test_a_server_that_is_killed_before_it_looks(db, tmp_path):
     """Nobody has taken the write: it goes to the next server."""
     first = Program(
-        [sys.executable, "-c", SERVE, f"unix:{tmp_path}/a"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        [sys.executable, "-c", SERVE, f"unix:{tmp_path}/a"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
     )
     assert first.stdout.readline()
     with velocity.serve(db, f"unix:{tmp_path}/b"):
@@ -193,6 +198,7 @@ def test_a_call_that_is_interrupted(db, server):
 
 def test_a_mailbox_that_was_not_waited_for(db, server, monkeypatch):
     """As when a signal comes while a new connection asks for one."""
+
     def put_back(connection, come):
         Channel.put_back(connection, come)
         raise KeyboardInterrupt

@@ -47,7 +47,9 @@ def ask(page, path, method="GET", **headers):
     at = urlsplit(page.url)
     connection = http.client.HTTPConnection(at.hostname, at.port, timeout=DEADLINE)
     try:
-        connection.request(method, path, headers={name.replace("_", "-"): text for name, text in headers.items()})
+        connection.request(
+            method, path, headers={name.replace("_", "-"): text for name, text in headers.items()}
+        )
         reply = connection.getresponse()
         return reply.status, reply.headers, reply.read()
     finally:
@@ -78,13 +80,17 @@ def test_calls_slow_queries_and_the_cluster(page, db):
     assert data(page, "/calls")[1]["get"]["count"] == before + 1
     assert data(page, "/cluster") == (200, [])
     (slow,) = [each for each in data(page, "/slow-queries")[1] if "<b>bold" in each["query"]]
-    assert (slow["collection"], slow["call"]) == ("users", "find") and "all documents" in slow["plan"]
+    assert (slow["collection"], slow["call"]) == ("users", "find") and "all documents" in slow[
+        "plan"
+    ]
 
 
 def test_documents(page):
     _, first = data(page, "/documents", collection="users", limit=2)
     assert [each["id"] for each in first["documents"]] == ["u000", "u001"] and first["more"]
-    _, found = data(page, "/documents", collection="users", filter='{"n": {"$gt": 290}}', sort="-n", offset=8)
+    _, found = data(
+        page, "/documents", collection="users", filter='{"n": {"$gt": 290}}', sort="-n", offset=8
+    )
     assert [each["fields"]["n"] for each in found["documents"]] == [291]
     assert not found["more"] and found["plan"]["index"] == ["n_1"]
     assert data(page, "/documents", collection="users", limit=10**8)[1]["more"]
@@ -154,16 +160,23 @@ def is_answered(client, request):
         return False
 
 
-@pytest.mark.parametrize(("secure", "sent"), [(False, b""), (False, HEALTH[:25]), (False, HEALTH), (True, HEALTH)])
+@pytest.mark.parametrize(
+    ("secure", "sent"), [(False, b""), (False, HEALTH[:25]), (False, HEALTH), (True, HEALTH)]
+)
 def test_a_new_connection_replaces_an_idle_one(db, secure, sent):
     certificate = (f"{CERTIFICATES}/node.pem", f"{CERTIFICATES}/node.key") if secure else None
     context = ssl.create_default_context(cafile=f"{CERTIFICATES}/ca.pem")
-    with PageServer(db, address_of("127.0.0.1:0"), None, certificate) as page, ExitStack() as opened:
+    with (
+        PageServer(db, address_of("127.0.0.1:0"), None, certificate) as page,
+        ExitStack() as opened,
+    ):
         at = urlsplit(page.url)
 
         def connect():
             client = socket.create_connection((at.hostname, at.port), DEADLINE)
-            return opened.enter_context(context.wrap_socket(client, server_hostname=at.hostname) if secure else client)
+            return opened.enter_context(
+                context.wrap_socket(client, server_hostname=at.hostname) if secure else client
+            )
 
         clients = [connect() for _ in range(CONNECTIONS_MAX)]
         for client in clients:
@@ -178,7 +191,10 @@ def test_a_new_connection_replaces_an_idle_one(db, secure, sent):
 
 def test_silent_and_strange_clients_hold_nobody_up(page):
     at = urlsplit(page.url)
-    held = [socket.create_connection((at.hostname, at.port), timeout=DEADLINE) for _ in range(CONNECTIONS_MAX - 8)]
+    held = [
+        socket.create_connection((at.hostname, at.port), timeout=DEADLINE)
+        for _ in range(CONNECTIONS_MAX - 8)
+    ]
     strange = socket.create_connection((at.hostname, at.port), timeout=DEADLINE)
     strange.sendall(b"\x16\x03\x01" + bytes(range(256)) * 300 + b"\r\n\r\n")
     try:
@@ -228,7 +244,9 @@ def test_the_page_in_a_browser(page, busy, tmp_path):
         browser.show(1200, 900)
         browser.call("Page.navigate", url=page.url)
         browser.until("document.querySelector('main')?.hidden === false")
-        browser.until("look().then(() => parseInt(document.querySelector('#tiles strong').textContent) > 0)")
+        browser.until(
+            "look().then(() => parseInt(document.querySelector('#tiles strong').textContent) > 0)"
+        )
         for _ in repeat_until(lambda: browser.ask("document.activeElement.textContent") == "users"):
             browser.press("Tab")
         browser.press("Enter")
@@ -237,11 +255,16 @@ def test_the_page_in_a_browser(page, busy, tmp_path):
         browser.type('{"n": {"$gte": 5}}')
         browser.press("Enter")
         browser.until("document.querySelector('#documents strong').textContent === 'u005'")
-        assert browser.ask("document.getElementById('plan').textContent").startswith("Found by the index n_1: ")
+        assert browser.ask("document.getElementById('plan').textContent").startswith(
+            "Found by the index n_1: "
+        )
         paper = "getComputedStyle(document.body).backgroundColor"
         light = browser.ask(paper)
         browser.show(360, 700, "dark")
-        assert browser.ask(paper) != light and browser.ask("document.documentElement.scrollWidth") == 360
+        assert (
+            browser.ask(paper) != light
+            and browser.ask("document.documentElement.scrollWidth") == 360
+        )
         seen = browser.ask("document.documentElement.outerHTML")
     assert "All is well" in seen and "<title>VelocityDB</title>" in seen and "Slow queries" in seen
     assert "&lt;img src=x" in seen and "<img" not in seen and "<b>" not in seen

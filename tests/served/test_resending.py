@@ -42,7 +42,10 @@ serving.answer = answer
 MERGE = {"$merge": {"into": "c", "whenMatched": [{"$set": {"n": {"$add": ["$n", 1]}}}]}}
 # By a word of its request: a call, and whether the database shows it exactly once.
 CALLS = {
-    b"$inc": (lambda db: db["c"].update("a", {"$inc": {"n": 1}}), lambda db: db["c"]["a"]["n"] == 1),
+    b"$inc": (
+        lambda db: db["c"].update("a", {"$inc": {"n": 1}}),
+        lambda db: db["c"]["a"]["n"] == 1,
+    ),
     b"$merge": (lambda db: db["c"].aggregate(iter([MERGE])), lambda db: db["c"]["a"]["n"] == 1),
     b"_create_collection": (lambda db: db.create_collection("new"), lambda db: "new" in db),
     b"drop_collection": (lambda db: db.drop_collection("c"), lambda db: "c" not in db),
@@ -120,9 +123,11 @@ def test_the_stop_notice_follows_the_replies_to_what_was_begun(tmp_path):
         c = db.create_collection("c")
         server = velocity.serve(db, f"unix:{tmp_path}/s")
         upsert = {
-            "method": "update_where", "collection": ["c", c._number],
-            "args": [{"k": 1}, {"$inc": {"n": 1}}], "kwargs": {"upsert": True},
-        }  # fmt: skip
+            "method": "update_where",
+            "collection": ["c", c._number],
+            "args": [{"k": 1}, {"$inc": {"n": 1}}],
+            "kwargs": {"upsert": True},
+        }
         closing = threading.Thread(target=server.close)
         with Raw(server.addresses[0]) as busy, Raw(server.addresses[0]) as idle:
             busy.greet()
@@ -176,7 +181,9 @@ def test_the_notice_of_an_older_server_proves_nothing(connection_that_receives):
 
 
 @pytest.mark.parametrize("request_id", [0, None])
-def test_a_request_that_a_stopping_server_rejects_may_be_resent(connection_that_receives, request_id):
+def test_a_request_that_a_stopping_server_rejects_may_be_resent(
+    connection_that_receives, request_id
+):
     connection = connection_that_receives((request_id, ERROR, STOP_NOTICE), final_notice=True)
     assert connection.ask(CALL, b"", reads=False) is None
 
@@ -224,7 +231,11 @@ def test_a_watch_has_no_gap_while_servers_stop_under_load(tmp_path):
     address = f"unix:{tmp_path}/s"
     with velocity.open(tmp_path / "data") as db:
         c, server = db.create_collection("c"), velocity.serve(db, address)
-        with velocity.connect(address, timeout=DEADLINE) as remote, remote["c"].watch() as watch, ThreadPoolExecutor(1) as pool:
+        with (
+            velocity.connect(address, timeout=DEADLINE) as remote,
+            remote["c"].watch() as watch,
+            ThreadPoolExecutor(1) as pool,
+        ):
             seen = pool.submit(lambda: [watch.next(DEADLINE).id for _ in range(20 * 200)])
             for first in range(0, 20 * 200, 200):
                 for n in range(first, first + 200):

@@ -44,9 +44,18 @@ def stored_in(directory, mode="persistent"):
 
 
 def test_serve_until_sigterm(tmp_path):
-    with serving("--data-dir", "data", "--listen", "127.0.0.1:0", "--listen", f"unix:{tmp_path}/s", cwd=tmp_path) as (
-        process, (ready, tcp, unix),
-    ):  # fmt: skip
+    with serving(
+        "--data-dir",
+        "data",
+        "--listen",
+        "127.0.0.1:0",
+        "--listen",
+        f"unix:{tmp_path}/s",
+        cwd=tmp_path,
+    ) as (
+        process,
+        (ready, tcp, unix),
+    ):
         assert (ready, unix) == ("ready", f"unix:{tmp_path}/s")
         with velocity.connect(tcp) as one, velocity.connect(unix) as other:
             one.create_collection("users").put("a", {"n": 1})
@@ -70,9 +79,12 @@ def test_it_is_ready_as_json(tmp_path):
         found = json.loads(" ".join(said))
         assert ended(process)[0] == 0
     assert found == {
-        "ready": True, "addresses": [f"unix:{tmp_path}/data/velocity.sock"], "page": None,
-        "data_dir": str(tmp_path / "data"), "storage_mode": "persistent",
-    }  # fmt: skip
+        "ready": True,
+        "addresses": [f"unix:{tmp_path}/data/velocity.sock"],
+        "page": None,
+        "data_dir": str(tmp_path / "data"),
+        "storage_mode": "persistent",
+    }
 
 
 def test_the_socket_is_in_the_directory_unless_said(tmp_path):
@@ -84,17 +96,23 @@ def test_the_socket_is_in_the_directory_unless_said(tmp_path):
 
 
 def test_settings_of_a_file_and_instead_of_them(tmp_path):
-    (tmp_path / "node.toml").write_text('data_dir = "one"\nstorage_mode = "hybrid"\nsync_writes = true\n')
+    (tmp_path / "node.toml").write_text(
+        'data_dir = "one"\nstorage_mode = "hybrid"\nsync_writes = true\n'
+    )
     with serving("--config", "node.toml", "-d", "two", cwd=tmp_path) as (process, said):
         assert said[0] == "ready"
-        assert ended(process)[2].endswith("is overridden by --data-dir\n" + stored_in(tmp_path / "two", "hybrid"))
+        assert ended(process)[2].endswith(
+            "is overridden by --data-dir\n" + stored_in(tmp_path / "two", "hybrid")
+        )
     assert (tmp_path / "two" / "MANIFEST").exists()
     assert not (tmp_path / "one").exists()
 
 
 def test_the_variable_applies_with_a_config_file(tmp_path):
     (tmp_path / "node.toml").write_text("slow_query = 0.5\n")
-    with serving("--config", "node.toml", "--listen", "127.0.0.1:0", cwd=tmp_path, data_dir_variable="data") as (process, said):
+    with serving(
+        "--config", "node.toml", "--listen", "127.0.0.1:0", cwd=tmp_path, data_dir_variable="data"
+    ) as (process, said):
         with velocity.connect(said[1]) as db:
             db.create_collection("users").put("a", {})
         assert ended(process) == (0, "", stored_in(tmp_path / "data"))
@@ -110,7 +128,10 @@ def test_the_page_is_named_last(tmp_path):
 
 
 def test_memory_only(tmp_path):
-    with serving("--storage-mode", "memory-only", "--listen", "127.0.0.1:0", cwd=tmp_path) as (process, said):
+    with serving("--storage-mode", "memory-only", "--listen", "127.0.0.1:0", cwd=tmp_path) as (
+        process,
+        said,
+    ):
         with velocity.connect(said[1]) as db:
             db.create_collection("users").put("a", {})
         code, _, err = ended(process)
@@ -147,7 +168,10 @@ def test_a_directory_that_is_open_elsewhere(tmp_path):
 
 
 def test_who_shares_its_directory_is_served(tmp_path):
-    with serving("--data-dir", "data", cwd=tmp_path), velocity.open(tmp_path / "data", storage_mode="persistent", share=True) as db:
+    with (
+        serving("--data-dir", "data", cwd=tmp_path),
+        velocity.open(tmp_path / "data", storage_mode="persistent", share=True) as db,
+    ):
         assert db.create_collection("users").put("a", {}) == 1
         assert db.owner != os.getpid()
 
@@ -161,7 +185,16 @@ threading.Thread(target=threading.Event().wait, daemon=True).start()
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 sys.exit(main(sys.argv[1:]))
 """
-    command = [sys.executable, "-c", program, "serve", "-d", tmp_path / "data", "--listen", f"unix:{tmp_path}/s"]
+    command = [
+        sys.executable,
+        "-c",
+        program,
+        "serve",
+        "-d",
+        tmp_path / "data",
+        "--listen",
+        f"unix:{tmp_path}/s",
+    ]
     root = os.path.dirname(os.path.dirname(velocity.__file__))
     with Program(command, cwd=root, stdout=subprocess.PIPE, text=True) as process:
         with velocity.connect(process.stdout.readline().split()[1]) as db:

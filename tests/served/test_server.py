@@ -98,7 +98,11 @@ def test_a_document_is_whole(db, remote):
     remote.put("a", {"n": 1}, ttl=100)
     here, there = db["users"]["a"], remote.get("a")
     assert (there.version, there.created, there.modified, there.expires) == (
-        here.version, here.created, here.modified, here.expires)  # fmt: skip
+        here.version,
+        here.created,
+        here.modified,
+        here.expires,
+    )
     assert 99 < (there.expires - there.modified).total_seconds() < 101
 
 
@@ -131,7 +135,9 @@ def test_large_documents_and_many(db, remote):
     assert remote.put_many([("x", large), ("y", large), ("z", large)]) == 3
     assert [each.to_dict() for each in remote.get_many(["x", "y", "z"])] == [large] * 3
     assert remote.put_many([(f"n{n}", {"n": n}) for n in range(20_000)]) == 20_000
-    assert sum(each["n"] for each in remote.get_many([f"n{n}" for n in range(20_000)])) == 199_990_000
+    assert (
+        sum(each["n"] for each in remote.get_many([f"n{n}" for n in range(20_000)])) == 199_990_000
+    )
 
 
 def test_documents_on_disk(tmp_path):
@@ -144,7 +150,9 @@ def test_documents_on_disk(tmp_path):
                 for n in range(0, 2000, 7):
                     assert remote.get(f"u{n}")["n"] == n
                     assert remote.update(f"u{1999 - n}", {"more": n}) == 2
-                assert [each["n"] for each in remote.get_many([f"u{n}" for n in range(100)])] == [*range(100)]
+                assert [each["n"] for each in remote.get_many([f"u{n}" for n in range(100)])] == [
+                    *range(100)
+                ]
 
 
 def test_what_the_engine_refuses(db, remote):
@@ -187,6 +195,7 @@ def test_synced_writes(mode, tmp_path):
     with velocity.open(tmp_path / "data", storage_mode=mode, sync_writes=True) as db:
         users = db.create_collection("users")
         with velocity.serve(db, f"unix:{tmp_path}/s.sock") as server:
+
             def write(who):
                 with Caller(server.addresses[0], users) as remote:
                     for n in range(30):

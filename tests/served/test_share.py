@@ -34,8 +34,11 @@ sys.stdin.read()
 def start(code, *arguments, stderr=None):
     return Program(
         [sys.executable, "-c", code, *map(str, arguments)],
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, text=True,
-    )  # fmt: skip
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=stderr,
+        text=True,
+    )
 
 
 def end(process):
@@ -106,7 +109,9 @@ def test_of_those_that_open_it_at_once_one_is_the_owner(tmp_path):
 def test_who_does_not_share_is_told_of_it(tmp_path):
     with (
         Owner(tmp_path / "data", share=True) as owner,
-        pytest.raises(velocity.DatabaseLockedError, match="open it with share=True there and here") as refused,
+        pytest.raises(
+            velocity.DatabaseLockedError, match="open it with share=True there and here"
+        ) as refused,
     ):
         velocity.open(tmp_path / "data")
     assert refused.value.pid == owner.pid
@@ -129,7 +134,9 @@ def test_settings_that_cannot_be(tmp_path, owner):
         velocity.open(share=True)
     with pytest.raises(velocity.ConfigError, match="read_only"):
         velocity.open(tmp_path, share=True, read_only=True)
-    with pytest.raises(velocity.ConfigError, match="shared with storage_mode='memory-first', not 'hybrid'"):
+    with pytest.raises(
+        velocity.ConfigError, match="shared with storage_mode='memory-first', not 'hybrid'"
+    ):
         velocity.open(tmp_path / "data", share=True, storage_mode="hybrid")
 
 
@@ -162,7 +169,14 @@ def test_methods_that_were_bound_before_a_fork(tmp_path):
     with velocity.open(tmp_path / "data", share=True) as db:
         users = db.create_collection("users")
         users.put("a", {"n": 1})
-        get, put, add, find, scan, pop = users.get, users.put, users.add, users.find, users.scan, users.pop
+        get, put, add, find, scan, pop = (
+            users.get,
+            users.put,
+            users.add,
+            users.find,
+            users.scan,
+            users.pop,
+        )
         calls = {
             "get_many": (["a"],), "insert": ("i", {}), "replace": ("i", {"n": 5}), "update": ("i", {"m": 5}),
             "delete": ("i",), "insert_many": ([("i", {})],), "put_many": ([("i", {})],), "delete_many": (["i"],),

@@ -62,7 +62,9 @@ def test_strangers_are_refused_and_others_served(server, tls):
         with pytest.raises(UnavailableError, match=address) as refused:
             velocity.connect(address, tls=tls, timeout=0)
         assert refused.value.outcome == "not-applied"
-        known = certificates(server, "stranger-ca" if server == "stranger" else "ca", check_hostname=False)
+        known = certificates(
+            server, "stranger-ca" if server == "stranger" else "ca", check_hostname=False
+        )
         if server != "stranger":
             with velocity.connect(address, tls=known) as remote:
                 assert remote.list_collections() == ["users"]
@@ -88,9 +90,18 @@ def test_who_speaks_no_tls_is_dropped():
 @pytest.mark.parametrize(
     ("tls", "message"),
     [
-        (lambda: TLSConfig("none.pem", FILES / "node.pem", FILES / "node.key"), "ca: none.pem: No such file"),
-        (lambda: TLSConfig(FILES / "ca.pem", "none.pem", FILES / "node.key"), "cert: none.pem: No such file"),
-        (lambda: TLSConfig(FILES / "ca.pem", FILES / "node.pem", FILES / "stranger.key"), "key: .*not the key"),
+        (
+            lambda: TLSConfig("none.pem", FILES / "node.pem", FILES / "node.key"),
+            "ca: none.pem: No such file",
+        ),
+        (
+            lambda: TLSConfig(FILES / "ca.pem", "none.pem", FILES / "node.key"),
+            "cert: none.pem: No such file",
+        ),
+        (
+            lambda: TLSConfig(FILES / "ca.pem", FILES / "node.pem", FILES / "stranger.key"),
+            "key: .*not the key",
+        ),
         (lambda: TLSConfig(__file__, FILES / "node.pem", FILES / "node.key"), "ca: .*PEM"),
         (lambda: TLSConfig(5, "b", "c"), "tls: ca: 5"),
         (lambda: "node.pem", "wants a TLSConfig"),
@@ -125,12 +136,17 @@ def test_a_stopping_server_sends_its_notice():
 
 
 def test_a_fork_does_not_keep_the_port():
-    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0", tls=certificates("node")) as server:
+    with (
+        velocity.open() as db,
+        velocity.serve(db, "127.0.0.1:0", tls=certificates("node")) as server,
+    ):
         with velocity.connect(*server.addresses, tls=certificates("node")) as remote:
 
             def child():
                 (secured,) = server._secured
-                assert {each.fileno() for each in (secured._listener, *secured._connections)} == {-1}
+                assert {each.fileno() for each in (secured._listener, *secured._connections)} == {
+                    -1
+                }
 
             assert run_in_fork(child) == ""
             assert remote.list_collections() == []
@@ -139,9 +155,15 @@ def test_a_fork_does_not_keep_the_port():
 def test_a_write_is_not_sent_over_a_connection_that_was_lost_while_idle(tmp_path):
     (port,), tls = free_ports(1), certificates("node")
     with Owner(tmp_path / "data") as owner:
-        owner.do(f"db.create_collection('c'); velocity.serve(db, '127.0.0.1:{port}', tls=velocity.TLSConfig(*{tuple(map(str, (tls.ca, tls.cert, tls.key)))}))")
+        owner.do(
+            f"db.create_collection('c'); velocity.serve(db, '127.0.0.1:{port}', tls=velocity.TLSConfig(*{tuple(map(str, (tls.ca, tls.cert, tls.key)))}))"
+        )
         remote = velocity.connect(f"127.0.0.1:{port}", tls=tls)
         c = remote["c"]
         c.put("a", {})
-    with remote, velocity.open(tmp_path / "data") as db, velocity.serve(db, f"127.0.0.1:{port}", tls=tls):
+    with (
+        remote,
+        velocity.open(tmp_path / "data") as db,
+        velocity.serve(db, f"127.0.0.1:{port}", tls=tls),
+    ):
         assert c.put("a", {}) == 2

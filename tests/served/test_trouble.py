@@ -101,7 +101,9 @@ def test_a_client_that_does_not_read_does_not_keep_a_server(db, tcp, monkeypatch
     monkeypatch.setattr(threads, "GRACE", 0.1)
     server, raw = tcp
     db["users"].put("large", {"data": bytes(1 << 20)})
-    call = encoded({"method": "get", "collection": ["users", db["users"]._number], "args": ["large"]})
+    call = encoded(
+        {"method": "get", "collection": ["users", db["users"]._number], "args": ["large"]}
+    )
     raw.socket.settimeout(0.5)
     with pytest.raises(TimeoutError):  # the server waits, too
         while True:
@@ -119,8 +121,13 @@ def test_a_call_that_takes_long_does_not_keep_a_server(db, tmp_path, monkeypatch
         return len(users)
 
     monkeypatch.setitem(COLLECTION_CALLS, "count", count)
-    with velocity.serve(db, f"unix:{tmp_path}/s") as server, velocity.connect(f"unix:{tmp_path}/s") as remote:
-        asking = threading.Thread(target=lambda: pytest.raises(UnavailableError, remote["users"].count))
+    with (
+        velocity.serve(db, f"unix:{tmp_path}/s") as server,
+        velocity.connect(f"unix:{tmp_path}/s") as remote,
+    ):
+        asking = threading.Thread(
+            target=lambda: pytest.raises(UnavailableError, remote["users"].count)
+        )
         remote._pool.timeout = 0
         asking.start()
         wait_until_set(begun)
@@ -149,7 +156,9 @@ def test_what_can_be_read_once_reaches_the_next_server(db, tmp_path):
 
 def test_the_next_address_is_taken(db, tmp_path):
     servers = {name: serve(db, tmp_path / name) for name in "ab"}
-    with velocity.connect(f"unix:{tmp_path}/none", f"unix:{tmp_path}/a", f"unix:{tmp_path}/b") as remote:
+    with velocity.connect(
+        f"unix:{tmp_path}/none", f"unix:{tmp_path}/a", f"unix:{tmp_path}/b"
+    ) as remote:
         assert len(remote["users"]) == 1
         servers["a"].close()
         os.unlink(tmp_path / "a")
@@ -195,7 +204,10 @@ class Unreliable:
                 connection = accept(self.listener)
             except OSError:
                 return
-            with contextlib.closing(Channel(connection)) as channel, contextlib.suppress(EOFError, OSError):
+            with (
+                contextlib.closing(Channel(connection)) as channel,
+                contextlib.suppress(EOFError, OSError),
+            ):
                 request, _, payload = channel.receive()
                 check_hello(payload)
                 channel.send(request, WELCOME, welcome(self.db))
@@ -238,7 +250,9 @@ def test_a_server_that_stands_still_is_left(db, tmp_path, monkeypatch):
         for name in ("client", "a", "b"):
             links.add(name)
         servers = [serve(db, tmp_path / name / name) for name in "ab"]
-        with velocity.connect(*(f"unix:{tmp_path}/client/{name}" for name in "ab"), timeout=0.1) as remote:
+        with velocity.connect(
+            *(f"unix:{tmp_path}/client/{name}" for name in "ab"), timeout=0.1
+        ) as remote:
             users = remote["users"]
             links.cut(("client", "a"))
             assert users.count() == 1
@@ -285,7 +299,10 @@ def test_a_client_that_dies_leaves_nothing(db, tmp_path):
 
 
 def frame(kind=HELLO, payload=b"", request=1, flags=0, size=None):
-    return struct.pack("<IIBBH", 8 + len(payload) if size is None else size, request, kind, flags, 0) + payload
+    return (
+        struct.pack("<IIBBH", 8 + len(payload) if size is None else size, request, kind, flags, 0)
+        + payload
+    )
 
 
 def deep(levels):
@@ -328,9 +345,15 @@ def test_garbage_is_refused_and_serving_goes_on(what, db, tmp_path, caplog):
 
 ABOUT = encoded({"instance": bytes(16), "calls_only": False, "storage_mode": "hybrid"})
 GREETED = {
-    "another protocol": (frame(WELCOME, struct.pack("<HH", 9, 0) + ABOUT), "speaks protocol 9, this client 1"),
+    "another protocol": (
+        frame(WELCOME, struct.pack("<HH", 9, 0) + ABOUT),
+        "speaks protocol 9, this client 1",
+    ),
     "cut off": (frame(WELCOME, struct.pack("<HH", 1, 0) + ABOUT[:-2]), "no server of VelocityDB"),
-    "nothing of itself": (frame(WELCOME, struct.pack("<HH", 1, 0) + encoded({})), "no server of VelocityDB"),
+    "nothing of itself": (
+        frame(WELCOME, struct.pack("<HH", 1, 0) + encoded({})),
+        "no server of VelocityDB",
+    ),
     "an error that is none": (frame(ERROR, b"\xff"), "no server of VelocityDB"),
     "http": (b"HTTP/1.1 400 Bad Request\r\n\r\n", "no frame of VelocityDB"),
 }
@@ -371,13 +394,17 @@ CALLS = {
     "random": RANDOM.randbytes(300),
     "deep": deep(5000),
     "cut off": encoded({"method": "stats"})[:-3],
-    "a string that is not what it says": encoded({"method": "stats"}).replace(b"stats", b"st\xfcts"),
+    "a string that is not what it says": encoded({"method": "stats"}).replace(
+        b"stats", b"st\xfcts"
+    ),
     "a private method": encoded({"method": "_check_open"}),
     "an attribute": encoded({"method": "__class__"}),
     "no method": encoded({"args": []}),
     "a collection that is none": encoded({"method": "get", "collection": 5, "args": ["a"]}),
     "operations that are none": encoded({"method": "_apply", "args": [[[1, 2], 5]]}),
-    "a class of its own": b"\x01\x00\x06method\x13\x0f\x01\x00\x01\x01\x11\x09\x02" + b"\x46record" + b"\x40",
+    "a class of its own": b"\x01\x00\x06method\x13\x0f\x01\x00\x01\x01\x11\x09\x02"
+    + b"\x46record"
+    + b"\x40",
 }
 
 

@@ -39,7 +39,9 @@ def notes_dropped_early(monkeypatch):
 
 
 def older_write_wins(monkeypatch):
-    monkeypatch.setattr("velocity.py.cluster.state.last_write_wins.clock_of", lambda *values: (0, ""))
+    monkeypatch.setattr(
+        "velocity.py.cluster.state.last_write_wins.clock_of", lambda *values: (0, "")
+    )
 
 
 @pytest.mark.parametrize("fault", [notes_dropped_early, older_write_wins])

@@ -38,9 +38,10 @@ def test_a_short_soak(mode, tmp_path, small_segments):
 
 @pytest.mark.parametrize("wrong", ["lost", "changed", "invented"])
 def test_a_wrong_document_is_noticed(wrong, tmp_path):
-    with pytest.raises(AssertionError, match="w0-7|w9-9"), Soak(
-        Load("persistent", **SMALL), tmp_path
-    ) as soak:
+    with (
+        pytest.raises(AssertionError, match="w0-7|w9-9"),
+        Soak(Load("persistent", **SMALL), tmp_path) as soak,
+    ):
         users = soak.database[USERS]
         soak.check(soak.database)
         if wrong == "lost":

@@ -15,7 +15,9 @@ READS = 25
 
 def fields(number, size):
     text = f"{number}" * (number % size + 1)
-    return {"a": number, "s": text, "x": {"a": number}, "t": text} | ({"odd": number} if number % 2 else {})
+    return {"a": number, "s": text, "x": {"a": number}, "t": text} | (
+        {"odd": number} if number % 2 else {}
+    )
 
 
 def test_rows_are_documents(store):
@@ -38,7 +40,9 @@ def test_rows_are_documents(store):
     def read():
         for turn in range(READS):
             if turn % 2:
-                ids, a, s, x, t, odd = (c.objects() for c in users._columns([None, "a", "s", "x.a", "t", "odd"]))
+                ids, a, s, x, t, odd = (
+                    c.objects() for c in users._columns([None, "a", "s", "x.a", "t", "odd"])
+                )
             else:
                 found = {c.name: c.objects() for c in users._columns(None)}
                 ids, a, s, t, odd = (found[name] for name in ("_id", "a", "s", "t", "odd"))

@@ -42,7 +42,10 @@ def test_no_job_is_given_twice(tmp_path, settings, index, jobs):
     with velocity.open(tmp_path / "d", **settings) as db:
         c = db.create_collection("jobs")
         c.put_many(
-            (f"j{n}", {"state": "waiting", "pool": POOLS[n % 3], "priority": n % 10, "n": n, "pad": pad})
+            (
+                f"j{n}",
+                {"state": "waiting", "pool": POOLS[n % 3], "priority": n % 10, "n": n, "pad": pad},
+            )
             for n in range(jobs)
         )
         fields, where, query = INDEXES[index]
@@ -91,7 +94,9 @@ def test_what_always_matches_is_always_found(tmp_path, storage_mode):
             while not done.is_set():
                 turn += 1
                 c.update(steady[(turn * 7 + number) % 300], {"change": turn})
-                c.put(f"w{number}", {"k": turn % 3, "n": turn, "tags": [["a"], ["b"], []][turn % 3]})
+                c.put(
+                    f"w{number}", {"k": turn % 3, "n": turn, "tags": [["a"], ["b"], []][turn % 3]}
+                )
                 if turn % 5 == 0:
                     c.delete(f"w{number}")
 
@@ -109,10 +114,13 @@ def test_what_always_matches_is_always_found(tmp_path, storage_mode):
         def passes():
             for _ in range(8):
                 for query, sort in [
-                    ({"k": 1}, "n"), ({"k": {"$in": [0, 1]}}, None), ({"tags": "a"}, None),
-                    ({"tags": {"$in": ["a", "b"]}}, "n"), ({"$or": [{"k": 1}, {"tags": "b"}]}, None),
+                    ({"k": 1}, "n"),
+                    ({"k": {"$in": [0, 1]}}, None),
+                    ({"tags": "a"}, None),
+                    ({"tags": {"$in": ["a", "b"]}}, "n"),
+                    ({"$or": [{"k": 1}, {"tags": "b"}]}, None),
                     ({"pad": {"$gt": "o"}}, "-n"),
-                ]:  # fmt: skip
+                ]:
                     found = [document.id for document in c.find(query, sort=sort)]
                     assert set(steady) <= set(found), query
                     assert len(found) == len(set(found)) or "k" in query, query

@@ -25,14 +25,27 @@ class Browser:
     def __init__(self, directory):
         reads, self._to = os.pipe()
         self._from, writes = os.pipe()
-        command = ["bash", "-c", f'exec "$@" 3<&{reads} 4>&{writes}', "bash", CHROMIUM, *QUIET, *ROOT, f"--user-data-dir={directory}"]
+        command = [
+            "bash",
+            "-c",
+            f'exec "$@" 3<&{reads} 4>&{writes}',
+            "bash",
+            CHROMIUM,
+            *QUIET,
+            *ROOT,
+            f"--user-data-dir={directory}",
+        ]
         self._process = Program(command, pass_fds=(reads, writes), stderr=subprocess.DEVNULL)
         os.close(reads)
         os.close(writes)
         self._unread = b""
         self._number, self._window = 0, {}
         target = self.call("Target.createTarget", url="about:blank")["targetId"]
-        self._window = {"sessionId": self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]}
+        self._window = {
+            "sessionId": self.call("Target.attachToTarget", targetId=target, flatten=True)[
+                "sessionId"
+            ]
+        }
 
     def __enter__(self):
         return self
@@ -80,5 +93,14 @@ class Browser:
         self.call("Input.insertText", text=text)
 
     def show(self, width, height, colors="light"):
-        self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=width < 500)
-        self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": colors}])
+        self.call(
+            "Emulation.setDeviceMetricsOverride",
+            width=width,
+            height=height,
+            deviceScaleFactor=1,
+            mobile=width < 500,
+        )
+        self.call(
+            "Emulation.setEmulatedMedia",
+            features=[{"name": "prefers-color-scheme", "value": colors}],
+        )

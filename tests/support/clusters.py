@@ -18,7 +18,10 @@ def free_ports(count):
     """A connection has just ended on each. For a minute the system gives them only to who names them, not to other tests."""
     ports = []
     for _ in range(count):
-        with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname(), timeout=DEADLINE):
+        with (
+            socket.create_server(("127.0.0.1", 0)) as listener,
+            socket.create_connection(listener.getsockname(), timeout=DEADLINE),
+        ):
             accept(listener).close()
             ports.append(listener.getsockname()[1])
     return ports
@@ -47,7 +50,9 @@ class Cluster:
 
     def __init__(self, directory, count=3, **settings):
         self.directory, self.settings = directory, settings
-        self.addresses = {f"n{n}": f"127.0.0.1:{port}" for n, port in enumerate(free_ports(count), 1)}
+        self.addresses = {
+            f"n{n}": f"127.0.0.1:{port}" for n, port in enumerate(free_ports(count), 1)
+        }
         self.nodes = {}
 
     def __enter__(self):
@@ -73,7 +78,9 @@ class Cluster:
         """A node that comes later."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
         cluster = ClusterConfig(name, address, join=self.addresses[through], **about)
-        self.nodes[name] = VelocityDB(Config(self.directory / name, cluster=cluster, **self.settings))
+        self.nodes[name] = VelocityDB(
+            Config(self.directory / name, cluster=cluster, **self.settings)
+        )
         self.addresses[name] = address
         return self.nodes[name]
 

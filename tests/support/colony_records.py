@@ -11,18 +11,22 @@ UNSET = {STRING: "", INT: 0, FLOAT: 0.0, BOOL: False, TIME: ZERO_TIME, OBJECT: {
 STAYS = {"blueprints", "blueprintdefinitions", "blueprinthistory"}
 REMOVED = set(LAYOUTS) - STAYS - {"security"}  # with a colony
 _BELONGS_BY = {
-    "colonies": "name", "attributes": "targetcolonyname", "blueprints": "namespace",
-    "blueprintdefinitions": "namespace", "blueprinthistory": "blueprintid",
-}  # fmt: skip
+    "colonies": "name",
+    "attributes": "targetcolonyname",
+    "blueprints": "namespace",
+    "blueprintdefinitions": "namespace",
+    "blueprinthistory": "blueprintid",
+}
 
 
 def put_record(adapter: Any, collection: str, id: str, **fields: Any) -> None:
     """A document with these fields, and all others of its collection unset."""
     layout = LAYOUTS[collection]
     unset = {
-        name: UNSET[type] if type in UNSET else [] for name, type in layout.fields.items()
+        name: UNSET[type] if type in UNSET else []
+        for name, type in layout.fields.items()
         if name not in layout.optional
-    }  # fmt: skip
+    }
     adapter._data.db[collection].put(id, {**unset, **fields})
 
 

@@ -33,7 +33,9 @@ def check_indexes(db: velocity.VelocityDB, wanted: Iterable[tuple[str, str]] = (
     """Every index agrees with the documents; those wanted, (collection, index), are there if the collection is."""
     names = db.list_collections()
     found = {(name, info.name) for name in names for info in db[name].indexes}
-    missing = [(name, index) for name, index in wanted if name in names and (name, index) not in found]
+    missing = [
+        (name, index) for name, index in wanted if name in names and (name, index) not in found
+    ]
     assert not missing, f"indexes that are gone: {missing}"
     # A database that is read-only after a failure cannot remove what has expired since.
     tidy = "until reopened" not in db.health().checks["log"]
@@ -46,10 +48,16 @@ def _check_collection(collection: velocity.Collection, tidy: bool) -> None:
     for info in collection.indexes:
         inside = {id: d for id, d in documents.items() if matches(d, info.where or {})}
         if tidy:
-            assert held(collection, info.name) == expected(inside, info.fields), (collection.name, info)
+            assert held(collection, info.name) == expected(inside, info.fields), (
+                collection.name,
+                info,
+            )
             assert info.entries == len(inside)
         found = [each.id for each in find_index(collection, info.name).documents()]
-        assert sorted(found) == sorted(id for _, id in expected(inside, info.fields)), (collection.name, info)
+        assert sorted(found) == sorted(id for _, id in expected(inside, info.fields)), (
+            collection.name,
+            info,
+        )
         for field in ("key", "kind"):
             values = {repr(d.get(field)): d.get(field) for d in documents.values()}
             for value in list(values.values())[:2]:

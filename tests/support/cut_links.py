@@ -68,10 +68,16 @@ class Links:
         def accept():
             with contextlib.suppress(OSError):
                 here = listener.accept()[0]  # no deadline: the listener does not block
-                task = self._loop.create_task(self._pass_on(here, self.directory / receiver / receiver, passes))
-                task.add_done_callback(lambda _: here.close())  # also if it is cancelled before it has begun
+                task = self._loop.create_task(
+                    self._pass_on(here, self.directory / receiver / receiver, passes)
+                )
+                task.add_done_callback(
+                    lambda _: here.close()
+                )  # also if it is cancelled before it has begun
 
-        listener = socket.create_server(str(self.directory / sender / receiver), family=socket.AF_UNIX)
+        listener = socket.create_server(
+            str(self.directory / sender / receiver), family=socket.AF_UNIX
+        )
         listener.setblocking(False)
         self._listeners.append(listener)
         self._loop.add_reader(listener, accept)

@@ -28,7 +28,9 @@ def image(source: Path, target: Path) -> Path:
 
 def _state(directory: Path) -> dict[str, bytes | None]:
     """Names of files, and what the manifest says."""
-    names = sorted(path.name for path in directory.iterdir() if path.is_file() and path.name != "LOCK")
+    names = sorted(
+        path.name for path in directory.iterdir() if path.is_file() and path.name != "LOCK"
+    )
     return {n: (directory / n).read_bytes() if n == "MANIFEST" else None for n in names}
 
 

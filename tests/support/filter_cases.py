@@ -52,7 +52,9 @@ class Cases:
         return {name: self.any_value() if shared else self.value(0) for name in names}
 
     def path(self):
-        return ".".join(self.random.choice(self.names) for _ in range(self.random.choice([1, 1, 2, 3])))
+        return ".".join(
+            self.random.choice(self.names) for _ in range(self.random.choice([1, 1, 2, 3]))
+        )
 
     def pattern(self):
         text, options = self.random.choice(PATTERNS), self.random.choice(OPTIONS)
@@ -61,14 +63,34 @@ class Cases:
         return re.compile(text, sum(getattr(re, letter.upper()) for letter in options))
 
     def listed(self, most: int):
-        return [self.pattern() if self.random.random() < 0.1 else self.any_value()
-                for _ in range(self.random.randrange(most + 1))]
+        return [
+            self.pattern() if self.random.random() < 0.1 else self.any_value()
+            for _ in range(self.random.randrange(most + 1))
+        ]
 
     def operator(self, depth: int):
         """One operator and its argument, as an object."""
         choice = self.random.choice
-        op = choice(["$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$in", "$nin", "$exists", "$type",
-                     "$size", "$mod", "$regex", "$all", "$elemMatch", "$not"])
+        op = choice(
+            [
+                "$eq",
+                "$ne",
+                "$gt",
+                "$gte",
+                "$lt",
+                "$lte",
+                "$in",
+                "$nin",
+                "$exists",
+                "$type",
+                "$size",
+                "$mod",
+                "$regex",
+                "$all",
+                "$elemMatch",
+                "$not",
+            ]
+        )
         if op in ("$eq", "$ne", "$gt", "$gte", "$lt", "$lte"):
             return {op: self.any_value()}
         if op in ("$in", "$nin"):
@@ -87,7 +109,9 @@ class Cases:
             pattern = self.pattern() if self.random.random() < 0.2 else None
             return {op: pattern or self.operators(depth + 1)}
         if op == "$elemMatch" or self.random.random() < 0.3:
-            inner = self.operators(depth + 1) if self.random.random() < 0.5 else self.filter(depth + 1)
+            inner = (
+                self.operators(depth + 1) if self.random.random() < 0.5 else self.filter(depth + 1)
+            )
             return {op: inner if op == "$elemMatch" else [{"$elemMatch": inner}]}
         return {op: self.listed(3)}
 
@@ -101,13 +125,16 @@ class Cases:
 
     def filter(self, depth: int = 0):
         joined = {}
-        for _ in range(self.random.choice([0, 1, 1, 2, 3]) if depth else self.random.choice([1, 1, 2])):
+        for _ in range(
+            self.random.choice([0, 1, 1, 2, 3]) if depth else self.random.choice([1, 1, 2])
+        ):
             if depth < 3 and self.random.random() < 0.25:
                 branches = [self.filter(depth + 1) for _ in range(self.random.randrange(1, 4))]
                 joined[self.random.choice(["$and", "$or", "$nor"])] = branches
             elif self.random.random() < 0.3:
                 joined[self.path()] = (
-                    self.pattern() if self.random.random() < 0.1 else self.any_value())
+                    self.pattern() if self.random.random() < 0.1 else self.any_value()
+                )
             else:
                 joined[self.path()] = self.operators(depth)
         return joined

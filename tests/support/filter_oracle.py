@@ -11,8 +11,17 @@ import re
 from datetime import datetime
 
 MISSING = object()
-_CLASSES = ((bool, 6), (int, 1), (float, 1), (str, 2), (dict, 3), (list, 4), (tuple, 4), (bytes, 5),
-            (datetime, 7))
+_CLASSES = (
+    (bool, 6),
+    (int, 1),
+    (float, 1),
+    (str, 2),
+    (dict, 3),
+    (list, 4),
+    (tuple, 4),
+    (bytes, 5),
+    (datetime, 7),
+)
 _TYPES = {
     "null": lambda v: v is None,
     "bool": lambda v: isinstance(v, bool),
@@ -115,8 +124,11 @@ def has_remainder(value, divisor, remainder):
         return False
     if not math.isfinite(value) or not -(2**63) <= int(value) < 2**63:
         return False
-    return math.fmod(int(value), int(divisor)) == int(remainder) if abs(value) < 2**50 else \
-        (abs(int(value)) % abs(int(divisor))) * (1 if value >= 0 else -1) == int(remainder)
+    return (
+        math.fmod(int(value), int(divisor)) == int(remainder)
+        if abs(value) < 2**50
+        else (abs(int(value)) % abs(int(divisor))) * (1 if value >= 0 else -1) == int(remainder)
+    )
 
 
 def one_value(op, value, argument, operators):
@@ -147,8 +159,9 @@ def one_value(op, value, argument, operators):
 def element_matches(element, condition):
     operators = condition and all(name.startswith("$") for name in condition)
     if operators and not set(condition) & {"$and", "$or", "$nor"}:
-        return conditions_hold(condition, lambda op, argument, operators: one_value(
-            op, element, argument, operators))
+        return conditions_hold(
+            condition, lambda op, argument, operators: one_value(op, element, argument, operators)
+        )
     if isinstance(element, list):  # its positions are the names of its fields
         element = {str(at): item for at, item in enumerate(element)}
     return isinstance(element, dict) and matches(element, condition)
@@ -173,8 +186,10 @@ def conditions_hold(operators, test):
         elif op == "$all":
             holds = bool(argument) and all(
                 test("$elemMatch", wanted["$elemMatch"], {})
-                if isinstance(wanted, dict) and "$elemMatch" in wanted else test("$in", [wanted], {})
-                for wanted in argument)
+                if isinstance(wanted, dict) and "$elemMatch" in wanted
+                else test("$in", [wanted], {})
+                for wanted in argument
+            )
         else:
             holds = test(op, argument, operators)
         if not holds:

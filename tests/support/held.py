@@ -20,7 +20,10 @@ class Held:
     """A call in a thread of its own, held at the first read for which `when` is true. `end` lets it go: what it returned, or raised."""
 
     def __init__(
-        self, call: Callable[[], Any], anywhere: bool | None = None, when: Callable[[], bool] = lambda: True
+        self,
+        call: Callable[[], Any],
+        anywhere: bool | None = None,
+        when: Callable[[], bool] = lambda: True,
     ) -> None:
         self._when = when
         self._anywhere = Store.handles != "embedded" if anywhere is None else anywhere
@@ -41,7 +44,9 @@ class Held:
     def _watch(self, point, path, to, done, error) -> None:
         if point != "read" or not path.endswith(".seg") or self._begun.is_set():
             return
-        serves = any(frame.f_code is answer.__code__ for frame, _ in traceback.walk_stack(sys._getframe()))
+        serves = any(
+            frame.f_code is answer.__code__ for frame, _ in traceback.walk_stack(sys._getframe())
+        )
         called = self._anywhere or serves or threading.get_ident() == self._thread.ident
         if called and self._when():
             self._begun.set()

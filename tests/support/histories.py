@@ -36,7 +36,14 @@ def make_history(seed: int, length: int) -> tuple[list[tuple], list[dict[str, Co
     for number in range(1, length + 1):
         state, name, id = dict(states[-1]), rng.choice(NAMES), rng.choice(IDS)
         kind = rng.choices(list(STEPS), list(STEPS.values()))[0] if name in state else "create"
-        size = rng.choice([0, rng.randrange(3000), rng.choice(WINDOWS) - rng.randrange(-16, 120), rng.randrange(150_000)])
+        size = rng.choice(
+            [
+                0,
+                rng.randrange(3000),
+                rng.choice(WINDOWS) - rng.randrange(-16, 120),
+                rng.randrange(150_000),
+            ]
+        )
         old = state.get(name)
         if kind == "create":
             state[name] = Contents()
@@ -45,7 +52,9 @@ def make_history(seed: int, length: int) -> tuple[list[tuple], list[dict[str, Co
         elif kind == "put":
             state[name] = replace(old, documents=old.documents | {id: number})
         elif kind == "delete":
-            state[name] = replace(old, documents={key: n for key, n in old.documents.items() if key != id})
+            state[name] = replace(
+                old, documents={key: n for key, n in old.documents.items() if key != id}
+            )
         elif kind == "index":
             kind = "drop_index" if old.index else "create_index"
             state[name] = replace(old, index=None if old.index else number)
@@ -91,7 +100,9 @@ class Checker:
         possible = range(self.earliest, min(self.completed[0] + 2, len(self.states)))
         matches = (number for number in possible if expected(self.states[number]) == found)
         number = next(matches, None)
-        assert number is not None, f"{what} is {found!r}, as in no state of {possible}, after {self.reason}"
+        assert number is not None, (
+            f"{what} is {found!r}, as in no state of {possible}, after {self.reason}"
+        )
         self.advance(number, f"{what} was {found!r}")
 
     def advance(self, number: int, reason: str) -> None:
@@ -137,7 +148,9 @@ def check_history(directory: str, progress_path: str, seed: int, length: int) ->
     rng, completed = random.Random(seed), progress(progress_path)
     warnings = logging.handlers.BufferingHandler(length)
     logging.getLogger("velocity").addHandler(warnings)
-    checker = Checker(velocity.open(directory, read_only=True), make_history(seed, length)[1], completed)
+    checker = Checker(
+        velocity.open(directory, read_only=True), make_history(seed, length)[1], completed
+    )
     for _ in attempts(lambda: f"the owner has completed {completed[0]} steps"):
         last, choice = completed[0] == length, rng.random()
         if last or choice < 0.1:
@@ -151,6 +164,8 @@ def check_history(directory: str, progress_path: str, seed: int, length: int) ->
             break
     health = checker.db.health()
     assert health.ok, health.checks
-    failures = [each.getMessage() for each in warnings.buffer if "not followed" in each.getMessage()]
+    failures = [
+        each.getMessage() for each in warnings.buffer if "not followed" in each.getMessage()
+    ]
     assert not failures, failures
     checker.db.close()

@@ -28,7 +28,8 @@ class HostileLog:
         [path] = segments(self._files)
         self._header, frames, _, _ = storage.walk_segment(path.read_bytes())
         self._frames = [
-            (f["seq"], UNKNOWN, [(op["kind"], op["collection"], op["payload"]) for op in f["ops"]]) for f in frames
+            (f["seq"], UNKNOWN, [(op["kind"], op["collection"], op["payload"]) for op in f["ops"]])
+            for f in frames
         ]
         self._put = self._frames[-1]
 
@@ -37,11 +38,17 @@ class HostileLog:
         """The collection, with a document of each body: d0, d1, ..."""
         seq, _, [(_, collection, _)] = self._put
         puts = [
-            (storage.OP_PUT, collection, storage.record_encode(f"d{n}".encode(), body, modified=2**62 + n))
+            (
+                storage.OP_PUT,
+                collection,
+                storage.record_encode(f"d{n}".encode(), body, modified=2**62 + n),
+            )
             for n, body in enumerate(bodies)
         ]
         path = image(self._files, self._directory / "opened")
         [log] = segments(path)
-        log.write_bytes(storage.build_segment(self._header, [*self._frames, (seq + 1, UNKNOWN, puts)]))
+        log.write_bytes(
+            storage.build_segment(self._header, [*self._frames, (seq + 1, UNKNOWN, puts)])
+        )
         with velocity.open(path, storage_mode=mode) as db:
             yield db["data"]

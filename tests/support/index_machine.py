@@ -44,8 +44,14 @@ fields = st.lists(
     unique_by=lambda field: field.removeprefix("-"),
 )
 wheres = st.sampled_from(
-    [None, None, {"b": {"$exists": True}}, {"a": {"$gte": 0}}, {"c": {"$in": [None, "a"]}, "a": {"$ne": 1}}]
-)  # fmt: skip
+    [
+        None,
+        None,
+        {"b": {"$exists": True}},
+        {"a": {"$gte": 0}},
+        {"c": {"$in": [None, "a"]}, "a": {"$ne": 1}},
+    ]
+)
 pairs = st.lists(st.tuples(ids, documents), min_size=1, max_size=6)
 
 

@@ -12,10 +12,13 @@ from velocity.py import colonyos
 from velocity.py.colonyos.json_object import JSONObject
 
 TYPES = sorted(
-    (each for each in vars(colonyos).values()
-     if isinstance(each, type) and issubclass(each, JSONObject)),
+    (
+        each
+        for each in vars(colonyos).values()
+        if isinstance(each, type) and issubclass(each, JSONObject)
+    ),
     key=lambda each: each.__name__,
-)  # fmt: skip
+)
 
 # Keys as colonyos.md lists them: ? is left out when empty; the letter says what the value is:
 # s text, i int, f float, b bool, t time, l list, d dict, a anything; a name is a type of ours,
@@ -70,7 +73,7 @@ FIELDS = {
     "SchemaProperty": "type?:s description?:s enum?:l default?:a properties?:%SchemaProperty items?:SchemaProperty",
     "BlueprintHistory": "historyid:s blueprintid:s kind:s namespace:s name:s generation:i spec:d status?:d timestamp:t changedby:s changetype:s",
     "Statistics": "colonies:i executors:i activeexecutors:i unregisteredexecutors:i waitingprocesses:i runningprocesses:i successfulprocesses:i failedprocesses:i cancelledprocesses:i waitingworkflows:i runningworkflows:i successfulworkflows:i failedworkflows:i cancelledworkflows:i",
-}  # fmt: skip
+}
 
 
 def fields_of(name: str) -> list[tuple[str, str, bool]]:
@@ -85,13 +88,17 @@ def attribute_of(key: str) -> str:
 
 
 TIMES = st.datetimes(
-    min_value=datetime(1, 1, 3), max_value=datetime(9999, 12, 29),
+    min_value=datetime(1, 1, 3),
+    max_value=datetime(9999, 12, 29),
     timezones=st.sampled_from([timezone.utc, timezone(timedelta(hours=-7, minutes=-30))]),
-)  # fmt: skip
+)
 PLAIN = (
-    st.none() | st.booleans() | st.integers() | st.text()
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | st.text()
     | st.floats(allow_nan=False, allow_infinity=False)
-)  # fmt: skip
+)
 ANYTHING = st.recursive(
     PLAIN,
     lambda inner: st.lists(inner, max_size=20) | st.dictionaries(st.text(), inner, max_size=20),
@@ -108,9 +115,13 @@ def objects(cls: type, depth: int = 3) -> st.SearchStrategy:
 
 def _values(hint, depth: int) -> st.SearchStrategy:
     simple = {
-        str: st.text(max_size=5), int: st.integers(), bool: st.booleans(), datetime: TIMES,
-        float: st.floats(allow_nan=False, allow_infinity=False), typing.Any: PLAIN | st.just([{"a": 1}]),
-    }  # fmt: skip
+        str: st.text(max_size=5),
+        int: st.integers(),
+        bool: st.booleans(),
+        datetime: TIMES,
+        float: st.floats(allow_nan=False, allow_infinity=False),
+        typing.Any: PLAIN | st.just([{"a": 1}]),
+    }
     if hint in simple:
         return simple[hint]
     inner = typing.get_args(hint)

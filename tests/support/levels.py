@@ -24,7 +24,10 @@ class Clustered(ClusterDatabase):
         """directory: of the other nodes."""
         names = ("n1", "n2", "n3")
         addresses = dict(zip(names, (f"127.0.0.1:{port}" for port in free_ports(3)), strict=True))
-        settings = vars(config) | {"default_consistency": level, "timeout": max(config.timeout, TIMEOUT)}
+        settings = vars(config) | {
+            "default_consistency": level,
+            "timeout": max(config.timeout, TIMEOUT),
+        }
 
         def node(name, data_dir):
             peers = {other: address for other, address in addresses.items() if other != name}
@@ -66,7 +69,12 @@ def open_clustered(config, directory, handles):
     return Connected(node) if handles.endswith(CLIENT) else node
 
 
-STORES = {"store", "durable", "bounded", "persistent"}  # the fixtures whose databases are such nodes
+STORES = {
+    "store",
+    "durable",
+    "bounded",
+    "persistent",
+}  # the fixtures whose databases are such nodes
 
 # Parts of a test's name, and why it is left out: on each level, and on some.
 DIRECTORY = "is about a directory that one process has for itself"
@@ -159,15 +167,23 @@ REFUSED = {
     "strong": (SCANS, "a message takes at most"),
     "quorum": (SCANS, "a message takes at most"),
     "eventual": (
-        "compare_and_swap: collection", "find_one_and_delete: collection", "find_one_and_update: collection",
-        "pop: collection", "popitem: collection", "transact: collection", "transaction: collection", "cannot be unique",
+        "compare_and_swap: collection",
+        "find_one_and_delete: collection",
+        "find_one_and_update: collection",
+        "pop: collection",
+        "popitem: collection",
+        "transact: collection",
+        "transaction: collection",
+        "cannot be unique",
     ),
 }
 
 
 def refusal(handles, error):
     """Which of these it is."""
-    return next((each for each in REFUSED.get(handles.removesuffix(CLIENT), ()) if each in str(error)), None)
+    return next(
+        (each for each in REFUSED.get(handles.removesuffix(CLIENT), ()) if each in str(error)), None
+    )
 
 
 def mark_what_cannot_be(items, handles):

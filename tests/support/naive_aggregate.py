@@ -70,14 +70,21 @@ def put(document, path, value, into_lists=False):
 
 
 def truth(value):
-    return value is not MISSING and value is not None and value is not False and not (
-        number(value) and value == 0
+    return (
+        value is not MISSING
+        and value is not None
+        and value is not False
+        and not (number(value) and value == 0)
     )
 
 
 COMPARISONS = {
-    "$eq": lambda a, b: a == b, "$ne": lambda a, b: a != b, "$gt": lambda a, b: a > b,
-    "$gte": lambda a, b: a >= b, "$lt": lambda a, b: a < b, "$lte": lambda a, b: a <= b,
+    "$eq": lambda a, b: a == b,
+    "$ne": lambda a, b: a != b,
+    "$gt": lambda a, b: a > b,
+    "$gte": lambda a, b: a >= b,
+    "$lt": lambda a, b: a < b,
+    "$lte": lambda a, b: a <= b,
 }
 
 
@@ -178,6 +185,7 @@ def condition_holds(value, operator, wanted):
 
 def match(spec, documents):
     """Of {name: value or {operator: value}}, by the value or an element of it."""
+
     def matches(document):
         for name, wanted in spec.items():
             conditions = wanted if isinstance(wanted, dict) else {"$eq": wanted}
@@ -309,7 +317,8 @@ def project(spec, document):
     if all(switches.get(name) is False for name in deciding):
         keep_id = switches.get("_id", True)
         return {
-            name: value for name, value in document.items()
+            name: value
+            for name, value in document.items()
             if (keep_id if name == "_id" else name not in spec)
         }
     wanted = {"_id": "_id" not in spec, **switches}

@@ -43,7 +43,10 @@ class Nodes:
         program = ["support.other_release", *map(str, speaks)] if speaks else ["support.node_disk"]
         process = Program(
             [sys.executable, "-m", *program, *arguments],
-            cwd=self.directory / name, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+            cwd=self.directory / name,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
             env=os.environ | {"PYTHONPATH": f"{ROOT}:{ROOT}/tests", "PYTHONFAULTHANDLER": "1"},
         )
         assert process.stdout.readline() == f"ready unix:{name}\n"
@@ -94,11 +97,17 @@ class Nodes:
 
     def leader(self):
         """Who leads as a majority sees it."""
+
         def asked():
             said = []
             for address in self.running():
-                with contextlib.suppress(velocity.UnavailableError), velocity.connect(address, timeout=1) as db:
+                with (
+                    contextlib.suppress(velocity.UnavailableError),
+                    velocity.connect(address, timeout=1) as db,
+                ):
                     said.append(db.cluster.leader())
-            return next((name for name in said if name and 2 * said.count(name) > len(self.processes)), None)
+            return next(
+                (name for name in said if name and 2 * said.count(name) > len(self.processes)), None
+            )
 
         return eventually(asked)

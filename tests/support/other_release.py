@@ -29,7 +29,9 @@ def speak(oldest, newest):
     from velocity.py.cluster.raft.versions import SPOKEN, Words
 
     squeezed = Words(
-        lambda message: zlib.compress(messages.pack(message)), lambda data: messages.unpack(zlib.decompress(data)), pack_entry
+        lambda message: zlib.compress(messages.pack(message)),
+        lambda data: messages.unpack(zlib.decompress(data)),
+        pack_entry,
     )
     first = SPOKEN.copy()
     SPOKEN.clear()

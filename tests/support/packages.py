@@ -12,13 +12,29 @@ import subprocess
 
 from support.waiting import DEADLINE
 
-RELATION = re.compile(r"(?P<name>[^\s:(]+)(?::\S+)?\s*(?:\((?P<op><<|<=|=|>=|>>)\s*(?P<version>\S+)\))?")
-SECTIONS = {"libs": 9, "libdevel": 7, "python": 6, "devel": 5, "utils": 4, "games": 3, "science": 3,
-            "net": 3, "doc": 3, "fonts": 2, "contrib/games": 1, "non-free/libs": 1}
-WORDS = ("fast small portable library tools for audio video image network protocol parser compiler "
-         "command-line graphical editor client server daemon plugin framework documentation "
-         "development files runtime shared common data Unicode XML JSON terminal café naïve "
-         "real-time e-mail C++ Python Perl game strategy astronomy chemistry statistics").split()
+RELATION = re.compile(
+    r"(?P<name>[^\s:(]+)(?::\S+)?\s*(?:\((?P<op><<|<=|=|>=|>>)\s*(?P<version>\S+)\))?"
+)
+SECTIONS = {
+    "libs": 9,
+    "libdevel": 7,
+    "python": 6,
+    "devel": 5,
+    "utils": 4,
+    "games": 3,
+    "science": 3,
+    "net": 3,
+    "doc": 3,
+    "fonts": 2,
+    "contrib/games": 1,
+    "non-free/libs": 1,
+}
+WORDS = (
+    "fast small portable library tools for audio video image network protocol parser compiler "
+    "command-line graphical editor client server daemon plugin framework documentation "
+    "development files runtime shared common data Unicode XML JSON terminal café naïve "
+    "real-time e-mail C++ Python Perl game strategy astronomy chemistry statistics"
+).split()
 
 
 def stanzas(text):
@@ -72,15 +88,19 @@ def _relation(rng, names):
     # Few packages are needed by many others, as libc6 is.
     name = names[int(len(names) * rng.random() ** 4)]
     qualifier = rng.choice(["", "", "", ":any"])
-    bound = f" ({rng.choice(['>=', '>=', '=', '<<'])} {_version(rng)})" if rng.random() < 0.5 else ""
+    bound = (
+        f" ({rng.choice(['>=', '>=', '=', '<<'])} {_version(rng)})" if rng.random() < 0.5 else ""
+    )
     return name + qualifier + bound
 
 
 def made_index(count, seed):
     """The text of an index with so many stanzas."""
     rng = random.Random(seed)
-    names = [f"{rng.choice(['lib', 'python3-', 'fonts-', ''])}{word}{number}"
-             for number, word in enumerate(rng.choices("alpha beta gamma delta".split(), k=count))]
+    names = [
+        f"{rng.choice(['lib', 'python3-', 'fonts-', ''])}{word}{number}"
+        for number, word in enumerate(rng.choices("alpha beta gamma delta".split(), k=count))
+    ]
     made = []
     for name in names:
         lines = [
@@ -92,8 +112,10 @@ def made_index(count, seed):
         if rng.random() < 0.2:
             lines += [f" {' '.join(rng.choices(WORDS, k=9))}", " ."]
         if rng.random() < 0.9:
-            groups = [" | ".join(_relation(rng, names) for _ in range(rng.choice([1, 1, 1, 2])))
-                      for _ in range(rng.randrange(1, 7))]
+            groups = [
+                " | ".join(_relation(rng, names) for _ in range(rng.choice([1, 1, 1, 2])))
+                for _ in range(rng.randrange(1, 7))
+            ]
             lines.append("Depends: " + ", ".join(groups))
         if rng.random() < 0.3:
             lines += ["Tag: role::program, interface::x11,", f" use::{rng.choice(WORDS[:9])}"]
@@ -108,11 +130,15 @@ def made_index(count, seed):
 def system_has_index():
     if shutil.which("apt-cache") is None:
         return False
-    return bool(subprocess.run(["apt-cache", "pkgnames"], capture_output=True, timeout=DEADLINE).stdout)
+    return bool(
+        subprocess.run(["apt-cache", "pkgnames"], capture_output=True, timeout=DEADLINE).stdout
+    )
 
 
 def system_index():
-    return subprocess.run(["apt-cache", "dumpavail"], capture_output=True, check=True, timeout=DEADLINE).stdout.decode()
+    return subprocess.run(
+        ["apt-cache", "dumpavail"], capture_output=True, check=True, timeout=DEADLINE
+    ).stdout.decode()
 
 
 # A machine without Debian's index asks the questions of the made one only.

@@ -18,14 +18,23 @@ class Parts:
     """Classes of one world, whose methods a fault replaces."""
 
     def __init__(self):
-        parts = {"Elections": Elections, "Barriers": Barriers, "Transfers": Transfers, "Membership": Membership}
+        parts = {
+            "Elections": Elections,
+            "Barriers": Barriers,
+            "Transfers": Transfers,
+            "Membership": Membership,
+        }
         self.elections, self.barriers, self.transfers, self.membership = (
             type(name, (kind,), {}) for name, kind in parts.items()
         )
         self.consensus = type("Consensus", (Quick,), {})
         self.journal = type("Journal", (Journal,), {})
         self.machine = type("Machine", (StateDisk,), {})
-        site = type("Site", (Site,), {"consensus": self.consensus, "journal": self.journal, "machine_type": self.machine})
+        site = type(
+            "Site",
+            (Site,),
+            {"consensus": self.consensus, "journal": self.journal, "machine_type": self.machine},
+        )
         self.world = type("World", (World,), {"site": site})
         self.consensus.parts = self.elections, self.barriers, self.transfers, self.membership
 
@@ -72,7 +81,9 @@ def local_reads(parts):
 
 
 def lease_from_receipt(parts):
-    parts.barriers.heard = lambda self, peer, echo: Barriers.heard(self, peer, (echo[0], self.c.clock()))
+    parts.barriers.heard = lambda self, peer, echo: Barriers.heard(
+        self, peer, (echo[0], self.c.clock())
+    )
 
 
 def no_loyalty(parts):
@@ -88,7 +99,9 @@ def no_silence_after_start(parts):
 
 
 def reads_without_lease(parts):
-    parts.barriers.has_all = lambda self: self.c.leads and self.c.raftLastApplied >= self.c.raftCommitIndex
+    parts.barriers.has_all = lambda self: (
+        self.c.leads and self.c.raftLastApplied >= self.c.raftCommitIndex
+    )
 
 
 def lease_after_hand_over(parts):

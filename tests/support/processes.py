@@ -12,18 +12,13 @@ SIZES = (10**9, 2**60, 2**60, 127, 127, 127)  # cpu, memory, storage, nodes, pro
 
 def spec(colony: str = COLONY, type: str = TYPE, **fields: Any) -> FunctionSpec:
     """A function spec; `conditions`: fields of its conditions, beside colony and type."""
-    conditions = Conditions(
-        colonyname=colony, executortype=type, **fields.pop("conditions", {})
-    )
+    conditions = Conditions(colonyname=colony, executortype=type, **fields.pop("conditions", {}))
     return FunctionSpec(conditions=conditions, **fields)
 
 
 def add(adapter: ColonyOSAdapter, colony: str = COLONY, type: str = TYPE, **fields: Any) -> Process:
     """Add a process. Fields that a process has are set on it, the others on its spec."""
-    own = {
-        name: fields.pop(name) for name in list(fields)
-        if name in Process.__dataclass_fields__
-    }  # fmt: skip
+    own = {name: fields.pop(name) for name in list(fields) if name in Process.__dataclass_fields__}
     process = Process.create(spec(colony, type, **fields))
     for name, value in own.items():
         setattr(process, name, value)
@@ -31,8 +26,14 @@ def add(adapter: ColonyOSAdapter, colony: str = COLONY, type: str = TYPE, **fiel
     return process
 
 
-def claim(adapter: ColonyOSAdapter, name: str = "e", type: str = TYPE, location: str = "",
-          colony: str = COLONY, **sizes: int) -> Process | None:  # fmt: skip
+def claim(
+    adapter: ColonyOSAdapter,
+    name: str = "e",
+    type: str = TYPE,
+    location: str = "",
+    colony: str = COLONY,
+    **sizes: int,
+) -> Process | None:
     """select_and_assign for an executor whose id is its name."""
     return adapter.select_and_assign(colony, name, name, type, location, **sizes)
 

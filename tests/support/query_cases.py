@@ -52,7 +52,9 @@ class QueryCases(Cases):
         if kind < 0.75:
             low, high = self.random.choice(["$gt", "$gte"]), self.random.choice(["$lt", "$lte"])
             bounds = {low: self.random.choice(SIMPLE), high: self.random.choice(SIMPLE)}
-            return dict(self.random.sample(sorted(bounds.items(), key=repr), self.random.choice([1, 2])))
+            return dict(
+                self.random.sample(sorted(bounds.items(), key=repr), self.random.choice([1, 2]))
+            )
         if kind < 0.9:
             return {"$in": [self.random.choice(SIMPLE) for _ in range(self.random.randrange(4))]}
         return self.operators(2)
@@ -75,11 +77,15 @@ class QueryCases(Cases):
                 {"$lt": named[0]}, {"$lte": named[0], "$gt": named[1]}, {"$ne": named[0]},
                 {"$gt": 5}, {"$regex": "^d[1-4]"}])  # fmt: skip
             if self.random.random() < 0.3:
-                spec = {self.random.choice(["$or", "$nor", "$and"]): [spec, {"a": self.condition()}]}
+                spec = {
+                    self.random.choice(["$or", "$nor", "$and"]): [spec, {"a": self.condition()}]
+                }
         return spec
 
     def sort(self):
-        names = self.random.sample(["a", "b", "c", "n", "_id"], self.random.choice([0, 0, 1, 1, 2, 3]))
+        names = self.random.sample(
+            ["a", "b", "c", "n", "_id"], self.random.choice([0, 0, 1, 1, 2, 3])
+        )
         return [self.random.choice(["", "-"]) + name for name in names] or None
 
 
@@ -122,8 +128,11 @@ def check(collection, documents, spec, sort, limit, offset):
         assert len(ids) == len(set(ids)) == (after if limit is None else min(limit, after)), case
         assert set(ids) <= set(wanted), case
         assert found.has_more == (len(ids) < after), case
-        assert all(document.fields == documents[document.id] or repr(document.fields) == repr(
-            documents[document.id]) for document in found), case
+        assert all(
+            document.fields == documents[document.id]
+            or repr(document.fields) == repr(documents[document.id])
+            for document in found
+        ), case
         first = collection.find_one(spec, sort=sort)
         assert (first is None) == (not wanted) and (first is None or first.id in wanted), case
         if sort:

@@ -22,7 +22,14 @@ KEYS = 2  # documents of each level at a time
 
 def seen(client, key, act, begin, **more):
     """One call, as main.go reads it. It ends now."""
-    return {"client": client, "key": key, "act": act, "begin": begin, "end": time.monotonic_ns(), **more}
+    return {
+        "client": client,
+        "key": key,
+        "act": act,
+        "begin": begin,
+        "end": time.monotonic_ns(),
+        **more,
+    }
 
 
 class Registers(Clients):
@@ -44,7 +51,13 @@ class Registers(Clients):
         registers, key = db[level], f"{level}-{self.turn}-{choose.randrange(KEYS)}"
         self.writes[client] += 1
         value, expected = f"{client}.{self.writes[client]}", self.last.get((client, key), "")
-        about = {} if act == "get" else {"value": value} if act == "put" else {"value": value, "expected": expected}
+        about = (
+            {}
+            if act == "get"
+            else {"value": value}
+            if act == "put"
+            else {"value": value, "expected": expected}
+        )
         begin = time.monotonic_ns()
         try:
             if act == "get":
@@ -53,7 +66,9 @@ class Registers(Clients):
                 registers.put(key, {"v": value})
                 found = value
             else:
-                swap = registers.compare_and_swap(key, {"v": expected} if expected else None, {"v": value})
+                swap = registers.compare_and_swap(
+                    key, {"v": expected} if expected else None, {"v": value}
+                )
                 found = value_of(swap.current_value)
         except velocity.UnavailableError as error:
             if act != "get" and error.outcome == "unknown":
@@ -74,7 +89,9 @@ def judge(history):
     # A write that may have failed, and whose value nobody saw, may as well not have been.
     known = [each for each in history if "unknown" not in each or each["value"] in found]
     lines = "\n".join(map(json.dumps, known))
-    done = subprocess.run([CHECKER, ROOT / "build" / "porcupine.html"], input=lines, text=True, timeout=DEADLINE)
+    done = subprocess.run(
+        [CHECKER, ROOT / "build" / "porcupine.html"], input=lines, text=True, timeout=DEADLINE
+    )
     assert done.returncode in (0, 1)
     return done.returncode == 0
 
@@ -84,7 +101,10 @@ def stale_read(nodes):
     away = next(name for name in nodes.processes if name != nodes.leader())
     history = []
     others = [nodes.address(name) for name in nodes.processes if name != away]
-    with velocity.connect(*others, timeout=30) as db, velocity.connect(nodes.address(away), timeout=30) as cut_off:
+    with (
+        velocity.connect(*others, timeout=30) as db,
+        velocity.connect(nodes.address(away), timeout=30) as cut_off,
+    ):
         registers = db.create_collection("stale", consistency="strong")
         registers.put("r", {"v": "old"})
         assert value_of(cut_off["stale"].get("r")) == "old"

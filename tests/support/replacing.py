@@ -103,8 +103,14 @@ def disk_is_full(nodes, counting, choose):
 
 
 FAULTS = (
-    leader_is_cut_off, leader_is_not_heard, leader_does_not_hear, one_link_fails, leader_stands_still, all_start_again,
-    disk_is_slow, disk_is_full,
+    leader_is_cut_off,
+    leader_is_not_heard,
+    leader_does_not_hear,
+    one_link_fails,
+    leader_stands_still,
+    all_start_again,
+    disk_is_slow,
+    disk_is_full,
 )
 
 

@@ -40,7 +40,9 @@ class Point:
     states: tuple[State, ...]
     killed: int
     label: str
-    indexes: frozenset[tuple[str, str]] = frozenset()  # (collection, index): there if the collection is
+    indexes: frozenset[tuple[str, str]] = (
+        frozenset()
+    )  # (collection, index): there if the collection is
 
 
 class Run:

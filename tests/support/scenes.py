@@ -372,7 +372,9 @@ NODES = {"vote_counted_twice": 5, "old_term_acks": 5, "change_before_settled": 4
 SCENES = {
     name: value
     for name, value in list(globals().items())
-    if getattr(value, "__module__", "") == __name__ and name.islower() and name not in ("join", "depose")
+    if getattr(value, "__module__", "") == __name__
+    and name.islower()
+    and name not in ("join", "depose")
 }
 
 

@@ -73,7 +73,9 @@ class Caller(Raw):
     def __init__(self, address: str, collection: Collection | tuple[str, int]) -> None:
         super().__init__(address)
         self.address = address
-        name = collection if isinstance(collection, tuple) else (collection.name, collection._number)
+        name = (
+            collection if isinstance(collection, tuple) else (collection.name, collection._number)
+        )
         self.names = RemoteNames(*name)
         self.greet()
 

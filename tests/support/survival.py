@@ -42,7 +42,9 @@ def crash_and_check(run: Run, root: Path, chance: random.Random, where: str) -> 
         (files, how), allowed = power_loss(point.image, chance), point.states
     label = f"{where}, point {number} ({point.label}), {how}"
     try:
-        check(files, allowed, point.indexes, root, chance, depth=1 if chance.random() < NESTED else 0)
+        check(
+            files, allowed, point.indexes, root, chance, depth=1 if chance.random() < NESTED else 0
+        )
     except (AssertionError, velocity.VelocityError) as error:
         raise AssertionError(f"{label}: {type(error).__name__}: {error}") from error
 

@@ -158,7 +158,17 @@ def assign(settings: str) -> None:
 
 JOBS = {
     job.__name__: job
-    for job in (hold, idle_writer, write, write_and_watch, search, write_threads, catalog, reopen, assign)
+    for job in (
+        hold,
+        idle_writer,
+        write,
+        write_and_watch,
+        search,
+        write_threads,
+        catalog,
+        reopen,
+        assign,
+    )
 }
 
 if __name__ == "__main__":

@@ -8,9 +8,13 @@ CORE = Path(__file__).parents[2] / "velocity" / "_core"
 DECLARED = re.compile(r"/\*((?:(?!\*/).)*)\*/\n((?:(?!/\*|\n\n|\n#).)*)", re.DOTALL)
 REQUIRES = re.compile(r"\bRequires?:? (?:commit_lock|the commit lock)\b(?! or| is not)")
 # The first comment of a header may say it for all of its functions.
-ALL_REQUIRE = re.compile(r"Threads: (?:requires )?commit_lock(?!, unless| guards)|All functions require commit_lock")
+ALL_REQUIRE = re.compile(
+    r"Threads: (?:requires )?commit_lock(?!, unless| guards)|All functions require commit_lock"
+)
 # Only these types lead to the lock. Other functions are checked where they are called.
-KNOWS_THE_LOCK = r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|map_cursor|compaction_choice) \*"
+KNOWS_THE_LOCK = (
+    r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|map_cursor|compaction_choice) \*"
+)
 
 
 def flowing(comment):
@@ -35,7 +39,14 @@ def requiring(header):
 def test_functions_check_the_lock_that_they_require():
     code = "\n".join(path.read_text() for path in sorted(CORE.glob("*/*.[ch]")))
     wanted = set().union(*(requiring(header.read_text()) for header in CORE.glob("*/*.h")))
-    assert {"publish_put", "index_plan", "engine_undo", "plan_batch", "log_roll", "compaction_choose"} <= wanted
+    assert {
+        "publish_put",
+        "index_plan",
+        "engine_undo",
+        "plan_batch",
+        "log_roll",
+        "compaction_choose",
+    } <= wanted
     for name in sorted(wanted):
         body = re.search(rf"^\w[\w *]*\b{name}\([^;{{}}]*\) {{\n(.*)", code, re.MULTILINE)
         assert body, name

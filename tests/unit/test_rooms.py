@@ -11,7 +11,9 @@ ROOMS = (
 )  # fmt: skip
 NOT_CODE = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.DOTALL)
 # At the beginning of a line: a function that other files may call, and one that they may not.
-SHARED = re.compile(r"^(?!static|typedef|VEL_INLINE)[a-z][\w *]*[ *](\w+)\([^;{}]*\)\s*\{", re.MULTILINE)
+SHARED = re.compile(
+    r"^(?!static|typedef|VEL_INLINE)[a-z][\w *]*[ *](\w+)\([^;{}]*\)\s*\{", re.MULTILINE
+)
 OWN = re.compile(r"^(?:static|VEL_INLINE)[^;{}()=]*[ *](\w+)\(", re.MULTILINE)
 
 
@@ -43,7 +45,9 @@ def test_the_rooms_are_those_of_the_build(code):
 def test_a_room_includes_only_those_before_it(room):
     for path in (CORE / room).glob("*.[ch]"):
         for name in re.findall(r'^\s*#\s*include "(\w+)/', path.read_text(), re.MULTILINE):
-            assert name not in ROOMS or ROOMS.index(name) <= ROOMS.index(room), f"{path.name}: {name}"
+            assert name not in ROOMS or ROOMS.index(name) <= ROOMS.index(room), (
+                f"{path.name}: {name}"
+            )
 
 
 @pytest.mark.parametrize("room", ROOMS)

@@ -57,9 +57,16 @@ def polls(loop: ast.While) -> bool:
 
 def unbounded_waits(node: ast.AST):
     """(line, remedy) for each. What a coroutine awaits has the deadline of run_async."""
-    if isinstance(node, ast.Await) or (isinstance(node, ast.Call) and getattr(node.func, "attr", "") in ("create_task", "ensure_future")):
+    if isinstance(node, ast.Await) or (
+        isinstance(node, ast.Call)
+        and getattr(node.func, "attr", "") in ("create_task", "ensure_future")
+    ):
         return
-    if isinstance(node, ast.Call) and isinstance(node.func, (ast.Name, ast.Attribute)) and (remedy := unbounded_call(node)):
+    if (
+        isinstance(node, ast.Call)
+        and isinstance(node.func, (ast.Name, ast.Attribute))
+        and (remedy := unbounded_call(node))
+    ):
         yield node.lineno, remedy
     if isinstance(node, ast.While) and polls(node):
         yield node.lineno, "poll with eventually(), repeat_until() or attempts()"
@@ -70,23 +77,32 @@ def unbounded_waits(node: ast.AST):
 def complaints(source: str) -> list[str]:
     lines = source.split("\n")
     found = unbounded_waits(ast.parse(source))
-    return [f"{line}: {remedy}" for line, remedy in found if "# no deadline: " not in lines[line - 1]]
+    return [
+        f"{line}: {remedy}" for line, remedy in found if "# no deadline: " not in lines[line - 1]
+    ]
 
 
 def test_every_wait_has_a_deadline():
     paths = sorted(set(TESTS.rglob("*.py")) - HELPERS)
-    found = [f"{path.relative_to(TESTS)}:{each}" for path in paths for each in complaints(path.read_text(encoding="utf-8"))]
+    found = [
+        f"{path.relative_to(TESTS)}:{each}"
+        for path in paths
+        for each in complaints(path.read_text(encoding="utf-8"))
+    ]
     assert not found, "\n".join(found)
 
 
-@pytest.mark.parametrize(("unbounded", "bounded"), [
-    ("thread.join()", "join(thread)"),
-    ("future.result()", "future.result(DEADLINE)"),
-    ("subprocess.run(command)", "subprocess.run(command, timeout=DEADLINE)"),
-    ("subprocess.Popen(command)", "Program(command)"),
-    ("while not ready(): time.sleep(1)", "eventually(ready)"),
-    ("done.wait()", "done.wait()  # no deadline: the parent kills this process"),
-])
+@pytest.mark.parametrize(
+    ("unbounded", "bounded"),
+    [
+        ("thread.join()", "join(thread)"),
+        ("future.result()", "future.result(DEADLINE)"),
+        ("subprocess.run(command)", "subprocess.run(command, timeout=DEADLINE)"),
+        ("subprocess.Popen(command)", "Program(command)"),
+        ("while not ready(): time.sleep(1)", "eventually(ready)"),
+        ("done.wait()", "done.wait()  # no deadline: the parent kills this process"),
+    ],
+)
 def test_the_check_finds_unbounded_waits(unbounded, bounded):
     assert len(complaints(unbounded)) == 1
     assert complaints(bounded) == []

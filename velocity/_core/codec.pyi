@@ -24,7 +24,10 @@ class CallEncoder:
     the messages. check: is given each message in which something stands for a value. mark, most: as
     for message_encode."""
     def __init__(
-        self, fields: dict[str, Any], mark: Callable[[Any], Any], check: Callable[[bytes], Any],
+        self,
+        fields: dict[str, Any],
+        mark: Callable[[Any], Any],
+        check: Callable[[bytes], Any],
         most: int,
     ) -> None: ...
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:

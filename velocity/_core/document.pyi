@@ -55,7 +55,11 @@ class Document(Mapping[str, Any]):
     def __eq__(self, other: object) -> bool: ...
 
 def _copied(
-    id: str, fields: Mapping[str, Any], version: int, times: list[int], read: Any = None,
+    id: str,
+    fields: Mapping[str, Any],
+    version: int,
+    times: list[int],
+    read: Any = None,
     staleness: float = 0.0,
 ) -> Document:
     """What `__reduce__` names: a copy of a document that was read, with its version and times."""

@@ -44,9 +44,15 @@ class Engine:
         self,
         data_dir: str | None = None,
         *,
-        of: Engine | None = None, read_only: bool = False, create: bool = True,
-        bounded: bool = False, cache_size: int = 0, max_memory: int = 0,
-        sync_writes: bool = False, flush_interval: float = 0.05, dictated: bool = False,
+        of: Engine | None = None,
+        read_only: bool = False,
+        create: bool = True,
+        bounded: bool = False,
+        cache_size: int = 0,
+        max_memory: int = 0,
+        sync_writes: bool = False,
+        flush_interval: float = 0.05,
+        dictated: bool = False,
         steady: bool = False,
     ) -> None: ...
     @property
@@ -76,9 +82,9 @@ class Engine:
         """
     def apply(
         self,
-        ops: Iterable[tuple[
-            str, CollectionBase, str | None, Fields | None, TimeToLive | None, int | None
-        ]],
+        ops: Iterable[
+            tuple[str, CollectionBase, str | None, Fields | None, TimeToLive | None, int | None]
+        ],
     ) -> list[int]:
         """Apply a batch, all or nothing; returns per op the new version.
 
@@ -135,21 +141,38 @@ class CollectionBase:
     def get(self, id: str, default: T, *, consistency: Any = None) -> Document | T: ...
     def get_many(self, ids: Iterable[str], *, consistency: Any = None) -> list[Document | None]: ...
     def insert(
-        self, id: str | Document, fields: Fields | None = None, *,
-        ttl: TimeToLive | None = None, consistency: Any = None,
+        self,
+        id: str | Document,
+        fields: Fields | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Any = None,
     ) -> int:
         """Also insert(Document(id, fields)); so do put and replace."""
     def put(
-        self, id: str | Document, fields: Fields | None = None, *,
-        ttl: TimeToLive | None = None, consistency: Any = None,
+        self,
+        id: str | Document,
+        fields: Fields | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Any = None,
     ) -> int: ...
     def update(
-        self, id: str, fields: Fields | _Objects, *, ttl: TimeToLive | None = None,
-        array_filters: _Objects | None = None, consistency: Any = None,
+        self,
+        id: str,
+        fields: Fields | _Objects,
+        *,
+        ttl: TimeToLive | None = None,
+        array_filters: _Objects | None = None,
+        consistency: Any = None,
     ) -> int: ...
     def replace(
-        self, id: str | Document, fields: Fields | None = None, *,
-        ttl: TimeToLive | None = None, consistency: Any = None,
+        self,
+        id: str | Document,
+        fields: Fields | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Any = None,
     ) -> int: ...
     def delete(self, id: str, *, consistency: Any = None) -> bool: ...
     def insert_many(
@@ -161,8 +184,13 @@ class CollectionBase:
     ) -> int: ...
     def delete_many(self, ids: Iterable[str], *, consistency: Any = None) -> int: ...
     def compare_and_swap(
-        self, id: Any, expected: Fields | None = None, value: Fields | None = None,
-        expected_version: int | None = None, replace: bool = False, ttl: TimeToLive | None = None,
+        self,
+        id: Any,
+        expected: Fields | None = None,
+        value: Fields | None = None,
+        expected_version: int | None = None,
+        replace: bool = False,
+        ttl: TimeToLive | None = None,
         consistency: Any = None,
     ) -> CASResult:
         """id: a str, or one CASRequest in place of the arguments up to ttl."""
@@ -187,8 +215,13 @@ class Scan(Iterator[Any]):
     """
 
     def __init__(
-        self, collection: CollectionBase, low: bytes, high: bytes | None, reverse: bool = False,
-        limit: int | None = None, ids: bool = False,
+        self,
+        collection: CollectionBase,
+        low: bytes,
+        high: bytes | None,
+        reverse: bool = False,
+        limit: int | None = None,
+        ids: bool = False,
     ) -> None: ...
     def __next__(self) -> Any: ...
     def soon(self) -> Any: ...
@@ -273,11 +306,19 @@ class QueryRuns(ColumnsBase):
         self, filter: Filter | Mapping[str, Any], limit: int | None = None, skip: int = 0
     ) -> list[Document]: ...
     def _group(
-        self, filter: Mapping[str, Any] | None, key: str | dict[str, str] | None, paths: list[str],
+        self,
+        filter: Mapping[str, Any] | None,
+        key: str | dict[str, str] | None,
+        paths: list[str],
         fields: list[tuple[str, str, int, Any]],
     ) -> list[dict[str, Any]] | None: ...
     def _run(
-        self, plan: Any, filter: Filter | None, order: Any, skip: int, limit: int | None,
+        self,
+        plan: Any,
+        filter: Filter | None,
+        order: Any,
+        skip: int,
+        limit: int | None,
         budget: int = 0,
     ) -> tuple[list[Document] | None, int, int]: ...
     def _count_plan(self, plan: Any, filter: Filter | None) -> int:
@@ -302,24 +343,48 @@ class QueryBase(QueryRuns):
     def _count_quick(self, filter: Mapping[str, Any], watched: bool = False) -> int | None:
         """How many documents match, by a kept plan; None: there is none."""
     def find(
-        self, filter: Mapping[str, Any] | None = None, sort: Any = None, limit: int | None = None,
-        offset: int = 0, fields: Iterable[str] | None = None, *, consistency: Any = None,
+        self,
+        filter: Mapping[str, Any] | None = None,
+        sort: Any = None,
+        limit: int | None = None,
+        offset: int = 0,
+        fields: Iterable[str] | None = None,
+        *,
+        consistency: Any = None,
     ) -> QueryResult: ...
     def find_one(
-        self, filter: Mapping[str, Any] | None = None, sort: Any = None, *,
-        fields: Iterable[str] | None = None, consistency: Any = None,
+        self,
+        filter: Mapping[str, Any] | None = None,
+        sort: Any = None,
+        *,
+        fields: Iterable[str] | None = None,
+        consistency: Any = None,
     ) -> Document | None: ...
     def find_one_and_update(
-        self, filter: Mapping[str, Any] | None, update: Mapping[str, Any] | _Objects,
-        sort: Any = None, upsert: bool = False, return_new: bool = True, *,
-        fields: Iterable[str] | None = None, ttl: TimeToLive | None = None,
-        array_filters: _Objects | None = None, consistency: Any = None,
+        self,
+        filter: Mapping[str, Any] | None,
+        update: Mapping[str, Any] | _Objects,
+        sort: Any = None,
+        upsert: bool = False,
+        return_new: bool = True,
+        *,
+        fields: Iterable[str] | None = None,
+        ttl: TimeToLive | None = None,
+        array_filters: _Objects | None = None,
+        consistency: Any = None,
     ) -> Document | None: ...
     def _claim_soon(
-        self, filter: Mapping[str, Any] | None, update: Mapping[str, Any] | _Objects,
-        sort: Any = None, upsert: bool = False, return_new: bool = True, *,
-        fields: Iterable[str] | None = None, ttl: TimeToLive | None = None,
-        array_filters: _Objects | None = None, consistency: Any = None,
+        self,
+        filter: Mapping[str, Any] | None,
+        update: Mapping[str, Any] | _Objects,
+        sort: Any = None,
+        upsert: bool = False,
+        return_new: bool = True,
+        *,
+        fields: Iterable[str] | None = None,
+        ttl: TimeToLive | None = None,
+        array_filters: _Objects | None = None,
+        consistency: Any = None,
     ) -> Document | None: ...
     def _shape(self, filter: Any, sort: Any, all: bool = False) -> Any:
         """What a filter and a sort look like without the filter's values, for _keep_plan; None: too
@@ -334,7 +399,10 @@ class QueryBase(QueryRuns):
     def _index_version(self) -> int: ...
     def _check_usable(self) -> None: ...
     def _rewrite(
-        self, document: Document, fields: Mapping[str, Any], ttl: TimeToLive | None = None,
+        self,
+        document: Document,
+        fields: Mapping[str, Any],
+        ttl: TimeToLive | None = None,
         merge: bool = False,
     ) -> Document | None: ...
 
@@ -383,8 +451,10 @@ _Compiled = tuple[bool, list[tuple[Any, ...]]]
 
 def hold_clock(ns: int) -> None:
     """The time is this, ns since 1970, for what this thread does; 0: the time of day again."""
+
 def has_expired(engine: Engine) -> bool:
     """Whether documents are there that an entry should remove."""
+
 def remove_expired(engine: Engine) -> None:
     """Remove what has expired at the time that the clock shows."""
 
@@ -397,13 +467,18 @@ class Marker:
 class QuickApply:
     """Executes calls of an entry that write one document each, up to one that is something else."""
     def __init__(
-        self, marker: Marker, methods: Mapping[str, Any], handles: Mapping[str, Any],
-        read: Callable[[bytes], Any], failed: Callable[[Exception], Any],
+        self,
+        marker: Marker,
+        methods: Mapping[str, Any],
+        handles: Mapping[str, Any],
+        read: Callable[[bytes], Any],
+        failed: Callable[[Exception], Any],
     ) -> None: ...
     def run(self, calls: Sequence[bytes], state: dict[str, Any], replies: list[Any]) -> None: ...
 
-def put_rows(c: CollectionBase, stream: object, id_field: str, keep_id: bool,
-             east_us: int | None) -> int: ...
+def put_rows(
+    c: CollectionBase, stream: object, id_field: str, keep_id: bool, east_us: int | None
+) -> int: ...
 def set_schema(collection: CollectionBase, schema: _Compiled | None) -> None:
     """Put a collection's writes under a schema without looking at what is there.
 
@@ -420,25 +495,30 @@ def fill_documents(collection: CollectionBase) -> int: ...
 def fitted_fields(
     collection: CollectionBase, id: str, fields: Mapping[str, Any], fill: bool
 ) -> Mapping[str, Any]: ...
-
 def verify_directory(path: str) -> tuple[int, list[str]]: ...
 def fault_set(
     point: str, after: int, sys_errno: int, once: bool = False, short: bool = False
 ) -> None:
     """Tests: make a system call of this engine fail; fileio.h has the points."""
+
 def hash_mask_set(mask: int) -> None:
     """Tests: engines opened from now on know only these bits of the hashes of ids."""
+
 def clock_shift(seconds: int) -> None:
     """Tests: have engines believe that it is that much later."""
+
 def fault_clear() -> None:
     """Tests: let system calls work again."""
+
 def file_watch(watcher: Callable[[str, str, str | None, bool, int], object] | None) -> None:
     """Tests: call watcher(point, path, to, done, sys_errno) before and after each call on files.
 
     It runs on the calling thread, which may hold locks of the engine. None: no more.
     """
+
 def segment_size_set(size_min: int) -> None:
     """Tests: segments of every log of the process may be this small; 0: as usual."""
+
 def journal_size_set(size: int) -> None:
     """Tests: a run is written for so many bytes of changes in indexes; 0: as usual."""
 
@@ -468,16 +548,23 @@ class Index:
         behind it, it lies behind them all."""
     def count_range(self, low: bytes = b"", high: bytes | None = None) -> int: ...
     def scan(
-        self, low: bytes = b"", high: bytes | None = None, reverse: bool = False,
+        self,
+        low: bytes = b"",
+        high: bytes | None = None,
+        reverse: bool = False,
         limit: int | None = None,
     ) -> list[tuple[tuple[Any, ...], int]]: ...
     def documents(
-        self, low: bytes = b"", high: bytes | None = None, reverse: bool = False,
+        self,
+        low: bytes = b"",
+        high: bytes | None = None,
+        reverse: bool = False,
         limit: int | None = None,
     ) -> list[Document]: ...
 
 CALLS: tuple[str, ...]
 TIME_BOUNDS: tuple[float, ...]
+
 def watch_calls(engine: Engine, slow: float | None = None) -> None: ...
 def call_times(engine: Engine) -> dict[str, tuple[int, float, list[int]]]: ...
 def sync_times(engine: Engine) -> tuple[float, list[int]]: ...
@@ -494,7 +581,6 @@ def after_fork(handler: Callable[[], None]) -> Callable[[], None]: ...
 def detect_fork() -> None: ...
 def forget_plans(collection: CollectionBase) -> None: ...
 def directory_owner(engine: Engine) -> tuple[int | None, str]: ...
-
 def find_index(collection: CollectionBase, name: str) -> Index | None: ...
 def create_index(
     collection: CollectionBase,
@@ -503,7 +589,6 @@ def create_index(
     unique: bool = False,
     where: Mapping[str, Any] | None = None,
 ) -> bool: ...
-
 def create_indexes(
     collection: CollectionBase,
     definitions: list[tuple[str, list[tuple[str, int]], bool, Mapping[str, Any] | None]],
@@ -514,10 +599,16 @@ def drop_index(collection: CollectionBase, name: str) -> bool: ...
 class PreparedClaim:
     """find_one_and_update of one filter, sort and set of fields, for who asks again and again."""
     def __init__(
-        self, collection: QueryBase, filter: dict[str, Any], sort: str | list[str] | None,
-        constants: dict[str, Any], given: tuple[str, ...] = (), timed: tuple[str, ...] = (),
-        listless: dict[str, Any] | None = None, only: dict[str, Any] | None = None,
-    ) -> None: ...  # fmt: skip
+        self,
+        collection: QueryBase,
+        filter: dict[str, Any],
+        sort: str | list[str] | None,
+        constants: dict[str, Any],
+        given: tuple[str, ...] = (),
+        timed: tuple[str, ...] = (),
+        listless: dict[str, Any] | None = None,
+        only: dict[str, Any] | None = None,
+    ) -> None: ...
     def take(self, values: tuple[Any, ...]) -> Any: ...
 
 def write_backup(
@@ -536,16 +627,20 @@ def write_backup(
 
 def pack_documents(documents: list[Document]) -> tuple[bytes, bytes] | None:
     """Names and records of documents that were read in one collection; None: they are others."""
+
 def unpack_documents(names: bytes, records: bytes) -> list[Document]:
     """The documents again. Raises ValueError for what pack_documents does not give."""
+
 def keep_last(changes: Iterable[Any], found: dict[str, Document]) -> tuple[int, int, int]:
     """Keep the last document of each id; how many more, their bytes, and the last one's stamp."""
+
 def pack_writes(documents: list[Any], node: str) -> bytes | None:
     """The writes that have made documents on a node, as a list of a message; None: encode them."""
 
 @final
 class Merge:
     """A batch of those eventual writes that are newer than what is there: see sent.pxi."""
+
     newest: int
     def __init__(self, collection: Any, notes: Any, writes: list[bytes], wins: Any, read: Any): ...
     def apply(self) -> int: ...
@@ -565,9 +660,11 @@ class BackupReader:
     def load_names(self, collections: dict[int, CollectionBase]) -> None:
         """Give the field names in this backup to those of the collections that have none yet."""
     def load(
-        self, engine: Engine, collections: dict[int, CollectionBase],
+        self,
+        engine: Engine,
+        collections: dict[int, CollectionBase],
         progress: Callable[[int], object] | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Apply everything to a database in which nobody writes. collections: by their numbers in
         the backup, those that take the documents; others are left out."""
 
@@ -582,8 +679,10 @@ ENDED: object  # what an exchange gives when the server has not looked at the ca
 WAITING: object  # and when the answer is still to come
 
 MAIL_MOST: int  # bytes of a payload that goes by a mailbox
+
 class Mailbox:
     """Memory that a client shares with its server, for one call at a time."""
+
     count: int  # of the requests so far
     waits: bool  # an answer is still to come
     def __init__(self, memory: int, fd: int, silence: float) -> None: ...
@@ -592,12 +691,14 @@ class Mailbox:
 
 class HotCall:
     """A call that a server's core answers: what to send, and what the answer means."""
+
     kind: int  # of the frame
     payload: bytes
     def answer(self, payload: bytes | bytearray | memoryview) -> Any: ...
 
 class RemoteNames:
     """What a client knows of a collection of one server; begins calls as the collection takes."""
+
     name: str
     number: int
     default: Default | None
@@ -616,6 +717,7 @@ class RemoteNames:
 
 class ConnectionState:
     """The core's part of a client's connection."""
+
     request: int  # id of the latest request
     def next_request(self) -> int: ...
 
@@ -624,6 +726,7 @@ def exchange(connection: Any, call: HotCall) -> Any: ...
 
 class QuickCalls:
     """Makes the calls of one collection that a server's core answers: quickly, or by `call`."""
+
     db: Any
     known: tuple[bytes, RemoteNames] | None  # the instance of the server that was asked last
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any: ...
@@ -635,6 +738,7 @@ class Answers:
 
 class Request:
     """A request that Python answers, once. kind 0: its connection has ended."""
+
     kind: int
     request: int
     connection: int
@@ -645,17 +749,23 @@ class Request:
 
 MARK_SIZE: int
 MARK_SLOTS: int
+
 def read_mark(data: bytes) -> tuple[int, int, int, bool]: ...
 def recovered_sequence(engine: Engine) -> int:
     """The last one that was in the log when the database was opened."""
 
 class SocketServer:
     """Serves on listening sockets, whose descriptors it owns from then on."""
+
     behind: bool
     stopped: bool
     def __init__(
-        self, answers: Answers, sockets: list[int], refusals: tuple[bytes, ...],
-        patience: float = 60.0, marks: memoryview | None = None,
+        self,
+        answers: Answers,
+        sockets: list[int],
+        refusals: tuple[bytes, ...],
+        patience: float = 60.0,
+        marks: memoryview | None = None,
     ) -> None: ...
     def register_thread(self) -> None: ...
     def take(self, control: bool = False, timeout: float = -1.0) -> Request | None: ...

@@ -48,14 +48,22 @@ class Run:
     def start(self, *arguments, **options):
         """Start Python in a process group of its own."""
         environment = {
-            **os.environ, "PYTHONPATH": os.pathsep.join(sys.path),
-            "EXACTLY_ONCE_ROOT": str(self.root), "EXACTLY_ONCE_MODE": self.mode,
-        }  # fmt: skip
+            **os.environ,
+            "PYTHONPATH": os.pathsep.join(sys.path),
+            "EXACTLY_ONCE_ROOT": str(self.root),
+            "EXACTLY_ONCE_MODE": self.mode,
+        }
         with open(self.root / "output", "ab") as output:
             program = Program(
-                [sys.executable, *arguments], cwd=self.root, env=environment, start_new_session=True,
-                stdin=subprocess.DEVNULL, stdout=output, stderr=output, **options,
-            )  # fmt: skip
+                [sys.executable, *arguments],
+                cwd=self.root,
+                env=environment,
+                start_new_session=True,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                **options,
+            )
         self.programs.append(program)
         return program
 
@@ -71,7 +79,9 @@ class Run:
         try:
             eventually(lambda: acknowledged() >= goal)
         except AssertionError as error:
-            raise AssertionError(f"no progress: {self.lines()[-5:]}\n{(self.root / 'output').read_text()}") from error
+            raise AssertionError(
+                f"no progress: {self.lines()[-5:]}\n{(self.root / 'output').read_text()}"
+            ) from error
 
     def owner(self):
         """The owner's pid, or None during a failover."""
@@ -111,16 +121,24 @@ class Run:
             reported = {token: outcomes[token] for token in tokens[kind]}
             acknowledged = {token for token in reported if reported[token] == "ok"}
             assert acknowledged and acknowledged <= set(applied), f"an acknowledged {kind} is lost"
-            assert "not-applied" not in {reported[token] for token in applied}, f"a rejected {kind} was applied"
+            assert "not-applied" not in {reported[token] for token in applied}, (
+                f"a rejected {kind} was applied"
+            )
 
         with velocity.open(self.root / "data", storage_mode=self.mode, lock_timeout=DEADLINE) as db:
             increments = Counter(outcomes[token] for token in tokens["increment"])
-            assert 0 <= db["counters"]["all"]["n"] - increments["ok"] <= increments["unknown"] + increments["interrupted"]
+            assert (
+                0
+                <= db["counters"]["all"]["n"] - increments["ok"]
+                <= increments["unknown"] + increments["interrupted"]
+            )
             check("put", list(db["puts"]))
             assert {each.version for each in db["puts"].scan()} == {1}, "a put was applied twice"
             taken = db["jobs"].find({"state": "taken"})
             check("claim", [job["by"] for job in taken])
-            assert all(results[job["by"]] == [job.id] for job in taken if outcomes[job["by"]] == "ok")
+            assert all(
+                results[job["by"]] == [job.id] for job in taken if outcomes[job["by"]] == "ok"
+            )
             check("book", list(db["bookings"]))
             seats = sorted(each["seat"] for each in db["bookings"].scan())
             assert seats == list(range(len(seats))), "a seat was booked twice"
@@ -156,7 +174,9 @@ def run_server(run, command, faults, count, seed):
 
     def load():
         while not stop.is_set():
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE)) as client:
+            with contextlib.closing(
+                http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE)
+            ) as client:
                 with contextlib.suppress(OSError, http.client.HTTPException):  # a worker was killed
                     client.request("GET", "/")
                     client.getresponse()
@@ -164,14 +184,20 @@ def run_server(run, command, faults, count, seed):
     def check_alive():
         assert server.poll() is None
 
-    chance, clients = random.Random(seed), [threading.Thread(target=load, daemon=True) for _ in range(4)]
+    chance, clients = (
+        random.Random(seed),
+        [threading.Thread(target=load, daemon=True) for _ in range(4)],
+    )
     for client in clients:
         client.start()
     try:
         for _ in range(count):
             run.wait_for_progress(check_alive)
             fault, victim = chance.choice(faults), run.owner()
-            run.send(run.last_worker() if victim == server.pid and fault != signal.SIGSTOP else victim, fault)
+            run.send(
+                run.last_worker() if victim == server.pid and fault != signal.SIGSTOP else victim,
+                fault,
+            )
         run.wait_for_progress(check_alive)
     finally:
         stop.set()

@@ -11,12 +11,18 @@ from support.soak.measures import MIB, faults_in_pauses, faults_in_sizes, faults
 from support.soak.run import Done, Load, Soak
 
 PROGRESS = 30.0  # seconds between lines
-HANGS = 1800.0  # seconds: a round that takes longer ends the process, which shows what its threads do
+HANGS = (
+    1800.0  # seconds: a round that takes longer ends the process, which shows what its threads do
+)
 
 
 def say(mode: str, *lines: str) -> None:
     """In one piece, as others may write to the same place."""
-    print("".join(f"{time.strftime('%H:%M:%S')} {mode}: {line}\n" for line in lines), end="", flush=True)
+    print(
+        "".join(f"{time.strftime('%H:%M:%S')} {mode}: {line}\n" for line in lines),
+        end="",
+        flush=True,
+    )
 
 
 def progress(done: Done) -> str:

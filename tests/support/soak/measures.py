@@ -57,7 +57,9 @@ def faults_in_work(samples: list[Sample]) -> list[str]:
     if len(samples) < SAMPLES_MIN:
         return []
     first, second = growth([sample.cpu for sample in samples])
-    return [f"CPU time of a round grew from {first:.2f} to {second:.2f} s"] * (second > WORK * first)
+    return [f"CPU time of a round grew from {first:.2f} to {second:.2f} s"] * (
+        second > WORK * first
+    )
 
 
 def faults_in_pauses(slowest: dict[str, Pause]) -> list[str]:

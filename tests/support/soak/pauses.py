@@ -129,7 +129,9 @@ class Pause:
     def __str__(self) -> str:
         parts = (self.engine, self.wall, self.cpu, self.no_processor, self.witness, self.stolen)
         ms = [f"{1e3 * seconds:.1f}" for seconds in parts]
-        text = "{}: {} ms (wall {}, CPU {}, no processor {}, witness late {}, stolen by the host {})"
+        text = (
+            "{}: {} ms (wall {}, CPU {}, no processor {}, witness late {}, stolen by the host {})"
+        )
         return text.format(self.verb, *ms)
 
 

@@ -186,7 +186,9 @@ class Soak:
         """A copy of the directory, made by copying its files, is the database."""
         self.database.flush()
         manifest = self._store.path / "MANIFEST"
-        for _ in attempts():  # compaction and expiry go on: with the same manifest after, its files were there
+        for _ in (
+            attempts()
+        ):  # compaction and expiry go on: with the same manifest after, its files were there
             before = manifest.read_bytes()
             with contextlib.suppress(shutil.Error):
                 shutil.copytree(self._store.path, self._copy.path)

@@ -205,5 +205,3 @@ class Reader:
                 self._look(watch.time("get_many", users.get_many, ids))
             else:
                 assert 0 <= watch.time("count", users.count) <= most
-
-

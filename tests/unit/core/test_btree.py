@@ -22,8 +22,12 @@ def tree():
 def entries(count, values=None, seed=1):
     """As an index has them: a type byte, a value of 8 bytes, a hash of 8 bytes."""
     rng = random.Random(seed)
-    return [b"\x20" + (rng.randrange(values) if values else rng.getrandbits(63)).to_bytes(8, "big")
-            + rng.randbytes(8) for _ in range(count)]
+    return [
+        b"\x20"
+        + (rng.randrange(values) if values else rng.getrandbits(63)).to_bytes(8, "big")
+        + rng.randbytes(8)
+        for _ in range(count)
+    ]
 
 
 def fill(tree, keys):
@@ -45,8 +49,22 @@ def test_an_empty_tree_is_one_leaf(tree):
 
 
 def test_keys_are_a_set_in_the_order_of_bytes(tree):
-    keys = [b"", b"\0", b"\0\0", b"\0\0\0\0", b"\0\0\0\0\0", b"\0\1", b"a", b"a\0", b"ab", b"b",
-            b"\xfe\xff\xff\xff\xff", b"\xff", b"\xff\xff\xff\xff", b"\xff\xff\xff\xff\0"]
+    keys = [
+        b"",
+        b"\0",
+        b"\0\0",
+        b"\0\0\0\0",
+        b"\0\0\0\0\0",
+        b"\0\1",
+        b"a",
+        b"a\0",
+        b"ab",
+        b"b",
+        b"\xfe\xff\xff\xff\xff",
+        b"\xff",
+        b"\xff\xff\xff\xff",
+        b"\xff\xff\xff\xff\0",
+    ]
     for key in random.Random(1).sample(keys, len(keys)):
         assert tree.insert(key)
         assert not tree.insert(key)
@@ -135,8 +153,10 @@ def test_few_distinct_values_fill_their_nodes(tree, hashes):
 def test_keys_that_come_nearly_in_order_fill_their_nodes(tree):
     """As ids do that several threads make from the time."""
     rng = random.Random(5)
-    keys = [b"\x20" + (n + rng.randrange(16)).to_bytes(8, "big") + rng.randbytes(8)
-            for n in range(50_000)]
+    keys = [
+        b"\x20" + (n + rng.randrange(16)).to_bytes(8, "big") + rng.randbytes(8)
+        for n in range(50_000)
+    ]
     fill(tree, keys)
     assert per_entry(tree, keys) < 1
     for key in keys:

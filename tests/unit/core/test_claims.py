@@ -21,7 +21,15 @@ def segment(*frames, base=1, durable=0, kind=1):
 
 def manifest(durable=0, last=0):
     """last: of a sealed segment."""
-    listed = {"id": 1, "salt": 7, "base_seq": 1, "last_seq": last, "size": 4096, "kind": 1, "cleaned_stamp": 0}
+    listed = {
+        "id": 1,
+        "salt": 7,
+        "base_seq": 1,
+        "last_seq": last,
+        "size": 4096,
+        "kind": 1,
+        "cleaned_stamp": 0,
+    }
     listed["first"] = 1
     return manifest_encode(
         {
@@ -37,7 +45,9 @@ def image(unlisted=(), **files):
     names = {name: number for number, name in enumerate(files)}
     durable = {name: number for name, number in names.items() if name not in unlisted}
     pending = tuple({name: names[name]} for name in unlisted)
-    return Image({names[name]: tuple(data) for name, data in files.items()}, names, durable, pending)
+    return Image(
+        {names[name]: tuple(data) for name, data in files.items()}, names, durable, pending
+    )
 
 
 ONE = segment((1, UNKNOWN))
@@ -48,7 +58,10 @@ FALSE = {
     "lag": {FIRST: [ONE, segment((1, UNKNOWN), (2, UNKNOWN), (3, 1))]},
     "lag in another segment": {FIRST: [ONE, TWO], SECOND: [b"", segment((3, 1), base=3)]},
     "manifest": {FIRST: [ONE, TWO], MANIFEST: [manifest(durable=2)]},
-    "a manifest that is being made": {FIRST: [ONE, TWO], f"{MANIFEST}.tmp": [b"", manifest(durable=2)]},
+    "a manifest that is being made": {
+        FIRST: [ONE, TWO],
+        f"{MANIFEST}.tmp": [b"", manifest(durable=2)],
+    },
     "sealed": {FIRST: [ONE, TWO], MANIFEST: [manifest(last=2)]},
 }
 

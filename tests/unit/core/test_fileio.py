@@ -64,8 +64,12 @@ def test_a_descriptor_is_closed_on_exec(fd):
 
 def test_a_wrong_descriptor_fails_everywhere(tmp_path):
     for call, arguments in [
-        (storage.file_read, (0, 1)), (storage.file_write, (0, b"x")), (storage.file_sync, ()),
-        (storage.file_allocate, (0, 8)), (storage.file_truncate, (0,)), (storage.file_size, ()),
+        (storage.file_read, (0, 1)),
+        (storage.file_write, (0, b"x")),
+        (storage.file_sync, ()),
+        (storage.file_allocate, (0, 8)),
+        (storage.file_truncate, (0,)),
+        (storage.file_size, ()),
         (MappedFile, (4096,)),
     ]:
         assert failure(call, -1, *arguments).errno == errno.EBADF
@@ -136,7 +140,12 @@ def test_directories_are_made_with_their_parents(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     storage.directory_make("e/f")
     assert sorted(str(p.relative_to(tmp_path)) for p in tmp_path.rglob("*")) == [
-        "a", "a/b", "a/b/c", "a/b/d", "e", "e/f",
+        "a",
+        "a/b",
+        "a/b/c",
+        "a/b/d",
+        "e",
+        "e/f",
     ]
     storage.directory_sync(tmp_path)
 
@@ -168,7 +177,8 @@ def test_a_fork_does_not_have_the_mapping(fd):
     storage.file_allocate(fd, 0, 4096)
     mapped = MappedFile(fd, 4096)
     assert in_fork(lambda: (faulthandler.disable(), mapped.read(0, 1))) in (
-        -signal.SIGSEGV, -signal.SIGBUS,
+        -signal.SIGSEGV,
+        -signal.SIGBUS,
     )
     mapped.close()
 
@@ -247,13 +257,17 @@ def test_a_failed_write_writes_nothing(fd):
 
 def test_faults_that_cannot_be_are_refused():
     for arguments, options in [
-        (("nothing",), {}), (("sync", -1), {}), (("sync", 0, 0), {}), (("sync",), {"short": True}),
+        (("nothing",), {}),
+        (("sync", -1), {}),
+        (("sync", 0, 0), {}),
+        (("sync",), {"short": True}),
     ]:
         with pytest.raises(ValueError, match="fault point|after is at least"):
             fault_set(*arguments, **options)
 
 
 # ---- whole files ----
+
 
 def test_load_is_none_for_an_absent_file_and_refuses_a_large_one(tmp_path):
     assert storage.file_load(tmp_path / "absent") is None
@@ -287,10 +301,14 @@ def test_replace_is_whole_or_not_at_all(tmp_path, point, short):
 
 # ---- the lock ----
 
+
 def run_child(code, *arguments):
     done = subprocess.run(
         [sys.executable, "-c", textwrap.dedent(code), *map(str, arguments)],
-        capture_output=True, text=True, env=child_environment(), timeout=DEADLINE,
+        capture_output=True,
+        text=True,
+        env=child_environment(),
+        timeout=DEADLINE,
     )
     assert done.returncode == 0, done.stderr
     return done.stdout
@@ -337,7 +355,9 @@ HOLDER = """
 def holder(directory, *arguments):
     child = Program(
         [sys.executable, "-c", textwrap.dedent(HOLDER), str(directory), *arguments],
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment(),
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        env=child_environment(),
     )
     assert child.stdout.readline() == b"ready\n"
     return child

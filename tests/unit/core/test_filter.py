@@ -14,19 +14,50 @@ from velocity._core import filter_arguments
 from velocity._core.filter import Filter
 
 INVENTORY = [
-    {"item": "journal", "qty": 25, "size": {"h": 14, "w": 21, "uom": "cm"}, "status": "A",
-     "tags": ["blank", "red"], "dim_cm": [14, 21]},
-    {"item": "notebook", "qty": 50, "size": {"h": 8.5, "w": 11, "uom": "in"}, "status": "A",
-     "tags": ["red", "blank"], "dim_cm": [14, 21]},
-    {"item": "paper", "qty": 100, "size": {"h": 8.5, "w": 11, "uom": "in"}, "status": "D",
-     "tags": ["red", "blank", "plain"], "dim_cm": [14, 21]},
-    {"item": "planner", "qty": 75, "size": {"h": 22.85, "w": 30, "uom": "cm"}, "status": "D",
-     "tags": ["blank", "red"], "dim_cm": [22.85, 30]},
-    {"item": "postcard", "qty": 45, "size": {"h": 10, "w": 15.25, "uom": "cm"}, "status": "A",
-     "tags": ["blue"], "dim_cm": [10, 15.25],
-     "instock": [{"warehouse": "B", "qty": 15}, {"warehouse": "C", "qty": 35}]},
-    {"item": None}, {},
-]  # fmt: skip
+    {
+        "item": "journal",
+        "qty": 25,
+        "size": {"h": 14, "w": 21, "uom": "cm"},
+        "status": "A",
+        "tags": ["blank", "red"],
+        "dim_cm": [14, 21],
+    },
+    {
+        "item": "notebook",
+        "qty": 50,
+        "size": {"h": 8.5, "w": 11, "uom": "in"},
+        "status": "A",
+        "tags": ["red", "blank"],
+        "dim_cm": [14, 21],
+    },
+    {
+        "item": "paper",
+        "qty": 100,
+        "size": {"h": 8.5, "w": 11, "uom": "in"},
+        "status": "D",
+        "tags": ["red", "blank", "plain"],
+        "dim_cm": [14, 21],
+    },
+    {
+        "item": "planner",
+        "qty": 75,
+        "size": {"h": 22.85, "w": 30, "uom": "cm"},
+        "status": "D",
+        "tags": ["blank", "red"],
+        "dim_cm": [22.85, 30],
+    },
+    {
+        "item": "postcard",
+        "qty": 45,
+        "size": {"h": 10, "w": 15.25, "uom": "cm"},
+        "status": "A",
+        "tags": ["blue"],
+        "dim_cm": [10, 15.25],
+        "instock": [{"warehouse": "B", "qty": 15}, {"warehouse": "C", "qty": 35}],
+    },
+    {"item": None},
+    {},
+]
 
 EXAMPLES = [
     ({}, "journal notebook paper planner postcard None missing"),
@@ -34,8 +65,10 @@ EXAMPLES = [
     ({"status": {"$in": ["A", "D"]}}, "journal notebook paper planner postcard"),
     ({"status": "A", "qty": {"$lt": 30}}, "journal"),
     ({"$or": [{"status": "A"}, {"qty": {"$lt": 30}}]}, "journal notebook postcard"),
-    ({"status": "A", "$or": [{"qty": {"$lt": 30}}, {"item": {"$regex": "^p"}}]},
-     "journal postcard"),
+    (
+        {"status": "A", "$or": [{"qty": {"$lt": 30}}, {"item": {"$regex": "^p"}}]},
+        "journal postcard",
+    ),
     ({"size": {"h": 14, "w": 21, "uom": "cm"}}, "journal"),
     ({"size": {"w": 21, "h": 14, "uom": "cm"}}, "journal"),  # whatever the order, other than there
     ({"size.uom": "in"}, "notebook paper"),
@@ -70,7 +103,7 @@ EXAMPLES = [
     ({"tags": {"$type": "array"}, "dim_cm": {"$type": "float"}}, "planner postcard"),
     ({"tags": {"$all": []}}, ""),
     ({"tags": {"$in": []}}, ""),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize(("spec", "items"), EXAMPLES, ids=str)
@@ -195,7 +228,9 @@ def test_scans_beside_writers():
             join(writer)
 
 
-@pytest.mark.parametrize("pattern", ["a{200000}", "(a{1000}){1000}", "((a|b){99,}){99999}", "[x]{9999999999}"])
+@pytest.mark.parametrize(
+    "pattern", ["a{200000}", "(a{1000}){1000}", "((a|b){99,}){99999}", "[x]{9999999999}"]
+)
 def test_patterns_that_take_long_to_compile(pattern):
     with pytest.raises(QueryError, match="written out"):
         Filter({"f": {"$regex": pattern}})

@@ -20,16 +20,48 @@ from velocity._core.storage import (
 
 NAMES = struct.pack("<II", 1, 2) + b"\4name\3age"
 MANIFEST = {
-    "uuid": bytes(range(16)), "hash_seed": 2**64 - 1, "next_segment_id": 9,
-    "next_collection_id": 4, "clean": 1, "sealed_seq": 70, "durable_seq": 71, "last_stamp": -5,
-    "checkpoint": 2**64 - 2, "next_address": 1 << 53,
+    "uuid": bytes(range(16)),
+    "hash_seed": 2**64 - 1,
+    "next_segment_id": 9,
+    "next_collection_id": 4,
+    "clean": 1,
+    "sealed_seq": 70,
+    "durable_seq": 71,
+    "last_stamp": -5,
+    "checkpoint": 2**64 - 2,
+    "next_address": 1 << 53,
     "collections": [
         {"id": 1, "level": 0, "name": b"users", "names": NAMES, "metadata": b"{}", "documents": 5},
-        {"id": 3, "level": 3, "name": "ø".encode(), "names": b"", "metadata": b"", "documents": 1 << 40},
+        {
+            "id": 3,
+            "level": 3,
+            "name": "ø".encode(),
+            "names": b"",
+            "metadata": b"",
+            "documents": 1 << 40,
+        },
     ],
     "segments": [
-        {"id": 2, "salt": 77, "base_seq": 1, "last_seq": 50, "size": 1 << 30, "kind": 2, "cleaned_stamp": 44, "first": 1},
-        {"id": 8, "salt": 1 << 63, "base_seq": 51, "last_seq": 0, "size": 0, "kind": 1, "cleaned_stamp": -1, "first": 1 << 40},
+        {
+            "id": 2,
+            "salt": 77,
+            "base_seq": 1,
+            "last_seq": 50,
+            "size": 1 << 30,
+            "kind": 2,
+            "cleaned_stamp": 44,
+            "first": 1,
+        },
+        {
+            "id": 8,
+            "salt": 1 << 63,
+            "base_seq": 51,
+            "last_seq": 0,
+            "size": 0,
+            "kind": 1,
+            "cleaned_stamp": -1,
+            "first": 1 << 40,
+        },
     ],
 }
 SMALL = MANIFEST | {"collections": [], "segments": []}
@@ -68,8 +100,15 @@ def python_payload(m, version=2):
         return struct.pack("<I", len(b)) + b
 
     out = m["uuid"] + struct.pack(
-        "<QQIIQQqQ", m["hash_seed"], m["next_segment_id"], m["next_collection_id"], m["clean"],
-        m["sealed_seq"], m["durable_seq"], m["last_stamp"], m["checkpoint"],
+        "<QQIIQQqQ",
+        m["hash_seed"],
+        m["next_segment_id"],
+        m["next_collection_id"],
+        m["clean"],
+        m["sealed_seq"],
+        m["durable_seq"],
+        m["last_stamp"],
+        m["checkpoint"],
     )
     if version > 1:
         out += struct.pack("<Q", m["next_address"])
@@ -81,7 +120,13 @@ def python_payload(m, version=2):
     out += struct.pack("<I", len(m["segments"]))
     for s in m["segments"]:
         out += struct.pack(
-            "<QQQQQIq", s["id"], s["salt"], s["base_seq"], s["last_seq"], s["size"], s["kind"],
+            "<QQQQQIq",
+            s["id"],
+            s["salt"],
+            s["base_seq"],
+            s["last_seq"],
+            s["size"],
+            s["kind"],
             s["cleaned_stamp"],
         )
         if version > 1:
@@ -114,18 +159,29 @@ def test_round_trip_and_bytes(manifest):
     assert manifest_decode(of_format_1) == without_addresses(manifest)
 
 
-USERS, MORE = MANIFEST["collections"][0], {
-    "id": 7, "level": 1, "name": b"more", "names": NAMES, "metadata": b"x", "documents": 0,
-}  # fmt: skip
+USERS, MORE = (
+    MANIFEST["collections"][0],
+    {
+        "id": 7,
+        "level": 1,
+        "name": b"more",
+        "names": NAMES,
+        "metadata": b"x",
+        "documents": 0,
+    },
+)
 
 
 def test_appended_entries():
     data = manifest_encode(OPEN)
     assert manifest_decode(append(data, (MORE, False))) == OPEN | {
-        "collections": [*OPEN["collections"], MORE], "next_collection_id": 8,
-    }  # fmt: skip
+        "collections": [*OPEN["collections"], MORE],
+        "next_collection_id": 8,
+    }
     renamed = USERS | {"name": b"people", "metadata": b""}
-    longer = append(data, (MORE, False), (renamed, False), (OPEN["collections"][1], True), (MORE, True))
+    longer = append(
+        data, (MORE, False), (renamed, False), (OPEN["collections"][1], True), (MORE, True)
+    )
     assert manifest_decode(longer) == OPEN | {"collections": [renamed], "next_collection_id": 8}
 
 

@@ -35,7 +35,9 @@ def test_any_bytes_are_unpacked_or_refused():
         for _ in range(3):
             broken[RANDOM.randrange(len(broken))] = RANDOM.randrange(256)
         try:
-            assert len(block_unpack(bytes(broken), len(DATA["documents"]))) == len(DATA["documents"])
+            assert len(block_unpack(bytes(broken), len(DATA["documents"]))) == len(
+                DATA["documents"]
+            )
         except ValueError:
             pass
 

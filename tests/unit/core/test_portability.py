@@ -12,7 +12,9 @@ import pytest
 from support.waiting import DEADLINE
 from velocity._core import engine
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads ELF files and uses pthread_setattr_default_np")
+pytestmark = pytest.mark.skipif(
+    sys.platform != "linux", reason="reads ELF files and uses pthread_setattr_default_np"
+)
 
 SHT_DYNAMIC, DT_FLAGS, DF_STATIC_TLS = 6, 30, 0x10
 

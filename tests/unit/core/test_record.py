@@ -13,14 +13,17 @@ CREATED, EXPIRY, WIDE, TOMBSTONE = 1, 2, 4, 8
 def raw(id=b"a", body=b"\0", *, size=None, id_size=None, flags=0, version=1, stamp=5, extra=b""):
     """A record by hand, right or wrong."""
     rest = extra + id + body
-    return struct.pack(
-        "<IHBBq",
-        16 + len(rest) if size is None else size,
-        len(id) if id_size is None else id_size,
-        flags,
-        version,
-        stamp,
-    ) + rest
+    return (
+        struct.pack(
+            "<IHBBq",
+            16 + len(rest) if size is None else size,
+            len(id) if id_size is None else id_size,
+            flags,
+            version,
+            stamp,
+        )
+        + rest
+    )
 
 
 def test_the_smallest_record_is_sixteen_bytes_and_the_id():
@@ -40,12 +43,22 @@ def test_every_optional_field_in_its_order():
 def test_round_trip(created, expiry, version, tombstone):
     body = b"" if tombstone else b"\1\2\3"
     made = record_encode(
-        "ø".encode(), body, modified=5, created=created, expiry=expiry, version=version,
+        "ø".encode(),
+        body,
+        modified=5,
+        created=created,
+        expiry=expiry,
+        version=version,
         tombstone=tombstone,
     )
     assert record_decode(made) == {
-        "size": len(made), "id": "ø".encode(), "body": body, "modified": 5,
-        "created": 5 if created is None else created, "expiry": expiry, "version": version,
+        "size": len(made),
+        "id": "ø".encode(),
+        "body": body,
+        "modified": 5,
+        "created": 5 if created is None else created,
+        "expiry": expiry,
+        "version": version,
         "tombstone": tombstone,
     }
 
@@ -95,9 +108,20 @@ def test_the_largest_id_and_body():
 @pytest.mark.parametrize(
     "id",
     [
-        b"\x80", b"\xc3", b"a\xc3", b"\xc0\xaf", b"\xc1\xbf", b"\xe0\x9f\xbf", b"\xed\xa0\x80",
-        b"\xf0\x8f\xbf\xbf", b"\xf4\x90\x80\x80", b"\xf5\x80\x80\x80", b"\xff", b"\xe2\x82",
-        b"12345678\x80", b"1234567\xe2\x82\xac8\xf0\x9f\x92",
+        b"\x80",
+        b"\xc3",
+        b"a\xc3",
+        b"\xc0\xaf",
+        b"\xc1\xbf",
+        b"\xe0\x9f\xbf",
+        b"\xed\xa0\x80",
+        b"\xf0\x8f\xbf\xbf",
+        b"\xf4\x90\x80\x80",
+        b"\xf5\x80\x80\x80",
+        b"\xff",
+        b"\xe2\x82",
+        b"12345678\x80",
+        b"1234567\xe2\x82\xac8\xf0\x9f\x92",
     ],
 )
 def test_an_id_that_is_not_utf8_is_refused(id):
@@ -105,6 +129,8 @@ def test_an_id_that_is_not_utf8_is_refused(id):
         record_decode(raw(id))
 
 
-@pytest.mark.parametrize("id", ["a", "ø", "€", "💾", "\U0010ffff", "\ud7ff\ue000", "12345678€", "\0"])
+@pytest.mark.parametrize(
+    "id", ["a", "ø", "€", "💾", "\U0010ffff", "\ud7ff\ue000", "12345678€", "\0"]
+)
 def test_an_id_that_is_utf8_is_taken(id):
     assert record_decode(raw(id.encode()))["id"] == id.encode()

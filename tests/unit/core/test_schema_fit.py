@@ -89,10 +89,16 @@ def check(fields, schema, mode):
 DEFAULTS = ["x", -1, 2.5, False, NOON, b"b", [1, "y"], {"k": {"l": 1}}]
 names = st.sampled_from(["a", "b", "c", "d", "é", "n" * 300])
 kinds = st.integers(0, 7)
-texts = st.one_of(times.map(lambda t: t.isoformat()), st.sampled_from(["2026-02-29T00:00:00Z", "now"]))
+texts = st.one_of(
+    times.map(lambda t: t.isoformat()), st.sampled_from(["2026-02-29T00:00:00Z", "now"])
+)
 fitting = st.one_of(
-    st.none(), st.sampled_from(DEFAULTS), texts, st.integers(-(2**63), 2**63 - 1),
-    st.integers(-3, 3).map(float), st.sampled_from([2.0**63, -(2.0**63), 1e300, math.nan, math.inf, -0.0]),
+    st.none(),
+    st.sampled_from(DEFAULTS),
+    texts,
+    st.integers(-(2**63), 2**63 - 1),
+    st.integers(-3, 3).map(float),
+    st.sampled_from([2.0**63, -(2.0**63), 1e300, math.nan, math.inf, -0.0]),
 )
 
 
@@ -106,7 +112,9 @@ def schemas(draw):
     return draw(st.booleans()), rules
 
 
-@given(schemas(), st.lists(st.dictionaries(names, st.one_of(fitting, values), max_size=6), max_size=8))
+@given(
+    schemas(), st.lists(st.dictionaries(names, st.one_of(fitting, values), max_size=6), max_size=8)
+)
 def test_as_a_checker_in_python(schema, documents):
     codec = Codec()
     checker = SchemaCheck(codec, schema)
@@ -136,56 +144,121 @@ def test_times_as_text(naive, minutes, data):
     if data.draw(st.booleans()) and "." in text:
         text += data.draw(st.sampled_from(["", "9", "123456789"]))
     sign, size = "-" if minutes < 0 else "+", abs(minutes)
-    text += f"{sign}{size // 60:02}:{size % 60:02}" if minutes else data.draw(st.sampled_from(["Z", "z", "+00:00", "-00:00"]))
+    text += (
+        f"{sign}{size // 60:02}:{size % 60:02}"
+        if minutes
+        else data.draw(st.sampled_from(["Z", "z", "+00:00", "-00:00"]))
+    )
     assert fit_one(TIME, text) == time
     assert fit_one(TIME, text).utcoffset() == time.utcoffset()
 
 
 def fit_one(kind, value):
     codec = Codec()
-    return codec.decode(SchemaCheck(codec, (False, [("f", kind, True)])).fit(codec.encode({"f": value})))["f"]
+    return codec.decode(
+        SchemaCheck(codec, (False, [("f", kind, True)])).fit(codec.encode({"f": value}))
+    )["f"]
 
 
-@pytest.mark.parametrize("text", [
-    "", "now", "2026-01-31", "2026-01-31T12:00:00", "2026-01-31T12:00Z", "2026-1-31T12:00:00Z",
-    "2026-02-29T00:00:00Z", "1900-02-29T00:00:00Z", "2026-13-01T00:00:00Z", "2026-00-01T00:00:00Z",
-    "2026-01-00T00:00:00Z", "2026-04-31T00:00:00Z", "2026-01-31T24:00:00Z", "2026-01-31T12:60:00Z",
-    "2026-01-31T12:00:60Z", "2026-01-31T12:00:00.Z", "2026-01-31T12:00:00+1:00", "2026-01-31T12:00:00+24:00",
-    "2026-01-31T12:00:00+01:60", "2026-01-31T12:00:00+0100", "0000-01-01T00:00:00Z", "2026-01-31T12:00:00Zx",
-    " 2026-01-31T12:00:00Z", "2026-01-31T12:00:00,5Z", "2026-01-31T12:00:00 Z", "２026-01-31T12:00:00Z",
-    "2026-01-31T12:00:00." + "1" * 60 + "Z",
-])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        "now",
+        "2026-01-31",
+        "2026-01-31T12:00:00",
+        "2026-01-31T12:00Z",
+        "2026-1-31T12:00:00Z",
+        "2026-02-29T00:00:00Z",
+        "1900-02-29T00:00:00Z",
+        "2026-13-01T00:00:00Z",
+        "2026-00-01T00:00:00Z",
+        "2026-01-00T00:00:00Z",
+        "2026-04-31T00:00:00Z",
+        "2026-01-31T24:00:00Z",
+        "2026-01-31T12:60:00Z",
+        "2026-01-31T12:00:60Z",
+        "2026-01-31T12:00:00.Z",
+        "2026-01-31T12:00:00+1:00",
+        "2026-01-31T12:00:00+24:00",
+        "2026-01-31T12:00:00+01:60",
+        "2026-01-31T12:00:00+0100",
+        "0000-01-01T00:00:00Z",
+        "2026-01-31T12:00:00Zx",
+        " 2026-01-31T12:00:00Z",
+        "2026-01-31T12:00:00,5Z",
+        "2026-01-31T12:00:00 Z",
+        "２026-01-31T12:00:00Z",
+        "2026-01-31T12:00:00." + "1" * 60 + "Z",
+    ],
+)
 def test_texts_that_are_no_times(text):
     with pytest.raises(SchemaError, match="'f' wants TIME, not str that is no RFC 3339 time"):
         fit_one(TIME, text)
 
 
-@pytest.mark.parametrize(("text", "time"), [
-    ("2000-02-29T23:59:59.999999999Z", datetime(2000, 2, 29, 23, 59, 59, 999999, tzinfo=UTC)),
-    ("0001-01-01T00:00:00Z", datetime(1, 1, 1, tzinfo=UTC)),
-    ("9999-12-31T23:59:59.5Z", datetime(9999, 12, 31, 23, 59, 59, 500000, tzinfo=UTC)),
-    ("1969-12-31 23:59:59.000001-00:00", datetime(1969, 12, 31, 23, 59, 59, 1, tzinfo=UTC)),
-    ("2026-01-31T12:00:00-23:59", datetime(2026, 1, 31, 12, tzinfo=timezone(-timedelta(hours=23, minutes=59)))),
-])
+@pytest.mark.parametrize(
+    ("text", "time"),
+    [
+        ("2000-02-29T23:59:59.999999999Z", datetime(2000, 2, 29, 23, 59, 59, 999999, tzinfo=UTC)),
+        ("0001-01-01T00:00:00Z", datetime(1, 1, 1, tzinfo=UTC)),
+        ("9999-12-31T23:59:59.5Z", datetime(9999, 12, 31, 23, 59, 59, 500000, tzinfo=UTC)),
+        ("1969-12-31 23:59:59.000001-00:00", datetime(1969, 12, 31, 23, 59, 59, 1, tzinfo=UTC)),
+        (
+            "2026-01-31T12:00:00-23:59",
+            datetime(2026, 1, 31, 12, tzinfo=timezone(-timedelta(hours=23, minutes=59))),
+        ),
+    ],
+)
 def test_texts_that_are_times(text, time):
     assert fit_one(TIME, text) == time
 
 
-@pytest.mark.parametrize(("kind", "value", "stored"), [
-    (INT, 5.0, 5), (INT, -0.0, 0), (INT, float(2**62), 2**62), (INT, -(2.0**63), -(2**63)), (INT, 2**63 - 1, 2**63 - 1),
-    (FLOAT, 5, 5.0), (FLOAT, 2**53, 2.0**53), (FLOAT, -(2**63), -(2.0**63)), (FLOAT, math.inf, math.inf),
-    (ARRAY, (1, 2), [1, 2]), (OBJECT, {}, {}), (BYTES, b"", b""), (STRING, "", ""), (BOOL, False, False),
-])
+@pytest.mark.parametrize(
+    ("kind", "value", "stored"),
+    [
+        (INT, 5.0, 5),
+        (INT, -0.0, 0),
+        (INT, float(2**62), 2**62),
+        (INT, -(2.0**63), -(2**63)),
+        (INT, 2**63 - 1, 2**63 - 1),
+        (FLOAT, 5, 5.0),
+        (FLOAT, 2**53, 2.0**53),
+        (FLOAT, -(2**63), -(2.0**63)),
+        (FLOAT, math.inf, math.inf),
+        (ARRAY, (1, 2), [1, 2]),
+        (OBJECT, {}, {}),
+        (BYTES, b"", b""),
+        (STRING, "", ""),
+        (BOOL, False, False),
+    ],
+)
 def test_what_fits_is_stored_as_its_type(kind, value, stored):
     found = fit_one(kind, value)
     assert (found, type(found)) == (stored, type(stored))
 
 
 REFUSED = [
-    (INT, True, "bool"), (INT, 1.5, "float that is no 64-bit int"), (INT, 2.0**63, "float that is"), (INT, math.nan, "float that is"),
-    (INT, math.inf, "float that is"), (INT, "1", "str"), (FLOAT, True, "bool"), (FLOAT, "1", "str"), (FLOAT, 2**53 + 1, "int that no float"),
-    (FLOAT, 2**63 - 1, "int that no float"), (BOOL, 1, "int"), (BOOL, 1.0, "float"), (STRING, b"x", "bytes"), (STRING, 1, "int"),
-    (BYTES, "x", "str"), (ARRAY, {}, "dict"), (ARRAY, "xy", "str"), (OBJECT, [], "list"), (TIME, 1, "int"), (OBJECT, NOON, "datetime"),
+    (INT, True, "bool"),
+    (INT, 1.5, "float that is no 64-bit int"),
+    (INT, 2.0**63, "float that is"),
+    (INT, math.nan, "float that is"),
+    (INT, math.inf, "float that is"),
+    (INT, "1", "str"),
+    (FLOAT, True, "bool"),
+    (FLOAT, "1", "str"),
+    (FLOAT, 2**53 + 1, "int that no float"),
+    (FLOAT, 2**63 - 1, "int that no float"),
+    (BOOL, 1, "int"),
+    (BOOL, 1.0, "float"),
+    (STRING, b"x", "bytes"),
+    (STRING, 1, "int"),
+    (BYTES, "x", "str"),
+    (ARRAY, {}, "dict"),
+    (ARRAY, "xy", "str"),
+    (OBJECT, [], "list"),
+    (TIME, 1, "int"),
+    (OBJECT, NOON, "datetime"),
     *((kind, None, "None") for kind in range(8)),
 ]
 
@@ -204,11 +277,15 @@ def test_a_large_schema_and_names_without_numbers():
     wanted = {name: n for name, _, _, n in rules}
     assert codec.decode(checker.fit(codec.encode({}))) == wanted
     assert codec.decode(checker.fit(codec.encode({rules[999][0]: 1.0, rules[500][0]: 2}))) == {
-        **wanted, rules[999][0]: 1, rules[500][0]: 2,
+        **wanted,
+        rules[999][0]: 1,
+        rules[500][0]: 2,
     }
     with pytest.raises(SchemaError, match="'" + "9" * 200 + "' wants INT, not str"):
         checker.fit(codec.encode({"999" * 100: "x"}))
-    with pytest.raises(SchemaError, match="'other' is not in the schema, which is strict; its value is of type str"):
+    with pytest.raises(
+        SchemaError, match="'other' is not in the schema, which is strict; its value is of type str"
+    ):
         checker.fit(codec.encode({"other": "x"}))
 
 

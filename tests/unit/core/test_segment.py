@@ -22,7 +22,14 @@ from velocity._core.storage import (
 )
 
 SALT = 0x1234_5678_9ABC_DEF0
-HEADER = {"id": 3, "kind": SEGMENT_LOG, "base_seq": 10, "durable_seq": 8, "salt": SALT, "first": 1 << 50}
+HEADER = {
+    "id": 3,
+    "kind": SEGMENT_LOG,
+    "base_seq": 10,
+    "durable_seq": 8,
+    "salt": SALT,
+    "first": 1 << 50,
+}
 PUT = record_encode(b"alpha", b"\1\1\x81", modified=100)
 WIDE_PUT = record_encode(b"beta", bytes(range(40)), modified=101, created=7, version=300)
 TOMBSTONE = record_encode(b"alpha", modified=102, version=2, tombstone=True)

@@ -71,8 +71,10 @@ def compare(a, b):
     if rank(a) != rank(b):
         return -1 if rank(a) < rank(b) else 1
     if isinstance(a, dict):
-        a, b = ([part for item in sorted(x.items(), key=lambda i: i[0].encode()) for part in item]
-                for x in (a, b))  # fmt: skip
+        a, b = (
+            [part for item in sorted(x.items(), key=lambda i: i[0].encode()) for part in item]
+            for x in (a, b)
+        )
     if isinstance(a, (list, tuple)):
         for x, y in zip(a, b, strict=False):
             if order := compare(x, y):
@@ -88,7 +90,9 @@ def compare(a, b):
 
 
 numbers = st.integers(-(2**63), 2**63 - 1) | st.floats() | st.integers(-300, 300)
-near = st.builds(lambda n, d: float(n) if d else n, st.integers(2**53 - 4, 2**53 + 4), st.booleans())
+near = st.builds(
+    lambda n, d: float(n) if d else n, st.integers(2**53 - 4, 2**53 + 4), st.booleans()
+)
 
 
 @given(numbers | near, numbers | near)

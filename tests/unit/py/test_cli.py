@@ -233,8 +233,14 @@ def test_a_database_that_is_open_elsewhere(filled, tmp_path):
 
 
 def test_options_stand_anywhere(filled):
-    for arguments in (["users", "--limit", "1", '{"n": 1}'], ["--lim", "1", "users", '{"n": 1}'], ["users", '{"n": 1}']):
-        assert filled("find", *arguments, "--json") == filled("find", "--json", "--sort", "-n", *arguments)
+    for arguments in (
+        ["users", "--limit", "1", '{"n": 1}'],
+        ["--lim", "1", "users", '{"n": 1}'],
+        ["users", '{"n": 1}'],
+    ):
+        assert filled("find", *arguments, "--json") == filled(
+            "find", "--json", "--sort", "-n", *arguments
+        )
     assert filled("put", "--ttl", "60", "users", "--", "-a", "{}")[0] == 0
     assert filled("put", "users", "-5", "{}")[0] == filled("get", "users", "--", "-a")[0] == 0
 
@@ -249,14 +255,23 @@ BAD_INPUT = {
     "not an id": (["put", "c", "", "{}"], "id"),
     "bad ttl": (["put", "c", "x", "{}", "--ttl", "-1"], "ttl"),
     "no value": (["scan", "c", "--limit", "--json"], "--limit: expected one argument"),
-    "an address for all": (["serve", "-d", "d", "--listen", "0.0.0.0:1"], "needs --tls-ca, --tls-cert and --tls-key; --insecure"),
+    "an address for all": (
+        ["serve", "-d", "d", "--listen", "0.0.0.0:1"],
+        "needs --tls-ca, --tls-cert and --tls-key; --insecure",
+    ),
     "bad mode": (["stats", "--storage-mode", "memory-only"], "memory-only"),
     "no such file": (["import", "nowhere.jsonl"], "nowhere.jsonl: No such file"),
     "two kinds of ids": (["import", "--auto-id", "--id-field", "x"], "together"),
     "no collection": (["import", "--auto-id"], "--collection"),
     "too few": (["bench", "--documents", "0"], "below 1"),
-    "the directory without -d": (["status", "data"], "velocity status: data is too much; the data dir"),
-    "an option too much": (["get", "c", "x", "--all"], "velocity get: --all is too much (see velocity get"),
+    "the directory without -d": (
+        ["status", "data"],
+        "velocity status: data is too much; the data dir",
+    ),
+    "an option too much": (
+        ["get", "c", "x", "--all"],
+        "velocity get: --all is too much (see velocity get",
+    ),
     "no database needed": (["-d", "data", "bench"], "velocity bench: takes no data directory"),
     "an empty variable": (["stats", "-d", ""], "velocity stats: no data directory given"),
     "Python for JSON": (["put", "c", "x", "{'a': 1}"], """wanted is such as '{"n": 1}'"""),
@@ -286,7 +301,10 @@ def test_the_directory_may_stand_before_the_command(filled, tmp_path):
 @pytest.mark.parametrize("command", [["get", "user", "u1"], ["scan", "user"], ["export", "user"]])
 def test_a_collection_that_is_not_there(command, filled):
     code, _, err = filled(*command)
-    assert (code, err) == (1, f"velocity {command[0]}: there is no collection 'user'; there is users\n")
+    assert (code, err) == (
+        1,
+        f"velocity {command[0]}: there is no collection 'user'; there is users\n",
+    )
 
 
 def test_put_reads_what_windows_pipes(run, monkeypatch, tmp_path):
@@ -327,11 +345,21 @@ def test_bench(run):
 
 def test_bench_with_settings_of_the_user(run, tmp_path):
     (tmp_path / "node.toml").write_text('storage_mode = "persistent"\nflush_interval = 1\n')
-    arguments = ["bench", "--documents", "100", "--config", tmp_path / "node.toml", "--document", '{"text": "x"}']
+    arguments = [
+        "bench",
+        "--documents",
+        "100",
+        "--config",
+        tmp_path / "node.toml",
+        "--document",
+        '{"text": "x"}',
+    ]
     assert run(*arguments, "--dir", tmp_path, "--save", tmp_path / "before")[0] == 0
     code, out, _ = run(*arguments, "--against", tmp_path / "before")
     assert code == 0 and out.count("×") == out.count("\n") == 6
-    assert json.loads(run(*arguments, "--against", tmp_path / "before", "--json")[1])["against"].keys() >= {"put", "get"}
+    assert json.loads(run(*arguments, "--against", tmp_path / "before", "--json")[1])[
+        "against"
+    ].keys() >= {"put", "get"}
     assert not list(tmp_path.glob("velocity-bench-*"))
     code, _, err = run("bench", "--against", tmp_path / "node.toml")
     assert (code, err.count("\n")) == (2, 1) and "is no result of" in err
@@ -386,7 +414,8 @@ def test_streams_that_are_full_or_closed_or_ascii(filled, tmp_path):
             cwd=ROOT,
             capture_output=True,
             text=True,
-            env=os.environ | {"PYTHONIOENCODING": encoding}, timeout=DEADLINE,
+            env=os.environ | {"PYTHONIOENCODING": encoding},
+            timeout=DEADLINE,
         )
 
     for stdout, says in ((">&-", "standard output is closed"), (">/dev/full", "No space left")):

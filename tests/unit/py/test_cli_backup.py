@@ -67,7 +67,9 @@ def test_commands_write_through_a_program_that_shares(filled, tmp_path):
     command = [sys.executable, "-m", "velocity", "put", "users", "a", '{"n": 1}', "-d", "data"]
     for share, code in ((False, 2), (True, 0)):
         with velocity.open(tmp_path / "data", share=share) as db:
-            done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE)
+            done = subprocess.run(
+                command, cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE
+            )
             assert done.returncode == code, done.stderr
             assert ("is open in process" in done.stderr) != share
             assert ("a" in db["users"]) == share

@@ -21,11 +21,22 @@ def script(capsys):
 
 
 def offers(shell, script, text):
-    return subprocess.run([shell, "-c", script + text], stdout=subprocess.PIPE, text=True, check=True, timeout=DEADLINE).stdout.split()
+    return subprocess.run(
+        [shell, "-c", script + text],
+        stdout=subprocess.PIPE,
+        text=True,
+        check=True,
+        timeout=DEADLINE,
+    ).stdout.split()
 
 
 def test_bash(script):
-    for words, offered in {"st": ["status", "stats"], "find --so": ["--sort"], "find x": [], "cluster mem": ["members"]}.items():
+    for words, offered in {
+        "st": ["status", "stats"],
+        "find --so": ["--sort"],
+        "find x": [],
+        "cluster mem": ["members"],
+    }.items():
         line = f"velocity {words}"
         ask = f'COMP_WORDS=({line}); COMP_CWORD={len(line.split()) - 1}; _velocity; echo "${{COMPREPLY[@]}}"'
         assert offers("bash", script("bash"), ask) == offered

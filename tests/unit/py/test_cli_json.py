@@ -63,7 +63,9 @@ def test_certificates(directory, capfd):
         pytest.skip("openssl makes them")
     made = directory / "certificates"
     assert main(["cluster", "init-certs", str(made), "n1", "--json"]) == 0
-    assert json.loads(capfd.readouterr().out)["files"] == sorted(each.name for each in made.iterdir())
+    assert json.loads(capfd.readouterr().out)["files"] == sorted(
+        each.name for each in made.iterdir()
+    )
 
 
 def test_no_command_was_forgotten():

@@ -110,13 +110,18 @@ def test_tables_on_a_terminal(data):
     code, text = on_terminal("find", "users", "--sort", "n", "--limit", "2")
     assert code == 0
     assert text.splitlines() == [
-        "id  n  city", "──  ─  ────", "u0  0  東京", "u1  1  Oslo", "2 of 6: --limit shows more",
-    ]  # fmt: skip
+        "id  n  city",
+        "──  ─  ────",
+        "u0  0  東京",
+        "u1  1  Oslo",
+        "2 of 6: --limit shows more",
+    ]
     assert on_terminal("find", "users", '{"n": 9}')[1] == "nothing found\n"
     text = on_terminal("collections")[1]
     assert [line.split() for line in text.splitlines()[2:]] == [
-        ["jobs", "0", "local"], ["users", "6", "local", "n_1"],
-    ]  # fmt: skip
+        ["jobs", "0", "local"],
+        ["users", "6", "local", "n_1"],
+    ]
     assert on_terminal("find", "users", '{"n": 1}', "--json")[1].startswith('{"id": "u1"')
 
 

@@ -36,18 +36,24 @@ def serve_config(toml, *flags):
     return serve._config(make_parser().parse_args(["serve", *flags]))
 
 
-@pytest.mark.parametrize(("flag", "variable", "file"), list(itertools.product([True, False], repeat=3)))
+@pytest.mark.parametrize(
+    ("flag", "variable", "file"), list(itertools.product([True, False], repeat=3))
+)
 def test_precedence_of_the_data_directory(flag, variable, file, monkeypatch, capsys):
     monkeypatch.setenv("VELOCITY_DATA_DIR", "variable" if variable else "")
     arguments = ('data_dir = "file"' if file else "", *(["-d", "flag"] if flag else []))
     if flag or variable or file:
-        assert serve_config(*arguments).data_dir == ("flag" if flag else "file" if file else "variable")
+        assert serve_config(*arguments).data_dir == (
+            "flag" if flag else "file" if file else "variable"
+        )
     else:
         with pytest.raises(ConfigError, match="no data directory given"):
             serve_config(*arguments)
     warnings = capsys.readouterr().err
     assert ("'file' from f.toml is overridden by --data-dir" in warnings) == (file and flag)
-    assert ("'variable' from VELOCITY_DATA_DIR is overridden by f.toml" in warnings) == (variable and file)
+    assert ("'variable' from VELOCITY_DATA_DIR is overridden by f.toml" in warnings) == (
+        variable and file
+    )
 
 
 def test_a_config_file_leaves_the_other_defaults():
@@ -55,7 +61,9 @@ def test_a_config_file_leaves_the_other_defaults():
     toml = 'storage_mode = "hybrid"\nslow_query = 2'
     from_file = serve_config(toml, "-d", "data")
     assert (from_file.storage_mode, from_file.slow_query) == ("hybrid", 2)
-    from_flags = serve_config(toml, "-d", "data", "--storage-mode", "persistent", "--slow-query", "0")
+    from_flags = serve_config(
+        toml, "-d", "data", "--storage-mode", "persistent", "--slow-query", "0"
+    )
     assert (from_flags.storage_mode, from_flags.slow_query) == ("persistent", 0)
 
 
@@ -87,9 +95,13 @@ def test_memory_only_overrides_the_variable_with_a_warning(arguments, monkeypatc
     assert "'data' from VELOCITY_DATA_DIR is overridden" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("toml", ['storage_mode = "memory-only"', 'evict = true\nmax_memory = "8MB"'])
+@pytest.mark.parametrize(
+    "toml", ['storage_mode = "memory-only"', 'evict = true\nmax_memory = "8MB"']
+)
 def test_memory_only_in_the_file_conflicts_with_a_directory_flag(toml):
-    with pytest.raises(ConfigError, match="from --data-dir conflicts with memory-only mode from f.toml"):
+    with pytest.raises(
+        ConfigError, match="from --data-dir conflicts with memory-only mode from f.toml"
+    ):
         serve_config(toml, "-d", "data")
 
 
@@ -97,10 +109,30 @@ def test_node_flags_override_the_cluster_table_key_by_key():
     pytest.importorskip("pysyncobj")
     tls = velocity.TLSConfig("ca.pem", "n1.pem", "n1.key", check_hostname=False)
     peers = {"n2": "127.0.0.1:7102"}
-    assert serve_config(NODE, "--node-id", "n3").cluster == velocity.ClusterConfig("n3", "127.0.0.1:7101", peers, tls=tls)
-    flags = ["--listen", "127.0.0.1:7103", "--metadata", "a=b", "--insecure", "--tls-ca", "a", "--tls-cert", "b", "--tls-key", "c"]
+    assert serve_config(NODE, "--node-id", "n3").cluster == velocity.ClusterConfig(
+        "n3", "127.0.0.1:7101", peers, tls=tls
+    )
+    flags = [
+        "--listen",
+        "127.0.0.1:7103",
+        "--metadata",
+        "a=b",
+        "--insecure",
+        "--tls-ca",
+        "a",
+        "--tls-cert",
+        "b",
+        "--tls-key",
+        "c",
+    ]
     assert serve_config(NODE, *flags).cluster == velocity.ClusterConfig(
-        "n1", "127.0.0.1:7103", peers, None, {"a": "b"}, velocity.TLSConfig("a", "b", "c", False), True
+        "n1",
+        "127.0.0.1:7103",
+        peers,
+        None,
+        {"a": "b"},
+        velocity.TLSConfig("a", "b", "c", False),
+        True,
     )
 
 
@@ -138,7 +170,10 @@ def test_bench_uses_its_own_directory(toml, monkeypatch, capsys):
     ],
 )
 def test_a_flag_without_effect_is_reported(command, capsys):
-    with velocity.open("data", storage_mode="persistent") as db, velocity.serve(db, "unix:data/velocity.sock"):
+    with (
+        velocity.open("data", storage_mode="persistent") as db,
+        velocity.serve(db, "unix:data/velocity.sock"),
+    ):
         assert main(command.split()) == 0
     assert "no effect" in capsys.readouterr().err
 

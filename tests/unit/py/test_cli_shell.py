@@ -31,7 +31,10 @@ def data(tmp_path, monkeypatch):
     ("line", "words"),
     [
         ("  find users  ", ["find", "users"]),
-        ('find users {"a": {"$gt": 1}} --sort -a', ["find", "users", '{"a": {"$gt": 1}}', "--sort", "-a"]),
+        (
+            'find users {"a": {"$gt": 1}} --sort -a',
+            ["find", "users", '{"a": {"$gt": 1}}', "--sort", "-a"],
+        ),
         ('query u [{"$count": "n} ]"}]', ["query", "u", '[{"$count": "n} ]"}]']),
         ("get users 'a b'", ["get", "users", "a b"]),
         ('put users x\'y {"t": "it\'s"}', ["put", "users", "x'y", '{"t": "it\'s"}']),

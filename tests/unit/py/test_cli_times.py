@@ -11,17 +11,31 @@ NOON = datetime(2026, 5, 1, 12, tzinfo=timezone.utc)
 
 @pytest.mark.parametrize(
     ("fraction", "microseconds"),
-    [("", 0), (".5", 500_000), (",25", 250_000), (".123", 123_000), (".123456", 123_456), (".123456789", 123_456)],
+    [
+        ("", 0),
+        (".5", 500_000),
+        (",25", 250_000),
+        (".123", 123_000),
+        (".123456", 123_456),
+        (".123456789", 123_456),
+    ],
 )
 @pytest.mark.parametrize("zone", ["Z", "z", "+00:00", "+02:00", "-0330", "+01"])
 def test_fractions_of_any_length(fraction, microseconds, zone):
     time = parse_time(f"2026-05-01T12:00:00{fraction}{zone}")
     east = time.utcoffset()
     assert time + east == NOON + timedelta(microseconds=microseconds)
-    assert east == {"+02:00": timedelta(hours=2), "-0330": timedelta(hours=-3.5), "+01": timedelta(hours=1)}.get(zone, timedelta(0))
+    assert east == {
+        "+02:00": timedelta(hours=2),
+        "-0330": timedelta(hours=-3.5),
+        "+01": timedelta(hours=1),
+    }.get(zone, timedelta(0))
 
 
-@pytest.mark.parametrize("text", ["", "2026-05-01", "2026-05-01T12:00:00", "2026-05-01T12:00:00.Z", "2026-13-01T00:00:00Z"])
+@pytest.mark.parametrize(
+    "text",
+    ["", "2026-05-01", "2026-05-01T12:00:00", "2026-05-01T12:00:00.Z", "2026-13-01T00:00:00Z"],
+)
 def test_what_is_no_time(text):
     with pytest.raises(ValueError):
         parse_time(text)

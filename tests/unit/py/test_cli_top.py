@@ -12,7 +12,9 @@ def test_lines_in_a_pipe(tmp_path, capsys, monkeypatch):
     with velocity.open(tmp_path / "data", storage_mode="persistent", share=True) as db:
         jobs = db.create_collection("jobs")
         db.create_collection("quiet")
-        monkeypatch.setattr(top.time, "sleep", lambda seconds: jobs.put_many((str(n), {}) for n in range(100)))
+        monkeypatch.setattr(
+            top.time, "sleep", lambda seconds: jobs.put_many((str(n), {}) for n in range(100))
+        )
         assert main(["top", "-d", str(tmp_path / "data"), "--count", "2"]) == 0
     first, second = map(json.loads, capsys.readouterr().out.splitlines())
     assert first["rates"]["changes"]["jobs"] > 0 == first["rates"]["changes"]["quiet"]

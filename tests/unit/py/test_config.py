@@ -52,7 +52,9 @@ def test_a_table_in_a_file_is_a_setting_like_any_other(tmp_path):
     path.write_text('data_dir = "d"\n[cluster]\nnode_id = "n1"\n', encoding="utf-8")
     with pytest.raises(ConfigError, match=r"node\.toml: cluster: missing .* 'listen'"):
         Config.from_file(path)
-    path.write_text('data_dir = "d"\n[cluster]\nnode_id = "n1"\nlisten = "127.0.0.1:7101"\n', encoding="utf-8")
+    path.write_text(
+        'data_dir = "d"\n[cluster]\nnode_id = "n1"\nlisten = "127.0.0.1:7101"\n', encoding="utf-8"
+    )
     assert Config.from_file(path).cluster == velocity.ClusterConfig("n1", "127.0.0.1:7101")
 
 
@@ -71,7 +73,15 @@ def test_a_database_wants_a_config():
         assert db.config == Config()
 
 
-SIZES = {"64MB": 64, "64 MiB": 64, "2GiB": 2048, "512k": 0.5, "1.5 gb": 1536, "1TB": 1 << 20, "1048576B": 1}
+SIZES = {
+    "64MB": 64,
+    "64 MiB": 64,
+    "2GiB": 2048,
+    "512k": 0.5,
+    "1.5 gb": 1536,
+    "1TB": 1 << 20,
+    "1048576B": 1,
+}
 
 
 @pytest.mark.parametrize("text", SIZES)

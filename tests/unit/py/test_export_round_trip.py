@@ -12,7 +12,7 @@ import pytest
 import velocity
 from velocity.py.cli import main
 
-FORMULAS = ["=1+1", "@SUM(A1)", "+A1", "-A1", "'=1", "''@x", "＝1+1", "=a,\"b\";c"]
+FORMULAS = ["=1+1", "@SUM(A1)", "+A1", "-A1", "'=1", "''@x", "＝1+1", '=a,"b";c']
 PADDED = [" =1+1", "\t=1+1", "\n=1+1", "\u00a0@x"]  # values only: import trims column names
 TIME = datetime(2024, 1, 1, 0, 0, 0, 1, tzinfo=timezone.utc)
 LOOKALIKES = [{"$time": TIME.isoformat()}, {"$bytes": "no base64"}, {"$object": {}}]
@@ -36,10 +36,16 @@ def test_no_cell_is_a_formula(format):
         db.create_collection("t").put_many(documents.items())
     assert main(["export", "-d", "old", "t", "-o", f"out.{format}", "--id-field", "=id"]) == 0
     if format == "xlsx":
-        assert {cell.data_type for row in openpyxl.load_workbook("out.xlsx").active for cell in row} == {"s"}
+        assert {
+            cell.data_type for row in openpyxl.load_workbook("out.xlsx").active for cell in row
+        } == {"s"}
     else:
         with open(f"out.{format}", encoding="utf-8-sig", newline="") as file:
-            assert {cell[0] for row in csv.reader(file, delimiter="," if format == "csv" else "\t") for cell in row} == {"'"}
+            assert {
+                cell[0]
+                for row in csv.reader(file, delimiter="," if format == "csv" else "\t")
+                for cell in row
+            } == {"'"}
     assert main(["import", "-d", "new", f"out.{format}", "-c", "t", "--id-field", "=id"]) == 0
     with velocity.open("new") as db:
         assert {each.id: each.fields for each in db["t"].scan()} == documents
@@ -59,13 +65,18 @@ def test_schemas_and_indexes_with_every_type_of_value(format):
     assert main(["export", "-d", "old", "--schemas", "--format", format, "-o", "all"]) == 0
     assert main(["import", "-d", "new", "all"]) == 0
     with velocity.open("new") as db:
-        assert {name: repr(db[name].schema) for name in db} == {name: repr(each) for name, each in schemas.items()}
+        assert {name: repr(db[name].schema) for name in db} == {
+            name: repr(each) for name, each in schemas.items()
+        }
         assert [(each.fields, each.where) for each in db["t"].indexes] == [(("-f5",), where)]
 
 
 def import_line(**changes):
     with open("all", "w") as file:
-        json.dump({"collection": "t", "consistency": "local", "schema": None, "indexes": [], **changes}, file)
+        json.dump(
+            {"collection": "t", "consistency": "local", "schema": None, "indexes": [], **changes},
+            file,
+        )
     return main(["import", "-d", "new", "all"])
 
 

@@ -56,4 +56,6 @@ def test_a_failure_is_not_retried_and_reports_the_path(monkeypatch, tmp_path):
 
 def test_no_other_module_calls_fsync():
     sources = Path(velocity.__file__).parent.rglob("*.py")
-    assert [path.name for path in sources if "os.fsync" in path.read_text(encoding="utf-8")] == ["files.py"]
+    assert [path.name for path in sources if "os.fsync" in path.read_text(encoding="utf-8")] == [
+        "files.py"
+    ]

@@ -108,7 +108,12 @@ def test_ids_that_are_numbers_and_values_of_mongodb(load, stored):
         {"_id": {"$oid": "53c2ae8528d75d572c06adaf"}, "n": {"$numberLong": "5"}},
         {"_id": 2, "at": {"$date": {"$numberLong": "1000"}}, "f": {"$numberDouble": "NaN"}},
         {"_id": 3, "raw": {"$binary": {"base64": "AAE=", "subType": "00"}}},
-        {"_id": 4, "price": {"$numberDecimal": "1.10"}, "ts": {"$timestamp": {"t": 5, "i": 1}}, "u": {"$undefined": True}},
+        {
+            "_id": 4,
+            "price": {"$numberDecimal": "1.10"},
+            "ts": {"$timestamp": {"t": 5, "i": 1}},
+            "u": {"$undefined": True},
+        },
     ]
     text = "\n".join(map(json.dumps, lines))
     assert load(text, "-c", "books", "--id-field", "_id") == (0, "5 documents imported\n", "")
@@ -118,7 +123,12 @@ def test_ids_that_are_numbers_and_values_of_mongodb(load, stored):
     assert books["53c2ae8528d75d572c06adaf"]["n"] == 5
     assert books["2"]["at"] == datetime(1970, 1, 1, 0, 0, 1, tzinfo=timezone.utc)
     assert books["3"]["raw"] == b"\x00\x01"
-    assert books["4"] == {"_id": 4, "price": 1.1, "ts": datetime(1970, 1, 1, 0, 0, 5, tzinfo=timezone.utc), "u": None}
+    assert books["4"] == {
+        "_id": 4,
+        "price": 1.1,
+        "ts": datetime(1970, 1, 1, 0, 0, 5, tzinfo=timezone.utc),
+        "u": None,
+    }
     code, _, err = load(text, "-c", "again", "--auto-id")
     assert code == 0 and "--id-field _id" in err
 
@@ -154,7 +164,12 @@ def test_ids_are_texts_or_numbers_and_not_both(ids, load):
 
 def test_an_expiry_is_the_same_time_again(load, tmp_path):
     lines = [
-        {"collection": "s", "id": f"d{n}", "fields": {}, "expires": f"2036-01-01T00:00:00.{n:06}+00:00"}
+        {
+            "collection": "s",
+            "id": f"d{n}",
+            "fields": {},
+            "expires": f"2036-01-01T00:00:00.{n:06}+00:00",
+        }
         for n in range(1, 2000)
     ]
     text = "".join(json.dumps(line) + "\n" for line in lines)
@@ -207,12 +222,18 @@ def test_a_file_however_it_was_saved(name, load, stored):
 UNREADABLE = {
     "words": (b"id name\n1 Jo\n", "line 1: not JSON: a document begins with {, not with 'id name'"),
     "cut": (b'{"id": "a"}\n{"id": "b', "line 2: not JSON: the text ends inside a document (1 "),
-    "a line cut": (b'{"id": "a"\n{"id": "b"}\n', "line 1: not JSON: Expecting ',' delimiter in line 2"),
+    "a line cut": (
+        b'{"id": "a"\n{"id": "b"}\n',
+        "line 1: not JSON: Expecting ',' delimiter in line 2",
+    ),
     "latin": (b'{"id": "a"}\n{"id": "\xe9"}\n', "line 2: the text is not UTF-8"),
     "zip": (b"PK\x03\x04....", "compressed with zip"),
     "msgpack": (b"\x83\xa2id\xa1a", "line 1: not msgpack: the file ends inside an object"),
     "cut gzip": (gzip.compress(b'{"id": "a"}' * 50)[:-12], "compressed file is damaged"),
-    "comma missing": (b'[{"id": "a"} {"id": "b"}]', "line 1, document 2: not JSON: a comma is missing"),
+    "comma missing": (
+        b'[{"id": "a"} {"id": "b"}]',
+        "line 1, document 2: not JSON: a comma is missing",
+    ),
     "comma too many": (b'[{"id": "a"},]', "a document is missing between ',' and ']'"),
     "second of a line": (b'[{"id": "a"}, 5]', "line 1, document 2: an object is wanted, not int"),
 }

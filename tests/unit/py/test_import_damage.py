@@ -29,7 +29,12 @@ pa = pytest.importorskip("pyarrow")
 zstd = pytest.importorskip("compression.zstd" if sys.version_info >= (3, 14) else "zstandard")
 
 DOCUMENTS = [{"id": n, "name": f"name {n}"} for n in range(6)]
-COMPRESS = {"gz": gzip.compress, "bz2": bz2.compress, "xz": lambda data: lzma.compress(data, preset=0), "zst": zstd.compress}
+COMPRESS = {
+    "gz": gzip.compress,
+    "bz2": bz2.compress,
+    "xz": lambda data: lzma.compress(data, preset=0),
+    "zst": zstd.compress,
+}
 CONTENTS = {
     "jsonl": "".join(json.dumps(each) + "\n" for each in DOCUMENTS).encode(),
     "csv": b"id,name\n" + "".join(f"{each['id']},{each['name']}\n" for each in DOCUMENTS).encode(),
@@ -103,11 +108,15 @@ def test_every_truncation_of_a_columnar_file(format):
     if format == "parquet":
         pytest.importorskip("pyarrow.parquet").write_table(table, file)
     else:
-        with (pa.ipc.new_file if format == "arrow" else pa.ipc.new_stream)(file, table.schema) as writer:
+        with (pa.ipc.new_file if format == "arrow" else pa.ipc.new_stream)(
+            file, table.schema
+        ) as writer:
             writer.write_table(table, max_chunksize=3)
     data, name = file.getvalue(), f"file.{format.split()[0]}"
     assert documents(data, name) == DOCUMENTS
-    assert [size for size in range(0, len(data), 4) if documents(data[:size], name) is not None] == []
+    assert [
+        size for size in range(0, len(data), 4) if documents(data[:size], name) is not None
+    ] == []
     if format == "arrow stream":
         assert documents(data * 2, name) == DOCUMENTS * 2
 

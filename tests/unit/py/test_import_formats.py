@@ -47,7 +47,11 @@ def rows(tmp_path, load):
 
     def rows(data, *options, name="file", says=""):
         code, _, err = load(data, "--id-field", "id", *options, name=name)
-        notes = [note for note in err.splitlines() if not re.search("replaced documents|stays text", note)]
+        notes = [
+            note
+            for note in err.splitlines()
+            if not re.search("replaced documents|stays text", note)
+        ]
         assert (code, notes) == (0, [f"velocity import: {says}"] if says else [])
         with velocity.open(tmp_path / "data") as db:
             return [document.fields for document in db["c"].scan()]
@@ -119,7 +123,10 @@ CELLS = {
     "points alone": ([".5", "-.25", "2"], [0.5, -0.25, 2.0]),
     "three decimals": (["1.234", "20.5"], [1.234, 20.5]),
     "thousands": (['"1,234,567"', "5"], [1234567.0, 5.0]),
-    "whole numbers that floats do not keep": (["9007199254740993", "0.5", "1.5E+300"], [9007199254740993, 0.5, 1.5e300]),
+    "whole numbers that floats do not keep": (
+        ["9007199254740993", "0.5", "1.5E+300"],
+        [9007199254740993, 0.5, 1.5e300],
+    ),
     "long thousands": (['"9,007,199,254,740,993"', "0.5"], [9007199254740993, 0.5]),
     "exponents of codes": (["12E5", "13"], ["12E5", "13"]),
     "powers": (["5E-01", "-2.5E+00", "1E+12"], [0.5, -2.5, 1e12]),
@@ -140,8 +147,14 @@ CELLS = {
     ),
     "dates": (["2024-02-29", "2024-03-01"], ["2024-02-29", "2024-03-01"]),
     "day first": (["13/02/2024", "1/2/2024"], ["2024-02-13", "2024-02-01"]),
-    "month first": (["02/13/2024 9:30 PM", "1/2/2024 12:05 AM"], ["2024-02-13 21:30", "2024-01-02 00:05"]),
-    "hours of one digit": (["13/2/2024 9:30", "1/2/2024 10:05:07"], ["2024-02-13 09:30", "2024-02-01 10:05:07"]),
+    "month first": (
+        ["02/13/2024 9:30 PM", "1/2/2024 12:05 AM"],
+        ["2024-02-13 21:30", "2024-01-02 00:05"],
+    ),
+    "hours of one digit": (
+        ["13/2/2024 9:30", "1/2/2024 10:05:07"],
+        ["2024-02-13 09:30", "2024-02-01 10:05:07"],
+    ),
     "no such hour": (["13/2/2024 13:30 PM", "13/2/2024"], ["13/2/2024 13:30 PM", "13/2/2024"]),
     "both first": (["13/02/2024", "02/13/2024"], ["13/02/2024", "02/13/2024"]),
     "dotted": (["1.2.2024", "03.04.2024 10:00"], ["2024-02-01", "2024-04-03 10:00"]),
@@ -159,7 +172,10 @@ def test_what_a_column_is(kind, rows):
 
 def test_columns_that_spaces_part(rows, load):
     table = "id  name   age\n 1  Anna    30\n 2  Bo       4\n"
-    assert rows(table, "--separator", " ") == [{"id": 1, "name": "Anna", "age": 30}, {"id": 2, "name": "Bo", "age": 4}]
+    assert rows(table, "--separator", " ") == [
+        {"id": 1, "name": "Anna", "age": 30},
+        {"id": 2, "name": "Bo", "age": 4},
+    ]
     code, _, err = load(table, "--auto-id", "--format", "csv")
     assert code == 2 and "cells may be parted by spaces: say --separator ' '" in err
     assert {"id": "1 2 3"} in rows("id\n1 2 3\n", "--separator", ",")
@@ -171,9 +187,24 @@ def test_decimal_commas(rows):
 
 
 ASKED = {
-    "dates": ("id,on\n1,03/04/2024\n", "line 2: 03/04/2024 in column 'on' may begin", ["--dates", "dmy"], "2024-04-03"),
-    "thousands": ("id;on\n1;1.234\n", "line 2: 1.234 in column 'on' may be", ["--decimal", ","], 1234),
-    "separators": ("id;n,on\n1;2,3\n", "a comma or a semicolon: say which", ["--separator", ";", "--header", "id,on"], None),
+    "dates": (
+        "id,on\n1,03/04/2024\n",
+        "line 2: 03/04/2024 in column 'on' may begin",
+        ["--dates", "dmy"],
+        "2024-04-03",
+    ),
+    "thousands": (
+        "id;on\n1;1.234\n",
+        "line 2: 1.234 in column 'on' may be",
+        ["--decimal", ","],
+        1234,
+    ),
+    "separators": (
+        "id;n,on\n1;2,3\n",
+        "a comma or a semicolon: say which",
+        ["--separator", ";", "--header", "id,on"],
+        None,
+    ),
 }
 
 
@@ -202,7 +233,9 @@ def test_tables_that_are_wrong_say_where(what, load):
 
 
 def test_cells_over_several_lines(rows):
-    assert rows('id,text\n1,"two\nlines, ""quoted"""\n') == [{"id": 1, "text": 'two\nlines, "quoted"'}]
+    assert rows('id,text\n1,"two\nlines, ""quoted"""\n') == [
+        {"id": 1, "text": 'two\nlines, "quoted"'}
+    ]
 
 
 TYPED = [
@@ -253,26 +286,39 @@ def test_periods_of_pandas_are_named(rows):
 
 def test_a_row_that_cannot_be_read_is_left_out_alone(load, tmp_path):
     with sqlite3.connect(tmp_path / "base") as base:
-        base.executescript("CREATE TABLE t(id, v); INSERT INTO t VALUES (1, ''), (2, CAST(x'e5' AS TEXT)), (3, '')")
+        base.executescript(
+            "CREATE TABLE t(id, v); INSERT INTO t VALUES (1, ''), (2, CAST(x'e5' AS TEXT)), (3, '')"
+        )
     base.close()
     far = parquet_of(id=[1, 2, 3], v=pa.array([0, 2**31 - 1, 0], pa.date32()))
-    for data, says in (far, "a value cannot be read"), ((tmp_path / "base").read_bytes(), "column 'v' is not UTF-8"):
+    for data, says in (
+        (far, "a value cannot be read"),
+        ((tmp_path / "base").read_bytes(), "column 'v' is not UTF-8"),
+    ):
         code, out, err = load(data, "--id-field", "id", "--on-error", "skip")
         assert (code, out) == (1, "2 documents imported\n") and f"row 2: {says}" in err
 
 
 @pytest.mark.parametrize(
-    "data, name", [('{"n": 2, "jobs": [{"id": 1},\n{"id": 2}]}', "a.json"), ("n: 2\njobs:\n- id: 1\n- id: 2\n", "a.yaml")]
+    "data, name",
+    [
+        ('{"n": 2, "jobs": [{"id": 1},\n{"id": 2}]}', "a.json"),
+        ("n: 2\njobs:\n- id: 1\n- id: 2\n", "a.yaml"),
+    ],
 )
 def test_a_list_inside_an_object(data, name, load, rows):
     code, _, err = load(data, "--id-field", "id", name=name)
-    assert code == 2 and "there is no field 'id', but 'n', 'jobs'; --table jobs reads that list" in err
+    assert (
+        code == 2 and "there is no field 'id', but 'n', 'jobs'; --table jobs reads that list" in err
+    )
     code, _, err = load(data, "--id-field", "id", "--table", "n", name=name)
     assert code == 2 and "there is no list 'n', but 'jobs'" in err
     assert rows(data, "--table", "jobs", name=name) == [{"id": 1}, {"id": 2}]
 
 
-@pytest.mark.parametrize("data, name", [("- {id: 1, n: 1.5e-999}\n", "a.yaml"), ('{"id": 1, "n": 1.5e-999}', "a.json")])
+@pytest.mark.parametrize(
+    "data, name", [("- {id: 1, n: 1.5e-999}\n", "a.yaml"), ('{"id": 1, "n": 1.5e-999}', "a.json")]
+)
 def test_numbers_too_small_for_a_float_are_no_zeros(data, name, load, rows):
     code, _, err = load(data, "--id-field", "id", name=name)
     assert code == 2 and "1.5e-999" in err.lower()
@@ -283,7 +329,12 @@ def test_numbers_too_small_for_a_float_are_no_zeros(data, name, load, rows):
 def test_a_dump_and_an_export_of_mongodb_give_the_same(rows):
     json_util = pytest.importorskip("bson.json_util")
     oid, uuid = bson.ObjectId(), UUID(int=7)
-    document = {"id": 1, "owner": bson.DBRef("users", oid), "raw": b"x", "key": bson.Binary.from_uuid(uuid)}
+    document = {
+        "id": 1,
+        "owner": bson.DBRef("users", oid),
+        "raw": b"x",
+        "key": bson.Binary.from_uuid(uuid),
+    }
     found = {"id": 1, "owner": {"$ref": "users", "$id": str(oid)}, "raw": b"x", "key": str(uuid)}
     assert rows(bson.encode(document)) == rows(json_util.dumps(document)) == [found]
     older = json_util.dumps(document, json_options=json_util.LEGACY_JSON_OPTIONS)
@@ -313,13 +364,18 @@ def test_workbooks(rows, load):
 
 def test_formulas_without_values_are_named(rows):
     says = "formulas that were never calculated are null, as the one in C2: open the file in a spreadsheet and save it"
-    assert rows(workbook([["id", "n", "twice"], [1, 2, "=B2*2"]]), says=says) == [{"id": 1, "n": 2, "twice": None}]
+    assert rows(workbook([["id", "n", "twice"], [1, 2, "=B2*2"]]), says=says) == [
+        {"id": 1, "n": 2, "twice": None}
+    ]
 
 
 def test_dumps_of_mongodb(rows):
     at = dt.datetime(2024, 2, 29, 12, tzinfo=UTC)
     oid = bson.ObjectId()
-    documents = [{"id": 1, "o": oid, "at": at, "price": bson.Decimal128("1.5")}, {"id": 2, "b": b"\0"}]
+    documents = [
+        {"id": 1, "o": oid, "at": at, "price": bson.Decimal128("1.5")},
+        {"id": 2, "b": b"\0"},
+    ]
     found = [{"id": 1, "o": str(oid), "at": at, "price": 1.5}, {"id": 2, "b": b"\0"}]
     data = b"".join(map(bson.encode, documents))
     assert rows(data) == found
@@ -331,7 +387,11 @@ def test_what_is_nested_too_deeply_is_left_out_alone(format, load):
     deep = bson.encode({})
     for _ in range(600):
         deep = (len(deep) + 8).to_bytes(4, "little") + b"\x03a\0" + deep + b"\0"
-    data = deep + bson.encode({"n": 1}) if format == "bson" else '{"a":' * 600 + "1" + "}" * 600 + '\n{"n": 1}'
+    data = (
+        deep + bson.encode({"n": 1})
+        if format == "bson"
+        else '{"a":' * 600 + "1" + "}" * 600 + '\n{"n": 1}'
+    )
     code, out, err = load(data, "--auto-id", "--on-error", "skip", "--format", format)
     assert (code, out) == (1, "1 documents imported\n") and "nested" in err
 
@@ -399,11 +459,20 @@ def test_an_export_is_what_its_name_says(name, ending, tmp_path, load):
         db.create_collection("c").put("a", {"n": 1})
     file = tmp_path / (name + ending)
     assert main(["export", "c", "-o", str(file)]) == 0
-    magic = {"": b"", ".gz": b"\x1f\x8b", ".bz2": b"BZh", ".xz": b"\xfd7zXZ", ".zst": b"(\xb5/\xfd"}[ending]
+    magic = {
+        "": b"",
+        ".gz": b"\x1f\x8b",
+        ".bz2": b"BZh",
+        ".xz": b"\xfd7zXZ",
+        ".zst": b"(\xb5/\xfd",
+    }[ending]
     assert file.read_bytes().startswith(magic)
     assert b'"fields"' not in file.read_bytes() or name == "c.jsonl"
     by = [] if name == "c.jsonl" else ["--id-field", "_id"]
-    assert load(file.read_bytes(), *by, name=f"read{name}{ending}")[:2] == (0, "1 documents imported\n")
+    assert load(file.read_bytes(), *by, name=f"read{name}{ending}")[:2] == (
+        0,
+        "1 documents imported\n",
+    )
 
 
 def test_a_damaged_sqlite_file_is_named_as_one(load):
@@ -416,14 +485,21 @@ def test_yaml(rows, load):
     found = [{"id": 1, "country": "no", "every": "12:30"}, {"id": 2, "country": "yes"}]
     assert rows(text) == found
     assert rows("id: 1\ncountry: no\n", name="jobs.yaml")[0] == {"id": 1, "country": "no"}
-    bomb = "a0: &a0 [x, x]\n" + "".join(f"a{n}: &a{n} [*a{n-1}, *a{n-1}]\n" for n in range(1, 60))
-    for wrong, says in {bomb: "aliases make more than", "a: &a [*a]": "alias", "a: 1\na: 2": "line 2"}.items():
+    bomb = "a0: &a0 [x, x]\n" + "".join(
+        f"a{n}: &a{n} [*a{n - 1}, *a{n - 1}]\n" for n in range(1, 60)
+    )
+    for wrong, says in {
+        bomb: "aliases make more than",
+        "a: &a [*a]": "alias",
+        "a: 1\na: 2": "line 2",
+    }.items():
         code, _, err = load(wrong, "--id-field", "id", name="jobs.yaml")
         assert code == 2 and says in err
 
 
 @pytest.mark.parametrize(
-    "data, format", [("- {id: 1, n: 1e999}\n", "yaml"), ('{"id": 1, "n": {"$numberDouble": "-1e999"}}', "json")]
+    "data, format",
+    [("- {id: 1, n: 1e999}\n", "yaml"), ('{"id": 1, "n": {"$numberDouble": "-1e999"}}', "json")],
 )
 def test_numbers_too_large_for_a_float_are_refused(data, format, load, rows):
     code, _, err = load(data, "--id-field", "id", "--format", format)
@@ -452,7 +528,12 @@ LINES = '{"id": 1}\n{"id": 2, "n": 1e999}\n{"id": 3, "n": }\n{\n{"id": 4}\n[5]\n
 def test_lines_that_cannot_be_taken_are_left_out(load, rows, tmp_path):
     code, out, err = load(LINES, "--id-field", "id", "--on-error", "skip")
     assert (code, out) == (1, "3 documents imported\n")
-    for line, why in {2: "too large", 3: "not JSON", 4: "not JSON", 6: "an object is wanted"}.items():
+    for line, why in {
+        2: "too large",
+        3: "not JSON",
+        4: "not JSON",
+        6: "an object is wanted",
+    }.items():
         assert f"line {line}: " in err and why in err
     assert "4 could not be taken and were left out" in err
 
@@ -471,8 +552,13 @@ def test_rows_that_cannot_be_taken_are_left_out(load, tmp_path):
 
 
 def test_a_file_that_cannot_be_read_on_is_said(load, rows):
-    code, out, err = load('[{"id": 1}, {"id": 2, "n": }, {"id": 3}]', "--id-field", "id", "--on-error", "skip")
-    assert (code, out) == (1, "1 documents imported\n") and "nothing behind line 1, document 2 could be read" in err
+    code, out, err = load(
+        '[{"id": 1}, {"id": 2, "n": }, {"id": 3}]', "--id-field", "id", "--on-error", "skip"
+    )
+    assert (code, out) == (
+        1,
+        "1 documents imported\n",
+    ) and "nothing behind line 1, document 2 could be read" in err
 
 
 def test_an_unknown_type_of_msgpack_is_left_out(load):
@@ -496,7 +582,10 @@ def test_a_rehearsal_takes_what_an_import_takes(load, tmp_path, capsys):
     with velocity.open(tmp_path / "data") as db:
         db.create_collection("c", consistency="eventual").put("1", {"id": 1})
     assert main(["export", "--schemas", "-o", str(tmp_path / "all")]) == 0
-    assert load((tmp_path / "all").read_bytes(), "--dry-run")[:2] == (0, "1 documents would be imported\n")
+    assert load((tmp_path / "all").read_bytes(), "--dry-run")[:2] == (
+        0,
+        "1 documents would be imported\n",
+    )
     two = '{"id": 1}\n{"id": 2}\n{"id": 2}'
     rehearsed = load(two, "--id-field", "id", "--insert-only", "--dry-run")
     done = load(two, "--id-field", "id", "--insert-only")
@@ -523,7 +612,11 @@ def test_years_of_two_digits_are_named(load):
 
 
 def test_a_rehearsal_stores_nothing(load, tmp_path):
-    assert load(CLEAN, "--id-field", "id", "--dry-run") == (0, "2 documents would be imported\n", "")
+    assert load(CLEAN, "--id-field", "id", "--dry-run") == (
+        0,
+        "2 documents would be imported\n",
+        "",
+    )
     assert not (tmp_path / "data").exists()
     with velocity.open(tmp_path / "data") as db:
         db.create_collection("c", {"fields": {"name": {"type": "int"}}})
@@ -546,20 +639,62 @@ def copied(tmp_path, capsys):
     def copied(fields, format, *options):
         for name in ("one", "two"):
             with velocity.open(tmp_path / name) as db:
-                db.create_collection("c", if_not_exists=True).put_many(fields.items() if name == "one" else [])
+                db.create_collection("c", if_not_exists=True).put_many(
+                    fields.items() if name == "one" else []
+                )
         file = str(tmp_path / f"out.{format}")
-        assert main(["export", "c", "-d", str(tmp_path / "one"), "-o", file, "--format", format, *options]) == 0
-        assert main(["import", file, "-d", str(tmp_path / "two"), "-c", "c", "--id-field", options[1] if options else "_id"]) == 0
-        assert [note for note in capsys.readouterr().err.splitlines() if not re.search("stays text|is text|BSON keeps", note)] == []
+        assert (
+            main(
+                [
+                    "export",
+                    "c",
+                    "-d",
+                    str(tmp_path / "one"),
+                    "-o",
+                    file,
+                    "--format",
+                    format,
+                    *options,
+                ]
+            )
+            == 0
+        )
+        assert (
+            main(
+                [
+                    "import",
+                    file,
+                    "-d",
+                    str(tmp_path / "two"),
+                    "-c",
+                    "c",
+                    "--id-field",
+                    options[1] if options else "_id",
+                ]
+            )
+            == 0
+        )
+        assert [
+            note
+            for note in capsys.readouterr().err.splitlines()
+            if not re.search("stays text|is text|BSON keeps", note)
+        ] == []
         with velocity.open(tmp_path / "two") as db:
             return {document.id: document.fields for document in db["c"].scan()}
 
     return copied
 
 
-@pytest.mark.parametrize("format", ["json", "msgpack", "bson", "csv", "tsv", "xlsx", "sqlite", "parquet", "arrow"])
+@pytest.mark.parametrize(
+    "format", ["json", "msgpack", "bson", "csv", "tsv", "xlsx", "sqlite", "parquet", "arrow"]
+)
 def test_files_for_other_programs_come_back(format, copied):
-    there = copied({id: {k: v for k, v in fields.items() if k != "tags"} for id, fields in KEPT.items()}, format, "--id-field", "key")
+    there = copied(
+        {id: {k: v for k, v in fields.items() if k != "tags"} for id, fields in KEPT.items()},
+        format,
+        "--id-field",
+        "key",
+    )
     assert list(there) == list(KEPT)
     for id, fields in KEPT.items():
         for name in ("name", "n", "f"):
@@ -584,7 +719,9 @@ def test_a_copy_with_schemas_and_indexes(tmp_path, capsys):
         jobs.create_index(["n", "-at"], where={"at": {"$gt": AT}})
         jobs.put("a", {"n": 1, "at": AT}, ttl=3600)
         before = jobs["a"].expires
-    assert main(["export", "--schemas", "-d", str(tmp_path / "one"), "-o", str(tmp_path / "all")]) == 0
+    assert (
+        main(["export", "--schemas", "-d", str(tmp_path / "one"), "-o", str(tmp_path / "all")]) == 0
+    )
     assert main(["import", "-d", str(tmp_path / "two"), str(tmp_path / "all")]) == 0
     with velocity.open(tmp_path / "one") as one, velocity.open(tmp_path / "two") as two:
         for here, there in zip(one["jobs"].indexes, two["jobs"].indexes, strict=True):
@@ -597,7 +734,9 @@ def test_a_copy_with_schemas_and_indexes(tmp_path, capsys):
 def test_a_copy_keeps_the_name_of_a_schema(tmp_path):
     with velocity.open(tmp_path / "one") as db:
         db.create_collection("users", {"name": "User", "fields": {"age": "INT"}})
-    assert main(["export", "--schemas", "-d", str(tmp_path / "one"), "-o", str(tmp_path / "all")]) == 0
+    assert (
+        main(["export", "--schemas", "-d", str(tmp_path / "one"), "-o", str(tmp_path / "all")]) == 0
+    )
     assert main(["import", "-d", str(tmp_path / "two"), str(tmp_path / "all")]) == 0
     with velocity.open(tmp_path / "two") as db:
         assert db["users"].schema.name == "User"
@@ -611,7 +750,10 @@ def test_an_export_says_what_does_not_fit(tmp_path, capsys):
         ("--format", "csv"): "holds one collection: name it (a, b)",
         ("a", "--id-field", "id"): "document 'x' of 'a' has 'id' of its own ('y')",
     }.items():
-        assert main(["export", "-d", str(tmp_path / "one"), "-o", str(tmp_path / "f"), *arguments]) == 2
+        assert (
+            main(["export", "-d", str(tmp_path / "one"), "-o", str(tmp_path / "f"), *arguments])
+            == 2
+        )
         assert says in capsys.readouterr().err
         assert not (tmp_path / "f").exists()
 
@@ -630,14 +772,32 @@ def test_a_field_with_something_else_than_the_id_is_no_id_field(name, format, tm
     with velocity.open(tmp_path / "one") as db:
         db.create_collection("c").put_many([("a", {name: "a"}), ("b", {name: "c"})])
     file = str(tmp_path / "file")
-    assert main(["export", "c", "-d", str(tmp_path / "one"), "-o", file, "--format", format, "--id-field", name]) == 2
+    assert (
+        main(
+            [
+                "export",
+                "c",
+                "-d",
+                str(tmp_path / "one"),
+                "-o",
+                file,
+                "--format",
+                format,
+                "--id-field",
+                name,
+            ]
+        )
+        == 2
+    )
     assert f"document 'b' of 'c' has {name!r} of its own ('c')" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("format", ["parquet", "arrow"])
 def test_columns_without_a_common_type_are_texts(format, tmp_path, capsys):
     with velocity.open(tmp_path / "one") as db:
-        db.create_collection("a").put_many([("x", {"v": 1, "n": 1, "o": {}}), ("y", {"v": ["z"], "n": 2.5, "o": None})])
+        db.create_collection("a").put_many(
+            [("x", {"v": 1, "n": 1, "o": {}}), ("y", {"v": ["z"], "n": 2.5, "o": None})]
+        )
     file = str(tmp_path / f"a.{format}")
     assert main(["export", "-d", str(tmp_path / "one"), "a", "--format", format, "-o", file]) == 0
     assert f"column 'v' is text: {format} has no type for its values" in capsys.readouterr().err
@@ -648,7 +808,9 @@ def test_columns_without_a_common_type_are_texts(format, tmp_path, capsys):
     assert y.fields == {"_id": "y", "v": '["z"]', "n": 2.5, "o": None}
 
 
-PEOPLE = "id,name,age,joined\nx1,Ann Lee,34,2024-02-29\nx2,Bo Å,41,2023-11-05\nx3,Cy,29,2022-07-14\n"
+PEOPLE = (
+    "id,name,age,joined\nx1,Ann Lee,34,2024-02-29\nx2,Bo Å,41,2023-11-05\nx3,Cy,29,2022-07-14\n"
+)
 PEOPLE_STORED = [
     {"id": "x1", "name": "Ann Lee", "age": 34, "joined": "2024-02-29"},
     {"id": "x2", "name": "Bo Å", "age": 41, "joined": "2023-11-05"},
@@ -656,7 +818,10 @@ PEOPLE_STORED = [
 ]
 AROUND = {  # what people put around a table, and what import says of it
     "totals": (PEOPLE + "Total,,104,\n", "a row of totals left out at the end (line 5)"),
-    "totals, empty rows": (PEOPLE + ",,,\nSumme:,,104,\n,,,\n", "a row of totals left out at the end (line 6)"),
+    "totals, empty rows": (
+        PEOPLE + ",,,\nSumme:,,104,\n,,,\n",
+        "a row of totals left out at the end (line 6)",
+    ),
     "units": (
         PEOPLE.replace("\n", "\n,,(years),\n", 1),
         "a row of units left out below the names of the columns: (years)",
@@ -697,18 +862,38 @@ def test_what_is_no_row_of_totals(what, rows):
 def test_one_odd_cell_is_named(load, rows):
     _, _, err = load("id,v\n1,1.5\n2,n/a\n3,2.5\n", "--id-field", "id")
     assert "column 'v' stays text, since line 3 has 'n/a'; --null n/a makes such cells null" in err
-    assert [row["v"] for row in rows("id,v\n1,1.5\n2, n/a\n3,-\n", "--null", "n/a,-")] == [1.5, None, None]
+    assert [row["v"] for row in rows("id,v\n1,1.5\n2, n/a\n3,-\n", "--null", "n/a,-")] == [
+        1.5,
+        None,
+        None,
+    ]
     _, _, err = load(workbook([["id", "v"], ["a", "34"], ["b", "41"]]), "--id-field", "id")
     assert "column 'v' stays text, as the file has it" in err and "row 2: '34'" in err
     assert rows("id,v\n1,1.5\n2,NaN\n3,-inf\n")[2]["v"] == float("-inf")
 
 
 MEANT = {  # a table in which a column may be meant otherwise, its values, and what is said
-    "brackets": ("id,v\n1,(3.25)\n2,1.5\n", [-3.25, 1.5], "'(3.25)' in line 2 is read as a negative number"),
-    "a minus behind": ("id;v\n1;2\n2;1.234,50-\n", [2.0, -1234.5], "'1.234,50-' in line 3 is read as a neg"),
+    "brackets": (
+        "id,v\n1,(3.25)\n2,1.5\n",
+        [-3.25, 1.5],
+        "'(3.25)' in line 2 is read as a negative number",
+    ),
+    "a minus behind": (
+        "id;v\n1;2\n2;1.234,50-\n",
+        [2.0, -1234.5],
+        "'1.234,50-' in line 3 is read as a neg",
+    ),
     "days of a spreadsheet": ("id,born\n1,32932\n", [32932], "32932 in line 2 would be 1990-02-28"),
-    "moments of a spreadsheet": ("id;when\n1;45293,4375\n", [45293.4375], "45293,4375 in line 2 would be 2024-01-02"),
-    "a long number in a narrow cell": ("id,v\n1,4.79123E+11\n", [479123e6], "has cut the number in line 2 to 4.79"),
+    "moments of a spreadsheet": (
+        "id;when\n1;45293,4375\n",
+        [45293.4375],
+        "45293,4375 in line 2 would be 2024-01-02",
+    ),
+    "a long number in a narrow cell": (
+        "id,v\n1,4.79123E+11\n",
+        [479123e6],
+        "has cut the number in line 2 to 4.79",
+    ),
     "half of it words": ("id,v\n1,a\n2,5\n", ["a", "5"], "stays text, since line 2 has 'a'"),
 }
 
@@ -737,8 +922,13 @@ ODD = {"id": "1", "city": " Oslo ", "name": "Ann\u00a0Lee", "in": {"e\u0301": ["
 def test_texts_that_only_look_usual(load, rows):
     text = json.dumps(ODD)
     _, _, err = load(text, "--id-field", "id")
-    assert "3 fields have texts with spaces around them" in err and "line 1, field 'city': ' Oslo '" in err
-    assert rows(text, "--clean") == [{"id": "1", "city": "Oslo", "name": "Ann Lee", "in": {"é": ["é"]}}]
+    assert (
+        "3 fields have texts with spaces around them" in err
+        and "line 1, field 'city': ' Oslo '" in err
+    )
+    assert rows(text, "--clean") == [
+        {"id": "1", "city": "Oslo", "name": "Ann Lee", "in": {"é": ["é"]}}
+    ]
 
 
 def test_names_of_files_are_hints(load, rows):

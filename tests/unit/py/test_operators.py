@@ -25,29 +25,42 @@ RESULTS = {
     "push": ({"$push": {"l": 3, "new.deep": 1}}, {"l": [1, 2, 3], "new": {"deep": [1]}}),
     "push each": ({"$push": {"l": {"$each": [3, [4]]}}}, {"l": [1, 2, 3, [4]]}),
     "push an object": ({"$push": {"l": {"a": 1}}}, {"l": [1, 2, {"a": 1}]}),
-    "push at a position": ({"$push": {"l": {"$each": [8, 9], "$position": 1}}}, {"l": [1, 8, 9, 2]}),
+    "push at a position": (
+        {"$push": {"l": {"$each": [8, 9], "$position": 1}}},
+        {"l": [1, 8, 9, 2]},
+    ),
     "push before the last": ({"$push": {"l": {"$each": [9], "$position": -1}}}, {"l": [1, 9, 2]}),
     "push far before": ({"$push": {"l": {"$each": [9], "$position": -9}}}, {"l": [9, 1, 2]}),
     "push and keep the first": ({"$push": {"l": {"$each": [3], "$slice": 2}}}, {"l": [1, 2]}),
     "push and keep the last": ({"$push": {"l": {"$each": [3], "$slice": -2}}}, {"l": [2, 3]}),
     "push and keep more": ({"$push": {"l": {"$each": [3], "$slice": -9}}}, {"l": [1, 2, 3]}),
     "push and keep none": ({"$push": {"l": {"$each": [], "$slice": 0}}}, {"l": []}),
-    "push sorted": ({"$push": {"l": {"$each": [0, "a", None], "$sort": -1}}},
-                    {"l": ["a", 2, 1, 0, None]}),
+    "push sorted": (
+        {"$push": {"l": {"$each": [0, "a", None], "$sort": -1}}},
+        {"l": ["a", 2, 1, 0, None]},
+    ),
     "push at a position, sorted, cut": (
         {"$push": {"l": {"$each": [5, 0], "$position": 0, "$sort": 1, "$slice": 3}}},
         {"l": [0, 1, 2]},
     ),
     "push sorted by fields": (
-        {"$push": {"new": {"$each": [{"a": 1, "b": {"c": 1}}, {"a": 2}, {"a": 1, "b": {"c": 2}}, 7],
-                           "$sort": {"a": 1, "b.c": -1}}}},
+        {
+            "$push": {
+                "new": {
+                    "$each": [{"a": 1, "b": {"c": 1}}, {"a": 2}, {"a": 1, "b": {"c": 2}}, 7],
+                    "$sort": {"a": 1, "b.c": -1},
+                }
+            }
+        },
         {"new": [7, {"a": 1, "b": {"c": 2}}, {"a": 1, "b": {"c": 1}}, {"a": 2}]},
     ),
     "min of more": ({"$min": {"n": 5}}, {}),
     "min of less": ({"$min": {"n": 0.5, "f": 0}}, {"n": 0.5, "f": 0}),
     "min of nothing": ({"$min": {"new.x": 5}}, {"new": {"x": 5}}),
-    "min across types": ({"$min": {"s": 5, "n": "a", "z": -1, "l": {"a": 1}}},
-                         {"s": 5, "l": {"a": 1}}),
+    "min across types": (
+        {"$min": {"s": 5, "n": "a", "z": -1, "l": {"a": 1}}},
+        {"s": 5, "l": {"a": 1}},
+    ),
     "max of less": ({"$max": {"n": 1.0, "s": "w"}}, {}),
     "max of more": ({"$max": {"n": 2, "s": "y", "z": False}}, {"n": 2, "s": "y", "z": False}),
     "set on insert": ({"$setOnInsert": {"n": 5, "new": 5}}, {}),
@@ -118,9 +131,15 @@ REFUSED = {
     "push position": ({"$push": {"l": {"$each": [], "$position": True}}}, r"\$position wants"),
     "push sort": ({"$push": {"l": {"$each": [], "$sort": 2}}}, r"\$sort wants 1, -1 or"),
     "push sort by": ({"$push": {"l": {"$each": [], "$sort": {"a": "up"}}}}, "'a': wants 1 or -1"),
-    "push sort path": ({"$push": {"l": {"$each": [], "$sort": {"a..b": 1}}}}, "without empty parts"),
+    "push sort path": (
+        {"$push": {"l": {"$each": [], "$sort": {"a..b": 1}}}},
+        "without empty parts",
+    ),
     "add to a scalar": ({"$addToSet": {"n": 1}}, r"\$addToSet 'n': .* not a list but int"),
-    "add modifier": ({"$addToSet": {"l": {"$each": [1], "$slice": 2}}}, r"\$slice: unknown modifier"),
+    "add modifier": (
+        {"$addToSet": {"l": {"$each": [1], "$slice": 2}}},
+        r"\$slice: unknown modifier",
+    ),
     "pull from a scalar": ({"$pull": {"s": 1}}, "not a list but str"),
     "pull by nonsense": ({"$pull": {"l": {"$foo": 1}}}, r"\$pull 'l': .*\$foo"),
     "pop from a scalar": ({"$pop": {"z": 1}}, "not a list but null"),

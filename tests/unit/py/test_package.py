@@ -35,7 +35,11 @@ def test_an_unbuilt_source_tree_says_what_to_do(tmp_path):
     for name in ("__init__.py", "_core/__init__.py"):
         (package / name).write_text((ROOT / name).read_text(encoding="utf-8"), encoding="utf-8")
     done = subprocess.run(
-        [sys.executable, "-c", "import velocity"], cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE
+        [sys.executable, "-c", "import velocity"],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        timeout=DEADLINE,
     )
     assert done.returncode == 1
     assert "make build" in done.stderr
@@ -50,7 +54,9 @@ def test_what_is_open_at_exit_is_closed(tmp_path):
         "ctypes.pythonapi.Py_IncRef(ctypes.py_object(db))\n"
     )
     path = str(tmp_path / "data")
-    subprocess.run([sys.executable, "-c", code, path], check=True, cwd=ROOT.parent, timeout=DEADLINE)
+    subprocess.run(
+        [sys.executable, "-c", code, path], check=True, cwd=ROOT.parent, timeout=DEADLINE
+    )
     assert storage.manifest_load(path)["clean"]
     with velocity.open(path) as db:
         assert db["users"]["a"]["n"] == 1
@@ -81,5 +87,7 @@ def test_a_document_is_a_mapping_for_type_checkers_too():
         "users['b'] = users['a']\n"
     )
     command = [sys.executable, "-m", "mypy", "--config-file=", "--strict", "-c", code]
-    done = subprocess.run(command, cwd=ROOT.parent, capture_output=True, text=True, timeout=DEADLINE)
+    done = subprocess.run(
+        command, cwd=ROOT.parent, capture_output=True, text=True, timeout=DEADLINE
+    )
     assert done.returncode == 0, done.stdout

@@ -114,6 +114,7 @@ class AsyncCollection(Mirror[Collection]):
     async def indexes(self) -> list[IndexInfo]:
         """The collection's indexes, in the order in which they were created."""
         return await self._runner.wait(lambda: self._sync.indexes)
+
     search = _wait(Collection.search)
     column = _wait(Collection.column)
     to_arrow = _wait(Collection.to_arrow)

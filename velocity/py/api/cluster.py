@@ -55,9 +55,7 @@ class Cluster:
         has another state, role, address or metadata."""
         known = {member.node_id: member for member in self.members()}
         arguments = self.members, known, callback
-        threading.Thread(
-            target=_tell, args=arguments, name="velocity-members", daemon=True
-        ).start()
+        threading.Thread(target=_tell, args=arguments, name="velocity-members", daemon=True).start()
 
 
 def _tell(

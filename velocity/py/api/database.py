@@ -278,14 +278,16 @@ class VelocityDB(Monitoring):
             id, expected, value, expected_version, replace, ttl, consistency
         )
 
-    def query(
-        self, query: Query, *, consistency: Consistency | str | None = None
-    ) -> QueryResult:
+    def query(self, query: Query, *, consistency: Consistency | str | None = None) -> QueryResult:
         """Collection.find with the arguments in one object."""
         if not isinstance(query, Query):
             raise QueryError(f"query: wants a Query, not {type(query).__name__}")
         return self.collection(query.collection).find(
-            query.filter, query.sort, query.limit, query.offset, query.fields,
+            query.filter,
+            query.sort,
+            query.limit,
+            query.offset,
+            query.fields,
             consistency=consistency,
         )
 
@@ -306,8 +308,7 @@ class VelocityDB(Monitoring):
 
     @property
     def owner(self) -> int | None:
-        """The pid of the process that owns the directory; None: there is none, or it is not known.
-        """
+        """The pid of the directory's owner; None if there is none or it is unknown."""
         return directory_owner(self._engine)[0]
 
     def compact(self) -> int:
@@ -371,6 +372,7 @@ class VelocityDB(Monitoring):
     def indexes(self, collection: str) -> list[IndexInfo]:
         """Collection.indexes of the collection named."""
         return self.collection(collection).indexes
+
     search = _of(Collection.search)
     column = _of(Collection.column)
     to_arrow = _of(Collection.to_arrow)

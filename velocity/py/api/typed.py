@@ -193,9 +193,15 @@ class TypedCollection(MutableMapping[str, T]):
         array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> T | None:
         found = self.untyped.find_one_and_update(
-            self._plain(filter), self._plain(update), sort, upsert, return_new,
-            fields=fields, ttl=ttl, array_filters=self._plain(array_filters),
-        )  # fmt: skip
+            self._plain(filter),
+            self._plain(update),
+            sort,
+            upsert,
+            return_new,
+            fields=fields,
+            ttl=ttl,
+            array_filters=self._plain(array_filters),
+        )
         return self._made_or_none(found)
 
     def count(self, filter: Mapping[str, Any] | None = None) -> int:

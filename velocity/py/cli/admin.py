@@ -35,10 +35,13 @@ def run_status(options: argparse.Namespace) -> int:
         health, stats = db.health(), db.stats()
         _, holder = directory_owner(db._engine) if options.connect is None else (None, "")
     facts = {
-        "ok": health.ok, "checks": health.checks, "in_use": holder or None,
-        "collections": stats.collections, "documents": stats.documents,
+        "ok": health.ok,
+        "checks": health.checks,
+        "in_use": holder or None,
+        "collections": stats.collections,
+        "documents": stats.documents,
         "disk_usage": stats.disk_usage,
-    }  # fmt: skip
+    }
     lines = [f"in use: {holder}"] if holder else []
     lines += ["ok" if health.ok else "problems found"]
     lines += [f"  {check}: {text}" for check, text in health.checks.items()]

@@ -64,7 +64,5 @@ def run_repair(options: argparse.Namespace) -> int:
     report = repair(options.source, options.target, progress=progress.show)
     progress.end(report.documents)
     lost = [f"lost: {each}" for each in report.lost]
-    print_result(
-        options, vars(report), *lost, f"{options.target}: {report.documents:,} documents"
-    )
+    print_result(options, vars(report), *lost, f"{options.target}: {report.documents:,} documents")
     return 0 if report.ok else 1

@@ -66,10 +66,20 @@ def checked_host(host: str) -> str:
 def _make_authority(directory: str) -> None:
     settings = _write(directory, "settings", _SETTINGS)
     _openssl(
-        "req", "-x509", *_new_key(directory, "ca"), "-out", os.path.join(directory, "ca.pem"),
-        "-subj", "/CN=VelocityDB cluster", "-days", str(DAYS), "-config", settings,
-        "-extensions", "ca",
-    )  # fmt: skip
+        "req",
+        "-x509",
+        *_new_key(directory, "ca"),
+        "-out",
+        os.path.join(directory, "ca.pem"),
+        "-subj",
+        "/CN=VelocityDB cluster",
+        "-days",
+        str(DAYS),
+        "-config",
+        settings,
+        "-extensions",
+        "ca",
+    )
 
 
 def _make_certificate(directory: str, authority: str, name: str, hosts: Sequence[str]) -> None:
@@ -79,15 +89,35 @@ def _make_certificate(directory: str, authority: str, name: str, hosts: Sequence
     )
     request = os.path.join(directory, "request")
     _openssl(
-        "req", *_new_key(directory, name), "-out", request, "-subj", f"/CN={name}",
-        "-config", settings,
-    )  # fmt: skip
+        "req",
+        *_new_key(directory, name),
+        "-out",
+        request,
+        "-subj",
+        f"/CN={name}",
+        "-config",
+        settings,
+    )
     _openssl(
-        "x509", "-req", "-in", request, "-out", os.path.join(directory, f"{name}.pem"),
-        "-CA", os.path.join(authority, "ca.pem"), "-CAkey", os.path.join(authority, "ca.key"),
-        "-set_serial", str(secrets.randbits(100) + 1), "-days", str(DAYS),
-        "-extfile", settings, "-extensions", "node",
-    )  # fmt: skip
+        "x509",
+        "-req",
+        "-in",
+        request,
+        "-out",
+        os.path.join(directory, f"{name}.pem"),
+        "-CA",
+        os.path.join(authority, "ca.pem"),
+        "-CAkey",
+        os.path.join(authority, "ca.key"),
+        "-set_serial",
+        str(secrets.randbits(100) + 1),
+        "-days",
+        str(DAYS),
+        "-extfile",
+        settings,
+        "-extensions",
+        "node",
+    )
 
 
 def _new_key(directory: str, name: str) -> list[str]:
@@ -95,8 +125,14 @@ def _new_key(directory: str, name: str) -> list[str]:
     path = _write(directory, f"{name}.key", "")
     os.chmod(path, 0o600)
     return [
-        "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", path,
-    ]  # fmt: skip
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:prime256v1",
+        "-nodes",
+        "-keyout",
+        path,
+    ]
 
 
 def _write(directory: str, name: str, text: str) -> str:

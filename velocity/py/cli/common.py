@@ -193,7 +193,12 @@ class Progress:
     def __init__(self, what: str, total: int | None = None) -> None:
         tqdm.monitor_interval = 0  # no thread of its own
         self._bar = tqdm(
-            desc=what, total=total, unit="", leave=False, disable=None, file=sys.stderr,
+            desc=what,
+            total=total,
+            unit="",
+            leave=False,
+            disable=None,
+            file=sys.stderr,
             dynamic_ncols=True,
         )
 

@@ -82,5 +82,7 @@ def _fish(known: Parsers) -> Iterator[str]:
 
 
 SCRIPTS: dict[str, Callable[[Parsers], Iterator[str]]] = {
-    "bash": _bash, "fish": _fish, "zsh": _zsh,
-}  # fmt: skip
+    "bash": _bash,
+    "fish": _fish,
+    "zsh": _zsh,
+}

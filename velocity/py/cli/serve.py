@@ -175,8 +175,11 @@ def _wait(
         print_result(
             options,
             {
-                "ready": True, "addresses": list(addresses), "page": url,
-                "data_dir": directory, "storage_mode": mode,
+                "ready": True,
+                "addresses": list(addresses),
+                "page": url,
+                "data_dir": directory,
+                "storage_mode": mode,
             },
             " ".join(["ready", *addresses, *([url] if url else [])]),
         )

@@ -139,9 +139,7 @@ def print_result(options: argparse.Namespace, facts: Mapping[str, Any], *lines: 
         print(line, flush=True)
 
 
-def dump_json(
-    value: Any, indent: int | None = None, taken: Container[str] | None = None
-) -> str:
+def dump_json(value: Any, indent: int | None = None, taken: Container[str] | None = None) -> str:
     plain = to_plain(value, taken=taken)
     return json.dumps(plain, ensure_ascii=False, allow_nan=False, indent=indent)
 

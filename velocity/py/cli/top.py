@@ -143,9 +143,14 @@ def _draw(now: dict[str, Any], rates: dict[str, Any]) -> None:
     print(f"{time.strftime('%H:%M:%S')}  {state}\n")
     names = ["changes/s", "reads/s", "from memory", "documents", "memory", "disk", "garbage"]
     row = [
-        f"{sum(changes.values()):,.0f}", f"{rates['reads']:,.0f}", hits, f"{now['documents']:,}",
-        human_size(now["memory"]), human_size(now["disk"]), f"{100 * now['garbage']:.0f} %",
-    ]  # fmt: skip
+        f"{sum(changes.values()):,.0f}",
+        f"{rates['reads']:,.0f}",
+        hits,
+        f"{now['documents']:,}",
+        human_size(now["memory"]),
+        human_size(now["disk"]),
+        f"{100 * now['garbage']:.0f} %",
+    ]
     if now["lag"] >= 0.01:
         names, row = [*names, "behind"], [*row, f"{now['lag']:.2f} s"]
     print_table(names, [row])

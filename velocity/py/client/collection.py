@@ -46,8 +46,10 @@ class RemoteCollection(MutableMapping[str, Any]):
         return f"<velocity.Collection {self._name!r}, {self._call('consistency').value}>"
 
     def __reduce__(self) -> Any:
-        raise TypeError(f"collection {self._name!r} belongs to a connection and cannot be pickled: "
-                        f"send {self._db._way} and the name, and open it there")  # fmt: skip
+        raise TypeError(
+            f"collection {self._name!r} belongs to a connection and cannot be pickled: "
+            f"send {self._db._way} and the name, and open it there"
+        )
 
     @property
     def name(self) -> str:

@@ -47,8 +47,10 @@ class RemoteEngine:
         self.default = default
 
     def __reduce__(self) -> Any:
-        raise TypeError("a database belongs to the process that opened it and cannot be pickled: "
-                        f"send {self._db._way}, and open it there")  # fmt: skip
+        raise TypeError(
+            "a database belongs to the process that opened it and cannot be pickled: "
+            f"send {self._db._way}, and open it there"
+        )
 
     @property
     def closed(self) -> bool:

@@ -248,9 +248,7 @@ def _without_default(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[tup
     return (args[:1], args[1]) if len(args) == 2 else (args, default)
 
 
-def _get(
-    self: RemoteCollection, /, *args: Any, consistency: Any = None, **kwargs: Any
-) -> Any:
+def _get(self: RemoteCollection, /, *args: Any, consistency: Any = None, **kwargs: Any) -> Any:
     if consistency is not None:
         args, default = _without_default(args, kwargs)
         found = self._call("get", *args, consistency=consistency, **kwargs)

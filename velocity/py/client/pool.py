@@ -88,9 +88,7 @@ class Pool:
         for connection in idle:
             connection.close()
 
-    def exchange(
-        self, kind: int, payload: bytes, reads: bool, line: Line | None = None
-    ) -> Message:
+    def exchange(self, kind: int, payload: bytes, reads: bool, line: Line | None = None) -> Message:
         """The answer to a request. reads: it may be sent twice. line: has the connection for it."""
         end = None  # of resending: the first attempt may have taken any time
         others = len(self.addresses) - 1 if reads else 0

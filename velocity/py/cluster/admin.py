@@ -16,10 +16,14 @@ class Operations:
     def __init__(self, node: Node, timeout: float) -> None:
         self._node, self._timeout = node, timeout
         self._known: dict[str, Callable[..., Any]] = {
-            "members": self.members, "leader": lambda: node.leader, "lags": node.lags,
-            "add": self.add, "remove": self.remove, "leave": self.leave,
+            "members": self.members,
+            "leader": lambda: node.leader,
+            "lags": node.lags,
+            "add": self.add,
+            "remove": self.remove,
+            "leave": self.leave,
             "number": lambda: node.replica.members.cluster,  # which tells it from other clusters
-        }  # fmt: skip
+        }
 
     def __call__(self, what: str, *args: Any) -> Any:
         if what not in self._known:

@@ -85,10 +85,13 @@ class ClusterDatabase(VelocityDB):
             tidy(self._directory)
             take_over(self, super().list_collections(), cluster)
             settings = {
-                "storage_mode": config.storage_mode, "cache_size": config.cache_size,
-                "max_memory": config.max_memory, "default": config.default,
-                "sync_writes": config.sync_writes, "flush_interval": config.flush_interval,
-            }  # fmt: skip
+                "storage_mode": config.storage_mode,
+                "cache_size": config.cache_size,
+                "max_memory": config.max_memory,
+                "default": config.default,
+                "sync_writes": config.sync_writes,
+                "flush_interval": config.flush_interval,
+            }
             listener = Listener(address_of(cluster.listen))
             try:
                 self._node = Node(cluster, self._directory, config.replication_factor, settings)

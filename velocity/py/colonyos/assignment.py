@@ -56,9 +56,13 @@ class Assignment(ProcessQueue):
         self._known: dict[tuple[Any, ...], Known] = {}  # by what it asks with
 
     def assign_process(
-        self, colony_name: str, executor_id: str, cpu: int = RESOURCE_MAX,
-        memory: int = RESOURCE_MAX, storage: int = RESOURCE_MAX,
-    ) -> Process | None:  # fmt: skip
+        self,
+        colony_name: str,
+        executor_id: str,
+        cpu: int = RESOURCE_MAX,
+        memory: int = RESOURCE_MAX,
+        storage: int = RESOURCE_MAX,
+    ) -> Process | None:
         """Give the first candidate of the queue to an executor of the colony, which is alive.
 
         executor_id: its id, or else its name. As select_and_assign with the executor's own name,
@@ -99,10 +103,14 @@ class Assignment(ProcessQueue):
         check_text(executor_id, "executor_id")
         executor = _executor(data, colony_name, executor_id)
         claim = self._claim_for(
-            executor["executorid"], colony_name, executor["executortype"],
-            executor["executorname"], executor["locationname"],
-            (*sizes, COUNT_MAX, COUNT_MAX, COUNT_MAX), OUTSIDE_OF_GRAPHS,
-        )  # fmt: skip
+            executor["executorid"],
+            colony_name,
+            executor["executortype"],
+            executor["executorname"],
+            executor["locationname"],
+            (*sizes, COUNT_MAX, COUNT_MAX, COUNT_MAX),
+            OUTSIDE_OF_GRAPHS,
+        )
         if len(self._known) >= CLAIMS_MAX:
             self._known.clear()
         known = Known(executor.id, executor.version, claim, heard_of(data, executor))
@@ -119,9 +127,15 @@ def _assign(
     moment = now()
     step.update("executors", executor.id, {"lastheardfromtime": moment})
     where = candidates(
-        colony_name, executor["executortype"], (None, executor["executorname"]),
-        executor["locationname"], *sizes, COUNT_MAX, COUNT_MAX, COUNT_MAX,
-    )  # fmt: skip
+        colony_name,
+        executor["executortype"],
+        (None, executor["executorname"]),
+        executor["locationname"],
+        *sizes,
+        COUNT_MAX,
+        COUNT_MAX,
+        COUNT_MAX,
+    )
     found = step.find_committed("processes", where, QUEUE_ORDER, 1)
     if not found:
         return None

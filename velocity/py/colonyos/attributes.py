@@ -89,9 +89,7 @@ class Attributes(Store):
         wanted = {"targetid": target_id, "key": key, "attributetype": attribute_type}
         found = data.attributes.find_one(wanted, "sequence")
         if found is None:
-            raise NotFoundError(
-                f"{target_id!r} has no attribute {key!r} of type {attribute_type}"
-            )
+            raise NotFoundError(f"{target_id!r} has no attribute {key!r} of type {attribute_type}")
         return _with_states(data, [found])[0]
 
     def get_attributes(self, target_id: str) -> list[Attribute]:
@@ -137,9 +135,7 @@ class Attributes(Store):
         """Remove a colony's attributes, in and out of graphs."""
         self._remove(colony_name, {})
 
-    def remove_all_attributes_by_colony_name_with_state(
-        self, colony_name: str, state: int
-    ) -> None:
+    def remove_all_attributes_by_colony_name_with_state(self, colony_name: str, state: int) -> None:
         """Remove a colony's attributes outside graphs that are in a state."""
         self._remove_in_state(colony_name, _OUTSIDE_GRAPHS, state)
 
@@ -197,9 +193,7 @@ def attribute_document(
 ) -> tuple[str, dict[str, Any]]:
     """The id and fields under which an attribute is to be inserted. Raises SchemaError."""
     checked(attribute, Attribute, "attribute")
-    check_texts(
-        attributeid=attribute.attributeid, targetid=attribute.targetid, key=attribute.key
-    )
+    check_texts(attributeid=attribute.attributeid, targetid=attribute.targetid, key=attribute.key)
     checked_int(attribute.attributetype, "attributetype")
     sequence = data.sequence.next()
     fields = {

@@ -21,9 +21,14 @@ class Children(Store):
     """What an executor adds below the process that it runs."""
 
     def add_child(
-        self, process_graph_id: str, parent_process_id: str, child_process_id: str,
-        process: Process, executor_id: str, insert: bool = False,
-    ) -> Process:  # fmt: skip
+        self,
+        process_graph_id: str,
+        parent_process_id: str,
+        child_process_id: str,
+        process: Process,
+        executor_id: str,
+        insert: bool = False,
+    ) -> Process:
         """Add a process to a graph, to wait for one that this executor runs. Returns it as stored.
 
         child_process_id: a process that waits and shall wait for the new one, too; "" for none.
@@ -36,9 +41,11 @@ class Children(Store):
         """
         data = self._data
         check_texts(
-            process_graph_id=process_graph_id, parent_process_id=parent_process_id,
-            child_process_id=child_process_id, executor_id=executor_id,
-        )  # fmt: skip
+            process_graph_id=process_graph_id,
+            parent_process_id=parent_process_id,
+            child_process_id=child_process_id,
+            executor_id=executor_id,
+        )
         checked(process, Process, "process")
         checked(insert, bool, "insert")
         moment = now()

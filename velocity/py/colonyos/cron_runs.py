@@ -88,9 +88,15 @@ def _start(data: Data, step: Step, cron: Cron, moment: datetime) -> ProcessGraph
     if previous and cron.waitforprevprocessgraph and previous["state"] not in (SUCCESS, FAILED):
         return None
     graph = new_workflow(
-        step, data, cron.colonyname, WorkflowSpec.from_json(cron.workflowspec),
-        cron.initiatorid, cron.initiatorname, _output(step, previous) if previous else [], moment,
-    )  # fmt: skip
+        step,
+        data,
+        cron.colonyname,
+        WorkflowSpec.from_json(cron.workflowspec),
+        cron.initiatorid,
+        cron.initiatorname,
+        _output(step, previous) if previous else [],
+        moment,
+    )
     run = {
         "nextrun": cron.next_run(moment),
         "lastrun": moment,

@@ -23,8 +23,18 @@ from velocity.py.colonyos.store import (
 from velocity.py.colonyos.types.automation import Cron
 
 _STORED = (
-    "initiatorid", "initiatorname", "colonyname", "name", "cronexpression", "interval", "random",
-    "nextrun", "lastrun", "workflowspec", "prevprocessgraphid", "waitforprevprocessgraph",
+    "initiatorid",
+    "initiatorname",
+    "colonyname",
+    "name",
+    "cronexpression",
+    "interval",
+    "random",
+    "nextrun",
+    "lastrun",
+    "workflowspec",
+    "prevprocessgraphid",
+    "waitforprevprocessgraph",
 )
 
 

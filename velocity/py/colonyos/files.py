@@ -118,9 +118,7 @@ class Files(Store):
         remove_where(self._data.files, {"colonyname": colony_name, "name": name})
 
 
-def _revisions(
-    data: Data, colony_name: str, label: str, name: str, most: int | None
-) -> list[File]:
+def _revisions(data: Data, colony_name: str, label: str, name: str, most: int | None) -> list[File]:
     wanted = {"colonyname": colony_name, "label": label, "name": name}
     return [_file(each) for each in all_where(data.files, wanted, "-sequencenr", most)]
 

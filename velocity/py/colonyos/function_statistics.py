@@ -25,9 +25,10 @@ def count_call(data: Data, step: Step, process: Document, moment: datetime) -> N
         return
     waited, took = durations(process, moment)
     offered = {
-        **colony, "executorname": executor["executorname"],
+        **colony,
+        "executorname": executor["executorname"],
         "funcname": process["spec"]["funcname"],
-    }  # fmt: skip
+    }
     for function in step.find_committed("functions", offered):
         counted = {
             "counter": function["counter"] + 1,

@@ -78,9 +78,15 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
     if not generator.due(len(args), moment):
         return None
     graph = new_workflow(
-        step, data, generator.colonyname, _spec(generator, args),
-        generator.initiatorid, generator.initiatorname, [], moment,
-    )  # fmt: skip
+        step,
+        data,
+        generator.colonyname,
+        _spec(generator, args),
+        generator.initiatorid,
+        generator.initiatorname,
+        [],
+        moment,
+    )
     for arg in args:
         step.delete("generatorargs", arg.id)
     step.update("generators", id, {"lastrun": moment})

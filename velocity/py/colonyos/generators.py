@@ -27,8 +27,15 @@ from velocity.py.colonyos.store import (
 from velocity.py.colonyos.types.automation import Generator
 
 _STORED = (
-    "initiatorid", "initiatorname", "colonyname", "name", "workflowspec", "trigger", "timeout",
-    "firstpack", "lastrun",
+    "initiatorid",
+    "initiatorname",
+    "colonyname",
+    "name",
+    "workflowspec",
+    "trigger",
+    "timeout",
+    "firstpack",
+    "lastrun",
 )
 
 

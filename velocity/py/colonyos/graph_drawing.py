@@ -19,9 +19,12 @@ from velocity.py.colonyos.types.process import Process
 
 COLUMN, ROW = 200, 80  # pixels from one node to the next, and from one row to the next
 COLOURS = {
-    WAITING: "#dddddd", RUNNING: "#5b9bd5", SUCCESS: "#8fce70", FAILED: "#d9534f",
+    WAITING: "#dddddd",
+    RUNNING: "#5b9bd5",
+    SUCCESS: "#8fce70",
+    FAILED: "#d9534f",
     CANCELLED: "#f0ad4e",
-}  # fmt: skip
+}
 
 
 class GraphDrawings(Store):
@@ -63,19 +66,20 @@ def _nodes(members: dict[str, Process]) -> list[GraphNode]:
     }
     return [
         GraphNode(
-            id, GraphData(process.spec.nodename), places[id],
+            id,
+            GraphData(process.spec.nodename),
+            places[id],
             "input" if not process.parents else "" if process.children else "output",
             GraphStyle(background=COLOURS.get(process.state, "")),
         )
         for id, process in members.items()
-    ]  # fmt: skip
+    ]
 
 
 def _rows(members: dict[str, Process]) -> dict[str, int]:
     """The row of each process, one below the lowest of its parents."""
     parents = {
-        id: {each for each in process.parents if each in members}
-        for id, process in members.items()
+        id: {each for each in process.parents if each in members} for id, process in members.items()
     }
     rows = dict.fromkeys(members, 0)
     left = {id: len(its) for id, its in parents.items()}

@@ -172,9 +172,7 @@ def _graphs_of_all(data: Data, state: int) -> list[ProcessGraph]:
     return [graph_of(each) for each in data.processgraphs.find({"state": state}, NEWEST_FIRST)]
 
 
-def graph_document(
-    data: Data, graph: ProcessGraph, moment: datetime
-) -> tuple[str, dict[str, Any]]:
+def graph_document(data: Data, graph: ProcessGraph, moment: datetime) -> tuple[str, dict[str, Any]]:
     """The id and fields under which a graph is to be inserted. Raises SchemaError."""
     id = id_or_new(checked(graph, ProcessGraph, "process_graph").processgraphid, "processgraphid")
     sequence = data.sequence.next()

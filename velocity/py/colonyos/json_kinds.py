@@ -129,17 +129,25 @@ def _maybe_object(value: Any, where: str, kind: Any, own: bool) -> Any:
 
 
 def _objects(value: Any, where: str, kind: Any, own: bool) -> list[Any]:
-    return [] if value is None else [
-        kind.read(each, own) if isinstance(each, dict) else wrong(where, "objects", each)
-        for each in _sequence(value, where)
-    ]
+    return (
+        []
+        if value is None
+        else [
+            kind.read(each, own) if isinstance(each, dict) else wrong(where, "objects", each)
+            for each in _sequence(value, where)
+        ]
+    )
 
 
 def _object_map(value: Any, where: str, kind: Any, own: bool) -> dict[str, Any]:
-    return {} if value is None else {
-        key: kind.read(each, own) if isinstance(each, dict) else wrong(where, "objects", each)
-        for key, each in _pairs(value, where)
-    }
+    return (
+        {}
+        if value is None
+        else {
+            key: kind.read(each, own) if isinstance(each, dict) else wrong(where, "objects", each)
+            for key, each in _pairs(value, where)
+        }
+    )
 
 
 def _null_map(value: Any, where: str, kind: Any, own: bool) -> dict[str, Any]:
@@ -160,17 +168,25 @@ def _write_maybe(value: Any, where: str, kind: Any) -> dict[str, Any] | None:
 
 
 def _write_objects(value: Any, where: str, kind: Any) -> list[Any]:
-    return [] if value is None else [
-        each.to_dict() if isinstance(each, kind) else wrong(where, kind.__name__, each)
-        for each in _sequence(value, where)
-    ]
+    return (
+        []
+        if value is None
+        else [
+            each.to_dict() if isinstance(each, kind) else wrong(where, kind.__name__, each)
+            for each in _sequence(value, where)
+        ]
+    )
 
 
 def _write_object_map(value: Any, where: str, kind: Any) -> dict[str, Any]:
-    return {} if value is None else {
-        key: each.to_dict() if isinstance(each, kind) else wrong(where, kind.__name__, each)
-        for key, each in _pairs(value, where)
-    }
+    return (
+        {}
+        if value is None
+        else {
+            key: each.to_dict() if isinstance(each, kind) else wrong(where, kind.__name__, each)
+            for key, each in _pairs(value, where)
+        }
+    )
 
 
 def _write_null_map(value: Any, where: str, kind: Any) -> dict[str, Any] | None:
@@ -219,50 +235,94 @@ TEXT = Kind(_TEXT, _TEXT, "QUOTE($value)")
 WHOLE = Kind(_WHOLE, _WHOLE, "DIGITS($value)")
 REAL = Kind(_REAL, _REAL, f"REAL_TEXT({_REAL})")
 FLAG = Kind(_FLAG, _FLAG, "FLAGS[$value]")
-TIME = Kind("READ_TIME($value, $where)", "WRITE_TIME($value, $where)",
-            "QUOTE(WRITE_TIME($value, $where))")
-ANY = Kind("$value if own else COPY($value, $where)", "COPY($value, $where)",
-           "JSON($value, $where)")
-ARRAY = Kind("v if type(v := $value) is list and own else AS_ARRAY(v, $where)",
-             "AS_ARRAY($value, $where)",
-             "NO_ARRAY if (v := $value) == EMPTY_LIST else ARRAY_TEXT(v, $where)")
-MAPPING = Kind("v if type(v := $value) is dict and own else AS_MAPPING(v, $where)",
-               "AS_MAPPING($value, $where)",
-               "NO_MAPPING if (v := $value) == EMPTY_DICT else MAP_TEXT(v, $where)")
-TEXTS = Kind("AS_TEXTS($value, $where)", "AS_TEXTS($value, $where)",
-             "NO_ARRAY if (v := $value) == EMPTY_LIST else TEXTS_TEXT(v, $where)")
-TEXT_MAP = Kind("AS_TEXT_MAP($value, $where)", "AS_TEXT_MAP($value, $where)",
-                "NO_MAPPING if (v := $value) == EMPTY_DICT else TEXT_MAP_TEXT(v, $where)")
-_TEXT = ("v.to_json() if type(v := $value) is $type"
-         " else JSON(WRITE_OBJECT(v, $where, $type), $where)")
+TIME = Kind(
+    "READ_TIME($value, $where)", "WRITE_TIME($value, $where)", "QUOTE(WRITE_TIME($value, $where))"
+)
+ANY = Kind(
+    "$value if own else COPY($value, $where)", "COPY($value, $where)", "JSON($value, $where)"
+)
+ARRAY = Kind(
+    "v if type(v := $value) is list and own else AS_ARRAY(v, $where)",
+    "AS_ARRAY($value, $where)",
+    "NO_ARRAY if (v := $value) == EMPTY_LIST else ARRAY_TEXT(v, $where)",
+)
+MAPPING = Kind(
+    "v if type(v := $value) is dict and own else AS_MAPPING(v, $where)",
+    "AS_MAPPING($value, $where)",
+    "NO_MAPPING if (v := $value) == EMPTY_DICT else MAP_TEXT(v, $where)",
+)
+TEXTS = Kind(
+    "AS_TEXTS($value, $where)",
+    "AS_TEXTS($value, $where)",
+    "NO_ARRAY if (v := $value) == EMPTY_LIST else TEXTS_TEXT(v, $where)",
+)
+TEXT_MAP = Kind(
+    "AS_TEXT_MAP($value, $where)",
+    "AS_TEXT_MAP($value, $where)",
+    "NO_MAPPING if (v := $value) == EMPTY_DICT else TEXT_MAP_TEXT(v, $where)",
+)
+_TEXT = (
+    "v.to_json() if type(v := $value) is $type else JSON(WRITE_OBJECT(v, $where, $type), $where)"
+)
 OBJECT = Kind(_READ, _WRITE, _TEXT)
-MAYBE_OBJECT = Kind("READ_MAYBE($value, $where, $type, own)", "WRITE_MAYBE($value, $where, $type)",
-                    "JSON(WRITE_MAYBE($value, $where, $type), $where)")
-OBJECTS = Kind("READ_OBJECTS($value, $where, $type, own)", "WRITE_OBJECTS($value, $where, $type)",
-               "NO_ARRAY if (v := $value) == EMPTY_LIST else "
-               "JSON(WRITE_OBJECTS(v, $where, $type), $where)")
-OBJECT_MAP = Kind("READ_OBJECT_MAP($value, $where, $type, own)",
-                  "WRITE_OBJECT_MAP($value, $where, $type)",
-                  "JSON(WRITE_OBJECT_MAP($value, $where, $type), $where)")
+MAYBE_OBJECT = Kind(
+    "READ_MAYBE($value, $where, $type, own)",
+    "WRITE_MAYBE($value, $where, $type)",
+    "JSON(WRITE_MAYBE($value, $where, $type), $where)",
+)
+OBJECTS = Kind(
+    "READ_OBJECTS($value, $where, $type, own)",
+    "WRITE_OBJECTS($value, $where, $type)",
+    "NO_ARRAY if (v := $value) == EMPTY_LIST else JSON(WRITE_OBJECTS(v, $where, $type), $where)",
+)
+OBJECT_MAP = Kind(
+    "READ_OBJECT_MAP($value, $where, $type, own)",
+    "WRITE_OBJECT_MAP($value, $where, $type)",
+    "JSON(WRITE_OBJECT_MAP($value, $where, $type), $where)",
+)
 # Null stays null; a key that is missing is an empty object all the same.
-NULL_MAP = Kind("READ_NULL_MAP($value, $where, $type, own)",
-                "WRITE_NULL_MAP($value, $where, $type)",
-                "JSON(WRITE_NULL_MAP($value, $where, $type), $where)", missing="EMPTY_DICT")
+NULL_MAP = Kind(
+    "READ_NULL_MAP($value, $where, $type, own)",
+    "WRITE_NULL_MAP($value, $where, $type)",
+    "JSON(WRITE_NULL_MAP($value, $where, $type), $where)",
+    missing="EMPTY_DICT",
+)
 
 NAMES: dict[str, Any] = {
-    "AS_TEXT": _text, "AS_WHOLE": _whole, "AS_REAL": _real, "AS_FLAG": _flag,
-    "AS_ARRAY": _array, "AS_MAPPING": _mapping, "AS_TEXTS": _texts, "AS_TEXT_MAP": _text_map,
-    "READ_TIME": read_time, "READ_OBJECT": _object, "READ_MAYBE": _maybe_object,
-    "READ_OBJECTS": _objects, "READ_OBJECT_MAP": _object_map,
-    "WRITE_TIME": write_time, "WRITE_OBJECT": _write_object, "WRITE_MAYBE": _write_maybe,
-    "WRITE_OBJECTS": _write_objects, "WRITE_OBJECT_MAP": _write_object_map,
-    "READ_NULL_MAP": _null_map, "WRITE_NULL_MAP": _write_null_map,
-    "QUOTE": quote, "DIGITS": digits, "REAL_TEXT": float.__repr__,
-    "FLAGS": {True: "true", False: "false"}, "NO_ARRAY": "[]", "NO_MAPPING": "{}",
-    "EMPTY_LIST": [], "EMPTY_DICT": {},
-    "ARRAY_TEXT": _array_text, "MAP_TEXT": _map_text, "TEXTS_TEXT": _texts_text,
+    "AS_TEXT": _text,
+    "AS_WHOLE": _whole,
+    "AS_REAL": _real,
+    "AS_FLAG": _flag,
+    "AS_ARRAY": _array,
+    "AS_MAPPING": _mapping,
+    "AS_TEXTS": _texts,
+    "AS_TEXT_MAP": _text_map,
+    "READ_TIME": read_time,
+    "READ_OBJECT": _object,
+    "READ_MAYBE": _maybe_object,
+    "READ_OBJECTS": _objects,
+    "READ_OBJECT_MAP": _object_map,
+    "WRITE_TIME": write_time,
+    "WRITE_OBJECT": _write_object,
+    "WRITE_MAYBE": _write_maybe,
+    "WRITE_OBJECTS": _write_objects,
+    "WRITE_OBJECT_MAP": _write_object_map,
+    "READ_NULL_MAP": _null_map,
+    "WRITE_NULL_MAP": _write_null_map,
+    "QUOTE": quote,
+    "DIGITS": digits,
+    "REAL_TEXT": float.__repr__,
+    "FLAGS": {True: "true", False: "false"},
+    "NO_ARRAY": "[]",
+    "NO_MAPPING": "{}",
+    "EMPTY_LIST": [],
+    "EMPTY_DICT": {},
+    "ARRAY_TEXT": _array_text,
+    "MAP_TEXT": _map_text,
+    "TEXTS_TEXT": _texts_text,
     "TEXT_MAP_TEXT": _text_map_text,
-    "COPY": copy_json, "JSON": write_json,
+    "COPY": copy_json,
+    "JSON": write_json,
 }
 
 

@@ -156,8 +156,10 @@ def _to_json(fields: list[_Field]) -> list[str]:
         pair = f'"{field.key}":{{({field.source(field.kind.text, value)})}},'
         if field.omitted:
             found = f"p_{field.name}"
-            lines += [f"  v = {value}",
-                      f"  {found} = '' if v == DEFAULT_{field.name} else f'{pair}'"]
+            lines += [
+                f"  v = {value}",
+                f"  {found} = '' if v == DEFAULT_{field.name} else f'{pair}'",
+            ]
             pair = f"{{{found}}}"
         text += pair
     if fields[-1].omitted:
@@ -165,9 +167,11 @@ def _to_json(fields: list[_Field]) -> list[str]:
     else:
         lines.append(f"  return f'{{{{{text[:-1]}}}}}'")
     # A value of another type than usual: to_dict takes it, or says what is wrong with it.
-    return [*lines,
-            " except (TypeError, ValueError, KeyError, AttributeError, RecursionError):",
-            "  return JSON(CLASS.to_dict(self), CLASS.__name__)"]
+    return [
+        *lines,
+        " except (TypeError, ValueError, KeyError, AttributeError, RecursionError):",
+        "  return JSON(CLASS.to_dict(self), CLASS.__name__)",
+    ]
 
 
 def _read(fields: list[_Field]) -> list[str]:

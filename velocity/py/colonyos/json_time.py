@@ -48,8 +48,14 @@ def read_time(value: Any, where: str) -> datetime:
         return ZERO_TIME
     try:
         time = datetime(
-            int(year), int(month), int(day), int(hour), int(minute), int(second),
-            int(fraction[:6].ljust(6, "0")) if fraction else 0, timezone.utc,
+            int(year),
+            int(month),
+            int(day),
+            int(hour),
+            int(minute),
+            int(second),
+            int(fraction[:6].ljust(6, "0")) if fraction else 0,
+            timezone.utc,
         )
         if sign is None:
             return time

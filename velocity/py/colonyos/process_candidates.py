@@ -14,9 +14,17 @@ QUEUE_ORDER = ["prioritytime", "sequence"]
 
 
 def candidates(
-    colony_name: str, executor_type: str, names: tuple[str | None, ...], location: str,
-    cpu: int, memory: int, storage: int, nodes: int, processes: int, processes_per_node: int,
-) -> dict[str, Any]:  # fmt: skip
+    colony_name: str,
+    executor_type: str,
+    names: tuple[str | None, ...],
+    location: str,
+    cpu: int,
+    memory: int,
+    storage: int,
+    nodes: int,
+    processes: int,
+    processes_per_node: int,
+) -> dict[str, Any]:
     """The filter of the processes of some pools: None, the general one, and those of names.
 
     Executors ask again and again, so filters are kept: none may be changed. Raises SchemaError.
@@ -30,17 +38,29 @@ def candidates(
 
 
 def _made(
-    colony_name: str, executor_type: str, names: tuple[str | None, ...], location: str,
-    cpu: int, memory: int, storage: int, nodes: int, processes: int, processes_per_node: int,
-) -> dict[str, Any]:  # fmt: skip
-    check_texts(
-        colony_name=colony_name, executor_type=executor_type, executor_location=location
-    )
+    colony_name: str,
+    executor_type: str,
+    names: tuple[str | None, ...],
+    location: str,
+    cpu: int,
+    memory: int,
+    storage: int,
+    nodes: int,
+    processes: int,
+    processes_per_node: int,
+) -> dict[str, Any]:
+    check_texts(colony_name=colony_name, executor_type=executor_type, executor_location=location)
     for name in names:
         if name is not None:
             check_text(name, "executor_name")
-    sizes = {"cpu": cpu, "mem": memory, "storage": storage, "nodes": nodes,
-             "processes": processes, "processespernode": processes_per_node}  # fmt: skip
+    sizes = {
+        "cpu": cpu,
+        "mem": memory,
+        "storage": storage,
+        "nodes": nodes,
+        "processes": processes,
+        "processespernode": processes_per_node,
+    }
     for what, size in sizes.items():
         checked(size, int, what)
     if nodes == processes == processes_per_node:  # as when none is stated: one condition for three

@@ -35,9 +35,17 @@ _NO_GPU, _NO_FILES = GPU(), Filesystem()
 _EMPTY_LISTS: tuple[list[Any], ...] = ([], [], [], [], [])  # as most processes have them
 
 _read_conditions = attrgetter(
-    "colonyname", "executortype", "locationname", "nodes", "processes", "processespernode", "cpu",
-    "mem", "storage", "walltime",
-)  # fmt: skip
+    "colonyname",
+    "executortype",
+    "locationname",
+    "nodes",
+    "processes",
+    "processespernode",
+    "cpu",
+    "mem",
+    "storage",
+    "walltime",
+)
 
 
 @dataclass
@@ -118,9 +126,17 @@ def _start(conditions: Conditions) -> dict[str, Any]:
 
 
 def _made_start(
-    colonyname: str, executortype: str, locationname: str, nodes: int, processes: int,
-    processespernode: int, cpu: str, mem: str, storage: str, walltime: int,
-) -> dict[str, Any]:  # fmt: skip
+    colonyname: str,
+    executortype: str,
+    locationname: str,
+    nodes: int,
+    processes: int,
+    processespernode: int,
+    cpu: str,
+    mem: str,
+    storage: str,
+    walltime: int,
+) -> dict[str, Any]:
     check_texts(colonyname=colonyname, executortype=executortype, locationname=locationname)
     counts = (nodes, processes, processespernode)
     check_whole("conditions.nodes, processes, processespernode, walltime", *counts, walltime)

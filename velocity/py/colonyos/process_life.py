@@ -53,9 +53,7 @@ class ProcessLife(Store):
         """
         data = self._data
         moment, number = now(), data.sequence.next()
-        found = change(
-            data, _id(process), lambda stored: steps.unassigned(stored, moment, number)
-        )
+        found = change(data, _id(process), lambda stored: steps.unassigned(stored, moment, number))
         if found is not None:
             tell(process, found[1])
 

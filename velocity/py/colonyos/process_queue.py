@@ -65,39 +65,82 @@ class ProcessQueue(Store):
         new.tell(process)
 
     def find_candidates(
-        self, colony_name: str, executor_type: str, executor_location_name: str, cpu: int,
-        memory: int, storage: int, nodes: int, processes: int, processes_per_node: int, count: int,
-    ) -> list[Process]:  # fmt: skip
+        self,
+        colony_name: str,
+        executor_type: str,
+        executor_location_name: str,
+        cpu: int,
+        memory: int,
+        storage: int,
+        nodes: int,
+        processes: int,
+        processes_per_node: int,
+        count: int,
+    ) -> list[Process]:
         """The candidates of the general pool for such an executor, in queue order.
 
         cpu in millicores, memory and storage in bytes. Raises QueryError for a count below 0.
         """
         data = self._data
         where = candidates(
-            colony_name, executor_type, (None,), executor_location_name,
-            cpu, memory, storage, nodes, processes, processes_per_node,
-        )  # fmt: skip
+            colony_name,
+            executor_type,
+            (None,),
+            executor_location_name,
+            cpu,
+            memory,
+            storage,
+            nodes,
+            processes,
+            processes_per_node,
+        )
         return _candidates(data, where, count)
 
     def find_candidates_by_name(
-        self, colony_name: str, executor_name: str, executor_type: str, executor_location_name: str,
-        cpu: int, memory: int, storage: int, nodes: int, processes: int, processes_per_node: int,
+        self,
+        colony_name: str,
+        executor_name: str,
+        executor_type: str,
+        executor_location_name: str,
+        cpu: int,
+        memory: int,
+        storage: int,
+        nodes: int,
+        processes: int,
+        processes_per_node: int,
         count: int,
-    ) -> list[Process]:  # fmt: skip
+    ) -> list[Process]:
         """The candidates that name this executor, in queue order; as find_candidates."""
         data = self._data
         where = candidates(
-            colony_name, executor_type, (executor_name,), executor_location_name,
-            cpu, memory, storage, nodes, processes, processes_per_node,
-        )  # fmt: skip
+            colony_name,
+            executor_type,
+            (executor_name,),
+            executor_location_name,
+            cpu,
+            memory,
+            storage,
+            nodes,
+            processes,
+            processes_per_node,
+        )
         return _candidates(data, where, count)
 
     def select_and_assign(
-        self, colony_name: str, executor_id: str, executor_name: str, executor_type: str,
-        executor_location: str, cpu: int = RESOURCE_MAX, memory: int = RESOURCE_MAX,
-        storage: int = RESOURCE_MAX, nodes: int = COUNT_MAX, processes: int = COUNT_MAX,
-        processes_per_node: int = COUNT_MAX, count: int = 1,
-    ) -> Process | None:  # fmt: skip
+        self,
+        colony_name: str,
+        executor_id: str,
+        executor_name: str,
+        executor_type: str,
+        executor_location: str,
+        cpu: int = RESOURCE_MAX,
+        memory: int = RESOURCE_MAX,
+        storage: int = RESOURCE_MAX,
+        nodes: int = COUNT_MAX,
+        processes: int = COUNT_MAX,
+        processes_per_node: int = COUNT_MAX,
+        count: int = 1,
+    ) -> Process | None:
         """Give the first candidate of the queue to this executor, and return it as it is then.
 
         Candidates are those of the general pool and those that name the executor, in one queue.
@@ -105,9 +148,14 @@ class ProcessQueue(Store):
         """
         data = self._open or self._data  # which raises
         claim = self._claim_for(
-            executor_id, colony_name, executor_type, executor_name, executor_location,
-            (cpu, memory, storage, nodes, processes, processes_per_node), None,
-        )  # fmt: skip
+            executor_id,
+            colony_name,
+            executor_type,
+            executor_name,
+            executor_location,
+            (cpu, memory, storage, nodes, processes, processes_per_node),
+            None,
+        )
         # What next() and process_of do, without calling them where there is no need.
         try:
             number = data.sequence.ready.popleft()
@@ -119,16 +167,27 @@ class ProcessQueue(Store):
         return process_of(data, document) if len(data.attributes) else object_of(Process, document)
 
     def _claim_for(
-        self, executor_id: str, colony_name: str, executor_type: str, executor_name: str,
-        location: str, sizes: tuple[int, ...], only: dict[str, str] | None,
-    ) -> PreparedClaim:  # fmt: skip
+        self,
+        executor_id: str,
+        colony_name: str,
+        executor_type: str,
+        executor_name: str,
+        location: str,
+        sizes: tuple[int, ...],
+        only: dict[str, str] | None,
+    ) -> PreparedClaim:
         """What gives an executor its first candidate, if that has the fields of `only`.
 
         Raises SchemaError.
         """
         asked: tuple[Any, ...] = (
-            executor_id, colony_name, executor_type, executor_name, location, only is None,
-        )  # fmt: skip
+            executor_id,
+            colony_name,
+            executor_type,
+            executor_name,
+            location,
+            only is None,
+        )
         if sizes != SIZES_MAX:
             asked += (*sizes, *map(type, sizes))  # 1, 1.0 and True are one key of a dict
         try:
@@ -141,7 +200,12 @@ class ProcessQueue(Store):
         where = candidates(colony_name, executor_type, (None, executor_name), location, *sizes)
         general = candidates(colony_name, executor_type, (None,), location, *sizes)
         claim = self._prepared(
-            self._data.processes, where, QUEUE_ORDER, taken_by(executor_id), (STEP,), CLAIMED_AT,
+            self._data.processes,
+            where,
+            QUEUE_ORDER,
+            taken_by(executor_id),
+            (STEP,),
+            CLAIMED_AT,
             listless=general,  # while no process names executors
             only=only,
         )
@@ -149,7 +213,6 @@ class ProcessQueue(Store):
             self._claims.clear()
         self._claims[asked] = claim
         return claim
-
 
     def _prepared(self, *values: Any, **settings: Any) -> PreparedClaim:
         if not isinstance(self._db, NodeOfCluster):
@@ -169,8 +232,7 @@ def _candidates(data: Data, where: Mapping[str, Any], count: int) -> list[Proces
 def _insert_with_attributes(data: Data, new: NewProcess) -> None:
     added = [BatchOperation("insert", "processes", id=new.id, fields=new.fields)]
     added += [
-        BatchOperation("insert", "attributes", id=id, fields=fields)
-        for id, fields in new.documents
+        BatchOperation("insert", "attributes", id=id, fields=fields) for id, fields in new.documents
     ]
     try:
         data.db.batch(added)

@@ -102,9 +102,7 @@ def put_in_state(process: Document, state: int, number: int) -> Fields:
     return {"state": state, "statesequence": number, "order": order}
 
 
-def place(
-    state: int, prioritytime: int, starttime: datetime, endtime: datetime
-) -> int | datetime:
+def place(state: int, prioritytime: int, starttime: datetime, endtime: datetime) -> int | datetime:
     """What orders a list of the state's processes, ahead of `sequence`: the queue's order while
     they wait, the start while they run, then the end."""
     if state == WAITING:

@@ -13,8 +13,12 @@ INT_MAX = 2**63 - 1
 _UNITS = {
     unit: base**power
     for power, letter in enumerate("kmgt", 1)
-    for base, unit in ((1024, f"{letter}i"), (1024, f"{letter}ib"), (1000, letter),
-                       (1000, f"{letter}b"))
+    for base, unit in (
+        (1024, f"{letter}i"),
+        (1024, f"{letter}ib"),
+        (1000, letter),
+        (1000, f"{letter}b"),
+    )
 }
 _SIZE = re.compile("([0-9]+)([A-Za-z]*)")
 

@@ -100,7 +100,10 @@ class Step(Transaction):
             return default
 
     def find_committed(
-        self, collection: str, filter: Mapping[str, Any], sort: str | list[str] | None = None,
+        self,
+        collection: str,
+        filter: Mapping[str, Any],
+        sort: str | list[str] | None = None,
         limit: int | None = None,
     ) -> list[Document]:
         """What matches and was committed, each remembered as if it had been read by its id.

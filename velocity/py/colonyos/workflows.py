@@ -50,9 +50,14 @@ class Workflows(Store):
     """Workflows as a whole, and processes that may belong to one."""
 
     def add_workflow(
-        self, colony_name: str, workflowspec: WorkflowSpec, initiatorid: str = "",
-        initiatorname: str = "", *, input: list[Any] | None = None,
-    ) -> ProcessGraph:  # fmt: skip
+        self,
+        colony_name: str,
+        workflowspec: WorkflowSpec,
+        initiatorid: str = "",
+        initiatorname: str = "",
+        *,
+        input: list[Any] | None = None,
+    ) -> ProcessGraph:
         """Add a graph with one process for each function spec, all or nothing; returns the graph.
 
         conditions.dependencies name, by nodename, the parents of a process; it waits for them.
@@ -63,9 +68,7 @@ class Workflows(Store):
         that is empty or there twice, a dependency that is no nodename, and those that form a loop.
         """
         data = self._data
-        check_texts(
-            colony_name=colony_name, initiatorid=initiatorid, initiatorname=initiatorname
-        )
+        check_texts(colony_name=colony_name, initiatorid=initiatorid, initiatorname=initiatorname)
         moment = now()
         return self._atomically(
             lambda step: new_workflow(
@@ -164,9 +167,15 @@ class Workflows(Store):
 
 
 def new_workflow(
-    step: Step, data: Data, colony_name: str, workflow: WorkflowSpec, initiatorid: str,
-    initiatorname: str, input: list[Any] | None, moment: datetime,
-) -> ProcessGraph:  # fmt: skip
+    step: Step,
+    data: Data,
+    colony_name: str,
+    workflow: WorkflowSpec,
+    initiatorid: str,
+    initiatorname: str,
+    input: list[Any] | None,
+    moment: datetime,
+) -> ProcessGraph:
     """add_workflow as a part of a step, at a moment."""
     made = _processes(colony_name, workflow, input)
     graph = ProcessGraph.create(colony_name)
@@ -207,9 +216,7 @@ def start_each(
     return graphs
 
 
-def _processes(
-    colony_name: str, workflow: WorkflowSpec, input: list[Any] | None
-) -> list[Process]:
+def _processes(colony_name: str, workflow: WorkflowSpec, input: list[Any] | None) -> list[Process]:
     """The processes of a workflow, with their parents and children."""
     checked(workflow, WorkflowSpec, "workflowspec")
     if workflow.colonyname not in ("", colony_name):

@@ -133,9 +133,7 @@ def _unknown(names: Mapping[str, object], known: list[str]) -> NoReturn:
     name, value = next(iter(names.items()))
     close = difflib.get_close_matches(str(name), known, n=1)
     hint = f" (did you mean {close[0]!r}?)" if close else ""
-    raise ConfigError(
-        f"{name}: unknown setting, got {value!r}{hint}; allowed: {', '.join(known)}"
-    )
+    raise ConfigError(f"{name}: unknown setting, got {value!r}{hint}; allowed: {', '.join(known)}")
 
 
 def consistency_setting(name: str, value: object) -> Consistency:
@@ -267,7 +265,9 @@ class Config:
             "evict": _flag("evict", evict),
             "sync_writes": _flag("sync_writes", sync_writes),
             "flush_interval": _number(
-                "flush_interval", flush_interval, FLUSH_INTERVAL_MAX,
+                "flush_interval",
+                flush_interval,
+                FLUSH_INTERVAL_MAX,
                 f"seconds above 0, at most {FLUSH_INTERVAL_MAX:.0f}",
             ),
             "replication_factor": replication_factor,
@@ -308,8 +308,12 @@ class Config:
             _refuse("max_memory", self.max_memory, allowed)
 
         if self.evict and mode.durable:
-            _refuse("evict", True, f"False, since documents in {self.data_dir} must not get lost: "
-                    "cache_size bounds the memory of hybrid and persistent")
+            _refuse(
+                "evict",
+                True,
+                f"False, since documents in {self.data_dir} must not get lost: "
+                "cache_size bounds the memory of hybrid and persistent",
+            )
         if self.evict and self.max_memory is None:
             _refuse("evict", True, "False, unless max_memory is given, as in max_memory='64MB'")
 

@@ -41,5 +41,10 @@ def warn_of_unit(name: str, value: float, unit: str, size: float) -> None:
         logger.warning(
             "%s=%r was taken for %s: %s, where this machine has %s of memory; "
             'text names the unit, as in %s="64MB"',
-            name, value, unit, shown(size), shown(memory), name,
+            name,
+            value,
+            unit,
+            shown(size),
+            shown(memory),
+            name,
         )

@@ -69,8 +69,10 @@ def _use(name: str, path: Any, load: Callable[..., object], *args: Any) -> None:
     try:
         load(*args)
     except _Encrypted:
-        raise ConfigError(f"tls: {name}: {path} is encrypted: store it without a password, for its "
-                          "owner alone to read") from None  # fmt: skip
+        raise ConfigError(
+            f"tls: {name}: {path} is encrypted: store it without a password, for its "
+            "owner alone to read"
+        ) from None
     except OSError as error:  # also ssl.SSLError
         reason = error.strerror if error.filename else "holds no such thing in PEM format"
         if getattr(error, "reason", None) == "KEY_VALUES_MISMATCH":

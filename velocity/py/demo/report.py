@@ -53,9 +53,7 @@ def _percentiles(latencies: Latencies) -> dict[str, float]:
     return {"p50": latencies.percentile(0.50), "p99": latencies.percentile(0.99)}
 
 
-def print_table(
-    total: int, load_seconds: float, first: WorkerResult, second: WorkerResult
-) -> None:
+def print_table(total: int, load_seconds: float, first: WorkerResult, second: WorkerResult) -> None:
     claims, finishes = Latencies(), Latencies()
     for result in (first, second):
         claims.merge(result.claims)

@@ -91,9 +91,7 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     return [copied(document) for document in results]  # nothing in two places
 
 
-def begin(
-    collection: Collection, stages: list[Stage]
-) -> tuple[Iterable[Fields], list[Stage]]:
+def begin(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fields], list[Stage]]:
     """What the collection gives by itself of the first stages, and those that are left."""
     rest = list(stages)
     filter: Any = {}

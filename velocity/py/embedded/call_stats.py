@@ -54,14 +54,24 @@ def tell_slow(collection: Queries, call: str, seconds: float, what: Any, sort: A
     ordered = f" sorted by {sort!r}" if sort else ""
     logger.warning(
         "slow query: %s.%s(%s)%s took %.3f seconds, %s",
-        collection.name, call, text, ordered, seconds, plan,
+        collection.name,
+        call,
+        text,
+        ordered,
+        seconds,
+        plan,
     )
     collection._engine.root.slow.appendleft(  # type: ignore[attr-defined]  # of an OpenEngine
         {
-            "time": datetime.now(timezone.utc), "seconds": seconds, "collection": collection.name,
-            "call": call, "query": text, "sort": sort and repr(sort), "plan": plan,
+            "time": datetime.now(timezone.utc),
+            "seconds": seconds,
+            "collection": collection.name,
+            "call": call,
+            "query": text,
+            "sort": sort and repr(sort),
+            "plan": plan,
         }
-    )  # fmt: skip
+    )
 
 
 def _plan(collection: Queries, what: Any, sort: Any) -> str:

@@ -161,9 +161,7 @@ def _make_indexes(collection: Collection, wanted: list[Metadata]) -> list[str]:
     try:
         for index in wanted:
             fields = [path for path, _ in index["fields"]]
-            name = collection.create_index(
-                fields, index["unique"], index["where"], index["name"]
-            )
+            name = collection.create_index(fields, index["unique"], index["where"], index["name"])
             if name not in there:
                 made.append(name)
     except BaseException:

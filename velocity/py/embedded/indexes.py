@@ -139,9 +139,7 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
     try:
         change_metadata(
             collection,
-            lambda metadata: metadata.__setitem__(
-                "indexes", [*_definitions(metadata), definition]
-            ),
+            lambda metadata: metadata.__setitem__("indexes", [*_definitions(metadata), definition]),
         )
     except BaseException:
         drop_index(collection, name)

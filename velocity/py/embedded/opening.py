@@ -74,8 +74,15 @@ class OpenEngine(Engine):
     """An engine, with what its handles share."""
 
     __slots__ = (
-        "__weakref__", "changes_indexed", "config", "data_dir", "owner_pid", "place", "searches",
-        "searches_lock", "slow",
+        "__weakref__",
+        "changes_indexed",
+        "config",
+        "data_dir",
+        "owner_pid",
+        "place",
+        "searches",
+        "searches_lock",
+        "slow",
     )
 
     changes_indexed: int  # the catalog_changes that a follower's indexes reflect
@@ -266,7 +273,10 @@ def _open_engine(config: Config, place: _Place) -> OpenEngine:
         counters = engine.stats()
         logger.warning(
             "%s: took %.1f seconds to open: %d documents, %s in %d files",
-            config.data_dir or "memory", seconds, counters["documents"],
-            shown(counters["disk_usage"]), counters["segments"],
+            config.data_dir or "memory",
+            seconds,
+            counters["documents"],
+            shown(counters["disk_usage"]),
+            counters["segments"],
         )
     return engine

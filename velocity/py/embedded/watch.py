@@ -92,8 +92,7 @@ class Watch(Iterator[ChangeEvent]):
         return None
 
     def _wait(self, deadline: float | None) -> bool:
-        """Read on. If there is nothing new, wait for a while. Returns False when the time is over.
-        """
+        """Read, and wait for a while if there is nothing new. Returns False at the deadline."""
         sequence = self._read_on()
         if sequence is not None:
             if self._ends_with_main_thread:

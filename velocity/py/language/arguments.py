@@ -70,7 +70,7 @@ def _sort_field(place: int, field: Any) -> tuple[str, int]:
     elif isinstance(field, (list, tuple)) and len(field) == 2:
         path, direction = field
     else:
-        raise QueryError(f"sort: item {place}: wants \"field\", \"-field\" or (field, 1 or -1)")
+        raise QueryError(f'sort: item {place}: wants "field", "-field" or (field, 1 or -1)')
     if not isinstance(path, str) or direction not in (1, -1) or isinstance(direction, bool):
         raise QueryError(f"sort: item {place}: wants a field's name and 1 or -1")
     check_path("sort", path)

@@ -81,8 +81,10 @@ class Conditions:
     exact: bool = True
 
     def all_exact(self) -> bool:
-        return self.exact and not self.alternatives and all(
-            limits.exact and limits.usable for limits in self.paths.values()
+        return (
+            self.exact
+            and not self.alternatives
+            and all(limits.exact and limits.usable for limits in self.paths.values())
         )
 
     def constants(self) -> dict[str, Any]:

@@ -20,9 +20,13 @@ from velocity.py.values.ordering import is_number, order_key
 Check = Callable[[Any], bool]
 
 _TYPES = {  # of `type`: the names that `bsonType` has for them
-    "object": {"object"}, "array": {"array"}, "string": {"string"}, "boolean": {"bool"},
-    "null": {"null"}, "number": {"int", "long", "double"},
-}  # fmt: skip
+    "object": {"object"},
+    "array": {"array"},
+    "string": {"string"},
+    "boolean": {"bool"},
+    "null": {"null"},
+    "number": {"int", "long", "double"},
+}
 _BSON_TYPES = {
     "double", "string", "object", "array", "binData", "undefined", "objectId", "bool", "date",
     "null", "regex", "dbPointer", "javascript", "symbol", "javascriptWithScope", "int",
@@ -203,8 +207,8 @@ def _additional_properties(argument: Any, spec: Mapping[str, Any]) -> Check:
     known = set(spec.get("properties", ()))
     patterns = spec.get("patternProperties", ())
     finders = [pattern_finder(pattern, 0, "$jsonSchema") for pattern in patterns]
-    check: Check = compile_schema(argument) if not isinstance(argument, bool) else (
-        lambda _value: argument
+    check: Check = (
+        compile_schema(argument) if not isinstance(argument, bool) else (lambda _value: argument)
     )
 
     def fits(value: Any) -> bool:

@@ -112,14 +112,13 @@ class Metrics:
         histogram = self._families.HistogramMetricFamily
         syncs = calls.pop("sync")
         help = "Syncs of the log: how long they took."
-        yield histogram(
-            "velocity_sync_seconds", help, _cumulated(syncs["times"]), syncs["seconds"]
-        )
+        yield histogram("velocity_sync_seconds", help, _cumulated(syncs["times"]), syncs["seconds"])
         counted = self._families.CounterMetricFamily("velocity_calls", "Calls.", labels=["call"])
         timed = histogram(
-            "velocity_call_seconds", "Calls that were timed, each for those it stands for.",
+            "velocity_call_seconds",
+            "Calls that were timed, each for those it stands for.",
             labels=["call"],
-        )  # fmt: skip
+        )
         for name, call in calls.items():
             counted.add_metric([name], call["count"])
             if call["count"]:

@@ -68,6 +68,8 @@ class Runner:
         detect_fork()
         self._ended = True
         self._executor.pool.shutdown(wait=False)
+
+
 _runners: weakref.WeakSet[Runner] = weakref.WeakSet()
 _inherited_pools: list[ThreadPoolExecutor] = []
 

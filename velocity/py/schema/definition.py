@@ -99,10 +99,10 @@ class Field:
 class Schema:
     """Fields by name, in order. strict: documents may have no other fields.
 
-        >>> Schema("users").add_field("name", FieldType.STRING, required=True).add_field(
-        ...     "age", FieldType.INT, default=0
-        ... )
-        Schema('users', name STRING required, age INT default 0)
+    >>> Schema("users").add_field("name", FieldType.STRING, required=True).add_field(
+    ...     "age", FieldType.INT, default=0
+    ... )
+    Schema('users', name STRING required, age INT default 0)
     """
 
     def __init__(self, name: str = "", strict: bool = False) -> None:

@@ -76,9 +76,7 @@ def _config(db: VelocityDB, session: Session) -> dict[str, Any]:
     """The settings that are data. None says nothing, and an older client may not know the name."""
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
     return {
-        name: value
-        for name, value in settings.items()
-        if value is not None and not callable(value)
+        name: value for name, value in settings.items() if value is not None and not callable(value)
     }
 
 

@@ -33,9 +33,7 @@ class Listener:
             reason = error.strerror or str(error)
             if error.errno == errno.EADDRINUSE:
                 reason = "another process listens there"
-            raise StorageError(
-                error.errno, f"{address.text}: cannot be served: {reason}"
-            ) from None
+            raise StorageError(error.errno, f"{address.text}: cannot be served: {reason}") from None
         self._path = address.path and os.path.abspath(address.path)
         self._file = self._found() if self._path else None
         self.text = address.text  # as clients write it

@@ -52,7 +52,13 @@ class Site:
         rng = random.Random(self.world.random.random())
         journal = self.journal(self.log)
         self.node = self.consensus(
-            self.name, journal, self.machine, self._post, self.clock, rng, self.world.timing,
+            self.name,
+            journal,
+            self.machine,
+            self._post,
+            self.clock,
+            rng,
+            self.world.timing,
             self.world.size,
         )
 

@@ -48,8 +48,16 @@ EncodeCall = Callable[[tuple[Any, ...], dict[str, Any]], bytes]
 _RECORDS = {
     kind.__name__: kind
     for kind in (
-        BatchOperation, CASRequest, ChangeEvent, Compare, Health, IndexInfo, Query, SearchHit,
-        Stats, TransactResult,
+        BatchOperation,
+        CASRequest,
+        ChangeEvent,
+        Compare,
+        Health,
+        IndexInfo,
+        Query,
+        SearchHit,
+        Stats,
+        TransactResult,
     )
 }
 _CHOICES = {kind.__name__: kind for kind in (Consistency, FieldType, StorageMode)}

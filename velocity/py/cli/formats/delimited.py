@@ -133,9 +133,7 @@ class Delimited:
         lines = _lines(text)
         if self._first_line == 2:
             next(lines)
-        rows = reader(
-            lines, delimiter=self._separator, skipinitialspace=self._spaced, strict=True
-        )
+        rows = reader(lines, delimiter=self._separator, skipinitialspace=self._spaced, strict=True)
         while True:
             line = rows.line_num + self._first_line
             try:

@@ -78,9 +78,13 @@ class Totals:
 
     def is_last(self, cells: Sequence[object]) -> bool:
         name = next((str(cell) for cell in cells if filled([cell])), "")
-        return self._rows > 1 and _TOTAL.fullmatch(name) is not None and any(
-            count == self._rows and not filled(cells[column : column + 1])
-            for column, count in enumerate(self._filled)
+        return (
+            self._rows > 1
+            and _TOTAL.fullmatch(name) is not None
+            and any(
+                count == self._rows and not filled(cells[column : column + 1])
+                for column, count in enumerate(self._filled)
+            )
         )
 
     @staticmethod

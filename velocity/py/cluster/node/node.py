@@ -83,13 +83,21 @@ class Node:
         self.replica = self.state.replica
         self.roster = Roster(cluster, self._disk.number, lambda: self.replica.members, clock)
         self.links = Links(
-            self.name, cluster.tls, self.roster.hello, self.roster.version_with,
+            self.name,
+            cluster.tls,
+            self.roster.hello,
+            self.roster.version_with,
             left=lambda: self._do(self._leave),
-        )  # fmt: skip
+        )
         self._consensus = Consensus(
-            self.name, journal, self.state, self.links.post, clock, random.Random(),
+            self.name,
+            journal,
+            self.state,
+            self.links.post,
+            clock,
+            random.Random(),
             seats=voters,
-        )  # fmt: skip
+        )
         self._consensus.membership.reports[self.name] = self.roster.about
         # Whether this node certainly has all that was acknowledged, so that a read need not wait.
         self.has_all: Callable[[], bool] = self._consensus.barriers.has_all

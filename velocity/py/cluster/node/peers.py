@@ -31,9 +31,11 @@ class Roster:
     ) -> None:
         self.name = cluster.node_id
         self.about: Message = {
-            "address": cluster.listen, "metadata": dict(cluster.metadata), "directory": directory,
+            "address": cluster.listen,
+            "metadata": dict(cluster.metadata),
+            "directory": directory,
             "speaks": speaks(),
-        }  # fmt: skip
+        }
         self._committed, self._clock = committed, clock
         self._began = clock()
         self._heard: dict[str, float] = {}  # when, by name

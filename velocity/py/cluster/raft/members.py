@@ -40,9 +40,13 @@ class Members(NamedTuple):
     def plain(self) -> dict[str, Any]:
         """As data, for `of`."""
         return {
-            "voters": list(self.voters), "learners": list(self.learners), "left": list(self.left),
-            "about": dict(self.about), "cluster": self.cluster, "version": self.version,
-        }  # fmt: skip
+            "voters": list(self.voters),
+            "learners": list(self.learners),
+            "left": list(self.left),
+            "about": dict(self.about),
+            "cluster": self.cluster,
+            "version": self.version,
+        }
 
     @staticmethod
     def of(data: Mapping[str, Any]) -> Members:

@@ -11,11 +11,19 @@ Message = dict[str, Any]
 _NUMBERS = int, float
 _FORMS: dict[str, dict[str, Any]] = {
     "append_entries": {
-        "term": int, "commit_index": int, "prevLogIdx": int, "prevLogTerm": int, "entries": list,
+        "term": int,
+        "commit_index": int,
+        "prevLogIdx": int,
+        "prevLogTerm": int,
+        "entries": list,
         "echo": list,
     },
     "next_node_idx": {
-        "term": int, "next_node_idx": int, "reset": bool, "success": bool, "echo": list,
+        "term": int,
+        "next_node_idx": int,
+        "reset": bool,
+        "success": bool,
+        "echo": list,
     },
     "request_vote": {"term": int, "last_log_term": int, "last_log_index": int, "forced": bool},
     "response_vote": {"term": int},
@@ -26,7 +34,12 @@ _FORMS: dict[str, dict[str, Any]] = {
     "stand": {"term": int},
     "propose": {"data": bytes},
     "piece": {
-        "term": int, "number": int, "part": int, "parts": int, "data": bytes, "at": list,
+        "term": int,
+        "number": int,
+        "part": int,
+        "parts": int,
+        "data": bytes,
+        "at": list,
         "echo": list,
     },
     "more": {"term": int, "number": int, "part": int},
@@ -36,7 +49,7 @@ _FORMS: dict[str, dict[str, Any]] = {
     "end": {"number": int},
     "wish": {"act": str, "name": str, "about": dict},
     "ends": {"number": int, "end": dict},
-}  # fmt: skip
+}
 
 pack = encoded_plain
 

@@ -187,9 +187,13 @@ def _refused(method: Any) -> Any:
 
 
 for _name in (
-    "compare_and_swap", "find_one_and_delete", "find_one_and_update", "pop", "popitem",
+    "compare_and_swap",
+    "find_one_and_delete",
+    "find_one_and_update",
+    "pop",
+    "popitem",
     "_claim_soon",
-):  # fmt: skip
+):
     setattr(EventualCollection, _name, _refused(getattr(Collection, _name)))
 
 

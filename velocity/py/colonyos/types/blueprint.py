@@ -45,9 +45,7 @@ class Blueprint(JSONObject):
     def create(cls, kind: str, name: str, namespace: str) -> Blueprint:
         """A new blueprint of generation 1, created and updated now."""
         now = datetime.now(timezone.utc)
-        metadata = BlueprintMetadata(
-            name, namespace, generation=1, createdAt=now, updatedAt=now
-        )
+        metadata = BlueprintMetadata(name, namespace, generation=1, createdAt=now, updatedAt=now)
         return cls(random_id(), kind, metadata)
 
     def set_spec(self, key: str, value: Any) -> None:
@@ -126,8 +124,15 @@ class BlueprintDefinition(JSONObject):
 
     @classmethod
     def create(
-        cls, name: str, group: str, version: str, kind: str, plural: str, scope: str,
-        executortype: str, functionname: str,
+        cls,
+        name: str,
+        group: str,
+        version: str,
+        kind: str,
+        plural: str,
+        scope: str,
+        executortype: str,
+        functionname: str,
     ) -> BlueprintDefinition:
         """A new definition, created and updated now; the other names follow from kind."""
         now = datetime.now(timezone.utc)
@@ -159,7 +164,15 @@ class BlueprintHistory(JSONObject):
         """What the blueprint is now; it shares nothing with it."""
         metadata = blueprint.metadata
         return cls(
-            random_id(), blueprint.blueprintid, blueprint.kind, metadata.colonyname,
-            metadata.name, metadata.generation, copy.deepcopy(blueprint.spec),
-            copy.deepcopy(blueprint.status), datetime.now(timezone.utc), changedby, changetype,
+            random_id(),
+            blueprint.blueprintid,
+            blueprint.kind,
+            metadata.colonyname,
+            metadata.name,
+            metadata.generation,
+            copy.deepcopy(blueprint.spec),
+            copy.deepcopy(blueprint.status),
+            datetime.now(timezone.utc),
+            changedby,
+            changetype,
         )

@@ -32,13 +32,24 @@ class Attribute(JSONObject):
 
     @classmethod
     def create(
-        cls, targetid: str, targetcolonyname: str, targetprocessgraphid: str, attributetype: int,
-        key: str, value: str,
+        cls,
+        targetid: str,
+        targetcolonyname: str,
+        targetprocessgraphid: str,
+        attributetype: int,
+        key: str,
+        value: str,
     ) -> Attribute:
         """A new attribute, PENDING, with the id that its target, key and type decide."""
         return cls(
-            attribute_id(targetid, key, attributetype), targetid, targetcolonyname,
-            targetprocessgraphid, PENDING, attributetype, key, value,
+            attribute_id(targetid, key, attributetype),
+            targetid,
+            targetcolonyname,
+            targetprocessgraphid,
+            PENDING,
+            attributetype,
+            key,
+            value,
         )
 
 
@@ -91,4 +102,3 @@ class Process(Deferred):
         self.submissiontime = utc(t, "Process.submissiontime")
         waited = self.spec.priority * PRIORITY_NANOSECONDS
         self.prioritytime = unix_nanoseconds(self.submissiontime) - waited
-

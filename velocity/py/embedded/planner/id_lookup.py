@@ -95,9 +95,7 @@ def answer_by_id(
     return documents[skip:stop], looked.count, plan, False
 
 
-def _candidates(
-    collection: Any, plan: ByIds, reverse: bool, order: Sort
-) -> Iterator[Document]:
+def _candidates(collection: Any, plan: ByIds, reverse: bool, order: Sort) -> Iterator[Document]:
     if plan.ids is not None:
         ids = plan.ids[::-1] if reverse else plan.ids
         for at in range(0, len(ids), CHUNK):

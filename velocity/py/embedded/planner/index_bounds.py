@@ -34,7 +34,10 @@ def range_of(
         return None  # of two classes: no value lies between
     if direction < 0:
         first, last, low, high = (
-            last.translate(_INVERTED), first.translate(_INVERTED), high, low,
+            last.translate(_INVERTED),
+            first.translate(_INVERTED),
+            high,
+            low,
         )
         if not whole:
             begin, end = _before(end).translate(_INVERTED), _before(begin).translate(_INVERTED)

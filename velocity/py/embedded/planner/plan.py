@@ -157,8 +157,13 @@ class Planner:
         if wanted:
             best.rivals = _rivals(best, single)
         best.candidates = [
-            {"plan": plan.kind, "index": [source.index.name for source in plan.sources],
-             "cost": round(plan.cost), "entries": plan.estimate, "ordered": plan.ordered}
+            {
+                "plan": plan.kind,
+                "index": [source.index.name for source in plan.sources],
+                "cost": round(plan.cost),
+                "entries": plan.estimate,
+                "ordered": plan.ordered,
+            }
             for plan in plans
         ]
         best.why = _reason(best, len(plans))
@@ -266,9 +271,16 @@ class Planner:
             found = [part for part in parts if part is not None]
             keep = len(conditions.alternatives) == 1 and all(part.keep for part in found)
             plans.append(
-                Plan("union", sources, ordered=not sort, multikey=True, cost=cost, parts=found,
-                     keep=keep)
-            )  # fmt: skip
+                Plan(
+                    "union",
+                    sources,
+                    ordered=not sort,
+                    multikey=True,
+                    cost=cost,
+                    parts=found,
+                    keep=keep,
+                )
+            )
         return plans
 
     def _intersections(self, plans: list[Plan], sort: Sort) -> list[Plan]:

@@ -54,9 +54,7 @@ class KeptPlan:
     limits: list[tuple[int, tuple[type, ...], End, End]] = field(default_factory=list)  # likewise
 
 
-def kept_plan(
-    plan: Plan, filter: Mapping[str, Any], order: Sort, counts: bool
-) -> KeptPlan | None:
+def kept_plan(plan: Plan, filter: Mapping[str, Any], order: Sort, counts: bool) -> KeptPlan | None:
     """Turn the plan of one filter into a plan for all filters with other values; None: that cannot
     be. order: the one asked for. counts: documents are counted."""
     starts: dict[str, int] = {}
@@ -70,9 +68,15 @@ def kept_plan(
         rest = tuple(filter)  # the whole filter looks at each document
     places = [starts[name] + n for name in rest for n in range(_values_in(filter[name]))]
     kept = KeptPlan(
-        plan.kind, plan.reverse, plan.multikey, after, plan.most, rest, tuple(places),
+        plan.kind,
+        plan.reverse,
+        plan.multikey,
+        after,
+        plan.most,
+        rest,
+        tuple(places),
         plan.temporary,
-    )  # fmt: skip
+    )
     parts = [(part, filter, 0) for part in plan.parts or [plan] if part.kind == "index"]
     if plan.kind == "union":
         if "$or" not in filter:
@@ -134,9 +138,7 @@ def _places(filter: Mapping[str, Any], start: int) -> Places:
     return places
 
 
-def _range_maker(
-    places: Places, path: str, direction: int
-) -> Callable[[list[Any]], Range | None]:
+def _range_maker(places: Places, path: str, direction: int) -> Callable[[list[Any]], Range | None]:
     """A function that makes the range of a field from a filter's values. Raises KeyError when its
     bounds have no place."""
     bounds = [

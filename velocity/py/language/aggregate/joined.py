@@ -16,9 +16,7 @@ class Joined:
     """The other collection's documents by their values at a path. It is read whole when that takes
     less time than asking an index again and again."""
 
-    def __init__(
-        self, database: Database, name: str, local: list[str], foreign: list[str]
-    ) -> None:
+    def __init__(self, database: Database, name: str, local: list[str], foreign: list[str]) -> None:
         self._database = database
         self._name = name
         self._local = local

@@ -62,9 +62,7 @@ def _cut(context: Context, wanted: Any) -> Callable[[Any], Any]:
     return cut
 
 
-def first_found(
-    context: Context, pairs: Pairs
-) -> tuple[Callable[[Fields], Fields] | None, Pairs]:
+def first_found(context: Context, pairs: Pairs) -> tuple[Callable[[Fields], Fields] | None, Pairs]:
     """What leaves in the list of a path with `.$` only the element that the filter has found, and
     the paths without it."""
     positional = [path for path, _ in pairs if path.endswith(".$")]

@@ -193,9 +193,7 @@ def _excludes(pairs: list[tuple[str, Any]], others: list[tuple[str, Any]]) -> bo
     return all(_is_switch(meaning) and not meaning for meaning in meanings)
 
 
-def _add_id(
-    context: Context, root: _Node, pairs: list[tuple[str, Any]], excludes: bool
-) -> None:
+def _add_id(context: Context, root: _Node, pairs: list[tuple[str, Any]], excludes: bool) -> None:
     # It is kept unless what is in it is named.
     inside = any(path.startswith("_id.") for path, _ in pairs)
     meaning = dict(pairs).get("_id", excludes or not inside)

@@ -111,8 +111,10 @@ class Unwind:
 
     def __init__(self, context: Context, spec: Any) -> None:
         names = ("path", "preserveNullAndEmptyArrays", "includeArrayIndex")
-        fields = {"path": spec} if isinstance(spec, str) else checked_mapping(
-            context.place, spec, f"a path or an object with {' '.join(names)}"
+        fields = (
+            {"path": spec}
+            if isinstance(spec, str)
+            else checked_mapping(context.place, spec, f"a path or an object with {' '.join(names)}")
         )
         for name in fields:
             if name not in names:
@@ -123,9 +125,7 @@ class Unwind:
         self._parts = checked_path(context.place, path[1:])
         self._preserve = fields.get("preserveNullAndEmptyArrays", False)
         if not isinstance(self._preserve, bool):
-            context.fail(
-                f"preserveNullAndEmptyArrays: wants true or false, not {self._preserve!r}"
-            )
+            context.fail(f"preserveNullAndEmptyArrays: wants true or false, not {self._preserve!r}")
         index = fields.get("includeArrayIndex")
         self._index = None
         if index is not None:

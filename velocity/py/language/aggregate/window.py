@@ -139,9 +139,7 @@ _METHODS = {"linear": "$linearFill", "locf": "$locf"}
 def _fill(context: Context, spec: Any) -> Stage:
     """Values for fields that are null or missing. output: {path: {value: expression}}, or {method:
     "linear" or "locf"} as $linearFill and $locf."""
-    spec = context.compiler.parts(
-        spec, ("output",), ("sortBy", "partitionBy", "partitionByFields")
-    )
+    spec = context.compiler.parts(spec, ("output",), ("sortBy", "partitionBy", "partitionByFields"))
     by = spec.get("partitionBy")
     if "partitionByFields" in spec:
         if by is not None:

@@ -201,9 +201,7 @@ _ranked("$bottomN", "A list of the outputs of the last n.", True, False)
 METHODS = ("approximate", "discrete", "continuous")
 
 
-def percentiles(
-    compiler: Compiler, argument: Any, median: bool
-) -> Accumulated:
+def percentiles(compiler: Compiler, argument: Any, median: bool) -> Accumulated:
     """The input of $median or $percentile, and what makes its state."""
     spec = compiler.parts(argument, ("input", "method") if median else ("input", "p", "method"))
     method = spec["method"]

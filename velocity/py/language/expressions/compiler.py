@@ -79,14 +79,14 @@ class Compiler:
         own = copied(value)
         return lambda _document, _scope: own
 
-    def arguments(
-        self, argument: Any, least: int = 0, most: int | None = None
-    ) -> list[Expression]:
+    def arguments(self, argument: Any, least: int = 0, most: int | None = None) -> list[Expression]:
         """The compiled arguments of an operator: a list, or one alone."""
         items = list(argument) if isinstance(argument, (list, tuple)) else [argument]
         if len(items) < least or (most is not None and len(items) > most):
-            wanted = f"{least}" if most == least else (
-                f"{least} or more" if most is None else f"{least} to {most}"
+            wanted = (
+                f"{least}"
+                if most == least
+                else (f"{least} or more" if most is None else f"{least} to {most}")
             )
             several = "" if wanted == "1" else "s"
             self.fail(f"wants {wanted} argument{several}, not {len(items)}")
@@ -116,8 +116,10 @@ class Compiler:
     def variable(self, name: Any) -> str:
         """The checked name of a new variable."""
         if not isinstance(name, str) or not _VARIABLE.fullmatch(name):
-            self.fail(f"{name!r}: a variable's name begins with a small letter, and has letters, "
-                      "digits and _ only")
+            self.fail(
+                f"{name!r}: a variable's name begins with a small letter, and has letters, "
+                "digits and _ only"
+            )
         return name
 
     def _object(self, spec: Mapping[str, Any]) -> Expression:

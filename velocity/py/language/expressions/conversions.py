@@ -171,12 +171,13 @@ _FORMATS: dict[Any, tuple[Callable[[bytes], str], Callable[[str], bytes]]] = {
         lambda text: base64.b64decode(text, validate=True),
     ),
     "base64url": (
-        lambda data: base64.urlsafe_b64encode(data).decode().rstrip("="), _from_base64url,
+        lambda data: base64.urlsafe_b64encode(data).decode().rstrip("="),
+        _from_base64url,
     ),
     "hex": (lambda data: data.hex().upper(), unhexlify),
     "utf8": (bytes.decode, str.encode),
     "uuid": (lambda data: str(UUID(bytes=data)), lambda text: UUID(text).bytes),
-}  # fmt: skip
+}
 _FORMATS["auto"] = _FORMATS["base64"]
 
 

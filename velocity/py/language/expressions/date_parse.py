@@ -157,11 +157,16 @@ def date_from_string(compiler: Compiler, argument: Any) -> Expression:
     place = compiler.place
 
     def call(document: Fields, scope: Scope) -> Any:
-        given = {name: part(document, scope) for name, part in parts.items()
-                 if name not in ("onError", "onNull")}  # fmt: skip
+        given = {
+            name: part(document, scope)
+            for name, part in parts.items()
+            if name not in ("onError", "onNull")
+        }
         text = given["dateString"]
-        zone = zone_of(place, "UTC" if is_nullish(given.get("timezone", "UTC"))
-                       else given.get("timezone", "UTC"))  # fmt: skip
+        zone = zone_of(
+            place,
+            "UTC" if is_nullish(given.get("timezone", "UTC")) else given.get("timezone", "UTC"),
+        )
         if is_nullish(text):
             return parts["onNull"](document, scope) if "onNull" in parts else None
         if any(is_nullish(value) for value in given.values()):

@@ -109,9 +109,7 @@ def date_from_parts(
             start = datetime.fromisocalendar(numbers[0], 1, 1)
             start += timedelta(weeks=numbers[1] - 1, days=numbers[2] - 1)
         hours, minutes, seconds, milliseconds = numbers[3:]
-        start += timedelta(
-            hours=hours, minutes=minutes, seconds=seconds, milliseconds=milliseconds
-        )
+        start += timedelta(hours=hours, minutes=minutes, seconds=seconds, milliseconds=milliseconds)
     except (ValueError, OverflowError):
         fail(place, "the result is no time that can be stored")
     return instant_of(place, start, zone_of(place, timezone))

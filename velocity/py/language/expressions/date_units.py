@@ -100,8 +100,9 @@ def _utc(moment: datetime) -> datetime:
     return moment.astimezone(timezone.utc)
 
 
-def difference(place: str, first: datetime, second: datetime, unit: str, zone: tzinfo,
-               weekday: int = 6) -> int:  # fmt: skip
+def difference(
+    place: str, first: datetime, second: datetime, unit: str, zone: tzinfo, weekday: int = 6
+) -> int:
     """How often a unit begins between two times."""
     if unit == "millisecond":
         return (second - first) // _SMALL[unit]

@@ -121,9 +121,7 @@ def numbers(place: str, start: Any, end: Any, step: Any = 1) -> list[int]:
 
 
 @operator("$zip", nulls=False, named=True)
-def zipped(
-    place: str, inputs: Any, useLongestLength: Any = False, defaults: Any = None
-) -> Any:
+def zipped(place: str, inputs: Any, useLongestLength: Any = False, defaults: Any = None) -> Any:
     """Lists of the first elements, the second ones, and so on. They end with the shortest list, or
     with `useLongestLength` are filled up with `defaults`."""
     checked_list(place, inputs, "a list of lists as inputs")

@@ -128,9 +128,7 @@ def get_field(compiler: Compiler, argument: Any) -> Expression:
     return get
 
 
-def _changing(
-    compiler: Compiler, spec: Mapping[str, Any], value: Expression
-) -> Expression:
+def _changing(compiler: Compiler, spec: Mapping[str, Any], value: Expression) -> Expression:
     name = _field_name(compiler, spec["field"])
     source = compiler.at("input").expression(spec["input"])
     place = compiler.place

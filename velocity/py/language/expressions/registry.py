@@ -81,9 +81,7 @@ def form(name: str, arguments: str) -> Callable[[Compile], Compile]:
     return declare
 
 
-def _in_order(
-    function: Callable[..., Any], least: int, most: int | None, nulls: bool
-) -> Compile:
+def _in_order(function: Callable[..., Any], least: int, most: int | None, nulls: bool) -> Compile:
     def compile(compiler: Compiler, argument: Any) -> Expression:
         arguments = compiler.arguments(argument, least, most)
         place = compiler.place
@@ -105,9 +103,7 @@ def _in_order(
     return compile
 
 
-def _of_one(
-    function: Callable[..., Any], place: str, only: Expression, nulls: bool
-) -> Expression:
+def _of_one(function: Callable[..., Any], place: str, only: Expression, nulls: bool) -> Expression:
     if not nulls:
         return lambda document, scope: function(place, only(document, scope))
 

@@ -49,9 +49,7 @@ def read_number(argument: Any) -> Any:
     return argument
 
 
-def _calculate(
-    root: Fields, parts: list[str], start: Any, compute: Callable[[Any], Any]
-) -> None:
+def _calculate(root: Fields, parts: list[str], start: Any, compute: Callable[[Any], Any]) -> None:
     """Replace the value at the path by compute(value), or by `start` if there is none."""
     holder = make_holder(root, parts)
     old = child(holder, parts[-1])
