@@ -11,8 +11,7 @@ export PYTEST_XDIST_AUTO_NUM_WORKERS ?= $(shell expr $(JOBS) + 1)
 PYTEST := $(PY) -m pytest -n auto --dist worksteal
 # By hand, since editable installs that compile do so from scratch every time.
 INSTALL := VELOCITY_EXTENSIONS= $(PIP) install --no-build-isolation -e
-SOURCES := setup.py $(filter-out $(wildcard velocity/_core/*.html), \
-	$(wildcard $(foreach at,* */*,$(addprefix velocity/_core/$(at).,c h pyx pxd pxi))))
+SOURCES := setup.py $(shell find velocity/_core -name '*.[ch]' -o -name '*.pyx' -o -name '*.px[di]')
 BUILT := build/.built
 comma := ,
 # Runs a command, and shows its output only if it fails.
@@ -144,5 +143,6 @@ sdist: $(VENV)/.base
 	VELOCITY_EXTENSIONS= $(PY) -c 'from setuptools import build_meta; build_meta.build_sdist("dist")' > /dev/null
 
 clean:
-	rm -rf $(VENV) build dist velocity/_core/*.so *.egg-info .mypy_cache .ruff_cache .pytest_cache
+	rm -rf $(VENV) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
+	find velocity -name '*.so' -delete
 	find . -name __pycache__ -prune -exec rm -rf {} +

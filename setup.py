@@ -48,11 +48,11 @@ EXTENSIONS = {
     "filter": ("base", "value", "python", "eval"),
     "grouping": ("base", "value", "python", "eval"),
     "waiting": ("base",),
-    "memory": ("base", "heap"),
-    "storage": ("base", "value", "python", "log"),
+    "testing.memory": ("base", "heap"),
+    "testing.storage": ("base", "value", "python", "log"),
     "engine": ROOMS,
 }
-TESTED = ("memory", "storage")  # only tests import them: built in the source tree, in no wheel
+TESTING = "velocity._core.testing."  # built in the source tree only, never into a wheel
 
 
 def compile_flags():
@@ -95,7 +95,7 @@ def extensions():
         Extension(
             f"velocity._core.{name}",
             [
-                f"{CORE}/{name}.pyx",
+                f"{CORE}/{name.replace('.', '/')}.pyx",
                 *sorted(str(p) for room in EXTENSIONS[name] for p in Path(CORE, room).glob("*.c")),
             ],
             include_dirs=[CORE],
@@ -138,8 +138,7 @@ class BuildExtensions(build_ext):
             # Else wheels would take over what was built here, for debugging perhaps.
             self.build_lib = str(Path("build", "inplace"))
         else:
-            tested = [f"velocity._core.{name}" for name in TESTED]
-            self.extensions = [each for each in self.extensions or () if each.name not in tested]
+            self.extensions = [e for e in self.extensions or () if not e.name.startswith(TESTING)]
 
     def build_extension(self, ext):
         one = copy.copy(self)
@@ -193,7 +192,6 @@ class BuildWheel(bdist_wheel):
 setup(
     **metadata(),
     cmdclass={"build_ext": BuildExtensions, "bdist_wheel": BuildWheel},
-    exclude_package_data={"velocity._core": [f"{name}.pyi" for name in TESTED]},
     ext_modules=cythonize(
         extensions(),
         build_dir="build/cython",

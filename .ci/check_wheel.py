@@ -12,7 +12,7 @@ WANTED = (
     "velocity/py/cli/page/page.js",
 )
 EXTENSIONS = {"codec", "document", "engine", "filter", "grouping", "waiting"}
-REFUSED = (".c", ".h", ".pyx", ".pxd", "memory.pyi", "storage.pyi")
+REFUSED = (".c", ".h", ".pyx", ".pxd", ".pxi", "testing/__init__.py")
 
 for path in sys.argv[1:]:
     names = zipfile.ZipFile(path).namelist()

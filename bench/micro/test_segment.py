@@ -8,7 +8,7 @@ import os
 
 import pytest
 
-from velocity._core import storage
+from velocity._core.testing import storage
 
 HEADER = {"id": 1, "kind": storage.SEGMENT_LOG, "base_seq": 1, "durable_seq": 0, "salt": 12345}
 RECORD = storage.record_encode(b"user000000012345", bytes(96), modified=1)  # 128 bytes

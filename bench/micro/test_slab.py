@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from velocity._core.memory import Slab
+from velocity._core.testing.memory import Slab
 
 COUNT = 1000
 SIZES = pytest.mark.parametrize("size", [16, 100, 1024, 32768])

@@ -10,7 +10,7 @@ from itertools import cycle
 
 import pytest
 
-from velocity._core.memory import Table
+from velocity._core.testing.memory import Table
 
 LEAVES = 32
 LIGHT, FULL = int(LEAVES * 4096 * 0.5), int(LEAVES * 4096 * 0.80)

@@ -10,7 +10,8 @@ import pytest
 import velocity
 from support.files import image
 from support.store import contents
-from velocity._core import engine, storage
+from velocity._core import engine
+from velocity._core.testing import storage
 
 COUNT = 3000
 

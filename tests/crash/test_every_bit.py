@@ -17,7 +17,8 @@ import velocity
 from support.files import image, segments, used_size
 from support.store import Store, contents
 from velocity import CorruptionError
-from velocity._core import engine, storage
+from velocity._core import engine
+from velocity._core.testing import storage
 
 HEADER, SLOTS = 128, range(64, 96)  # of a segment; in it the watermark slots
 MANIFEST_SLOTS = range(32, 64)

@@ -45,7 +45,7 @@ def fill(db):
 
 def cut_files(directory, when):
     """The files as they are, and of the segments the names and one record of each combination of flags."""
-    from velocity._core import storage
+    from velocity._core.testing import storage
 
     kept.add("manifest", when, (directory / "MANIFEST").read_bytes())
     for path in directory.glob("*.seg"):

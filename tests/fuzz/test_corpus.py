@@ -22,9 +22,9 @@ from fuzz.wire import TARGETS as OF_WIRE
 import velocity
 from support.fuzz_input import Input, names_of
 from velocity import BackupError, CorruptionError, SchemaError
-from velocity._core import storage
 from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.filter import value_order
+from velocity._core.testing import storage
 
 TIME = 4  # its number among the types of fields
 HEADER = 128  # bytes of a segment's header

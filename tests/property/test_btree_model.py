@@ -8,7 +8,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from velocity._core.memory import BTree
+from velocity._core.testing.memory import BTree
 
 KEY_MAX = 1100
 

@@ -10,7 +10,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from velocity._core.errors import CorruptionError
-from velocity._core.storage import (
+from velocity._core.testing.storage import (
     OP_DEFINE,
     OP_DELETE,
     OP_PUT,

@@ -6,7 +6,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from velocity._core.memory import LimitError, Pin, Slab, class_size
+from velocity._core.testing.memory import LimitError, Pin, Slab, class_size
 
 REGION = 2 << 20
 PAGE = 4096

@@ -7,7 +7,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from velocity._core.memory import Table
+from velocity._core.testing.memory import Table
 
 
 class TableModel(RuleBasedStateMachine):

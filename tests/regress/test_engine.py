@@ -23,7 +23,7 @@ from support.files import segments
 from support.waiting import DEADLINE, eventually, join
 from velocity import BatchOperation, MemoryLimitError, StorageError
 from velocity._core.engine import drop_index, fault_clear, fault_set, file_watch
-from velocity._core.storage import manifest_load
+from velocity._core.testing.storage import manifest_load
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ import threading
 import pytest
 
 from support.waiting import DEADLINE, join
-from velocity._core.memory import Table
+from velocity._core.testing.memory import Table
 
 STAY = 500
 ROUNDS = 12

@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from support.disk import Image
 from velocity import CorruptionError
-from velocity._core import storage
+from velocity._core.testing import storage
 
 LOG = 1  # kind of a segment whose frames are no copies: those of others were in log segments before
 Walked = tuple[int, int, tuple[tuple[int, int, int, int], ...]]

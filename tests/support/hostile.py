@@ -9,7 +9,7 @@ from pathlib import Path
 import velocity
 from support.files import image, segments
 from velocity import Collection
-from velocity._core import storage
+from velocity._core.testing import storage
 
 UNKNOWN = 0xFFFFFFFF  # lag of a frame that claims nothing
 

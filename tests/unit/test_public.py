@@ -16,7 +16,7 @@ import velocity
 from support.waiting import DEADLINE
 
 PACKAGE = Path(velocity.__file__).parent
-EXTENSIONS = ("codec", "document", "engine", "memory", "storage")
+EXTENSIONS = ("codec", "document", "engine", "testing.memory", "testing.storage")
 ERRORS = {
     "NotFoundError": KeyError,
     "DuplicateKeyError": None,
@@ -198,9 +198,13 @@ def own_names(namespace, module):
             yield name
 
 
+def stub_path(name):
+    return PACKAGE.joinpath("_core", *name.split(".")).with_suffix(".pyi")
+
+
 def load(name):
     module = importlib.import_module(f"velocity._core.{name}")
-    tree = ast.parse((PACKAGE / "_core" / f"{name}.pyi").read_text())
+    tree = ast.parse(stub_path(name).read_text())
     return module, stub_members(tree.body)
 
 
@@ -222,7 +226,7 @@ def test_stubs_name_what_there_is(name):
 
 def stub_functions():
     for name in EXTENSIONS:
-        path = PACKAGE / "_core" / f"{name}.pyi"
+        path = stub_path(name)
         if not path.exists():
             continue
         for member, node in stub_members(ast.parse(path.read_text()).body).items():
@@ -267,4 +271,4 @@ def test_properties_of_stubs_are_properties(name):
 
 def test_stubs_parse_and_are_documented():
     for name in EXTENSIONS:
-        assert ast.get_docstring(ast.parse((PACKAGE / "_core" / f"{name}.pyi").read_text())), name
+        assert ast.get_docstring(ast.parse(stub_path(name).read_text())), name

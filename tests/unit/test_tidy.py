@@ -14,7 +14,7 @@ COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
 PRINTING = ("py/cli/", "py/demo/")  # what talks to a terminal
 
-GENERATED = {path.with_suffix(".c").name for path in CORE.glob("*.pyx")}
+GENERATED = {path.with_suffix(".c").name for path in CORE.rglob("*.pyx")}
 PYTHON = sorted(PACKAGE.rglob("*.py"))
 SOURCES = sorted(
     path
@@ -90,13 +90,13 @@ def test_files_say_what_they_are():
 
 
 def test_the_core_knows_nothing_above_it():
-    for path in CORE.glob("*.py"):
+    for path in CORE.rglob("*.py"):
         assert not [
             name
             for name in imports(path)
             if not (name or "").startswith("velocity._core") and (name or "").startswith("velocity")
         ]
-    for path in [*CORE.glob("*.pyx"), *CORE.glob("*.pxi")]:
+    for path in [*CORE.rglob("*.pyx"), *CORE.rglob("*.pxi")]:
         text = path.read_text(encoding="utf-8")
         assert not re.search(r"^\s*(c?import|from)\s+velocity\.py\b", text, re.MULTILINE)
 

@@ -322,8 +322,8 @@ cdef class Codec:
             raise ValueError("names that do not fit")
 
 
-include "message.pxi"
-include "schema_compile.pxi"
+include "bindings/net/message.pxi"
+include "bindings/collection/schema_compile.pxi"
 
 
 cdef class SchemaCheck:

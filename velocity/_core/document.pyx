@@ -293,4 +293,4 @@ pyobject_set_dealloc(<PyTypeObject *>Document, document_free)
 pyobject_set_mapping(<PyTypeObject *>Document)
 Mapping.register(Document)
 
-include "objects.pxi"
+include "bindings/collection/lazy_objects.pxi"

@@ -639,7 +639,7 @@ def pack_writes(documents: list[Any], node: str) -> bytes | None:
 
 @final
 class Merge:
-    """A batch of those eventual writes that are newer than what is there: see sent.pxi."""
+    """A batch of those eventual writes that are newer than what is there: see write_codec.pxi."""
 
     newest: int
     def __init__(self, collection: Any, notes: Any, writes: list[bytes], wins: Any, read: Any): ...

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from velocity._core.memory import BTree, LimitError
+from velocity._core.testing.memory import BTree, LimitError
 
 NODE = 4096
 SMALL = 2048  # bytes of a leaf, and of a node above leaves, until a key over SMALL_KEY_MAX comes

@@ -6,7 +6,7 @@ import pytest
 
 from support.claims import check_claims
 from support.disk import Image
-from velocity._core.storage import build_segment, manifest_encode, record_encode
+from velocity._core.testing.storage import build_segment, manifest_encode, record_encode
 
 FIRST, SECOND, MANIFEST = "0000000001.seg", "0000000002.seg", "MANIFEST"
 UNKNOWN = 0xFFFFFFFF  # lag of a frame that claims nothing

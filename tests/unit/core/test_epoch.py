@@ -6,8 +6,8 @@ import threading
 import pytest
 
 from support.waiting import eventually, join, waitpid
-from velocity._core import memory
-from velocity._core.memory import Pin, Slab
+from velocity._core.testing import memory
+from velocity._core.testing.memory import Pin, Slab
 
 
 @pytest.fixture

@@ -13,9 +13,9 @@ import pytest
 
 from support.programs import Program
 from support.waiting import DEADLINE, waitpid
-from velocity._core import storage
 from velocity._core.errors import DatabaseLockedError, StorageError
-from velocity._core.storage import MappedFile, fault_clear, fault_set
+from velocity._core.testing import storage
+from velocity._core.testing.storage import MappedFile, fault_clear, fault_set
 
 READ, WRITE = os.O_RDONLY, os.O_RDWR | os.O_CREAT
 
@@ -105,7 +105,7 @@ def test_an_allocation_that_really_fails_leaves_the_size(fd, tmp_path):
     """In a child, because a limit on file sizes cannot be raised again."""
     code = """
         import errno, os, resource, signal, sys
-        from velocity._core import storage
+        from velocity._core.testing import storage
         signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
         resource.setrlimit(resource.RLIMIT_FSIZE, (65536, 65536))
         fd = storage.file_open(sys.argv[1], os.O_RDWR)
@@ -340,7 +340,7 @@ def locked(directory, pid):
 
 HOLDER = """
     import os, sys
-    from velocity._core import storage
+    from velocity._core.testing import storage
     storage.lock_take(sys.argv[1])
     if "fork" in sys.argv and os.fork() == 0:
         print("ready", flush=True)

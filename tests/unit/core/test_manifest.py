@@ -8,7 +8,7 @@ import pytest
 import xxhash
 
 from velocity._core.errors import CorruptionError, StorageError
-from velocity._core.storage import (
+from velocity._core.testing.storage import (
     fault_clear,
     fault_set,
     manifest_decode,

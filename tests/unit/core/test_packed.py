@@ -6,7 +6,7 @@ import pytest
 
 from support.files import flip, segments
 from velocity import CorruptionError, verify
-from velocity._core.storage import block_pack, block_unpack
+from velocity._core.testing.storage import block_pack, block_unpack
 
 RANDOM = random.Random(11)
 DATA = {

@@ -30,7 +30,7 @@ def dynamic_flags(library: Path) -> int:
 
 def test_no_extension_needs_static_thread_local_storage():
     """musl's dlopen rejects a library that does."""
-    libraries = list(Path(engine.__file__).parent.glob("*.so"))
+    libraries = list(Path(engine.__file__).parent.rglob("*.so"))
     assert libraries
     assert [each.name for each in libraries if dynamic_flags(each) & DF_STATIC_TLS] == []
 

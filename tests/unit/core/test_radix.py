@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from velocity._core.memory import sorted_strings
+from velocity._core.testing.memory import sorted_strings
 
 RANDOM = random.Random(5)
 

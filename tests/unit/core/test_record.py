@@ -5,7 +5,7 @@ import struct
 import pytest
 
 from velocity._core.errors import CorruptionError
-from velocity._core.storage import record_decode, record_encode
+from velocity._core.testing.storage import record_decode, record_encode
 
 CREATED, EXPIRY, WIDE, TOMBSTONE = 1, 2, 4, 8
 

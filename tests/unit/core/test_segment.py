@@ -5,9 +5,9 @@ import struct
 import pytest
 import xxhash
 
-from velocity._core import storage
 from velocity._core.errors import CorruptionError
-from velocity._core.storage import (
+from velocity._core.testing import storage
+from velocity._core.testing.storage import (
     OP_DEFINE,
     OP_DELETE,
     OP_PUT,

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from velocity._core.memory import LimitError, Slab, class_size
+from velocity._core.testing.memory import LimitError, Slab, class_size
 
 REGION = 2 << 20
 BLOCK_MAX = 512 << 10

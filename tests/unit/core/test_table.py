@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from velocity._core.memory import LimitError, Table
+from velocity._core.testing.memory import LimitError, Table
 
 LEAF = 4096
 LEAF_LIMIT = LEAF * 85 // 100

@@ -11,7 +11,8 @@ import pytest
 
 import velocity
 from support.waiting import DEADLINE
-from velocity._core import errors, storage
+from velocity._core import errors
+from velocity._core.testing import storage
 
 ROOT = Path(velocity.__file__).parent
 

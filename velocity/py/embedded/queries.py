@@ -1,6 +1,6 @@
 """The queries of a Collection: find, explain and count.
 
-py/embedded/planner/plan.py makes plans and the core runs them (query.pxi). Simple queries that come
+py/embedded/planner/plan.py makes plans and the core runs them (find.pxi). Simple queries that come
 often do not come here: the core keeps their plans by shape and runs them itself.
 """
 

@@ -1,7 +1,7 @@
 """Plans that the core keeps, so that it answers later queries of the same shape by itself.
 
 The values of a filter are numbered in their order. A kept plan says which of them make the keys of
-its indexes (query_kept.pxi).
+its indexes (plan_cache.pxi).
 """
 
 from __future__ import annotations

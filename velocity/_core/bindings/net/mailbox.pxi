@@ -1,4 +1,4 @@
-# The client's side of a mailbox (serve/mailbox.h). Included by engine.pyx, after hot_calls.pxi.
+# The client's side of a mailbox (serve/mailbox.h). Included by engine.pyx, after fast_path.pxi.
 
 cdef extern from "serve/mailbox.h" nogil:
     ctypedef struct vel_spin:

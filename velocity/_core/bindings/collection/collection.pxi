@@ -1,0 +1,750 @@
+# CollectionBase: reads and writes of documents by id. Included by engine.pyx.
+
+@cython.final
+@cython.no_gc
+cdef class _Hold:
+    """Keeps a collection's names alive for documents that threads of one lane read. Were it the
+    collection itself, all threads would count their references in one cache line, and on
+    free-threaded builds each read would wait for the others."""
+
+    cdef Engine engine
+    cdef vel_collection *c
+
+    def __dealloc__(self):
+        if self.c != NULL:
+            collection_release(self.c)
+
+
+@cython.final
+@cython.no_gc
+cdef class _Held:
+    """Keeps a document's block, and the names of its fields."""
+
+    cdef object owner
+    cdef slab_mapping *mapping
+
+    def __dealloc__(self):
+        if self.mapping != NULL:
+            slab_release(self.mapping)
+
+
+cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
+                            bint attached, vel_buffer *blocks, vel_error *error) noexcept nogil:
+    """Read each READ_TOGETHER records into a block that is no larger than they are."""
+    cdef uint8_t room[ARENA_ROOM]
+    cdef vel_buffer arena
+    cdef vel_status status = VEL_OK
+    cdef size_t i
+    buffer_borrow(&arena, room, sizeof(room))
+    for i in range(0, count, READ_TOGETHER):
+        arena.size = 0
+        status = engine_read_many(e, c, keys + i, min(count - i, <size_t>READ_TOGETHER), attached,
+                                  &arena, error)
+        buffer_free(&blocks[i // READ_TOGETHER])  # of an attempt that met a record on disk
+        if not status:
+            status = buffer_copy(&blocks[i // READ_TOGETHER], arena.data, arena.size)
+        if status:
+            break
+    buffer_free(&arena)
+    return status
+
+
+@cython.no_gc_clear
+cdef class CollectionBase:
+    """The hot half of a Collection: every call goes straight to the core."""
+
+    cdef readonly Engine _engine
+    # In a fork of an owner that shares: the handle in its place, for methods that were bound before
+    cdef public object _moved
+    cdef vel_engine *e
+    cdef vel_collection *c
+    cdef PyObject *holds[THREAD_LANES]  # made when first used, then constant
+
+    def __cinit__(self, Engine engine not None, name):
+        cdef vel_status status
+        cdef vel_collection *c = NULL
+        encoded = name_bytes(name, COLLECTION_NAME_MAX)
+        engine._check()
+        cdef const char *bytes = encoded
+        cdef size_t size = len(encoded)
+        with nogil:
+            status = catalog_find(engine.e, bytes, size, &c)
+        if status == VEL_NOT_FOUND:
+            raise NotFoundError(
+                f"there is no collection {name!r}; create it with create_collection({name!r})")
+        if status:
+            raise_status(engine.e, status, NULL)
+        self._engine = engine
+        self.e = engine.e
+        self.c = c
+
+    def __dealloc__(self):
+        cdef int lane
+        for lane in range(THREAD_LANES):
+            Py_XDECREF(self.holds[lane])
+        if self.c != NULL:
+            collection_release(self.c)
+
+    @cython.final
+    cdef inline object _hold(self):
+        """What the documents that this thread reads one by one belong to."""
+        cdef PyObject *hold = object_get_acquire(&self.holds[thread_lane()])
+        return <object>hold if hold != NULL else self._hold_new(thread_lane())
+
+    @cython.final
+    cdef object _hold_new(self, uint32_t lane):
+        cdef _Hold hold = _Hold.__new__(_Hold)
+        hold.engine = self._engine.root
+        hold.c = self.c
+        collection_hold(self.c)
+        with cython.critical_section(self):
+            if self.holds[lane] == NULL:
+                Py_INCREF(hold)
+                object_set_release(&self.holds[lane], <PyObject *>hold)
+        return hold
+
+    def __reduce__(self):
+        raise TypeError(f"collection {self.name!r} belongs to an open database and cannot be "
+                        "pickled: send the database's path and the name, and open it there")
+
+    @property
+    def name(self):
+        """The collection's name."""
+        return text_of(self.c.name)
+
+    @property
+    def level(self):
+        """Consistency level: 0 local, 1 eventual, 2 quorum, 3 strong."""
+        return self.c.level
+
+    @property
+    def _dropped(self):
+        if self._engine._limits & BESIDE_OWNER:
+            follow_local_owner(self._engine._root)
+        return bool(collection_dropped(self.c))
+
+    @property
+    def _number(self):
+        """Never used again after a drop, also not for a collection of the same name."""
+        return self.c.id
+
+    @property
+    def change_count(self):
+        """Rises with every change to this collection."""
+        return self._moved.change_count if has_moved(self) else collection_changes(self.c)
+
+    def _check_level(self, consistency, bint write):
+        """Called when an operation names a consistency level; overridden above."""
+
+    def _apply_operators(self, id, operators, ttl, array_filters):
+        """Called by `update` when the fields are operators or a pipeline; overridden above."""
+        raise SchemaError("update operators are not available here")
+
+    def _swap_request(self, request, consistency):
+        """Called when compare_and_swap is given no id but one request; overridden above."""
+        raise SchemaError("requests are not available here")
+
+    @property
+    def _ready(self):
+        """Whether the layers above have put the collection under its schema."""
+        return atomic_get_acquire(&self.c.ready) != 0
+
+    def _set_ready(self):
+        atomic_set_release(&self.c.ready, 1)
+
+    cdef int _check(self, bint write=False) except -1:
+        """Raise when the database is closed, or only read, or the collection gone."""
+        self._engine._check(write)
+        if collection_dropped(self.c):
+            wait_for_catalog(self._engine.root)
+            raise NotFoundError(f"collection {self.name!r} was dropped")
+        return 0
+
+    @cython.final
+    cdef inline int _check_soon(self, bint write) except -1:
+        """_check, where every call comes by."""
+        give_way()
+        if self._engine._limits or engine_usable(self.e) or collection_dropped(self.c):
+            return self._check(write)
+        return 0
+
+    # --- reads
+
+    @cython.final
+    cdef object _read(self, object id, object default):
+        cdef uint8_t buffer[1024]
+        cdef Py_ssize_t id_size
+        cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
+        cdef uint64_t hash = engine_hash(self.e, bytes, id_size)
+        cdef size_t size
+        cdef vel_status status
+        cdef int64_t start = calls_start(self.e.calls, CALL_GET)
+        give_way()
+        if self._engine._limits & (SHUT | BESIDE_OWNER):
+            self._check()
+        status = engine_read(self.e, self.c, hash, bytes, id_size, buffer, sizeof(buffer), &size)
+        if status == VEL_OK:
+            if start:
+                return document_timed(self, buffer, start)
+            return document_new(self._hold(), self.c.names, buffer)
+        if status == VEL_NOT_FOUND:
+            if collection_dropped(self.c):
+                self._check()
+            if start:
+                calls_end(self.e.calls, CALL_GET, start)
+            return default
+        if status == VEL_E_TOO_LARGE and size >= HELD_MIN:
+            return self._read_held(id, default, hash)
+        if status == VEL_E_TOO_LARGE and size < SHARED_MIN:
+            document = self._read_larger(bytes, id_size, hash, size, start)
+            if document is not None:
+                return document
+        if has_moved(self):
+            return self._moved.get(id, default)
+        return read_waiting(self, id, default, hash)
+
+    @cython.final
+    cdef object _read_larger(self, const uint8_t *id, size_t id_size, uint64_t hash, size_t size,
+                             int64_t start):
+        """A document whose copy takes less than letting go of the GIL. None: it has changed."""
+        cdef vel_buffer record
+        memset(&record, 0, sizeof(record))
+        try:
+            if buffer_reserve(&record, size) or engine_read(self.e, self.c, hash, id, id_size,
+                                                            record.data, size, &size):
+                return None
+            if start:
+                return document_timed(self, record.data, start)
+            return document_new(self._hold(), self.c.names, record.data)
+        finally:
+            buffer_free(&record)
+
+    @cython.final
+    cdef object _read_held(self, object id, object default, uint64_t hash):
+        """A document that is too large to be copied for one of its fields."""
+        cdef Py_ssize_t id_size
+        cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
+        cdef const uint8_t *record
+        cdef _Held held = _Held.__new__(_Held)
+        held.owner = self
+        if engine_read_held(self.e, self.c, hash, bytes, id_size, &record, &held.mapping):
+            return self._read_slow(id, default, hash)
+        return document_begin(held, self.c.names, record, 0)
+
+    @cython.final
+    cdef object _read_slow(self, object id, object default, uint64_t hash):
+        """A record that is large, or on disk."""
+        cdef vel_buffer record
+        cdef vel_error error
+        cdef vel_status status
+        cdef Py_ssize_t id_size
+        cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
+        self._check()
+        memset(&record, 0, sizeof(record))
+        with nogil:
+            status = engine_enter(self.e)
+            if not status:
+                status = engine_read_cold(self.e, self.c, hash, bytes, id_size, &record, &error)
+                engine_leave(self.e)
+            gil_want()
+        gil_got()
+        try:
+            if status == VEL_NOT_FOUND:
+                if collection_dropped(self.c):
+                    self._check()
+                return default
+            if status:
+                raise_status(self.e, status, &error)
+            if record.capacity < SHARED_MIN:
+                return document_new(self._hold(), self.c.names, record.data)
+            return document_shared(records_new(self._hold(), &record), self.c.names, 0)
+        finally:
+            buffer_free(&record)
+
+    def get(self, id, default=None, *, consistency=None):
+        """The document with this id, or default. Raises SchemaError for an id that cannot be
+        one."""
+        if consistency is not None:
+            self._check_level(consistency, False)
+        return self._read(id, default)
+
+    def __getitem__(self, id):
+        document = self._read(id, None)
+        if document is None:
+            raise NotFoundError(f"collection {self.name!r} has no document {id!r}")
+        return document
+
+    def __contains__(self, id):
+        cdef Py_ssize_t id_size
+        cdef const uint8_t *bytes
+        cdef vel_status status
+        if not isinstance(id, str):
+            return False
+        try:
+            bytes = <const uint8_t *>id_bytes(id, &id_size)
+        except SchemaError:
+            return False
+        give_way()
+        if self._engine._limits & (SHUT | BESIDE_OWNER):
+            self._check()
+        status = engine_has(self.e, self.c, engine_hash(self.e, bytes, id_size), bytes, id_size)
+        if status == VEL_OK:
+            return True
+        if status == VEL_NOT_FOUND:
+            if collection_dropped(self.c):
+                self._check()
+            return False
+        if has_moved(self):
+            return id in self._moved
+        return self._read_slow(id, None, engine_hash(self.e, bytes, id_size)) is not None
+
+    def get_many(self, ids, *, consistency=None):
+        """The documents with these ids, in order; None where there is none."""
+        cdef list wanted, documents = []
+        cdef size_t at
+        cdef int64_t start
+        if has_moved(self):
+            return self._moved.get_many(ids, consistency=consistency)
+        if consistency is not None:
+            self._check_level(consistency, False)
+        # A list of our own: the id bytes must outlive the time without the GIL.
+        wanted = list(ids if type(ids) is list else each(ids, "get", "ids"))
+        self._check()
+        start = clock_wall_ns() if self.e.calls != NULL else 0
+        for at in range(0, <size_t>len(wanted), READ_AT_ONCE):
+            self._read_many(wanted, at, documents)
+        if start:
+            calls_add_write(self.e.calls, CALL_GET_MANY, start, True)
+        return documents
+
+    @cython.final
+    cdef int _read_many(self, list ids, size_t at, list documents) except -1:
+        """Append the documents of at most READ_AT_ONCE ids from `at` on."""
+        cdef vel_key keys[READ_AT_ONCE]
+        cdef Py_ssize_t id_size
+        cdef size_t i, count = min(<size_t>len(ids) - at, <size_t>READ_AT_ONCE)
+        give_way()
+        for i in range(count):
+            keys[i].id = <const uint8_t *>id_bytes(ids[at + i], &id_size)
+            keys[i].id_size = <uint32_t>id_size
+        return self._read_keys(keys, count, False, True, documents)
+
+    @cython.final
+    cdef bint _read_keys(self, vel_key *keys, size_t count, bint there, bint wait,
+                         list documents) except -1:
+        """Append the documents of at most READ_AT_ONCE keys. there: only those that there are.
+        False: nothing was read, as it would have to wait."""
+        cdef vel_buffer blocks[READ_BLOCKS]
+        cdef vel_error error
+        cdef vel_status status = VEL_BUSY
+        cdef size_t i
+        cdef size_t block_count = (count + READ_TOGETHER - 1) // READ_TOGETHER
+        memset(blocks, 0, block_count * sizeof(blocks[0]))
+        try:
+            if count <= READ_ATTACHED_MAX:
+                status = read_blocks(self.e, self.c, keys, count, True, blocks, &error)
+            if status == VEL_BUSY and not wait:
+                return False
+            if status == VEL_BUSY:
+                with nogil:
+                    status = engine_enter(self.e)
+                    if not status:
+                        status = read_blocks(self.e, self.c, keys, count, False, blocks, &error)
+                        engine_leave(self.e)
+                    gil_want()
+                gil_got()
+            if status:
+                self._check()
+                raise_status(self.e, status, &error)
+            for i in range(0, count, READ_TOGETHER):
+                self._add_documents(keys + i, min(count - i, <size_t>READ_TOGETHER),
+                                    &blocks[i // READ_TOGETHER], there, documents)
+            return True
+        finally:
+            for i in range(block_count):
+                buffer_free(&blocks[i])
+
+    @cython.final
+    cdef int _add_documents(self, const vel_key *keys, size_t count, vel_buffer *block, bint there,
+                            list documents) except -1:
+        """Append the documents whose records are in a block, which they take over."""
+        cdef size_t i
+        cdef bint shared = block.size <= SHARED_MAX
+        cdef Records records = records_new(self._hold(), block)
+        for i in range(count):
+            if not keys[i].at:
+                if not there:
+                    documents.append(None)
+            elif shared:
+                documents.append(document_shared(records, self.c.names, keys[i].at - 1))
+            else:
+                documents.append(document_new(self._hold(), self.c.names,
+                                              records.bytes.data + keys[i].at - 1))
+        return 0
+
+    def __len__(self):
+        if has_moved(self):
+            return len(self._moved)
+        self._check()
+        if self._is_due():
+            # After a failed sync nothing can be removed: look at each document.
+            return self._count_filter({})
+        return collection_count(self.c)
+
+    def _bounds(self, prefix, start, end):
+        """The range of ids with the prefix from start to before end, as bytes: (low, high); high
+        None: no end."""
+        self._check()
+        cdef bytes low = self._bound("prefix", prefix), high = None
+        if low:
+            high = low[:len(low) - 1] + bytes([low[len(low) - 1] + 1])  # UTF-8 has no byte 255
+        low = max(low, self._bound("start", start))
+        if end is not None:
+            last = self._bound("end", end)
+            high = last if high is None else min(high, last)
+        return low, high
+
+    cdef bytes _bound(self, object what, object text):
+        if text is None:
+            return b""
+        if not isinstance(text, str):
+            raise SchemaError(f"{what} must be a str, not {type(text).__name__}")
+        return text.encode("utf-8", "surrogatepass")
+
+    def _ids(self, bytes low=b"", bytes high=None):
+        """All ids of live documents of a range, sorted now: without the tree of ids."""
+        cdef vel_range r
+        cdef vel_buffer arena
+        cdef vel_id *found = NULL
+        cdef vel_error error
+        cdef vel_status status
+        cdef size_t count = 0
+        self._check()
+        range_begin(&r, low, high)
+        memset(&arena, 0, sizeof(arena))
+        with nogil:
+            status = engine_enter(self.e)
+            if not status:
+                status = engine_ids(self.e, self.c, &r, &found, &count, &arena, &error)
+                engine_leave(self.e)
+        try:
+            if status:
+                self._check()
+                raise_status(self.e, status, &error)
+            return ids_list(found, count, &arena)
+        finally:
+            free(found)
+            buffer_free(&arena)
+
+    @cython.final
+    cdef bint _is_due(self) except -1:
+        """Whether there may be documents that have expired and were not yet removed."""
+        self._engine._reap()
+        return engine_is_due_now(self.e)
+
+    # --- filters
+
+    def _filter(self, spec):
+        """A filter for this collection's documents. Raises QueryError."""
+        return filter_new(spec, self.c.names, self)
+
+    def _count_filter(self, filter):
+        """How many documents match a filter, compiled or not."""
+        return self._scan_all(filter, 0, None, None)
+
+    @cython.final
+    cdef uint64_t _scan_all(self, object filter, object skip, object limit, list documents,
+                            vel_sort *order=NULL, uint64_t *examined=NULL) except? 0:
+        """Matches go to `documents`, or to `order`; both none: they are counted. examined: gets how
+        many documents were tested."""
+        cdef Filter compiled = filter if isinstance(filter, Filter) else self._filter(filter)
+        cdef vel_scan s
+        cdef vel_error error
+        cdef vel_status status
+        self._check()
+        compiled.scan_begin(&s, self.c.names, skip, limit,
+                            documents is not None or order != NULL)
+        try:
+            while not s.walk.done:
+                with nogil:
+                    status = engine_enter(self.e)
+                    if not status:
+                        status = engine_scan_next(self.e, self.c, &s, &error)
+                        engine_leave(self.e)
+                if status:
+                    self._check()
+                    raise_status(self.e, status, &error)
+                compiled.scan_decide(&s)
+                if documents is not None:
+                    document_new_many(self._hold(), self.c.names, &s.found, documents)
+                elif order != NULL:
+                    status = sort_records(order, &s.found, &error)
+                    if status:
+                        raise_status(self.e, status, &error)
+                PyErr_CheckSignals()
+            if examined != NULL:
+                examined[0] = s.examined
+            return s.count
+        finally:
+            buffer_free(&s.found)
+            buffer_free(&s.unsure)
+
+    # --- writes
+
+    @cython.final
+    cdef inline vel_status _apply_one(self, vel_write *w, int64_t now, int flags,
+                                      vel_outcome *outcome, vel_error *error) noexcept:
+        cdef vel_status status = VEL_BUSY
+        cdef vel_engine *e = self.e
+        cdef bint waited = False
+        if self._engine._limits:
+            return VEL_E_CLOSED if self._engine._limits & SHUT else VEL_E_READ_ONLY
+        give_way()
+        engine_prefetch_record(e, w.collection, w.hash)
+        if not e.options.sync_writes:
+            status = engine_apply(e, w, 1, now, APPLY_NONBLOCK | flags, outcome, error)
+        if status == VEL_BUSY:
+            with nogil:
+                status = apply_waiting(e, w, 1, now, flags, outcome, error)
+                gil_want()
+            gil_got()
+            waited = True
+        if e.calls != NULL:
+            calls_add_write(e.calls, calls_kind(w, flags != 0), now, waited)
+        return status
+
+    @cython.final
+    cdef inline int _begin(self, vel_write *w, object id, int kind, int require) except -1:
+        """Fill a write's id and start fetching its slot."""
+        cdef Py_ssize_t id_size
+        cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
+        write_begin(w, self.c, engine_hash(self.e, bytes, id_size), bytes, id_size, kind, require)
+        engine_prefetch_slot(self.e, self.c, w.hash)
+        return 0
+
+    @cython.final
+    cdef object _write(self, object id, int kind, int require, int flags, object fields, object ttl,
+                       object consistency):
+        """One operation: returns its vel_write's version, or for a delete whether it was there."""
+        cdef vel_write w
+        cdef vel_outcome outcome
+        cdef vel_error error
+        cdef vel_status status
+        cdef vel_buffer body
+        cdef uint8_t room[BODY_ROOM]
+        cdef int64_t now
+        if consistency is not None:
+            self._check_level(consistency, True)
+        self._begin(&w, id, kind, require)
+        memset(&outcome, 0, sizeof(outcome))
+        error.path[0] = error.what[0] = 0
+        w.flags = flags
+        now = clock_wall_ns()
+        if ttl is not None:
+            w.expiry = expiry_of(ttl, now)
+        if kind == WRITE_DELETE:
+            status = self._apply_one(&w, now, 0, &outcome, &error)
+        else:
+            buffer_borrow(&body, room, sizeof(room))
+            try:
+                document_encode(self, id, fields, &body)
+                w.body = body.data
+                w.body_size = <uint32_t>body.size
+                status = self._apply_one(&w, now, 0, &outcome, &error)
+            finally:
+                buffer_free(&body)
+        if status == VEL_OK:
+            return w.version if kind != WRITE_DELETE else w.existed != 0
+        if status == VEL_MISMATCH:
+            raise_mismatch(&w, outcome.unmet)
+        if status == VEL_E_SCHEMA:
+            raise_unfit(&w, &error)
+        raise_unusable(self.e)
+        raise_status(self.e, status, &error)
+
+    @cython.final
+    cdef inline object _put(self, object id, int require, object fields, object ttl,
+                            object consistency):
+        if fields is None and isinstance(id, Document):
+            id, fields = (<Document>id).id, id
+        return self._write(id, WRITE_PUT, require, 0, fields, ttl, consistency)
+
+    def insert(self, id, fields=None, *, ttl=None, consistency=None):
+        """Insert a new document; returns its version, 1.
+
+        Also insert(Document(id, fields)). ttl: seconds until it expires, None: never.
+        Raises DuplicateKeyError when the id is taken, SchemaError for what may not be stored.
+        """
+        if has_moved(self):
+            return self._moved.insert(id, fields, ttl=ttl, consistency=consistency)
+        return self._put(id, REQUIRE_ABSENT, fields, ttl, consistency)
+
+    def put(self, id, fields=None, *, ttl=None, consistency=None):
+        """Insert or replace; returns the version. Also put(Document(id, fields)). ttl: seconds
+        until it expires, None: never."""
+        if has_moved(self):
+            return self._moved.put(id, fields, ttl=ttl, consistency=consistency)
+        return self._put(id, REQUIRE_NONE, fields, ttl, consistency)
+
+    def replace(self, id, fields=None, *, ttl=None, consistency=None):
+        """Replace all fields; returns the version. Also replace(Document(id, fields)). Raises
+        NotFoundError when absent."""
+        if has_moved(self):
+            return self._moved.replace(id, fields, ttl=ttl, consistency=consistency)
+        return self._put(id, REQUIRE_PRESENT, fields, ttl, consistency)
+
+    def update(self, id, fields, *, ttl=None, array_filters=None, consistency=None):
+        """Merge these fields, or apply update operators or a pipeline; returns the version. Raises
+        NotFoundError when absent.
+
+        The document keeps its expiry unless ttl is given. array_filters: which elements of lists
+        $[name] means in the operators' paths.
+        """
+        if has_moved(self):
+            return self._moved.update(id, fields, ttl=ttl, array_filters=array_filters,
+                                      consistency=consistency)
+        if has_operators(fields) or array_filters is not None:
+            changes = None if array_filters is not None else simple_changes(fields)
+            if changes is None:
+                if consistency is not None:
+                    self._check_level(consistency, True)
+                return self._apply_operators(id, fields, ttl, array_filters)
+            fields = changes
+        return self._write(id, WRITE_MERGE, REQUIRE_PRESENT, WRITE_KEEP_EXPIRY, fields, ttl,
+                           consistency)
+
+    def delete(self, id, *, consistency=None):
+        """Delete; returns whether it was there."""
+        if has_moved(self):
+            return self._moved.delete(id, consistency=consistency)
+        return self._write(id, WRITE_DELETE, REQUIRE_NONE, 0, None, None, consistency)
+
+    def __setitem__(self, id, fields):
+        if has_moved(self):
+            self._moved[id] = fields
+        else:
+            self._write(id, WRITE_PUT, REQUIRE_NONE, 0, fields, None, None)
+
+    def __delitem__(self, id):
+        if has_moved(self):
+            del self._moved[id]
+        elif not self._write(id, WRITE_DELETE, REQUIRE_NONE, 0, None, None, None):
+            raise NotFoundError(f"collection {self.name!r} has no document {id!r}")
+
+    def insert_many(self, pairs, *, ttl=None, consistency=None):
+        """Insert (id, fields) pairs or Documents, all or none; returns how many."""
+        if has_moved(self):
+            return self._moved.insert_many(pairs, ttl=ttl, consistency=consistency)
+        return self._many(pairs, "insert", REQUIRE_ABSENT, ttl, consistency)
+
+    def put_many(self, pairs, *, ttl=None, consistency=None):
+        """Insert or replace (id, fields) pairs or Documents, all or none; returns how many."""
+        if has_moved(self):
+            return self._moved.put_many(pairs, ttl=ttl, consistency=consistency)
+        return self._many(pairs, "put", REQUIRE_NONE, ttl, consistency)
+
+    @cython.final
+    cdef object _many(self, object pairs, str verb, int require, object ttl, object consistency):
+        cdef _Batch batch = _Batch.__new__(_Batch, self._engine)
+        cdef bint ours = False  # whether an error is about an item, not from the iterable
+        if consistency is not None:
+            self._check_level(consistency, True)
+        self._check()
+        if type(pairs) is list:
+            batch.expect(len(<list>pairs))
+        try:
+            for pair in pairs if type(pairs) is list else each(pairs, verb, "pairs"):
+                ours = True
+                if type(pair) is tuple and len(<tuple>pair) == 2:
+                    id, fields = (<tuple>pair)[0], (<tuple>pair)[1]
+                else:
+                    id, fields = as_pair(pair)
+                batch.add(self, id, WRITE_PUT, require, fields, ttl)
+                ours = False
+        except SchemaError as error:
+            if ours:
+                error.args = (f"item {batch.writes.size // sizeof(vel_write)}: {error}",)
+            raise
+        return batch.run()
+
+    def delete_many(self, ids, *, consistency=None):
+        """Delete, all in one batch; returns how many were there."""
+        cdef _Batch batch
+        if has_moved(self):
+            return self._moved.delete_many(ids, consistency=consistency)
+        batch = _Batch.__new__(_Batch, self._engine)
+        if consistency is not None:
+            self._check_level(consistency, True)
+        ids = each(ids, "delete", "ids")
+        self._check()
+        for id in ids:
+            batch.add(self, id, WRITE_DELETE, REQUIRE_NONE, None, None)
+        return sum(batch.commit())
+
+    def compare_and_swap(self, id, expected=None, value=None, expected_version=None, replace=False,
+                         ttl=None, consistency=None):
+        """Change a document only if it is as expected, atomically. Returns a CASResult; a mismatch
+        is no exception.
+
+        expected: fields that must be equal (a missing field equals None); expected_version: the
+        version it must have; neither, or version 0: the document must not exist. On success `value`
+        is merged in, or replaces all fields with replace=True. ttl: seconds until it expires; None
+        keeps the expiry of a merged document. All of these may come as one CASRequest.
+        """
+        cdef vel_write w
+        cdef vel_outcome outcome
+        cdef vel_error error
+        cdef vel_status status
+        cdef vel_buffer body
+        cdef uint8_t room[BODY_ROOM]
+        cdef uint8_t current_room[BODY_ROOM]
+        cdef size_t split
+        cdef int64_t now
+        if has_moved(self):
+            return self._moved.compare_and_swap(id, expected, value, expected_version, replace,
+                                                ttl, consistency)
+        if consistency is not None:
+            self._check_level(consistency, True)
+        if value is None:
+            if not isinstance(id, str) and expected is None and expected_version is None:
+                return self._swap_request(id, consistency)
+            raise SchemaError("compare_and_swap needs a value: the fields to set when the document "
+                              "is as expected")
+        if type(value) is not dict:
+            value = as_object("value", value, self._engine.default)
+        if expected is not None and type(expected) is not dict:
+            expected = as_object("expected", expected, self._engine.default)
+            if type(expected) is Document:
+                expected = (<Document>expected).to_dict()  # as it was read
+        self._begin(&w, id, WRITE_PUT, REQUIRE_NONE)
+        buffer_borrow(&outcome.current, current_room, sizeof(current_room))
+        error.path[0] = error.what[0] = 0
+        now = clock_wall_ns()
+        if ttl is not None:
+            w.expiry = expiry_of(ttl, now)
+        swap_require(&w, expected is not None, expected_version, replace)
+        buffer_borrow(&body, room, sizeof(room))
+        try:
+            document_encode(self, id, value, &body)
+            split = body.size
+            if expected is not None:
+                document_encode(self, id, expected, &body)
+                w.flags |= WRITE_IF_MATCHES
+                w.expected = body.data + split
+                w.expected_size = <uint32_t>(body.size - split)
+            w.body = body.data
+            w.body_size = <uint32_t>split
+            status = self._apply_one(&w, now, APPLY_WANT_CURRENT, &outcome, &error)
+            return self._cas_result(&w, status, &outcome, &error)
+        finally:
+            buffer_free(&outcome.current)
+            buffer_free(&body)
+
+    cdef object _cas_result(self, vel_write *w, vel_status status, vel_outcome *outcome,
+                            vel_error *error):
+        if status and (status != VEL_MISMATCH or collection_dropped(self.c)):
+            self._check()
+            if status == VEL_E_SCHEMA:
+                raise_unfit(w, error)
+            raise_status(self.e, status, error)
+        return cas_result_new(status == VEL_OK, self._hold(), self.c.names, &outcome.current)

@@ -1,0 +1,347 @@
+# Engine: a handle of an open database. Included by engine.pyx.
+
+@cython.no_gc  # `wheres` lead nowhere, and must not be emptied before the engine closes
+cdef class Engine:
+    """One open database. All methods may be called from any thread.
+
+    data_dir: None for memory-only. bounded: documents live on disk, memory caches `cache_size`
+    bytes (hybrid, persistent). Every write is in the operating system's hands when it returns (it
+    survives kill -9), and on disk within flush_interval seconds; sync_writes: on disk before it
+    returns. max_memory: bytes, 0 for no limit. dictated, steady: replication/apply.pxi. Raises
+    DatabaseLockedError, CorruptionError, StorageError, MemoryLimitError, ConfigError.
+
+    of: another handle of an open engine, with everything that is its own to close: the engine is
+    closed with the last of its handles. read_only: this handle refuses writes.
+    """
+
+    cdef vel_engine *e
+    cdef vel_follower *follower  # of the engine itself, when it was opened to be read; else NULL
+    cdef Engine _local_owner  # of a follower: the last engine that owned its directory here
+    cdef uint32_t _catalog_changes  # made by an owner; a follower has applied that many of those
+    cdef Engine _root       # whose handle it is; None: the engine itself
+    cdef uint32_t _handles  # of the engine, open; critical section
+    cdef uint32_t _limits   # of the handle: SHUT, READ_ONLY, BESIDE_OWNER; atomic
+    cdef public object default  # makes values of ours of others; None: they are refused
+    # By address, the filters of partial indexes, each with its collection's number and its text:
+    # an index keeps no Python object. Who reads one has its filter, too (Index).
+    cdef dict wheres
+
+    def __cinit__(self, data_dir=None, *, Engine of=None, bint read_only=False, bint create=True,
+                  bint bounded=False, cache_size=0, max_memory=0, bint sync_writes=False,
+                  double flush_interval=0.05, bint dictated=False, bint steady=False):
+        cdef vel_options options
+        cdef vel_error error
+        cdef vel_status status
+        cdef vel_engine *e = NULL
+        cdef vel_follower *follower = NULL
+        if of is not None:
+            self._share(of.root, read_only)
+            return
+        path = None if data_dir is None else directory_bytes(data_dir)
+        memset(&options, 0, sizeof(options))
+        memset(&error, 0, sizeof(error))
+        if path is not None:
+            options.data_dir = <const char *>path
+        options.existing = not create or read_only
+        options.read_only = read_only
+        options.bounded = bounded
+        options.sync_writes = sync_writes
+        options.dictated, options.steady = dictated, steady
+        options.cache_size = cache_size
+        options.max_memory = max_memory
+        options.flush_interval = <int64_t>(flush_interval * 1e9)
+        with nogil:
+            reports_keep()
+            if read_only:
+                status = follow_open(&options, hold_readers, &follower, &error)
+            else:
+                status = engine_open(&options, &e, &error)
+        self.e = e if follower == NULL else follow_engine(follower)
+        self.follower = follower
+        self.wheres = {}
+        give_reports()
+        if status == VEL_E_MEMORY_LIMIT:
+            raise MemoryLimitError(f"{data_dir or 'memory'}: what is there takes more than "
+                                   f"max_memory ({max_memory} bytes); raise it")
+        if status == VEL_NOT_FOUND:
+            raise NotFoundError(f"{data_dir}: there is no database")
+        if status == VEL_BUSY:
+            raise UnavailableError(f"{data_dir}: {OWNER_STANDS_STILL}", "not-applied")
+        if status:
+            raise_status(NULL, status, &error)
+
+    cdef int _share(self, Engine root, bint read_only) except -1:
+        with cython.critical_section(root):
+            root._check()
+            root._handles += 1
+        self._root, self.e, self.wheres = root, root.e, root.wheres
+        self._limits = READ_ONLY if read_only else 0
+        if root._local_owner is not None:
+            self._limits |= BESIDE_OWNER
+
+    cdef bint _leave(self) noexcept:
+        """Shut the handle; whether the engine is to be closed."""
+        cdef Engine root = self._root
+        if root is None:
+            return True
+        with cython.critical_section(root):
+            if not self._limits & SHUT:
+                atomic_set_release(&self._limits, SHUT)
+                root._handles -= 1
+                if not root._handles:
+                    atomic_set_release(&root._limits, SHUT)  # there will be no other
+        return root._handles == 0
+
+    def __dealloc__(self):
+        cdef vel_error error
+        cdef vel_engine *e = self.e
+        if e != NULL and not self._limits & SHUT and self._leave():
+            with nogil:
+                engine_close(e, &error)
+        if self.follower != NULL:
+            follow_free(self.follower)
+        elif e != NULL and self._root is None:
+            engine_free(e)
+
+    cdef int _check(self, bint write=False) except -1:
+        """Raise why the handle may not be used, or not to write, if so."""
+        cdef uint32_t limits = atomic_get_acquire(&self._limits)
+        raise_unusable(self.e)
+        if limits & SHUT:
+            raise_status(self.e, VEL_E_CLOSED, NULL)
+        if write and limits:
+            raise_status(self.e, VEL_E_READ_ONLY, NULL)
+        if limits:  # read-only: see hold_readers
+            give_way()
+        if limits & BESIDE_OWNER:
+            follow_local_owner(self._root)
+        return 0
+
+    @property
+    def root(self):
+        """The engine whose handle this is."""
+        return self if self._root is None else self._root
+
+    @property
+    def handles(self):
+        """How many handles of it are open, but for itself."""
+        return self._handles if self._root is None else self._root._handles
+
+    @property
+    def read_only(self):
+        return bool(self._limits & READ_ONLY)
+
+    @property
+    def closed(self):
+        return bool(self._limits & SHUT) or engine_usable(self.e) == VEL_E_CLOSED
+
+    @property
+    def reads_may_wait(self):
+        return self.e.options.bounded and self.e.options.data_dir != NULL
+
+    @property
+    def writes_may_wait(self):
+        return self.e.options.data_dir != NULL
+
+    @property
+    def directory(self):
+        """A path that leads to the data directory that is open, wherever it is by now."""
+        raise_unusable(self.e)
+        if sys.platform == "linux":
+            return f"/proc/self/fd/{self.e.directory.fd}"
+        return text_of(self.e.options.data_dir)
+
+    def __reduce__(self):
+        raise TypeError("a database belongs to the process that opened it and cannot be pickled: "
+                        "send its path, and open it there, with share=True in both")
+
+    def close(self):
+        """Sync and close, unless there are other handles. Idempotent. Raises StorageError when the
+        last writes could not be made durable."""
+        cdef vel_error error
+        cdef vel_status status
+        if not self._leave():
+            return
+        memset(&error, 0, sizeof(error))
+        with nogil:
+            reports_keep()
+            status = engine_close(self.e, &error)
+        give_reports()
+        if status and status != VEL_E_CLOSED:
+            raise_status(self.e, status, &error)
+
+    def create_collection(self, name, uint8_t level, bytes metadata not None=b""):
+        """Create; False when there is one of that name already (whatever its level)."""
+        cdef vel_collection *c
+        cdef vel_error error
+        cdef vel_status status
+        encoded = name_bytes(name, COLLECTION_NAME_MAX)
+        self._check(True)
+        cdef const char *bytes = encoded
+        cdef size_t size = len(encoded)
+        cdef const uint8_t *data = <const uint8_t *><const char *>metadata
+        cdef size_t data_size = len(metadata)
+        with nogil:
+            status = catalog_create(self.e, bytes, size, level, data, data_size, &c, &error)
+        count_catalog_change(self.root)
+        if status < 0:
+            raise_status(self.e, status, &error)
+        return status == VEL_OK
+
+    def drop_collection(self, name):
+        """Drop with all its documents; False when absent."""
+        cdef vel_collection *c = NULL
+        cdef vel_error error
+        cdef vel_status status
+        encoded = name_bytes(name, COLLECTION_NAME_MAX)
+        self._check(True)
+        cdef const char *bytes = encoded
+        cdef size_t size = len(encoded)
+        with nogil:
+            status = catalog_drop(self.e, bytes, size, &c, &error)
+        count_catalog_change(self.root)
+        if status == VEL_OK:
+            for address, (number, *_) in list(self.wheres.items()):
+                if number == c.id:
+                    self.wheres.pop(address, None)
+        if c != NULL:
+            collection_release(c)
+        if status < 0:
+            raise_status(self.e, status, &error)
+        return status == VEL_OK
+
+    def list_collections(self):
+        cdef vel_buffer names
+        cdef vel_status status
+        memset(&names, 0, sizeof(names))
+        self._check()
+        with nogil:
+            status = catalog_list(self.e, &names)
+        try:
+            if status:
+                raise_status(self.e, status, NULL)
+            text = (<const char *>names.data)[:names.size].decode()
+            return sorted(text.rstrip("\0").split("\0")) if text else []
+        finally:
+            buffer_free(&names)
+
+    def metadata(self, CollectionBase collection not None):
+        """What set_metadata or create_collection was given last; empty: nothing."""
+        cdef vel_buffer data
+        cdef vel_status status
+        memset(&data, 0, sizeof(data))
+        self._check()
+        with nogil:
+            status = catalog_metadata(self.e, collection.c, &data)
+        try:
+            if status:
+                raise_status(self.e, status, NULL)
+            return (<const char *>data.data)[:data.size] if data.size else b""
+        finally:
+            buffer_free(&data)
+
+    def set_metadata(self, CollectionBase collection not None, bytes metadata not None):
+        """Keep bytes with a collection, which the core never looks into; durable when it
+        returns."""
+        cdef vel_error error
+        cdef vel_status status
+        cdef const uint8_t *data = <const uint8_t *><const char *>metadata
+        cdef size_t size = len(metadata)
+        self._check(True)
+        with nogil:
+            status = catalog_set_metadata(self.e, collection.c, data, size, &error)
+        count_catalog_change(self.root)
+        if status:
+            collection._check()
+            raise_status(self.e, status, &error)
+
+    def apply(self, ops):
+        """Apply a batch, all or nothing. See the stub for the form of an operation."""
+        cdef _Batch batch = _Batch.__new__(_Batch, self)
+        batch.add_ops(ops)
+        return batch.commit()
+
+    def apply_sequenced(self, ops):
+        """The same, but it returns the batch's sequence."""
+        cdef _Batch batch = _Batch.__new__(_Batch, self)
+        batch.add_ops(ops)
+        batch.run()
+        return batch.seq
+
+    def flush(self):
+        """Return when everything written so far is on disk."""
+        cdef vel_error error
+        cdef vel_status status
+        self._check()
+        with nogil:
+            status = engine_enter(self.e)
+            if not status:
+                status = engine_flush(self.e, &error)
+                engine_leave(self.e)
+        if status:
+            raise_status(self.e, status, &error)
+
+    def compact(self):
+        """Rewrite all segments that hold garbage now; returns bytes given back."""
+        cdef vel_error error
+        cdef vel_status status
+        cdef uint64_t given_back
+        self._check(True)
+        with nogil:
+            status = engine_compact(self.e, COMPACT_ALL, &given_back, &error)
+        if status:
+            raise_status(self.e, status, &error)
+        return given_back
+
+    cdef int _reap(self) except -1:
+        """Remove what has expired, so that counts are right. What cannot be removed stays due."""
+        cdef vel_error error
+        cdef c_bool more = True
+        cdef vel_status status = VEL_OK
+        cdef int64_t now
+        if not engine_is_due_now(self.e):
+            return 0
+        with nogil:
+            now = clock_wall_ns()
+            status = engine_enter(self.e)
+            if not status:
+                while more and not status:
+                    status = engine_reap(self.e, now, &more, &error)
+                engine_leave(self.e)
+        if status == VEL_E_CLOSED:
+            raise_unusable(self.e)
+        return 0
+
+    def stats(self):
+        cdef vel_stats s
+        self._check()
+        with nogil:
+            engine_stats(self.e, &s)
+        stored = s.live_bytes + s.garbage_bytes
+        return {
+            "collections": s.collections, "documents": s.documents,
+            "memory_usage": s.memory_usage, "record_memory": s.record_memory,
+            "table_memory": s.table_memory, "index_memory": s.index_memory,
+            "name_memory": s.name_memory, "cache_memory": s.cache_memory,
+            "column_memory": s.column_memory, "memory_beside_cache": s.memory_beside_cache,
+            "disk_usage": s.disk_usage, "live_bytes": s.live_bytes,
+            "garbage_bytes": s.garbage_bytes,
+            "garbage_ratio": s.garbage_bytes / stored if stored else 0.0, "segments": s.segments,
+            "cache_hits": s.cache_hits, "cache_misses": s.cache_misses, "sequence": s.sequence,
+            "durable_sequence": s.durable_sequence, "writes": s.writes, "expired": s.expired,
+            "compactions": s.compactions, "compacted_bytes": s.compacted_bytes,
+            "indexes_building": s.indexes_building, "index_progress": s.index_progress,
+        }
+
+    def health(self):
+        """Check name -> "ok", perhaps with a remark ("ok: ..."), or what is wrong."""
+        cdef vel_health h
+        self._check()
+        with nogil:
+            engine_health(self.e, &h)
+        # A torn tail, or a clock that was ahead: news, but nothing is wrong any more.
+        cut, ahead = text_of(h.recovery), text_of(h.clock)
+        return {"log": text_of(h.log) or "ok", "disk": text_of(h.disk) or "ok",
+                "compaction": text_of(h.compaction) or "ok", "expiry": text_of(h.expiry) or "ok",
+                "recovery": f"ok: {cut}" if cut else "ok",
+                "clock": f"ok: {ahead}" if ahead else "ok", **following_health(self.root)}

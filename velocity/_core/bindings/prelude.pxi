@@ -1,0 +1,85 @@
+# Imports, C declarations, constants and initialization that the includes of engine.pyx share.
+
+cimport cython
+from cpython.exc cimport PyErr_CheckSignals
+from cpython.mem cimport PyMem_Calloc, PyMem_Free
+from cpython.object cimport PyObject, PyTypeObject
+from cpython.pycapsule cimport PyCapsule_GetPointer
+from cpython.ref cimport Py_INCREF, Py_XDECREF
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdlib cimport free
+from libc.string cimport memcmp, memcpy, memmove, memset
+
+from velocity._core.core cimport *
+from velocity._core.document cimport (
+    Document, PyObject_Free, Records, document_begin, document_bytes, document_fields, document_new,
+    document_new_many, document_shared, id_bytes, pyobject_new, pyobject_set_dealloc,
+    pyobject_steal, records_new,
+)
+from velocity._core.filter cimport (
+    Filter, engine_scan_next, filter_decide, filter_new, filter_resolve, vel_filter, vel_scan,
+    vel_walk,
+)
+from velocity._core.grouping cimport Grouping, grouping_new, vel_group
+
+import errno
+import math
+from datetime import datetime, timedelta
+import os
+import sys
+from collections.abc import Mapping
+
+from velocity._core.arguments import as_object, each, name_bytes
+from velocity._core.foreign import plain
+from velocity._core.errors import (
+    BackupError, ConfigError, ConflictError, CorruptionError, DatabaseClosedError,
+    DatabaseLockedError, DuplicateKeyError, HistoryLostError, MemoryLimitError, NotFoundError,
+    SchemaError, StorageError, QueryError, ReadOnlyError, UnavailableError,
+    UniqueError,
+)
+
+cdef extern from "db/read.h" nogil:
+    ctypedef struct slab_mapping:
+        pass
+    void slab_release(slab_mapping *m)
+    vel_status engine_read_held(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
+                                size_t id_size, const uint8_t **record, slab_mapping **held)
+
+cdef extern from "query/group_scan.h" nogil:
+    vel_status engine_group_next(vel_engine *e, vel_collection *c, vel_walk *walk,
+                                 vel_filter *filter, vel_group *group, vel_error *error)
+
+cdef extern from "eval/sort.h" nogil:
+    ctypedef struct vel_sort:
+        pass
+    vel_status sort_records(vel_sort *s, vel_buffer *records, vel_error *error)
+
+cdef extern from "Python.h":
+    object PyUnicode_DecodeUTF8(const char *bytes, Py_ssize_t size, const char *errors)
+    Py_UCS4 PyUnicode_READ_CHAR(object text, Py_ssize_t at)
+
+cdef extern from "base/base.h" nogil:
+    PyObject *object_get_acquire "atomic_get_acquire"(PyObject **at)
+    void object_set_release "atomic_set_release"(PyObject **at, PyObject *o)
+
+epoch_init()
+gil_init()
+pycodec_init(SchemaError)
+pykey_init()
+
+DEF SHARED_MIN = 64 << 10      # bytes: a document keeps the buffer that it was read into
+DEF HELD_MIN = 512 << 10       # bytes: it is not copied at all
+DEF BODY_ROOM = 1024           # bytes on the stack for one encoded body
+DEF ARENA_ROOM = 16384         # and for records that are read together
+DEF READ_TOGETHER = 32         # documents that share a block of records: one that is kept keeps all
+DEF SHARED_MAX = 32768         # bytes of such a block; beyond it each document gets a copy
+DEF READ_AT_ONCE = 1024        # documents between two looks at the GIL: what fits the caches
+DEF READ_BLOCKS = READ_AT_ONCE // READ_TOGETHER
+DEF READ_ATTACHED_MAX = 256    # fewer keep it: to hand it over takes as long as reading them
+DEF CHANGES_KEPT = 1048576      # bytes a reader of changes keeps for the next of them
+DEF APPLY_ATTACHED_MAX = 128   # writes: larger batches let go of it while they are applied,
+DEF APPLY_ATTACHED_BYTES = 65536  # and those with more bytes in their bodies
+DEF SHUT = 1                   # limits of a handle: it was closed,
+DEF READ_ONLY = 2              # or refuses writes,
+DEF BESIDE_OWNER = 4           # or follows an owner in this process (follower.pxi)
+cdef double TTL_MAX = 100 * 365.25 * 86400.0  # seconds
