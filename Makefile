@@ -75,7 +75,7 @@ test: build $(VENV)/.test
 	$(PYTEST) --modes=some $(ARGS)
 
 # The tests of the API on databases that are served, on shared ones and on clusters: docs/testing.md.
-TESTS ?= tests/api
+TESTS ?= tests/conformance tests/embedded
 handles: build $(VENV)/.test
 	$(PYTEST) $(TESTS) --handles=served $(ARGS)
 	$(PYTEST) $(TESTS) --handles=shared -k "not memory-only" $(ARGS)
@@ -105,7 +105,7 @@ soak: build $(VENV)/.test
 
 # Ten minutes in which nodes of a cluster are killed and replaced: docs/testing.md. Needs Go.
 replacing: build $(VENV)/.test build/porcupine
-	PYTHONPATH=tests $(PY) -m support.replacing $(ARGS)
+	PYTHONPATH=tests $(PY) -m support.cluster.replacing $(ARGS)
 
 # Schedules of a cluster in the simulation, shared among the processors: docs/testing.md.
 SCHEDULES ?= 100000

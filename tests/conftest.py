@@ -39,7 +39,7 @@ collect_ignore_glob = ["*/test_search*.py"] if FREE_THREADED else []
 # A wheel lacks the extensions that only tests use: with an installed one, what needs them is left out.
 # A source tree has them once it is built, and there their lack is an error.
 FOR_TESTS = re.compile(
-    r"velocity\._core(\.| import .*)\b(memory|storage)\b|support\.(claims|hostile|survival)\b"
+    r"velocity\._core(\.| import .*)\b(memory|storage)\b|support\.crash\.(claims|hostile|survival)\b"
 )
 
 
@@ -154,8 +154,7 @@ LONG = (
 
 # Tests of Python that lies above the core: --modes=rest does not repeat them.
 ABOVE_THE_CORE = tuple(
-    f"tests/{each}/"
-    for each in ("colonyos", "docs", "examples", "language", "simulation", "unit/py")
+    f"tests/{each}/" for each in ("colonyos", "docs", "examples", "language", "simulation", "cli")
 )
 MANY_CASES = 4  # of a test, from which on --modes=some takes every other one
 
@@ -284,8 +283,8 @@ def bounded(request, tmp_path):
 
 @pytest.fixture
 def disk(tmp_path):
-    """A watched directory with its live and its durable image (support/disk.py)."""
-    from support.disk import Disk, watched, write_files
+    """A watched directory with its live and its durable image (support/crash/disk.py)."""
+    from support.crash.disk import Disk, watched, write_files
 
     write_files(tmp_path / "data", {})
     disk = Disk(tmp_path / "data")

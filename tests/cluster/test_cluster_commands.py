@@ -12,8 +12,8 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import ROOT, free_ports  # noqa: E402
-from support.programs import Program  # noqa: E402
+from support.cluster.clusters import ROOT, free_ports  # noqa: E402
+from support.processes.programs import Program  # noqa: E402
 from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity import ClusterConfig, Config, TLSConfig, VelocityDB  # noqa: E402
 from velocity.py.cli import main  # noqa: E402

@@ -11,9 +11,9 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from support.clusters import ROOT, Cluster  # noqa: E402
-from support.colony_node import COLONY, TYPE, claims  # noqa: E402
-from support.programs import Program  # noqa: E402
+from support.cluster.clusters import ROOT, Cluster  # noqa: E402
+from support.colonyos.node import COLONY, TYPE, claims  # noqa: E402
+from support.processes.programs import Program  # noqa: E402
 from support.waiting import eventually, join  # noqa: E402
 from velocity.py.colonyos import (  # noqa: E402
     Colony,
@@ -35,7 +35,7 @@ def test_no_process_is_given_out_twice(tmp_path):
     cluster = Cluster(tmp_path)
     about = json.dumps([str(tmp_path), cluster.addresses, "n3"])
     child = Program(
-        [sys.executable, "-m", "support.colony_node", about],
+        [sys.executable, "-m", "support.colonyos.node", about],
         cwd=ROOT / "tests",
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,

@@ -10,7 +10,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster  # noqa: E402
+from support.cluster.clusters import Cluster  # noqa: E402
 from velocity import BatchOperation  # noqa: E402
 from velocity.py.cluster.raft.entries import Entry  # noqa: E402
 from velocity.py.cluster.raft.members import Members  # noqa: E402

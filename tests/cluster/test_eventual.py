@@ -11,8 +11,8 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, disk_stands_still  # noqa: E402
-from support.nodes import Nodes  # noqa: E402
+from support.cluster.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.cluster.nodes import Nodes  # noqa: E402
 from support.waiting import DEADLINE, eventually, join  # noqa: E402
 from velocity import BatchOperation, ConsistencyError  # noqa: E402
 from velocity.py.cluster.node import node  # noqa: E402

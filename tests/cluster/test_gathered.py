@@ -11,7 +11,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.cluster.clusters import Cluster, disk_stands_still  # noqa: E402
 from support.waiting import DEADLINE, eventually, join, waitpid  # noqa: E402
 from velocity.py.server import threads as server_threads  # noqa: E402
 from velocity.py.wire.frames import CALL, ERROR  # noqa: E402

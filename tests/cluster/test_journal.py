@@ -8,7 +8,7 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from support.clusters import Cluster  # noqa: E402
+from support.cluster.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
 from velocity.py.cluster.node import log_store as journal_disk  # noqa: E402
 from velocity.py.cluster.node import node

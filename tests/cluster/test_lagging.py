@@ -10,7 +10,7 @@ pytest.importorskip("pysyncobj")
 pytest.importorskip("prometheus_client")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster  # noqa: E402
+from support.cluster.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
 from velocity.py.cli.page.answers import answer  # noqa: E402
 from velocity.py.cluster.node import peers as roster  # noqa: E402

@@ -6,8 +6,7 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from api.test_batches import filled, test_every_kind_at_once  # noqa: E402, F401
-from api.test_documents_verbs import (  # noqa: E402, F401
+from conformance.documents.test_documents_verbs import (  # noqa: E402, F401
     test_count_with_a_filter,
     test_delete,
     test_insert,
@@ -15,6 +14,7 @@ from api.test_documents_verbs import (  # noqa: E402, F401
     test_the_same_verbs_on_the_database,
     test_update_merges,
 )
+from conformance.writes.test_batches import filled, test_every_kind_at_once  # noqa: E402, F401
 
 from support.levels import CLIENT, LEVELS  # noqa: E402
 from support.store import Store  # noqa: E402

@@ -8,7 +8,7 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from support.replacing import FAULTS, check, counted  # noqa: E402
+from support.cluster.replacing import FAULTS, check, counted  # noqa: E402
 
 
 def test_clients_count_while_nodes_fail(tmp_path):

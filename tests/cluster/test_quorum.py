@@ -10,7 +10,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.cluster.clusters import Cluster, disk_stands_still  # noqa: E402
 from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
 from velocity import BatchOperation  # noqa: E402
 from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402

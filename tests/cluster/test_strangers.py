@@ -13,7 +13,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import free_ports  # noqa: E402
+from support.cluster.clusters import free_ports  # noqa: E402
 from support.waiting import DEADLINE, accept, eventually, receive, wait_until_closed  # noqa: E402
 from velocity import ClusterConfig, TLSConfig  # noqa: E402
 from velocity.py.cli import main  # noqa: E402

@@ -9,8 +9,8 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, free_ports  # noqa: E402
-from support.replacing import check, counted  # noqa: E402
+from support.cluster.clusters import Cluster, free_ports  # noqa: E402
+from support.cluster.replacing import check, counted  # noqa: E402
 from support.waiting import DEADLINE, eventually, join, wait_until_closed  # noqa: E402
 from velocity import ClusterConfig  # noqa: E402
 from velocity.py.cluster.node import node  # noqa: E402

@@ -7,7 +7,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster  # noqa: E402
+from support.cluster.clusters import Cluster  # noqa: E402
 from velocity import ClusterConfig, Config, FieldType, Schema, VelocityDB  # noqa: E402
 
 

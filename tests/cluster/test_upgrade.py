@@ -9,9 +9,9 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster  # noqa: E402
-from support.other_release import MARK  # noqa: E402
-from support.replacing import check, counted  # noqa: E402
+from support.cluster.clusters import Cluster  # noqa: E402
+from support.cluster.other_release import MARK  # noqa: E402
+from support.cluster.replacing import check, counted  # noqa: E402
 from support.waiting import eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 from velocity.py.cluster.raft.members import MEMBERS, unpack_members  # noqa: E402

@@ -9,7 +9,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.clusters import Cluster, free_ports  # noqa: E402
+from support.cluster.clusters import Cluster, free_ports  # noqa: E402
 from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from support.colony_records import belongings, fill_colony
+from support.colonyos.records import belongings, fill_colony
 from support.threads import run_threads
 from velocity import (
     Config,

@@ -8,9 +8,9 @@ import threading
 
 import pytest
 
-from support.colony_records import REMOVED, STAYS, belongings, fill_colony, put_record
+from support.colonyos.one_step import changes_of_one_step
+from support.colonyos.records import REMOVED, STAYS, belongings, fill_colony, put_record
 from support.faults import fault
-from support.one_step import changes_of_one_step
 from support.threads import run_threads
 from velocity import Config, DuplicateKeyError, NotFoundError, SchemaError, StorageError
 from velocity.py.colonyos import Colony, ColonyOSAdapter, User

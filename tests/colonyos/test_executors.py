@@ -7,8 +7,8 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from support.colony_records import put_record
-from support.one_step import changes_of_one_step
+from support.colonyos.one_step import changes_of_one_step
+from support.colonyos.records import put_record
 from support.threads import run_threads
 from velocity import DuplicateKeyError, NotFoundError, SchemaError
 from velocity.py.colonyos import (

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from support.one_step import changes_of_one_step
-from support.processes import add
+from support.colonyos.one_step import changes_of_one_step
+from support.colonyos.processes import add
 from support.threads import run_threads
 from velocity.py.colonyos import Executor, Function
 

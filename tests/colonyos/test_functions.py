@@ -6,7 +6,7 @@ import dataclasses
 
 import pytest
 
-from support.one_step import changes_of_one_step
+from support.colonyos.one_step import changes_of_one_step
 from support.threads import run_threads
 from velocity import DuplicateKeyError, NotFoundError, SchemaError
 from velocity.py.colonyos import Function, FunctionArg

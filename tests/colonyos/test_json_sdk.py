@@ -8,7 +8,7 @@ import pickle
 
 import pytest
 
-from support.colonyos import a_process
+from support.colonyos.makers import a_process
 from velocity.py.colonyos import (
     ZERO_TIME,
     Allocations,

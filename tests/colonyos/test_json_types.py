@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from support.json_cases import ANYTHING, FIELDS, TYPES, attribute_of, fields_of, objects
+from support.colonyos.json_cases import ANYTHING, FIELDS, TYPES, attribute_of, fields_of, objects
 from velocity.py import colonyos
 from velocity.py.colonyos import (
     ZERO_TIME,

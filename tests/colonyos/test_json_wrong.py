@@ -10,7 +10,7 @@ from enum import IntEnum
 
 import pytest
 
-from support.json_cases import FIELDS, TYPES, attribute_of, fields_of
+from support.colonyos.json_cases import FIELDS, TYPES, attribute_of, fields_of
 from velocity import SchemaError
 from velocity.py.colonyos import GPU, Conditions, FunctionSpec, Location, Process, WorkflowSpec
 

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from support.colonyos import a_process, a_spec, an_executor
+from support.colonyos.makers import a_process, a_spec, an_executor
 from velocity import SchemaError
 from velocity.py.colonyos import (
     ENV,

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from support.one_step import changes_of_one_step
+from support.colonyos.one_step import changes_of_one_step
 from velocity import QueryError, SchemaError
 from velocity.py.colonyos import (
     CANCELLED,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from support.colony_records import fill_colony
-from support.one_step import changes_of_one_step
+from support.colonyos.one_step import changes_of_one_step
+from support.colonyos.records import fill_colony
 from support.threads import run_threads
 from velocity import DuplicateKeyError, NotFoundError, SchemaError
 from velocity.py.colonyos import Colony, File, User

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from support.colony_records import put_record
+from support.colonyos.records import put_record
 from velocity import ConflictError
 from velocity.py.colonyos.store import Step
 

@@ -15,7 +15,7 @@ import threading
 import pytest
 
 import velocity
-from support.programs import Program
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, join
 from velocity import CorruptionError, StorageError
 

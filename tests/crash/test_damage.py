@@ -8,8 +8,8 @@ import re
 import pytest
 
 import velocity
-from support.files import cut, flip, image, overwrite, segments
-from support.history import History, perform
+from support.crash.files import cut, flip, image, overwrite, segments
+from support.crash.history import History, perform
 from support.store import Store, contents
 from velocity import CorruptionError
 

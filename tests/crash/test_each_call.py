@@ -1,4 +1,4 @@
-"""Each call on files in turn fails, in a made-up life of a database: see support/faulty_run.py for what must hold.
+"""Each call on files in turn fails, in a made-up life of a database: see support/crash/faulty_run.py for what must hold.
 
 A few calls of each kind in the normal run, every one with --crash-calls=all. Each is followed by power loss, too.
 """
@@ -10,9 +10,9 @@ import random
 
 import pytest
 
-from support.faulty_run import Fault, FaultyRun
+from support.crash.faulty_run import Fault, FaultyRun
+from support.crash.survival import check_points, crash_and_check
 from support.store import DURABLE
-from support.survival import check_points, crash_and_check
 from velocity._core import engine
 
 FAULTS = [

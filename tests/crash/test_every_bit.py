@@ -14,7 +14,7 @@ import re
 import pytest
 
 import velocity
-from support.files import image, segments, used_size
+from support.crash.files import image, segments, used_size
 from support.store import Store, contents
 from velocity import CorruptionError
 from velocity._core import engine

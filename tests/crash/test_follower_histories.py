@@ -1,4 +1,4 @@
-"""A reader that is paused at random observes only states of the owner's history, in order (support/histories.py)."""
+"""A reader that is paused at random observes only states of the owner's history, in order (support/crash/histories.py)."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import signal
 import pytest
 
 import velocity
-from support.histories import make_history, progress, run_step
-from support.owner import Owner
+from support.crash.histories import make_history, progress, run_step
+from support.processes.owner import Owner
 from velocity._core import engine
 
 LENGTH = 1200
@@ -30,7 +30,7 @@ def test_a_random_history(seed, tmp_path, segments_of_a_few_windows):
     completed = progress(tmp_path / "progress")
     db = velocity.open(directory, **SETTINGS[seed % len(SETTINGS)])
     with Owner(directory, read_only=True) as reader:
-        reader.do("db.close(); from support.histories import check_history")
+        reader.do("db.close(); from support.crash.histories import check_history")
         reader.start(
             f"check_history({str(directory)!r}, {str(tmp_path / 'progress')!r}, {seed}, {LENGTH})"
         )

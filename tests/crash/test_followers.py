@@ -8,7 +8,7 @@ import signal
 import pytest
 
 import velocity
-from support.owner import Owner
+from support.processes.owner import Owner
 from support.waiting import repeat_until
 
 DOCUMENTS = 50

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from support.files import flip
+from support.crash.files import flip
 from support.held import Held
 from velocity import UniqueError
 from velocity._core import engine

@@ -8,7 +8,7 @@ import pytest
 
 import velocity
 from support.faults import fault
-from support.index_model import expected, held
+from support.models.index_model import expected, held
 from velocity import BatchOperation, MemoryLimitError, StorageError, UniqueError
 
 BEFORE = {

@@ -7,8 +7,8 @@ import random
 import pytest
 
 import velocity
-from support.files import flip
-from support.runs import MAPS, PAGE, TREES, listed
+from support.crash.files import flip
+from support.crash.runs import MAPS, PAGE, TREES, listed
 from support.waiting import eventually
 from velocity._core import engine
 

@@ -8,9 +8,9 @@ import time
 
 import pytest
 
-from support.children import spawn
-from support.files import image
-from support.history import History, perform
+from support.crash.files import image
+from support.crash.history import History, perform
+from support.processes.children import spawn
 from support.store import Store, contents
 
 

@@ -6,8 +6,8 @@ import errno
 import threading
 
 import velocity
+from support.crash.files import image
 from support.faults import fault
-from support.files import image
 from support.store import Store, contents
 from support.waiting import eventually
 from velocity._core import engine

@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from support.files import flip
+from support.crash.files import flip
 from support.store import contents
 from support.threads import run_threads
 from support.waiting import eventually

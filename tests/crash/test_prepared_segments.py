@@ -7,7 +7,7 @@ import random
 import pytest
 
 import velocity
-from support.files import image, segments
+from support.crash.files import image, segments
 from support.store import Store, contents
 from support.waiting import eventually
 

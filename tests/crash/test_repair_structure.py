@@ -9,7 +9,7 @@ import struct
 import pytest
 
 import velocity
-from support.files import cut, flip, image, overwrite, segments
+from support.crash.files import cut, flip, image, overwrite, segments
 
 COUNT = 600
 HEADER, ITEM, FOOTER, BLOCK = 128, 24, 24, 4096

@@ -9,8 +9,8 @@ import threading
 import pytest
 
 import velocity
+from support.crash.files import flip, image
 from support.faults import fault
-from support.files import flip, image
 from support.store import Store, contents
 from support.waiting import eventually
 from velocity._core import engine

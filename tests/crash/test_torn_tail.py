@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from support.files import cut, flip, image, overwrite, segments, used_size
-from support.history import History, perform
+from support.crash.files import cut, flip, image, overwrite, segments, used_size
+from support.crash.history import History, perform
 from support.store import Store, contents
 
 FLUSHED, AFTER = 60, 40

@@ -6,8 +6,8 @@ import errno
 
 import pytest
 
-from support.children import spawn
 from support.faults import fault
+from support.processes.children import spawn
 from support.store import contents
 from support.watching import drain, places, plain, replay, take
 from velocity import CorruptionError, StorageError

@@ -11,8 +11,8 @@ from contextlib import suppress
 import pytest
 from fuzz import kept
 
+from support.crash.hostile import HostileLog
 from support.fuzz_input import Input, names_of
-from support.hostile import HostileLog
 from velocity import CorruptionError, QueryError, SchemaError
 from velocity._core.filter import Filter
 

@@ -10,8 +10,8 @@ import pytest
 from golden import make_golden
 
 import velocity
-from support.disk import UNCHANGING, Disk, synced, watched, write_files
-from support.power_loss import power_loss
+from support.crash.disk import UNCHANGING, Disk, synced, watched, write_files
+from support.crash.power_loss import power_loss
 from support.same import same
 from support.store import Store, contents
 from velocity import ConsistencyError, Schema, SchemaError, UniqueError

@@ -7,7 +7,7 @@ import math
 import pytest
 
 import velocity
-from support import language_expressions as cases
+from support.models import language_expressions as cases
 from velocity.py.language.expressions.families import OPERATORS
 
 CASES = [(name, *case) for name, given in cases.EXPRESSIONS.items() for case in given]

@@ -7,11 +7,11 @@ import math
 import pytest
 
 import velocity
-from support.language_pipelines import PIPELINES, SALES
+from support.models.language_pipelines import PIPELINES, SALES
 from velocity import QueryError
 from velocity.py.language.aggregate.declared import STAGES
 
-OTHERS = {  # cases of their own, here or in tests/api/test_aggregate.py
+OTHERS = {  # cases of their own, here or in tests/conformance/queries/test_aggregate.py
     "$match", "$project", "$addFields", "$group", "$sort", "$limit", "$skip", "$unwind", "$count", "$facet", "$lookup",
     "$sample", "$out", "$merge", "$set", "$unset", "$setWindowFields",
 }  # fmt: skip

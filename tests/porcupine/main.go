@@ -1,4 +1,4 @@
-// Judges the history that support/registers.py has recorded: one call a line, as JSON, on the standard
+// Judges the history that support/cluster/registers.py has recorded: one call a line, as JSON, on the standard
 // input. Exits with 1 when it is not linearizable, and draws it into the file that is named.
 package main
 

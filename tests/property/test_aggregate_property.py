@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
-from support import naive_aggregate as naive
+from support.models import naive_aggregate as naive
 from velocity.py.embedded import group_pushdown as fast
 from velocity.py.language.aggregate.registry import Context, compile_stages
 from velocity.py.language.expressions.compiler import Compiler

@@ -11,9 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
-from support import naive_aggregate as naive
-from support.filter_cases import Cases
-from support.filter_oracle import matches
+from support.models import naive_aggregate as naive
+from support.models.filter_cases import Cases
+from support.models.filter_oracle import matches
 from support.waiting import eventually
 
 COUNT = 400  # documents: with fewer than 100 nothing is cached

@@ -18,7 +18,7 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from support.model import Absent, Model, Present
+from support.models.collection import Absent, Model, Present
 from support.store import MODES, Store, contents
 from velocity import BatchOperation, ConflictError, DuplicateKeyError, NotFoundError
 

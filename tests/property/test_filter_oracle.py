@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
-from support.filter_cases import Cases
-from support.filter_oracle import matches, order
+from support.models.filter_cases import Cases
+from support.models.filter_oracle import matches, order
 from velocity._core.document import order_key
 from velocity._core.filter import Filter, value_order
 

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
-from support import naive_aggregate as naive
+from support.models import naive_aggregate as naive
 from support.threads import run_threads
 
 COUNT = 500  # documents: with fewer than 100 nothing is cached

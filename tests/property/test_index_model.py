@@ -6,7 +6,7 @@ import pytest
 from hypothesis import settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from support.index_machine import IndexMachine
+from support.models.index_machine import IndexMachine
 from support.store import DURABLE
 
 SETUPS = [("memory-only", False), *((mode, sync) for mode in DURABLE for sync in (False, True))]

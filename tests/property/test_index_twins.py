@@ -6,9 +6,9 @@ import pytest
 from hypothesis import settings
 from hypothesis.stateful import initialize, run_state_machine_as_test
 
-from support.filter_oracle import matches
-from support.index_machine import IndexMachine
-from support.index_model import TwoLists, keys_of
+from support.models.filter_oracle import matches
+from support.models.index_machine import IndexMachine
+from support.models.index_model import TwoLists, keys_of
 from support.waiting import eventually
 from velocity import UniqueError, VelocityDB
 from velocity._core.engine import find_index, hash_mask_set

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
-from support.filter_oracle import matches
+from support.models.filter_oracle import matches
 
 VALUES = [0, 1, 2, 3, None, 2.5, "a", "b", True, float("nan")]
 

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
-from support.query_cases import answers, check, sort_key
+from support.models.query_cases import answers, check, sort_key
 
 SEEDS = st.integers(0, 2**32)
 FRONT = [None, 0, 1, 1.0, "", "me", True, float("nan")]

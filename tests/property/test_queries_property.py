@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
-from support.query_cases import INDEXES, SIMPLE, QueryCases, check
+from support.models.query_cases import INDEXES, SIMPLE, QueryCases, check
 
 SEEDS = st.integers(0, 2**32)
 

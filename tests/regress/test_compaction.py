@@ -7,8 +7,8 @@ import random
 
 import pytest
 
+from support.crash.files import flip, segments
 from support.faults import fault
-from support.files import flip, segments
 from support.waiting import eventually
 from velocity import CorruptionError, StorageError
 from velocity._core import engine

@@ -8,9 +8,9 @@ import itertools
 import pytest
 
 import velocity
-from support.disk import Disk, apply_change, watched, write_files
+from support.crash.disk import Disk, apply_change, watched, write_files
+from support.crash.files import segments
 from support.faults import fault
-from support.files import segments
 from support.store import contents
 from velocity import StorageError
 from velocity._core import engine

@@ -17,9 +17,9 @@ import pytest
 import xxhash
 
 import velocity
-from support.children import run_in_fork
+from support.crash.files import segments
 from support.faults import fault
-from support.files import segments
+from support.processes.children import run_in_fork
 from support.waiting import DEADLINE, eventually, join
 from velocity import BatchOperation, MemoryLimitError, StorageError
 from velocity._core.engine import drop_index, fault_clear, fault_set, file_watch

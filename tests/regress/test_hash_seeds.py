@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import velocity
-from support.files import image, segments
+from support.crash.files import image, segments
 
 
 def test_a_restore_tells_equal_ids_of_two_collections_apart(tmp_path):

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from support.hostile import HostileLog
+from support.crash.hostile import HostileLog
 from velocity import CorruptionError
 
 UNKNOWN_NAME = b"\xe0\xd4\x03"  # the number of a name that is none

@@ -11,8 +11,8 @@ from threading import Event
 import pytest
 
 import velocity
+from support.crash.files import cut, image, segments
 from support.faults import fault
-from support.files import cut, image, segments
 from support.waiting import DEADLINE, wait_until_set
 from velocity import StorageError
 from velocity._core import engine

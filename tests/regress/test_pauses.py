@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 
-from support.files import segments
+from support.crash.files import segments
 from support.waiting import eventually
 from velocity._core import engine
 

@@ -12,7 +12,7 @@ from support.store import Store
 SAMPLE = ("test_documents_verbs",)
 
 for module in SAMPLE:
-    for name, each in vars(importlib.import_module(f"api.{module}")).items():
+    for name, each in vars(importlib.import_module(f"conformance.documents.{module}")).items():
         is_test = name.startswith("test_") and not any(
             part in f"{module}.py::{name}" for part in NOT_SERVED
         )

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 import pytest
 
 import velocity
-from support.children import run_in_fork
-from support.owner import Owner
+from support.processes.children import run_in_fork
+from support.processes.owner import Owner
 from support.waiting import DEADLINE, join, repeat_until, run_async, wait_until_set
 from velocity.py.embedded import filtered_writes, metadata
 from velocity.py.values import ids

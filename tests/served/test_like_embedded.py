@@ -17,8 +17,8 @@ from uuid import UUID
 import pytest
 
 import velocity
-from support.owner import Owner
-from support.programs import Program
+from support.processes.owner import Owner
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, run_async
 from velocity import BatchOperation
 

@@ -14,8 +14,8 @@ from functools import partial
 import pytest
 
 import velocity
-from support.children import run_in_fork
-from support.programs import Program
+from support.processes.children import run_in_fork
+from support.processes.programs import Program
 from support.serving import MailCaller, Raw
 from support.threads import running
 from support.waiting import eventually, join, waitpid

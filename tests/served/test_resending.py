@@ -14,7 +14,7 @@ from contextlib import ExitStack, nullcontext
 import pytest
 
 import velocity
-from support.owner import Owner
+from support.processes.owner import Owner
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually, join
 from velocity._core.engine import ConnectionState

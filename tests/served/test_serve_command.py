@@ -13,7 +13,7 @@ from urllib.request import urlopen
 import pytest
 
 import velocity
-from support.programs import Program
+from support.processes.programs import Program
 from support.waiting import DEADLINE
 
 

@@ -11,9 +11,9 @@ import sys
 import pytest
 
 import velocity
-from support.children import run_in_fork
-from support.owner import Owner
-from support.programs import Program
+from support.processes.children import run_in_fork
+from support.processes.owner import Owner
+from support.processes.programs import Program
 from support.waiting import DEADLINE, run_async, waitpid
 
 OPEN_ALONE = """

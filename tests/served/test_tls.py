@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 import velocity
-from support.children import run_in_fork
-from support.clusters import free_ports
-from support.owner import Owner
+from support.cluster.clusters import free_ports
+from support.processes.children import run_in_fork
+from support.processes.owner import Owner
 from support.waiting import wait_until_closed
 from velocity import ConfigError, TLSConfig, UnavailableError
 from velocity.py.server.sockets import Listener

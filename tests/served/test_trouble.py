@@ -12,7 +12,7 @@ import threading
 import pytest
 
 import velocity
-from support.cut_links import Links
+from support.cluster.cut_links import Links
 from support.serving import Raw
 from support.threads import running
 from support.waiting import (

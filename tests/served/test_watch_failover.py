@@ -9,7 +9,7 @@ import sys
 import pytest
 
 import velocity
-from support.programs import Program
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 
 COUNT = 300

@@ -6,7 +6,7 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from support.scenes import Stage  # noqa: E402
+from support.cluster.scenes import Stage  # noqa: E402
 from velocity.py.simulation.disks import REQUEST  # noqa: E402
 
 

@@ -12,7 +12,7 @@ import threading
 
 import pytest
 
-from support.index_model import AFTER, expected, held
+from support.models.index_model import AFTER, expected, held
 from support.store import contents
 from support.threads import run_threads
 from velocity import SchemaError, UniqueError

@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 
-from support.programs import Program
+from support.processes.programs import Program
 from support.waiting import DEADLINE, attempts, read_some
 
 CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")

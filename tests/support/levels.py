@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import velocity
-from support.clusters import free_ports
+from support.cluster.clusters import free_ports
 from support.waiting import eventually
 from velocity import ClusterConfig
 from velocity.py.client.database import RemoteDatabase

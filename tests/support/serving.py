@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from support.children import TESTS
-from support.programs import Program
+from support.processes.children import TESTS
+from support.processes.programs import Program
 from support.waiting import DEADLINE, receive
 from velocity._core.engine import AGAIN, MAIL_MOST, WAITING, HotCall, RemoteNames
 from velocity.py.api.database import VelocityDB

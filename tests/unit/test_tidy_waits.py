@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 TESTS = Path(__file__).parents[1]
-HELPERS = {TESTS / "support" / "waiting.py", TESTS / "support" / "programs.py"}
+HELPERS = {TESTS / "support" / "waiting.py", TESTS / "support" / "processes" / "programs.py"}
 
-# Calls that have no deadline, and their replacements in support/waiting.py and support/programs.py.
+# Calls that have no deadline, and their replacements in support/waiting.py and support/processes/programs.py.
 REPLACED = {
     r"(subprocess\.)?Popen": "Program",
     r"asyncio\.run": "run_async",

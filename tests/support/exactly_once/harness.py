@@ -15,7 +15,7 @@ import time
 from collections import Counter, defaultdict
 
 import velocity
-from support.programs import Program
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, join
 
 JOBS = 30_000

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import velocity
 from bench.sizes import disk_bytes, private_bytes
-from support.children import run_in_fork
+from support.processes.children import run_in_fork
 from support.soak.measures import Sample
 from support.soak.pauses import Pause, Stopwatch, Witness
 from support.soak.workers import SESSIONS, USERS, Reader, Writer, check

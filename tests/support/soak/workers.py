@@ -12,7 +12,7 @@ import zlib
 from typing import Any
 
 import velocity
-from support.model import Model
+from support.models.collection import Model
 from support.soak.pauses import Stopwatch
 from velocity import BatchOperation
 

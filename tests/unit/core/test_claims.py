@@ -1,11 +1,11 @@
-"""The check of what files claim to be on disk (support/claims.py): it finds each kind of claim, and only false ones."""
+"""The check of what files claim to be on disk (support/crash/claims.py): it finds each kind of claim, and only false ones."""
 
 from __future__ import annotations
 
 import pytest
 
-from support.claims import check_claims
-from support.disk import Image
+from support.crash.claims import check_claims
+from support.crash.disk import Image
 from velocity._core.testing.storage import build_segment, manifest_encode, record_encode
 
 FIRST, SECOND, MANIFEST = "0000000001.seg", "0000000002.seg", "MANIFEST"

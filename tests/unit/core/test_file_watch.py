@@ -8,9 +8,9 @@ import random
 import pytest
 
 import velocity
-from support.disk import Disk, watched, write_files
+from support.crash.disk import Disk, watched, write_files
+from support.crash.power_loss import power_loss
 from support.faults import fault
-from support.power_loss import power_loss
 from support.store import contents
 from support.waiting import eventually
 from velocity import StorageError

@@ -11,7 +11,7 @@ import textwrap
 
 import pytest
 
-from support.programs import Program
+from support.processes.programs import Program
 from support.waiting import DEADLINE, waitpid
 from velocity._core.errors import DatabaseLockedError, StorageError
 from velocity._core.testing import storage

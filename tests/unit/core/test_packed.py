@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from support.files import flip, segments
+from support.crash.files import flip, segments
 from velocity import CorruptionError, verify
 from velocity._core.testing.storage import block_pack, block_unpack
 

@@ -333,7 +333,7 @@ class VelocityDB(Monitoring):
 
     memoize = memoize
 
-    # Every method of Collection; tests/unit/py/test_mirrors.py sees that none is missing.
+    # Every method of Collection; tests/unit/api/test_mirrors.py sees that none is missing.
     get = _of(Collection.get)
     get_many = _of(Collection.get_many)
     insert = _of(Collection.insert)

@@ -1,0 +1,58 @@
+"""Commands that write, run by root, leave a database that its owner goes on with."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from support.processes.children import run_in_fork
+from velocity.py.cli import main
+
+SERVICE = 65534
+ROOTS = {
+    "put": ["put", "users", "b", "{}"],
+    "delete": ["delete", "users", "a"],
+    "compact": ["compact"],
+    "import": ["import", "lines", "-c", "logs", "--auto-id"],
+}
+
+pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="needs root, who can be two users")
+
+
+@pytest.fixture
+def directory(tmp_path, monkeypatch):
+    for place in [tmp_path, *tmp_path.parents]:  # those of pytest are root's alone
+        if "pytest" in str(place):
+            place.chmod(0o755)
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "lines").write_text('{"n": 1}\n')
+    (tmp_path / "data").mkdir()
+    os.chown(tmp_path / "data", SERVICE, SERVICE)
+    return tmp_path / "data"
+
+
+def call(directory, user, *arguments):
+    def work():
+        os.umask(0o077 if user == 0 else 0o022)
+        os.setgid(user)
+        os.setuid(user)
+        assert main([*arguments, "-d", str(directory)]) == 0
+
+    assert run_in_fork(work) == ""
+
+
+@pytest.mark.parametrize("name", ROOTS)
+def test_the_owner_goes_on_after_root_wrote(name, directory):
+    call(directory, SERVICE, "put", "users", "a", "{}")
+    call(directory, 0, *ROOTS[name])
+    call(directory, SERVICE, "put", "users", "c", "{}")
+    call(directory, 0, "get", "users", "c")
+    call(directory, SERVICE, "compact")
+    found = {(path.stat().st_uid, path.stat().st_mode & 0o777) for path in directory.iterdir()}
+    assert found == {(SERVICE, 0o644)}
+
+
+def test_a_database_that_root_made_in_the_services_directory(directory):
+    call(directory, 0, "put", "users", "a", "{}")
+    call(directory, SERVICE, "put", "users", "a", "{}")

@@ -1,0 +1,150 @@
+"""find, count, query, collections, drop: lines in a pipe, tables on a terminal."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import pty
+import struct
+import sys
+import termios
+
+import pytest
+
+import velocity
+from support.processes.programs import Program
+from support.waiting import DEADLINE, read_some
+from velocity.py.cli import main
+from velocity.py.cli.table import one_line, print_table, width_of
+
+
+@pytest.fixture
+def data(tmp_path, monkeypatch):
+    monkeypatch.setenv("VELOCITY_DATA_DIR", str(tmp_path / "data"))
+    with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
+        users = db.create_collection("users")
+        users.put_many((f"u{n}", {"n": n, "city": "Oslo" if n % 2 else "東京"}) for n in range(6))
+        users.create_index("n")
+        db.create_collection("jobs", {"fields": {"state": {"type": "string"}}})
+    return tmp_path / "data"
+
+
+def lines(capsys, *arguments):
+    assert main(list(arguments)) == 0
+    return [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+
+
+def on_terminal(*arguments, columns=80, answer=b""):
+    """(exit code, text) of a command on a terminal of its own."""
+    ours, theirs = pty.openpty()
+    fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
+    os.write(ours, answer)
+    process = Program(
+        [sys.executable, "-m", "velocity", *arguments], stdin=theirs, stdout=theirs, stderr=theirs
+    )
+    os.close(theirs)
+    text = b""
+    try:
+        while piece := read_some(ours):
+            text += piece
+    except OSError:  # the terminal's end, on Linux
+        pass
+    os.close(ours)
+    return process.wait(DEADLINE), text.decode().replace("\r\n", "\n")
+
+
+def test_a_backup_shows_its_progress(data, tmp_path):
+    code, text = on_terminal("backup", str(tmp_path / "backup"))
+    assert code == 0 and "backup: 100%" in text
+
+
+def test_find(data, capsys):
+    found = lines(capsys, "find", "users", '{"n": {"$gte": 2}}', "--sort", "-n", "--limit", "2")
+    assert [each["id"] for each in found] == ["u5", "u4"]
+    found = lines(capsys, "find", "users", "--sort", "n", "--offset", "5", "--fields", "city")
+    assert found == [{"id": "u5", "fields": {"city": "Oslo"}}]
+    assert lines(capsys, "find", "users", '{"n": 1}', "--meta")[0]["version"] == 1
+    assert main(["find", "users", '{"n": 1}', "--explain"]) == 0
+    assert json.loads(capsys.readouterr().out)["index"] == ["n_1"]
+
+
+def test_count_and_query(data, capsys):
+    assert lines(capsys, "count", "users") == [6]
+    assert lines(capsys, "count", "users", '{"city": "Oslo"}') == [3]
+    groups = lines(capsys, "query", "users", '[{"$group": {"_id": "$city", "n": {"$sum": "$n"}}}]')
+    assert sorted(groups, key=str) == [{"_id": "Oslo", "n": 9}, {"_id": "東京", "n": 6}]
+    assert lines(capsys, "query", "users", '[{"$match": {"n": 1}}, {"$out": "few"}]') == []
+    assert lines(capsys, "count", "few") == [1]
+
+
+def test_collections_and_drop(data, capsys):
+    jobs, users = lines(capsys, "collections", "--json")
+    assert jobs["schema"]["fields"]["state"]["type"] == "STRING"
+    assert (users["documents"], users["indexes"][0]["fields"]) == (6, ["n"])
+    assert main(["collections"]) == 0
+    assert capsys.readouterr().out == "jobs\nusers\n"
+    assert main(["drop", "users", "--yes"]) == 0
+    assert main(["drop", "users", "--yes"]) == 1
+    assert "there is no collection 'users'; there is jobs" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("arguments", "says"),
+    [
+        (["find", "users", "{n: 1}"], "not JSON"),
+        (["find", "users", '{"$near": 1}'], "$near"),
+        (["query", "users", "{}"], "a pipeline is a JSON array"),
+        (["query", "users", '["$match"]'], "stage 0"),
+        (["drop", "users"], "Say so with --yes"),
+    ],
+)
+def test_bad_input(data, capsys, monkeypatch, arguments, says):
+    monkeypatch.setattr(sys, "stdin", None)
+    assert main(arguments) == 2
+    out, err = capsys.readouterr()
+    assert out == "" and err.count("\n") == 1 and says in err
+
+
+def test_tables_on_a_terminal(data):
+    code, text = on_terminal("find", "users", "--sort", "n", "--limit", "2")
+    assert code == 0
+    assert text.splitlines() == [
+        "id  n  city",
+        "──  ─  ────",
+        "u0  0  東京",
+        "u1  1  Oslo",
+        "2 of 6: --limit shows more",
+    ]
+    assert on_terminal("find", "users", '{"n": 9}')[1] == "nothing found\n"
+    text = on_terminal("collections")[1]
+    assert [line.split() for line in text.splitlines()[2:]] == [
+        ["jobs", "0", "local"],
+        ["users", "6", "local", "n_1"],
+    ]
+    assert on_terminal("find", "users", '{"n": 1}', "--json")[1].startswith('{"id": "u1"')
+
+
+def test_dropping_asks_on_a_terminal(data):
+    code, text = on_terminal("drop", "users", answer=b"n\n")
+    assert (code, "drop 'users' with 6 documents? [y/N]" in text) == (2, True)
+    assert on_terminal("drop", "users", answer=b"y\n")[0] == 0
+    with velocity.open(data, read_only=True) as db:
+        assert db.list_collections() == ["jobs"]
+
+
+def test_text_of_users_does_not_steer_the_terminal(capsys):
+    assert one_line("a\x1b[2Jb\x9b\u202ec\n東") == "a\\x1b[2Jb\\x9b\\u202ec\\n東"
+    assert width_of("東e\u0301x") == 4
+
+
+def test_tables_are_never_wider_than_the_terminal(capsys, monkeypatch):
+    rows = [["a" * 50, "東" * 50, "c"], ["", "b", "x" * 500]]
+    for columns in range(8, 140):
+        monkeypatch.setenv("COLUMNS", str(columns))
+        print_table(["one", "two", "three"], rows)
+        *table, last = capsys.readouterr().out.splitlines()
+        assert len(table) >= 3
+        if not last.startswith("no room"):
+            table.append(last)
+        assert max(map(width_of, table)) <= columns

@@ -1,0 +1,82 @@
+"""Thousands of collections: creating one costs the same, however many there are."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+import velocity
+from support.crash.files import image
+from support.store import contents
+from velocity._core import engine
+from velocity._core.testing import storage
+
+COUNT = 3000
+
+
+@pytest.fixture
+def calls():
+    """Names of the calls on files."""
+    seen = []
+    engine.file_watch(lambda point, path, to, done, error: seen.append(point) if done else None)
+    yield seen
+    engine.file_watch(None)
+
+
+def test_a_new_collection_writes_itself_and_not_the_others(durable, calls, tmp_path):
+    db = durable.open(flush_interval=3600.0)
+    for n in range(COUNT):
+        db.create_collection(f"c{n}")
+    assert (
+        calls.count("rename") < 12
+    )  # the manifest is written whole when what was appended outgrows it
+    for n in range(0, COUNT, 2):
+        db.drop_collection(f"c{n}")
+    db["c1"].create_index("n")
+    db["c1"].put("a", {"n": 1})
+    assert len(db.list_collections()) == COUNT // 2
+    with velocity.open(
+        image(durable.path, tmp_path / "killed"), storage_mode=durable.mode
+    ) as killed:
+        assert sorted(killed.list_collections()) == sorted(f"c{n}" for n in range(1, COUNT, 2))
+        assert contents(killed["c1"]) == {"a": (1, {"n": 1})}
+        assert killed["c1"].find({"n": 1}).total == 1
+        assert killed.create_collection("more").put("b", {}) == 1
+
+
+def test_a_torn_entry_is_cut_off(durable, tmp_path):
+    """The collection whose creation a power cut met is not there, and all others are."""
+    db = durable.open()
+    db.create_collection("a")
+    before = (durable.path / "MANIFEST").stat().st_size
+    db.create_collection("b")
+    killed = image(durable.path, tmp_path / "killed")
+    data = (killed / "MANIFEST").read_bytes()
+    assert len(data) > before
+    torn = data[:32] + bytes(32) + data[64 : before + 20]  # nothing said yet that more was on disk
+    (killed / "MANIFEST").write_bytes(torn)
+    assert velocity.verify(killed).ok
+    with velocity.open(killed, storage_mode=durable.mode) as db:
+        assert db.list_collections() == ["a"]
+        db.create_collection("b").put("x", {})
+    with velocity.open(killed, storage_mode=durable.mode) as db:
+        assert sorted(db.list_collections()) == ["a", "b"]
+        assert "x" in db["b"]
+
+
+def test_format_1_is_taken_over(durable, tmp_path):
+    """What is stored by an older version gets a manifest of format 2 at once, and it is refused there from then on."""
+    shutil.rmtree(tmp_path / "old", ignore_errors=True)
+    shutil.unpack_archive(Path(__file__).parents[2] / "golden" / "format1.tar.gz", tmp_path / "old")
+    for manifest in (tmp_path / "old").rglob("MANIFEST"):
+        assert manifest.read_bytes()[8] == 1
+        with velocity.open(manifest.parent, read_only=True) as db:
+            expected = {name: contents(db[name]) for name in db.list_collections()}
+        assert manifest.read_bytes()[8] == 1
+        with velocity.open(manifest.parent, storage_mode=durable.mode) as db:
+            assert manifest.read_bytes()[8] == 2
+            assert {name: contents(db[name]) for name in db.list_collections()} == expected
+        listed = storage.manifest_load(manifest.parent)["segments"]
+        assert all(a["first"] < b["first"] for a, b in zip(listed, listed[1:], strict=False))

@@ -1,0 +1,108 @@
+"""A log has hundreds of files; a process may have few open."""
+
+from __future__ import annotations
+
+import resource
+import subprocess
+import sys
+
+import pytest
+
+import velocity
+from support.processes.children import run_in_fork
+from support.store import contents
+from support.waiting import DEADLINE
+from velocity import StorageError
+
+COUNT = 6000
+
+SERVE = """
+import os, random, sys, threading
+import velocity
+from velocity._core import engine
+
+engine.segment_size_set(16384)
+directory, mode, count = sys.argv[1], sys.argv[2], int(sys.argv[3])
+with velocity.open(directory, storage_mode=mode, cache_size=0.1) as db:
+    users = db.create_collection("users")
+    for start in range(0, count, 10):
+        users.put_many((f"u{n}", {"n": n, "noise": random.randbytes(300)}) for n in range(start, start + 10))
+    assert len([n for n in os.listdir(directory) if n.endswith(".seg")]) > 100
+
+def read(seed):
+    for n in random.Random(seed).sample(range(count), 1500):
+        assert users[f"u{n}"]["n"] == n
+
+for _ in range(2):
+    with velocity.open(directory, storage_mode=mode, cache_size=0.1) as db:
+        users = db["users"]
+        readers = [threading.Thread(target=read, args=(seed,)) for seed in range(8)]
+        for reader in readers: reader.start()
+        users.create_index("n")
+        users.put_many((f"u{n}", {"n": n}) for n in range(0, count, 2))
+        db.compact()
+        for reader in readers: reader.join()
+        assert users.find({"n": {"$lt": 100}}).total == 100
+        assert sum(document["n"] for document in users.values()) == sum(range(count))
+print("served", end="")
+"""
+
+
+@pytest.mark.parametrize("mode", ["persistent", "hybrid", "memory-first"])
+@pytest.mark.parametrize("files", [60, 256])
+def test_few_files_are_enough_for_many_segments(tmp_path, mode, files):
+    command = f'ulimit -n {files}; exec "$0" -c "$@"'
+    arguments = [sys.executable, SERVE, str(tmp_path / "data"), mode, str(COUNT)]
+    done = subprocess.run(
+        ["bash", "-c", command, *arguments], capture_output=True, text=True, timeout=DEADLINE
+    )
+    assert done.returncode == 0, done.stderr
+    assert done.stdout == "served"
+    assert velocity.verify(tmp_path / "data").ok
+
+
+def fill(db):
+    users = db.create_collection("users")
+    for start in range(0, COUNT, 10):
+        users.put_many(
+            (f"u{n}", {"n": n, "noise": "x" * (n % 400)}) for n in range(start, start + 10)
+        )
+    return contents(users)
+
+
+def test_who_only_reads_goes_on_when_the_owner_removes_files(persistent, small_segments):
+    fill(persistent.open())
+    persistent.close()
+    with velocity.open(
+        persistent.path, storage_mode="persistent", cache_size=0.1, read_only=True
+    ) as reader:
+        before = {path.name for path in persistent.path.glob("*.seg")}
+        with persistent.open() as db:
+            db["users"].put_many((f"u{n}", {"n": -n}) for n in range(COUNT))
+            db.compact()
+            expected = contents(db["users"])
+        assert not before & {path.name for path in persistent.path.glob("*.seg")}
+        reader.refresh()
+        assert contents(reader["users"]) == expected
+
+
+def test_a_file_that_is_gone_is_named(persistent, small_segments):
+    fill(persistent.open())
+    persistent.close()
+
+    def read():
+        resource.setrlimit(resource.RLIMIT_NOFILE, (40, 40))
+        with velocity.open(
+            persistent.path, storage_mode="persistent", cache_size=0.1, read_only=True
+        ) as db:
+            kept = {path: path.read_bytes() for path in persistent.path.glob("*.seg")}
+            for path in kept:
+                path.unlink()
+            with pytest.raises(StorageError, match="open the database again") as caught:
+                contents(db["users"])
+            assert any(str(path) in str(caught.value) for path in kept)
+            for path, data in kept.items():
+                path.write_bytes(data)
+            assert len(contents(db["users"])) == COUNT
+
+    assert run_in_fork(read) == ""

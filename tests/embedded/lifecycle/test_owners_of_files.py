@@ -1,0 +1,89 @@
+"""Files that another user makes, as a command run by root does: the directory's owner goes on using them."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+import velocity
+from support.processes.children import run_in_fork
+
+NOBODY = 65534
+root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be several users")
+
+
+def fill(path, mode):
+    with velocity.open(path, storage_mode=mode) as db:
+        users = db["users"] if "users" in db.list_collections() else db.create_collection("users")
+        for n in range(300):
+            users.put(str(n), {"n": n, "text": "x" * 500})
+        db.compact()
+
+
+def fill_closed_to_others(path, mode):
+    before = os.umask(0o077)
+    try:
+        fill(path, mode)
+    finally:
+        os.umask(before)
+
+
+@root
+@pytest.mark.parametrize("mode", [0o700, 0o750, 0o2775])
+def test_the_owner_is_not_locked_out_by_root(durable, mode):
+    path = durable.path
+    path.mkdir()
+    os.chown(path, NOBODY, NOBODY)
+    path.chmod(mode)
+    for parent in path.parents:  # those of pytest are root's alone
+        if "pytest" in str(parent):
+            parent.chmod(0o755)
+    fill_closed_to_others(path, durable.mode)
+    for file in path.iterdir():
+        assert (file.stat().st_uid, file.stat().st_gid) == (NOBODY, NOBODY), file
+        assert file.stat().st_mode & 0o777 == mode & 0o664, file
+
+    def use_as_owner():
+        os.setgroups([])
+        os.setgid(NOBODY)
+        os.setuid(NOBODY)
+        fill(path, durable.mode)
+
+    assert not run_in_fork(use_as_owner)
+
+
+@root
+def test_a_new_directory_belongs_to_whom_its_parent_does(durable):
+    parent = durable.path.parent / "home"
+    parent.mkdir()
+    os.chown(parent, NOBODY, NOBODY)
+    fill(parent / "a" / "b", durable.mode)
+    for made in (parent / "a", parent / "a" / "b", parent / "a" / "b" / "MANIFEST"):
+        assert made.stat().st_uid == made.stat().st_gid == NOBODY
+
+
+@root
+def test_a_group_that_may_make_files_may_use_those_of_the_owner(durable):
+    """The directory is root's, as /var/lib/app often is, and the service is in its group."""
+    path = durable.path
+    path.mkdir()
+    os.chown(path, 0, NOBODY)
+    path.chmod(0o2770)
+    fill_closed_to_others(path, durable.mode)
+    assert {file.stat().st_mode & 0o060 for file in path.iterdir()} == {0o060}
+
+
+@root
+def test_the_owner_searches_in_what_root_has_made(tmp_path):
+    path = tmp_path / "data"
+    path.mkdir()
+    os.chown(path, NOBODY, NOBODY)
+    schema = velocity.Schema("notes").add_field("text", velocity.FieldType.STRING, fulltext=True)
+    with velocity.open(path) as db:
+        notes = db.create_collection("notes", schema)
+        notes.put("a", {"text": "apple"})
+        assert [doc.id for doc in notes.search("apple")] == ["a"]
+    found = [path / "search", *(path / "search").rglob("*")]
+    assert len(found) > 3
+    assert {each.stat().st_uid for each in found} == {NOBODY}

@@ -1,0 +1,138 @@
+"""read_only on a directory that nobody owns: everything is there to be read, and no file is touched.
+
+test_following.py has what is seen beside an owner."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+import velocity
+from support.crash.files import image, state
+from support.processes.children import run_in_fork
+from support.store import contents
+from velocity import NotFoundError, ReadOnlyError
+
+
+def fill(db):
+    users = db.create_collection("users")
+    users.put_many((f"u{n:04}", {"n": n, "text": "x" * (n % 50) * 20}) for n in range(2000))
+    users.create_index("n")
+    users.delete_many([f"u{n:04}" for n in range(0, 2000, 3)])
+    users.put("gone", {}, ttl=1e-6)
+    return contents(users)
+
+
+@pytest.mark.parametrize("killed", [False, True], ids=["closed", "killed"])
+def test_all_is_read_and_nothing_written(durable, killed, tmp_path, small_segments):
+    db = durable.open(flush_interval=3600)
+    expected = fill(db)
+    directory = durable.path
+    if killed:
+        directory = image(durable.path, tmp_path / "killed")
+    else:
+        durable.close()
+    before = state(directory)
+    with velocity.open(directory, storage_mode=durable.mode, read_only=True) as db:
+        users = db["users"]
+        assert contents(users) == expected
+        assert users.find({"n": {"$gte": 1990}}).total == 7
+        assert "gone" not in users
+        assert db.health().ok
+        db.flush()
+        assert db.stats().documents == len(expected) + ("gone" in expected)
+        with pytest.raises(ReadOnlyError, match="read_only"):
+            users.put("a", {})
+        with pytest.raises(ReadOnlyError):
+            db.create_collection("more")
+        with pytest.raises(ReadOnlyError):
+            db.compact()
+        assert contents(users) == expected
+    assert state(directory) == before
+    assert velocity.verify(directory).ok
+    assert state(directory) == before
+
+
+def test_without_permission_to_write(persistent):
+    expected = fill(persistent.open())
+    persistent.close()
+    for path in persistent.path.iterdir():
+        path.chmod(0o444)
+    persistent.path.chmod(0o555)
+    for place in persistent.path.parents:
+        if place != place.parent and place.stat().st_uid == os.getuid():
+            place.chmod(place.stat().st_mode | 0o055)
+
+    def read():
+        if os.getuid() == 0:
+            os.setgid(65534)
+            os.setuid(65534)
+        with velocity.open(persistent.path, read_only=True) as db:
+            assert contents(db["users"]) == expected
+        assert velocity.verify(persistent.path).ok
+
+    assert run_in_fork(read) == ""
+    persistent.path.chmod(0o755)
+    for path in persistent.path.iterdir():
+        path.chmod(0o644)
+
+
+def test_it_keeps_nobody_from_owning_the_directory(durable):
+    fill(durable.open())
+    durable.close()
+    with durable.open(read_only=True) as reader:
+        program = f"""
+import velocity
+with velocity.open({str(durable.path)!r}) as db:
+    db["users"].clear()
+    db.compact()
+    db["users"].put("new", {{}})
+"""
+        subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
+        reader.refresh()
+        assert list(reader["users"]) == ["new"]
+
+
+@pytest.mark.parametrize(
+    "settings", [{"read_only": True}, {"create": False}], ids=lambda s: next(iter(s))
+)
+def test_where_there_is_no_database(tmp_path, settings):
+    (tmp_path / "empty").mkdir()
+    (tmp_path / "other").mkdir()
+    (tmp_path / "other" / "thesis.txt").touch()
+    for name in ("nowhere", "empty", "other"):
+        with pytest.raises(NotFoundError, match=f"{name}: there is no database"):
+            velocity.open(tmp_path / name, **settings)
+    assert sorted(path.name for path in tmp_path.rglob("*")) == ["empty", "other", "thesis.txt"]
+
+
+def test_create_false_opens_what_is_there(tmp_path):
+    velocity.open(tmp_path / "d").close()
+    with velocity.open(tmp_path / "d", create=False) as db:
+        db.create_collection("users").put("a", {})
+
+
+def test_a_schema_whose_defaults_were_not_filled_in(persistent):
+    users = persistent.open().create_collection("users")
+    users.put("a", {})
+    users.evolve(
+        velocity.Schema("users").add_field("n", velocity.FieldType.INT, default=1, indexed=True)
+    )
+    persistent.close()
+    copy = persistent.path.parent / "copy"
+    shutil.copytree(persistent.path, copy)
+    with velocity.open(copy, read_only=True) as db:
+        assert db["users"].find_one({"n": 1}).id == "a"
+
+
+def test_a_copy_that_is_damaged_says_so(persistent):
+    fill(persistent.open())
+    persistent.close()
+    next(persistent.path.glob("*.seg")).unlink()
+    with pytest.raises(velocity.CorruptionError, match="missing"):
+        velocity.open(persistent.path, read_only=True)
+    persistent.verified = False

@@ -1,0 +1,69 @@
+"""What an operator must know reaches the logger "velocity"."""
+
+from __future__ import annotations
+
+import logging
+import subprocess
+import sys
+
+import velocity
+from support.crash.files import cut, image, segments, used_size
+from support.processes.children import spawn
+from velocity.py.embedded import opening
+
+
+def texts(caplog, level):
+    return [r.getMessage() for r in caplog.records if r.name == "velocity" and r.levelno == level]
+
+
+def test_a_torn_tail_that_was_cut_is_reported_once_the_database_is_open(tmp_path, caplog):
+    with velocity.open(tmp_path / "data", flush_interval=3600) as db:
+        db.create_collection("users").put("a", {"text": "x" * 100})
+        crashed = image(tmp_path / "data", tmp_path / "crashed")
+    last = segments(crashed)[-1]
+    cut(last, used_size(last) - 8)
+    with velocity.open(crashed):
+        (text,) = texts(caplog, logging.WARNING)
+        assert "a torn tail was cut off" in text
+        assert last.name in text
+
+
+def test_a_lock_that_is_taken_over(persistent, caplog):
+    holder = spawn("hold", str(persistent.path), "persistent")
+    holder.read_ack()
+    holder.kill()
+    persistent.open()
+    assert any(f"process {holder.pid} " in text for text in texts(caplog, logging.WARNING))
+    caplog.clear()
+    persistent.reopen()
+    assert texts(caplog, logging.WARNING) == []
+
+
+def test_a_slow_open(persistent, caplog, monkeypatch):
+    monkeypatch.setattr(opening, "SLOW_OPEN", 0)
+    persistent.open()
+    (text,) = texts(caplog, logging.WARNING)
+    assert f"{persistent.path}: took" in text
+
+
+def test_numbers_that_may_mean_another_unit(tmp_path, caplog):
+    with velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size=16 * 2**20) as db:
+        db.create_collection("users").put("a", {})
+    (text,) = texts(caplog, logging.WARNING)
+    assert "cache_size=16777216 was taken for megabytes: 16 TiB" in text
+    caplog.clear()
+    velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size="16MB").close()
+    velocity.open(max_memory="1GiB").close()
+    assert texts(caplog, logging.WARNING) == []
+
+
+def test_nothing_is_printed_where_logging_is_not_set_up():
+    program = """
+import logging, velocity
+assert logging.getLogger("velocity").handlers, "no NullHandler"
+logging.getLogger("velocity").warning("not to be seen")
+"""
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=60
+    )
+    assert (done.returncode, done.stderr) == (0, "")

@@ -1,0 +1,1 @@
+"""Clusters for tests: nodes in this process or as processes, clients, and network faults."""

@@ -1,0 +1,1 @@
+"""Factories, checks and worker processes for the tests of the ColonyOS adapter."""

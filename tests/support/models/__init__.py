@@ -1,0 +1,1 @@
+"""Reference implementations in plain Python, and the cases that are checked against them."""

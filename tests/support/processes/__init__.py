@@ -1,0 +1,1 @@
+"""Child processes that tests start, drive and kill."""
