@@ -8,8 +8,8 @@ WANTED = (
     "velocity/py.typed",
     "velocity/_core/engine.pyi",
     "velocity/py/cli/program.py",
-    "velocity/py/cli/page/page.html",
-    "velocity/py/cli/page/page.js",
+    "velocity/py/cli/web/page.html",
+    "velocity/py/cli/web/page.js",
 )
 EXTENSIONS = {"codec", "document", "engine", "filter", "grouping", "waiting"}
 REFUSED = (".c", ".h", ".pyx", ".pxd", ".pxi", "testing/__init__.py")

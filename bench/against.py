@@ -15,7 +15,7 @@ import sys
 import zipfile
 from pathlib import Path
 
-from bench.command import say
+from bench.harness.command import say
 
 ROOT = Path(__file__).parents[1]
 BUILDS = ROOT / "build" / "against"
@@ -70,7 +70,7 @@ class Version:
 
     def __init__(self, library: Path) -> None:
         self._process = subprocess.Popen(
-            [sys.executable, str(ROOT / "bench" / "turns.py"), str(library)],
+            [sys.executable, str(ROOT / "bench" / "against_worker.py"), str(library)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
@@ -79,7 +79,7 @@ class Version:
     def _answer(self) -> str:
         assert self._process.stdout is not None
         if not (line := self._process.stdout.readline()):
-            sys.exit("bench/turns.py ended; what it says is above")
+            sys.exit("bench/against_worker.py ended; what it says is above")
         return line.rstrip("\n")
 
     def rows(self) -> list[str]:

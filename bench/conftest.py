@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 import velocity
-from bench import floors
-from bench.data import pairs
-from bench.timing import Case
+from bench.harness import baselines
+from bench.harness.data import pairs
+from bench.harness.timing import Case
 
 MODES = ("memory-only", "memory-first", "hybrid", "persistent")
 
@@ -38,13 +38,13 @@ def users(
 
 
 @pytest.fixture(scope="module")
-def plain(document_count: int) -> floors.Plain:
-    return floors.plain_documents(document_count)
+def plain(document_count: int) -> baselines.Plain:
+    return baselines.plain_documents(document_count)
 
 
 @pytest.fixture(scope="module")
-def packed(document_count: int) -> floors.Packed:
-    return floors.packed_documents(document_count)
+def packed(document_count: int) -> baselines.Packed:
+    return baselines.packed_documents(document_count)
 
 
 class Loop:

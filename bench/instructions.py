@@ -16,9 +16,9 @@ from pathlib import Path
 
 import velocity
 from bench.against import ROOT, built
-from bench.command import data_folder, parser_for, say
-from bench.data import pairs
-from bench.tables import table
+from bench.harness.command import data_folder, parser_for, say
+from bench.harness.data import pairs
+from bench.harness.tables import table
 
 MARK = "getppid"  # callgrind writes its counts before each call of this function
 CALLS: dict[str, Callable[[velocity.Collection, str, dict[str, object]], object]] = {

@@ -16,9 +16,11 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from bench import against, machine, space, tables
-from bench.parts import PARTS
+from bench import against
+from bench.harness import machine, tables
 from bench.peers.registry import add_stores
+from bench.sections import PARTS
+from bench.workloads.storage import space
 
 START, END = "<!-- bench:start -->", "<!-- bench:end -->"
 

@@ -6,7 +6,7 @@ Run it: python examples/colonyos_demo.py
 from __future__ import annotations
 
 from velocity import Config
-from velocity.py.colonyos import (
+from velocity.colonyos import (
     Colony,
     ColonyOSAdapter,
     Conditions,

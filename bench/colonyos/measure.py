@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from bench.colonyos.face import WORKERS
-from bench.colonyos.ours import Ours
+from bench.colonyos.interface import WORKERS
 from bench.colonyos.threads import ThreadWorkers
 from bench.colonyos.times import Client, Times, measure_clients
-from bench.timing import collector_off
+from bench.colonyos.velocitydb import Ours
+from bench.harness.timing import collector_off
 from velocity import Config
-from velocity.py.colonyos import ColonyOSAdapter
+from velocity.colonyos import ColonyOSAdapter
 
 try:
     from bench.colonyos import postgres, server

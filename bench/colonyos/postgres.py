@@ -14,9 +14,9 @@ import psycopg
 from psycopg.rows import dict_row
 
 from bench.colonyos import tables
-from bench.colonyos.face import COLONY, WORKERS, process, process_id
+from bench.colonyos.interface import COLONY, WORKERS, process, process_id
 from bench.colonyos.spans import Span, assign_many, whole
-from velocity.py.colonyos import Process
+from velocity.colonyos import Process
 
 JSON_COLUMNS = ("args", "kwargs", "input", "output", "fs")
 DAY_NS = 86_400 * 10**9

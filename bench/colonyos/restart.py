@@ -9,11 +9,11 @@ import time
 from pathlib import Path
 
 import velocity
-from bench.colonyos.face import COLONY, process, process_id
-from bench.colonyos.ours import Ours
-from bench.command import data_folder, parser_for, say
+from bench.colonyos.interface import COLONY, process, process_id
+from bench.colonyos.velocitydb import Ours
+from bench.harness.command import data_folder, parser_for, say
 from bench.peers.compare import ROOT
-from velocity.py.colonyos import ColonyOSAdapter
+from velocity.colonyos import ColonyOSAdapter
 
 
 def answer(directory: Path, count: int) -> float:

@@ -2,7 +2,7 @@
 
 import time
 
-from bench.colonyos.face import TYPES, WORKERS, Side, worker
+from bench.colonyos.interface import TYPES, WORKERS, Side, worker
 from bench.colonyos.times import timed
 
 Span = tuple[float, float, list[float], list[str | None]]  # began, ended, seconds each, ids

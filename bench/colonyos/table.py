@@ -2,10 +2,10 @@
 
 from statistics import median
 
-from bench.colonyos.face import WORKERS
+from bench.colonyos.interface import WORKERS
 from bench.colonyos.measure import LEFT_OUT, MEMORY_FIRST, ON_DISK, POSTGRES, VERSION, Results
 from bench.colonyos.times import Times
-from bench.tables import microseconds, table, times
+from bench.harness.tables import microseconds, table, times
 
 GOALS = {"add": 20, "get": 20, "find ten waiting": 20, "mark successful": 20}  # memory-first
 GOAL_WORKERS = {MEMORY_FIRST: 100, ON_DISK: 5}

@@ -2,7 +2,7 @@
 
 import threading
 
-from bench.colonyos.face import WORKERS, Side
+from bench.colonyos.interface import WORKERS, Side
 from bench.colonyos.spans import Span, assign_many, whole
 
 

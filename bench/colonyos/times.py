@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from bench.colonyos.face import CLIENT, TYPES, Side, process
+from bench.colonyos.interface import CLIENT, TYPES, Side, process
 
 OPERATIONS = ("add", "get", "find ten waiting", "assign", "mark successful")
 

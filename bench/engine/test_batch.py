@@ -2,9 +2,21 @@
 
 import pytest
 
-from bench.data import Fresh, Uniform
-from bench.reads import our_read, packed_read, plain_read, read_many, read_many_dicts
-from bench.writes import our_delete, our_put, our_put_many, packed_delete, packed_put
+from bench.harness.data import Fresh, Uniform
+from bench.workloads.documents.reads import (
+    our_read,
+    packed_read,
+    plain_read,
+    read_many,
+    read_many_dicts,
+)
+from bench.workloads.documents.writes import (
+    our_delete,
+    our_put,
+    our_put_many,
+    packed_delete,
+    packed_put,
+)
 
 
 @pytest.mark.benchmark(group="get_many of 100")

@@ -2,10 +2,10 @@
 
 import pytest
 
-from bench.data import Uniform
-from bench.rows import ids_of
-from bench.timing import Case
-from bench.writes import our_swap, packed_swap
+from bench.harness.data import Uniform
+from bench.harness.rows import ids_of
+from bench.harness.timing import Case
+from bench.workloads.documents.writes import our_swap, packed_swap
 
 
 @pytest.mark.benchmark(group="compare_and_swap")

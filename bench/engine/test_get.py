@@ -2,8 +2,8 @@
 
 import pytest
 
-from bench.data import Hot, Uniform, Zipf
-from bench.reads import our_read, packed_read, plain_read, read_dict, read_field
+from bench.harness.data import Hot, Uniform, Zipf
+from bench.workloads.documents.reads import our_read, packed_read, plain_read, read_dict, read_field
 
 ORDERS = pytest.mark.parametrize(
     "order",

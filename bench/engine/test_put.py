@@ -2,8 +2,8 @@
 
 import pytest
 
-from bench.data import Fresh, Uniform
-from bench.writes import our_put, our_update, packed_put, packed_update
+from bench.harness.data import Fresh, Uniform
+from bench.workloads.documents.writes import our_put, our_update, packed_put, packed_update
 
 ORDERS = pytest.mark.parametrize(
     "order",

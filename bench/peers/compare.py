@@ -15,9 +15,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from bench.command import Say
-from bench.peers.face import DURABILITY, Variant
-from bench.timing import percentile
+from bench.harness.command import Say
+from bench.harness.timing import percentile
+from bench.peers.interface import DURABILITY, Variant
 
 # Where `python -m bench...` finds this package.
 ROOT = Path(__file__).parents[2]

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import msgpack
 
-from bench.data import Fields
-from bench.peers.face import PackedPeer, Variant
+from bench.harness.data import Fields
+from bench.peers.interface import PackedPeer, Variant
 
 
 class DictOfDicts:

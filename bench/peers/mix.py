@@ -6,10 +6,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from bench.data import SEED, age_of, document, document_id
-from bench.peers.face import Peer
-from bench.timing import WrongAnswerError, collector_off
-from bench.zipf import Latest, Scrambled
+from bench.harness.data import SEED, age_of, document, document_id
+from bench.harness.timing import WrongAnswerError, collector_off
+from bench.harness.zipf import Latest, Scrambled
+from bench.peers.interface import Peer
 
 SCAN_MAX = 100  # documents; the lengths are uniform from 1
 # A stretch of operations is built, then run between two looks at the clock. It doubles until it

@@ -4,18 +4,18 @@ from argparse import ArgumentParser
 from collections.abc import Container
 from importlib import import_module
 
-from bench.peers.face import DURABILITY, Variant
+from bench.peers.interface import DURABILITY, Variant
 
 # Module of this package by the name of its store. Those that cannot be imported are left out.
 STORES = {
-    "velocity": "ours",
+    "velocity": "velocitydb",
     "dict": "dicts",
     "sqlite3": "sqlite",
-    "LMDB": "lightning",
-    "RocksDB": "rocks",
-    "LevelDB": "level",
-    "Redis": "remote",
-    "diskcache": "disk",
+    "LMDB": "lmdb",
+    "RocksDB": "rocksdb",
+    "LevelDB": "leveldb",
+    "Redis": "redis",
+    "diskcache": "diskcache",
 }
 
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import msgpack
 
-from bench.data import Fields
-from bench.peers.face import CACHE_MB, PackedPeer, Variant
+from bench.harness.data import Fields
+from bench.peers.interface import CACHE_MB, PackedPeer, Variant
 
 GET = "SELECT data FROM documents WHERE id = ?"
 PUT = "INSERT INTO documents VALUES (?, ?) ON CONFLICT (id) DO UPDATE SET data = excluded.data"

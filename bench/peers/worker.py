@@ -14,13 +14,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from bench.data import Fields, Fresh, Uniform, document, document_id, pairs
-from bench.peers.face import Peer
+from bench.harness.data import Fields, Fresh, Uniform, document, document_id, pairs
+from bench.harness.rows import BATCH, ages_of, batches_of, ids_of
+from bench.harness.sizes import disk_bytes, family_bytes
+from bench.harness.timing import Case, WrongAnswerError, collector_off, run_block
+from bench.peers.interface import Peer
 from bench.peers.mix import Mix
 from bench.peers.registry import VARIANTS
-from bench.rows import BATCH, ages_of, batches_of, ids_of
-from bench.sizes import disk_bytes, family_bytes
-from bench.timing import Case, WrongAnswerError, collector_off, run_block
 
 
 def load(peer: Peer, count: int) -> None:

@@ -4,10 +4,10 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from bench.data import STATES, Uniform, document_id
+from bench.harness.data import STATES, Uniform, document_id
+from bench.harness.timing import Case
 from bench.queries.documents import age_of, email_of, extract, priority_of
 from bench.queries.rows import Goal, Holders, Work, loop
-from bench.timing import Case
 
 LIMIT = 10
 

@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.command import data_folder
-from bench.data import SCATTER
-from bench.stopwatch import Stopwatch, Tail
-from bench.timing import WrongAnswerError, collector_off, together
+from bench.harness.command import data_folder
+from bench.harness.data import SCATTER
+from bench.harness.stopwatch import Stopwatch, Tail
+from bench.harness.timing import WrongAnswerError, collector_off, together
 
 THREADS = 8
 WAITING = {"state": "waiting"}

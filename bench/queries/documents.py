@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from importlib.util import find_spec
 from typing import Any
 
-from bench.data import SCATTER, STATES, Fields, document_id, name_of
+from bench.harness.data import SCATTER, STATES, Fields, document_id, name_of
 
 AGES = 100
 PRIORITIES = 1_000_000

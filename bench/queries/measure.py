@@ -7,16 +7,16 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.command import Say, data_folder
-from bench.data import document_id
+from bench.harness.command import Say, data_folder
+from bench.harness.data import document_id
+from bench.harness.timing import Samples
+from bench.harness.timing import measure as take_turns
 from bench.queries import claims
 from bench.queries.calls import LIMIT, calls
 from bench.queries.documents import AGES, INDEXES, Sqlite, open_duckdb, people, person
 from bench.queries.rows import Goal, Holders, Work
 from bench.queries.scans import scans
 from bench.queries.writes import writes
-from bench.timing import Samples
-from bench.timing import measure as take_turns
 from velocity._core.document import order_key
 
 

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from bench.data import Access, Fields
+from bench.harness.data import Access, Fields
+from bench.harness.timing import Case
 from bench.queries.documents import Sqlite
-from bench.timing import Case
 
 CALLS = 100  # of a case in one timed stretch
 

@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterator
 from importlib.util import find_spec
 from random import randrange
 
+from bench.harness.timing import Case
 from bench.queries.documents import AGES, age_of, extract, people, person, priority_of
 from bench.queries.rows import Goal, Holders, Work, whole
-from bench.timing import Case
 
 FIRST, CHANGED = "its first read", "after 1 % were written"
 COLD = [Goal(FIRST), Goal(CHANGED)]

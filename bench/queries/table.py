@@ -1,10 +1,10 @@
 """The tables of the query benchmark. What misses its goal is marked, and stays in."""
 
+from bench.harness.tables import microseconds, table, times
+from bench.harness.timing import Samples, ratio
 from bench.queries.claims import THREADS
 from bench.queries.measure import Result, Results
 from bench.queries.rows import Goal
-from bench.tables import microseconds, table, times
-from bench.timing import Samples, ratio
 
 CLAIMS_PER_SECOND = 200_000  # of one thread
 P99_US = 200  # with eight

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from typing import Any
 
-from bench.data import Access, Fields, Fresh, Uniform, document_id
+from bench.harness.data import Access, Fields, Fresh, Uniform, document_id
+from bench.harness.timing import Case
 from bench.queries.documents import person, priority_of
 from bench.queries.rows import Goal, Holders, Work
-from bench.timing import Case
 
 
 def writes(h: Holders) -> Iterator[Work]:

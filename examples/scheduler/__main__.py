@@ -14,7 +14,7 @@ from examples.scheduler.jobs import ASYNC_JOBS, THREAD_JOBS
 from examples.scheduler.progress import Progress, counts
 from examples.scheduler.server import Server
 from examples.scheduler.wakeup import Wakeup
-from velocity.py.colonyos import (
+from velocity.colonyos import (
     FAILED,
     SUCCESS,
     Colony,

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 from examples.scheduler.jobs import AsyncJob, Job
 from examples.scheduler.wakeup import Wakeup
-from velocity.py.colonyos import (
+from velocity.colonyos import (
     ColonyOSAdapter,
     Executor,
     Process,

@@ -10,7 +10,7 @@ import hashlib
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from velocity.py.colonyos import Process
+from velocity.colonyos import Process
 
 Job = Callable[[Process], list[Any]]
 AsyncJob = Callable[[Process], Awaitable[list[Any]]]

@@ -7,7 +7,7 @@ import threading
 from dataclasses import dataclass
 from typing import TextIO
 
-from velocity.py.colonyos import ColonyOSAdapter
+from velocity.colonyos import ColonyOSAdapter
 
 PERIOD = 0.1  # seconds
 BAR = 30

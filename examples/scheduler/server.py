@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 
-from velocity.py.colonyos import ColonyOSAdapter
+from velocity.colonyos import ColonyOSAdapter
 
 PERIOD = 0.2  # seconds
 

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 
 import velocity
-from velocity.py.colonyos import WAITING
+from velocity.colonyos import WAITING
 
 CLAIMABLE = {"state": WAITING, "isassigned": False, "waitforparents": False}
 

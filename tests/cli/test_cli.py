@@ -16,8 +16,9 @@ import velocity
 from support.processes.children import spawn
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, read_some
-from velocity.py.cli import exporting, main
+from velocity.py.cli import main
 from velocity.py.cli.program import make_parser
+from velocity.py.cli.transfer import exporting
 
 ROOT = Path(velocity.__file__).parents[1]
 DOCS = Path(__file__).parents[2] / "docs"  # those of the tests, also for an installed wheel

@@ -16,7 +16,7 @@ import velocity
 from support.processes.programs import Program
 from support.waiting import DEADLINE, read_some
 from velocity.py.cli import main
-from velocity.py.cli.table import one_line, print_table, width_of
+from velocity.py.cli.common.table import one_line, print_table, width_of
 
 
 @pytest.fixture

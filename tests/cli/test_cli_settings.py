@@ -9,8 +9,9 @@ import pytest
 
 import velocity
 from velocity import ConfigError
-from velocity.py.cli import main, serve
+from velocity.py.cli import main
 from velocity.py.cli.program import make_parser
+from velocity.py.cli.serving import serve
 
 NODE = """
 data_dir = "data"

@@ -13,8 +13,8 @@ import velocity
 from support.processes.programs import Program
 from support.waiting import DEADLINE, read_some
 from velocity.py.cli import main
-from velocity.py.cli.common import InputError
-from velocity.py.cli.shell import split
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.tools.shell import split
 
 
 @pytest.fixture

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 
 import velocity
-from velocity.py.cli import main, top
+from velocity.py.cli import main
+from velocity.py.cli.admin import top
 
 
 def test_lines_in_a_pipe(tmp_path, capsys, monkeypatch):

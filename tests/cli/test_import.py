@@ -19,7 +19,7 @@ import velocity
 from support.waiting import DEADLINE
 from velocity.py.cli import main
 from velocity.py.cli.formats import json_values
-from velocity.py.cli.formats.opened import Text
+from velocity.py.cli.formats.streams import Text
 
 ROOT = Path(velocity.__file__).parents[1]
 
@@ -270,13 +270,13 @@ def run_and_end(tmp_path, signal, *arguments):
     """Run a command in a process that gets a signal once 3,000 documents are dealt with."""
     code = (
         "import os, signal, sys\n"
-        "from velocity.py.cli import common, main\n"
+        "from velocity.py.cli import main; from velocity.py.cli.common import console\n"
         # Where tests run in the background these may be ignored.
         "signal.signal(signal.SIGHUP, signal.SIG_DFL)\n"
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
         "def show(self, count):\n"
         f"    if count == 3000: os.kill(os.getpid(), {int(signal)})\n"
-        "common.Progress.show = show\n"
+        "console.Progress.show = show\n"
         "sys.exit(main(sys.argv[1:]))\n"
     )
     command = [sys.executable, "-c", code, *map(str, arguments), "-d", str(tmp_path / "data")]

@@ -17,10 +17,10 @@ from contextlib import ExitStack, closing
 import pytest
 
 from velocity.py.cli import main
-from velocity.py.cli.common import InputError
+from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats import Wanted, read
 from velocity.py.cli.formats.compressions import compressed
-from velocity.py.cli.formats.opened import buffered
+from velocity.py.cli.formats.streams import buffered
 
 bson = pytest.importorskip("bson")
 msgpack = pytest.importorskip("msgpack")

@@ -22,7 +22,7 @@ from velocity.py.colonyos import (  # noqa: E402
     FunctionSpec,
     Process,
 )
-from velocity.py.colonyos.collections import LAYOUTS  # noqa: E402
+from velocity.py.colonyos.storage.collections import LAYOUTS  # noqa: E402
 
 COUNT = 30
 

@@ -12,7 +12,7 @@ pytest.importorskip("prometheus_client")
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
-from velocity.py.cli.page.answers import answer  # noqa: E402
+from velocity.py.cli.web.routes import answer  # noqa: E402
 from velocity.py.cluster.node import peers as roster  # noqa: E402
 from velocity.py.monitoring import alarms  # noqa: E402
 

@@ -27,7 +27,7 @@ from velocity.py.colonyos import (
     Process,
     User,
 )
-from velocity.py.colonyos.collections import LAYOUTS
+from velocity.py.colonyos.storage.collections import LAYOUTS
 
 METHODS = sorted(
     name

@@ -8,7 +8,7 @@ import pytest
 
 from velocity import DuplicateKeyError, SchemaError
 from velocity.py.colonyos import Blueprint, BlueprintHistory
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 MOMENT = now()
 

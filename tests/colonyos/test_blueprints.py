@@ -9,7 +9,7 @@ import pytest
 from support.threads import run_threads
 from velocity import DuplicateKeyError, NotFoundError, SchemaError
 from velocity.py.colonyos import Blueprint, BlueprintDefinition
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 
 def a_blueprint(name="b", namespace="ns", kind="Kind", location="", **fields):

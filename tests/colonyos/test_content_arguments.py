@@ -18,20 +18,20 @@ from velocity.py.colonyos import (
     GeneratorArg,
     Snapshot,
 )
-from velocity.py.colonyos.blueprint_definitions import BlueprintDefinitions
-from velocity.py.colonyos.blueprint_history import BlueprintHistories
-from velocity.py.colonyos.blueprints import Blueprints
-from velocity.py.colonyos.cron_runs import CronRuns
-from velocity.py.colonyos.crons import Crons
-from velocity.py.colonyos.file_labels import FileLabels
-from velocity.py.colonyos.files import Files
-from velocity.py.colonyos.generator_args import GeneratorArgs
-from velocity.py.colonyos.generator_runs import GeneratorRuns
-from velocity.py.colonyos.generators import Generators
-from velocity.py.colonyos.logs import Logs
-from velocity.py.colonyos.retention import Retention
-from velocity.py.colonyos.snapshots import Snapshots
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.admin.retention import Retention
+from velocity.py.colonyos.automation.cron_runs import CronRuns
+from velocity.py.colonyos.automation.crons import Crons
+from velocity.py.colonyos.automation.generator_args import GeneratorArgs
+from velocity.py.colonyos.automation.generator_runs import GeneratorRuns
+from velocity.py.colonyos.automation.generators import Generators
+from velocity.py.colonyos.blueprints.blueprints import Blueprints
+from velocity.py.colonyos.blueprints.definitions import BlueprintDefinitions
+from velocity.py.colonyos.blueprints.history import BlueprintHistories
+from velocity.py.colonyos.content.file_labels import FileLabels
+from velocity.py.colonyos.content.files import Files
+from velocity.py.colonyos.content.logs import Logs
+from velocity.py.colonyos.content.snapshots import Snapshots
+from velocity.py.colonyos.storage.store import now
 
 GROUPS = [
     Generators,

@@ -7,7 +7,7 @@ import pytest
 from support.threads import run_threads
 from velocity import DuplicateKeyError, SchemaError
 from velocity.py.colonyos import File, FileData, Label, Reference, S3Object
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 
 def a_file(name="f", label="/a", colonyname="c", **fields):

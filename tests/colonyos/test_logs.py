@@ -9,7 +9,7 @@ import pytest
 from support.threads import run_threads
 from velocity import QueryError, SchemaError
 from velocity.py.colonyos import Log
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 
 def add(adapter, msg, timestamp=0, *, process="p", colony="c", executor="e", **added):

@@ -24,7 +24,7 @@ from velocity.py.colonyos import (
     ProcessGraph,
     WorkflowSpec,
 )
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 HOUR = 3600
 

@@ -9,7 +9,7 @@ from support.colonyos.records import fill_colony
 from support.threads import run_threads
 from velocity import DuplicateKeyError, NotFoundError, SchemaError
 from velocity.py.colonyos import Colony, File, User
-from velocity.py.colonyos.collections import LAYOUTS
+from velocity.py.colonyos.storage.collections import LAYOUTS
 
 
 def test_no_server_id_was_set(adapter):

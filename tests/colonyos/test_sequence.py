@@ -6,8 +6,8 @@ import pytest
 
 from support.threads import run_threads
 from velocity import Config, VelocityDB
-from velocity.py.colonyos import sequence
-from velocity.py.colonyos.sequence import Sequence
+from velocity.py.colonyos.storage import sequence
+from velocity.py.colonyos.storage.sequence import Sequence
 
 
 @pytest.fixture

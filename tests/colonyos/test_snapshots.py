@@ -9,7 +9,7 @@ import pytest
 from support.threads import run_threads
 from velocity import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos import File, Snapshot
-from velocity.py.colonyos.store import Step, now
+from velocity.py.colonyos.storage.store import Step, now
 
 
 def add_file(adapter, label, name, colonyname="c"):

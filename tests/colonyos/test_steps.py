@@ -6,7 +6,7 @@ import pytest
 
 from support.colonyos.records import put_record
 from velocity import ConflictError
-from velocity.py.colonyos.store import Step
+from velocity.py.colonyos.storage.store import Step
 
 
 @pytest.fixture

@@ -17,8 +17,8 @@ import velocity
 from support.browser import CHROMIUM, Browser
 from support.waiting import DEADLINE, join, repeat_until
 from velocity.py.cli import main
-from velocity.py.cli.page.connections import CONNECTIONS_MAX
-from velocity.py.cli.page.server import PageServer
+from velocity.py.cli.web.connections import CONNECTIONS_MAX
+from velocity.py.cli.web.server import PageServer
 from velocity.py.wire.addresses import address_of
 
 HOSTILE = "<img src=x onerror=\"document.title='caught'\">"

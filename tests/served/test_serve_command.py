@@ -179,7 +179,8 @@ def test_who_shares_its_directory_is_served(tmp_path):
 def test_a_signal_that_another_thread_gets_ends_it_too(tmp_path):
     program = """
 import signal, sys, threading
-from velocity.py.cli import main, serve
+from velocity.py.cli import main
+from velocity.py.cli.serving import serve
 serve.LOOK = 3600
 threading.Thread(target=threading.Event().wait, daemon=True).start()
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])

@@ -23,7 +23,7 @@ from velocity.py.colonyos import (
     Process,
     ProcessStateError,
 )
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 GENERAL, NAMED = "general", "named"
 
@@ -157,7 +157,7 @@ def test_a_priority_is_worth_a_day(adapter, monkeypatch):
     made = {}
     for name, age in ages.items():
         monkeypatch.setattr(
-            "velocity.py.colonyos.process_queue.now", lambda a=age: moment - timedelta(seconds=a)
+            "velocity.py.colonyos.processes.queue.now", lambda a=age: moment - timedelta(seconds=a)
         )
         made[name] = add(adapter, priority=int(name == "new"))
     monkeypatch.undo()

@@ -26,10 +26,10 @@ from velocity.py.colonyos import (
     Executor,
     FunctionSpec,
     Process,
-    attributes,
 )
-from velocity.py.colonyos.attributes import attributes_of
 from velocity.py.colonyos.identifiers import attribute_id
+from velocity.py.colonyos.processes import attributes
+from velocity.py.colonyos.processes.attributes import attributes_of
 
 
 def attribute(key, targetid="p", type=ENV, colony="c", graph="", value="v", state=0):

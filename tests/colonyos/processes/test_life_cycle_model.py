@@ -35,10 +35,10 @@ from velocity.py.colonyos import (
     Process,
     ProcessStateError,
 )
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 STATES = (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)
-CLOCKS = ("process_queue", "process_life", "process_finders", "timeouts")
+CLOCKS = ("processes.queue", "processes.lifecycle", "processes.finders", "scheduling.timeouts")
 NAMES = {
     WAITING: "waiting",
     RUNNING: "running",
@@ -129,7 +129,7 @@ class LifeCycle(RuleBasedStateMachine):
         self.time, self.added = now(), 0
         self.patches = [
             mock.patch(
-                f"velocity.py.colonyos.{module}.{'time_now' if module == 'timeouts' else 'now'}",
+                f"velocity.py.colonyos.{module}.{'time_now' if module == 'scheduling.timeouts' else 'now'}",
                 lambda: self.time,
             )
             for module in CLOCKS
@@ -290,7 +290,7 @@ class LifeCycle(RuleBasedStateMachine):
     )
     def finish(self, which, state, close, statistics):
         model, moment = self.pick(which), self.tick()
-        with mock.patch("velocity.py.colonyos.workflows.now", lambda: moment):
+        with mock.patch("velocity.py.colonyos.workflows.workflows.now", lambda: moment):
             if state == SUCCESS:
                 step = self.adapter.mark_successful
                 if close:

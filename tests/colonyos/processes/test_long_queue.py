@@ -8,10 +8,10 @@ import pytest
 from support.colonyos.processes import COLONY, SIZES, TYPE, claim, ids, spec
 from velocity import Config
 from velocity.py.colonyos import WAITING, ColonyOSAdapter, Process
-from velocity.py.colonyos.process_candidates import QUEUE_ORDER, candidates
-from velocity.py.colonyos.process_documents import new_process
-from velocity.py.colonyos.process_finders import FIRST, listing
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.processes.candidates import QUEUE_ORDER, candidates
+from velocity.py.colonyos.processes.documents import new_process
+from velocity.py.colonyos.processes.finders import FIRST, listing
+from velocity.py.colonyos.storage.store import now
 
 WAITING_COUNT, CHUNK = 1_000_000, 10_000
 KINDS = 24  # of processes, in turn: by pool, location, memory

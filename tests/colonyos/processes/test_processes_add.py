@@ -32,7 +32,7 @@ from velocity.py.colonyos import (
     SnapshotMount,
     SyncDirMount,
 )
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 DAY_NS = 86_400 * 10**9
 JSON = st.recursive(

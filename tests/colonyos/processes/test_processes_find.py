@@ -18,15 +18,15 @@ from velocity.py.colonyos import (
     WAITING,
     Attribute,
 )
-from velocity.py.colonyos.collections import MAY_WAIT_FOR_A_TIME
-from velocity.py.colonyos.process_candidates import (
+from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
     RESOURCE_MAX,
     candidates,
 )
-from velocity.py.colonyos.process_finders import FIRST, listing, order_of
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.processes.finders import FIRST, listing, order_of
+from velocity.py.colonyos.storage.collections import MAY_WAIT_FOR_A_TIME
+from velocity.py.colonyos.storage.store import now
 
 FINDERS = {
     WAITING: "waiting",
@@ -79,7 +79,7 @@ def test_lists_and_their_order(adapter, state):
 @pytest.mark.parametrize("state", FINDERS)
 def test_ties_fall_back_to_insertion(adapter, state, monkeypatch):
     moment = now()
-    for module in ("process_life", "process_queue"):
+    for module in ("processes.lifecycle", "processes.queue"):
         monkeypatch.setattr(f"velocity.py.colonyos.{module}.now", lambda: moment)
     made = [add(adapter) for _ in range(5)]
     for process in made[::-1]:
@@ -121,7 +121,7 @@ def test_lists_without_a_filter_are_merged_from_those_of_types(adapter, monkeypa
     queue = sorted(made[:9], key=lambda each: each.prioritytime)
     assert ids(adapter.find_waiting_processes("c", "", "", "", 7)) == ids(queue[:7])
     moment = now()
-    monkeypatch.setattr("velocity.py.colonyos.process_life.now", lambda: moment)
+    monkeypatch.setattr("velocity.py.colonyos.processes.lifecycle.now", lambda: moment)
     for process in made[::-1]:
         adapter.assign("e", process)
     assert ids(adapter.find_running_processes("c", "", "", "", 7)) == ids(made[:7])
@@ -150,7 +150,7 @@ def test_submitted_lately(adapter, monkeypatch):
     made = []
     for age in (100, 50, 10):
         monkeypatch.setattr(
-            "velocity.py.colonyos.process_queue.now", lambda a=age: moment - timedelta(seconds=a)
+            "velocity.py.colonyos.processes.queue.now", lambda a=age: moment - timedelta(seconds=a)
         )
         made.append(add(adapter))
     monkeypatch.undo()
@@ -342,7 +342,9 @@ def test_other_finders_by_index(filled):
 
 def test_counts_by_index_look_at_no_document(filled, monkeypatch):
     for way in ("_count_filter", "_count_plan"):  # which look at documents
-        monkeypatch.setattr(f"velocity.py.colonyos.store.Collection.{way}", None, raising=False)
+        monkeypatch.setattr(
+            f"velocity.py.colonyos.storage.store.Collection.{way}", None, raising=False
+        )
     assert (
         filled.count_running_processes() == 60 == filled.count_running_processes_by_colony_name("c")
     )

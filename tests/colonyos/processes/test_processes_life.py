@@ -22,9 +22,9 @@ from velocity.py.colonyos import (
     Executor,
     Process,
     ProcessStateError,
-    process_life,
 )
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.processes import lifecycle
+from velocity.py.colonyos.storage.store import now
 
 STATES = (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)
 SECOND = timedelta(seconds=1)
@@ -210,7 +210,7 @@ def test_those_that_failed_before_run_in_the_order_of_adding(adapter, monkeypatc
     moment, made = now(), [add(adapter) for _ in range(3)]
     for process in made:
         adapter.mark_failed(process.processid, ["x"])
-    monkeypatch.setattr("velocity.py.colonyos.process_life.now", lambda: moment)
+    monkeypatch.setattr("velocity.py.colonyos.processes.lifecycle.now", lambda: moment)
     for process in made[::-1]:
         adapter.assign("e", process)
     assert ids(adapter.find_running_processes("c", "", "", "", 9)) == ids(made)
@@ -220,15 +220,15 @@ def test_those_that_failed_before_run_in_the_order_of_adding(adapter, monkeypatc
 def test_a_step_that_comes_between(adapter, monkeypatch, step):
     """After the step has read and before it writes, the process is failed: that counts."""
     process = in_state(adapter, WAITING if step == "assign" else RUNNING)
-    read = process_life.document_by_id
+    read = lifecycle.document_by_id
 
     def then_failed(collection, id):
         found = read(collection, id)
-        monkeypatch.setattr(process_life, "document_by_id", read)
+        monkeypatch.setattr(lifecycle, "document_by_id", read)
         adapter.assign("else", process) if step == "assign" else adapter.mark_failed(id, ["else"])
         return found
 
-    monkeypatch.setattr(process_life, "document_by_id", then_failed)
+    monkeypatch.setattr(lifecycle, "document_by_id", then_failed)
     with pytest.raises(ProcessStateError):
         STEPS[step](adapter, process)
     found = stored(adapter, process)
@@ -239,11 +239,11 @@ def test_a_step_that_comes_between(adapter, monkeypatch, step):
 
 def test_another_process_under_the_same_id(adapter, monkeypatch):
     process = in_state(adapter, RUNNING)
-    read = process_life.document_by_id
+    read = lifecycle.document_by_id
 
     def then_added_again(collection, id):
         found = read(collection, id)
-        monkeypatch.setattr(process_life, "document_by_id", read)
+        monkeypatch.setattr(lifecycle, "document_by_id", read)
         adapter.remove_process_by_id(id)
         again = Process.create(process.spec)
         again.processid, again.state = id, CANCELLED
@@ -251,7 +251,7 @@ def test_another_process_under_the_same_id(adapter, monkeypatch):
         adapter.set_errors(id, ["again"])  # of the same version then
         return found
 
-    monkeypatch.setattr(process_life, "document_by_id", then_added_again)
+    monkeypatch.setattr(lifecycle, "document_by_id", then_added_again)
     with pytest.raises(ProcessStateError):
         adapter.mark_successful(process.processid)
     assert (
@@ -388,7 +388,7 @@ def test_one_reading_of_the_clock(adapter, monkeypatch):
     process = add(adapter)
     began = now()
     clock = (began + n * SECOND for n in range(1, 99))
-    for module in ("process_life", "process_queue"):
+    for module in ("processes.lifecycle", "processes.queue"):
         monkeypatch.setattr(f"velocity.py.colonyos.{module}.now", lambda: next(clock))
     for step in (
         lambda: adapter.assign("e", process),

@@ -17,8 +17,8 @@ from support.colonyos.json_cases import objects
 from support.threads import run_threads
 from velocity import Document
 from velocity.py.colonyos import Attribute, FunctionSpec, Process
-from velocity.py.colonyos.process_documents import new_process
-from velocity.py.colonyos.stored_processes import stored_process
+from velocity.py.colonyos.processes.documents import new_process
+from velocity.py.colonyos.processes.lazy import stored_process
 
 DATA = SimpleNamespace(sequence=SimpleNamespace(next=itertools.count(1).__next__))
 

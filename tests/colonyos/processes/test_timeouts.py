@@ -20,10 +20,10 @@ from velocity.py.colonyos import (
     ColonyOSAdapter,
     Executor,
     WorkflowSpec,
-    timeouts,
 )
-from velocity.py.colonyos.collections import LAYOUTS
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.scheduling import timeouts
+from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.colonyos.storage.store import now
 
 EXECUTION, WAITED = "Maximum execution time limit exceeded", "Maximum waiting time limit exceeded"
 SECOND = timedelta(seconds=1)

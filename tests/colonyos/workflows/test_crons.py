@@ -9,7 +9,7 @@ import pytest
 from support.threads import run_threads
 from velocity import DuplicateKeyError, QueryError
 from velocity.py.colonyos import ZERO_TIME, Cron
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 
 def a_cron(name="cron", colonyname="c", interval=-1, **fields):

@@ -10,7 +10,7 @@ from support.colonyos.one_step import changes_of_one_step
 from support.threads import run_threads
 from velocity import NotFoundError, SchemaError
 from velocity.py.colonyos import ZERO_TIME, Conditions, FunctionSpec, Generator, WorkflowSpec
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 
 def a_spec(colonyname="c"):

@@ -8,7 +8,7 @@ from support.colonyos.one_step import changes_of_one_step
 from support.threads import run_threads
 from velocity import DuplicateKeyError, NotFoundError, QueryError
 from velocity.py.colonyos import ZERO_TIME, Colony, Generator, GeneratorArg
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
 
 
 def a_generator(name="g", colonyname="c", **fields):

@@ -22,8 +22,8 @@ from velocity.py.colonyos import (
     ProcessGraph,
     ProcessStateError,
 )
-from velocity.py.colonyos.graphs import NEWEST_FIRST
-from velocity.py.colonyos.store import now
+from velocity.py.colonyos.storage.store import now
+from velocity.py.colonyos.workflows.graphs import NEWEST_FIRST
 
 NAMES = {
     WAITING: "waiting",
@@ -106,7 +106,7 @@ def test_states_and_their_times(adapter, before, state):
 def test_finders_and_counts(adapter, state, monkeypatch):
     made = [graph(adapter, state=state) for _ in range(3)]
     moment = now()
-    monkeypatch.setattr("velocity.py.colonyos.graphs.now", lambda: moment)
+    monkeypatch.setattr("velocity.py.colonyos.workflows.graphs.now", lambda: moment)
     made += [graph(adapter, state=state) for _ in range(3)]  # at one time
     monkeypatch.undo()
     graph(adapter, colony="d", state=state)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from bench.cache import engine_ratio, loop, mixed, moving
-from bench.data import Zipf
-from bench.policies import Lru, S3Fifo, hit_ratio
+from bench.harness.data import Zipf
+from bench.workloads.cache.hit_ratios import engine_ratio, loop, mixed, moving
+from bench.workloads.cache.policies import Lru, S3Fifo, hit_ratio
 
 COUNT, SIZE, SHARE = 10_000, 1_900, 0.1
 

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta, timezone
 from hypothesis import strategies as st
 
 from velocity.py import colonyos
-from velocity.py.colonyos.json_object import JSONObject
+from velocity.py.colonyos.serialization.json_object import JSONObject
 
 TYPES = sorted(
     (

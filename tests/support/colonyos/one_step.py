@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
 
-from velocity.py.colonyos.collections import LAYOUTS
+from velocity.py.colonyos.storage.collections import LAYOUTS
 
 
 def changes_of_one_step(adapter: Any, call: Callable[[], Any]) -> dict[str, set[str]]:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from velocity.py.colonyos.collections import BOOL, FLOAT, INT, LAYOUTS, OBJECT, STRING, TIME
 from velocity.py.colonyos.constants import ZERO_TIME
+from velocity.py.colonyos.storage.collections import BOOL, FLOAT, INT, LAYOUTS, OBJECT, STRING, TIME
 
 UNSET = {STRING: "", INT: 0, FLOAT: 0.0, BOOL: False, TIME: ZERO_TIME, OBJECT: {}}
 STAYS = {"blueprints", "blueprintdefinitions", "blueprinthistory"}

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import velocity
-from bench.sizes import disk_bytes, private_bytes
+from bench.harness.sizes import disk_bytes, private_bytes
 from support.processes.children import run_in_fork
 from support.soak.measures import Sample
 from support.soak.pauses import Pause, Stopwatch, Witness

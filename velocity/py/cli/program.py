@@ -21,26 +21,17 @@ from velocity._core.errors import (
     StorageError,
     VelocityError,
 )
-from velocity.py.cli import (
-    admin,
-    backup,
-    bench,
-    cluster,
-    collections,
-    completion,
-    demo,
-    documents,
-    exporting,
-    importing,
-    queries,
-    serve,
-    shell,
-    simulate,
-    top,
-)
-from velocity.py.cli.arguments import EXIT_INPUT, Parser
-from velocity.py.cli.common import MANIFEST, InputError, say, warn_of_unused_flags
-from velocity.py.cli.settings import warn_of_unread_variables
+from velocity.py.cli.admin import backup, cluster, maintenance, top
+from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
+from velocity.py.cli.common.console import say
+from velocity.py.cli.common.database import MANIFEST
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.options import warn_of_unused_flags
+from velocity.py.cli.common.settings import warn_of_unread_variables
+from velocity.py.cli.data import collections, documents, queries
+from velocity.py.cli.serving import serve
+from velocity.py.cli.tools import bench, completion, demo, shell, simulate
+from velocity.py.cli.transfer import exporting, importing
 
 EXIT_PROBLEM = 1
 # What errors advise to programs, and what does the same here.
@@ -64,8 +55,8 @@ def make_parser() -> argparse.ArgumentParser:
     parser.add_argument("-d", "--data-dir", metavar="DIR", help="as after the command")
     commands = parser.add_subparsers(metavar="COMMAND", dest="command", required=True)
     for module in (
-        admin, collections, documents, queries, backup, importing, exporting, serve, bench, demo,
-        cluster, simulate, top, completion,
+        maintenance, collections, documents, queries, backup, importing, exporting, serve, bench,
+        demo, cluster, simulate, top, completion,
     ):  # fmt: skip
         module.add_commands(commands)
     shell.add_commands(commands, main)

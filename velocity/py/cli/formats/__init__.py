@@ -8,15 +8,23 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from typing import IO, Any, NamedTuple
 
-from velocity.py.cli.common import DamageError, InputError
-from velocity.py.cli.formats import columnar, delimited, dump, json_values, markup, sheet, tables
+from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.json_text import Wrappers
+from velocity.py.cli.formats import (
+    bson_files,
+    columnar,
+    delimited,
+    excel,
+    json_values,
+    sqlite,
+    yaml_files,
+)
 from velocity.py.cli.formats.cells import Choices
 from velocity.py.cli.formats.compressions import decompressed
 from velocity.py.cli.formats.extended_json import EXTENDED
-from velocity.py.cli.formats.foreign import refuse_foreign
-from velocity.py.cli.formats.listed import listed
-from velocity.py.cli.formats.names import format_of
-from velocity.py.cli.formats.opened import (
+from velocity.py.cli.formats.extensions import format_of
+from velocity.py.cli.formats.nested_lists import listed
+from velocity.py.cli.formats.streams import (
     START,
     Text,
     buffered,
@@ -25,7 +33,7 @@ from velocity.py.cli.formats.opened import (
     seekable,
     unfenced,
 )
-from velocity.py.cli.text import Wrappers
+from velocity.py.cli.formats.unsupported import refuse_foreign
 
 FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
 
@@ -82,17 +90,17 @@ def read(file: io.BufferedReader, path: str, wanted: Wanted, opened: ExitStack) 
         return _delimited(seekable(content, opened), start, wanted)
     if format == "yaml":
         text = Text(content, start, wanted.encoding)
-        return Source(markup.documents(text, wanted.table), "document", {})
+        return Source(yaml_files.documents(text, wanted.table), "document", {})
     if format == "bson":
-        return Source(_until_damage(dump.documents(content)), "document", {})
+        return Source(_until_damage(bson_files.documents(content)), "document", {})
     if format == "sqlite":
         if path == "-" or content is not file:
             path = copied(content, opened).name
-        return Source(tables.rows(path, wanted.table), "row", {})
+        return Source(sqlite.rows(path, wanted.table), "row", {})
     whole = seekable(content, opened)
     notes: list[str] = []
     if format == "xlsx":
-        rows = sheet.rows(whole, wanted.table, wanted.header, notes)
+        rows = excel.rows(whole, wanted.table, wanted.header, notes)
         return Source(_until_damage(rows), "row", {}, notes)
     return Source(columnar.rows(whole, format, notes), "row", {}, notes)
 

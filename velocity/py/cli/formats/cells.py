@@ -11,8 +11,8 @@ from collections.abc import Callable
 from datetime import date, timedelta
 from typing import Any, NamedTuple
 
-from velocity.py.cli.common import InputError
-from velocity.py.cli.text import is_beyond_floats, parse_time
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.json_text import is_beyond_floats, parse_time
 
 DATE_ORDERS = ("dmy", "mdy")
 

@@ -6,9 +6,9 @@ import os
 from collections.abc import Iterator
 from typing import IO, Any
 
-from velocity.py.cli.common import DamageError, InputError
-from velocity.py.cli.formats.opened import needs
-from velocity.py.cli.formats.typed import stored
+from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.formats.conversion import stored
+from velocity.py.cli.formats.streams import needs
 
 BATCH = 10_000  # rows that are in memory at once
 

@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any
 
-from velocity.py.cli.common import DamageError
-from velocity.py.cli.formats.opened import CHUNK, START, buffered, chunks_of, needs
+from velocity.py.cli.common.errors import DamageError
+from velocity.py.cli.formats.streams import CHUNK, START, buffered, chunks_of, needs
 
 _ZSTD_SKIPPABLE = (bytes([first]) + b"*M\x18" for first in range(0x50, 0x60))  # pzstd starts so
 _MAGIC = {

@@ -13,7 +13,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any
 
-from velocity.py.cli.common import DamageError, InputError
+from velocity.py.cli.common.errors import DamageError, InputError
 from velocity.py.cli.formats.cells import Choices, Column, Convert, decimal_mark, unguarded
 from velocity.py.cli.formats.csv_rows import reader
 from velocity.py.cli.formats.header import (
@@ -24,7 +24,7 @@ from velocity.py.cli.formats.header import (
     filled,
     header_row,
 )
-from velocity.py.cli.formats.opened import Text
+from velocity.py.cli.formats.streams import Text
 
 CELL_MAX = 1 << 24  # characters
 

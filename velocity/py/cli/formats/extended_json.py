@@ -11,8 +11,8 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
-from velocity.py.cli.formats.typed import number
-from velocity.py.cli.text import WRAPPERS, Wrappers, float_of, parse_time
+from velocity.py.cli.common.json_text import WRAPPERS, Wrappers, float_of, parse_time
+from velocity.py.cli.formats.conversion import number
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from velocity.py.cli.common import InputError
+from velocity.py.cli.common.errors import InputError
 
 SAMPLE_ROWS = 100  # in which the names of the columns are looked for
 

@@ -11,9 +11,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from velocity.py.cli.common import DamageError, InputError
-from velocity.py.cli.formats.opened import Text, chunks_of, needs
-from velocity.py.cli.text import DECODER
+from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.json_text import DECODER
+from velocity.py.cli.formats.streams import Text, chunks_of, needs
 
 VALUE_MAX = 1 << 28  # characters of one value: a document of 16 MiB, however it is written
 

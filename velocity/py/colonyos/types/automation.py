@@ -8,10 +8,10 @@ from datetime import datetime, timedelta, timezone
 
 from velocity._core.errors import QueryError
 from velocity.py.colonyos.constants import ZERO_TIME
-from velocity.py.colonyos.cron_expression import next_match
 from velocity.py.colonyos.identifiers import random_id
-from velocity.py.colonyos.json_object import JSONObject
-from velocity.py.colonyos.json_time import utc
+from velocity.py.colonyos.serialization.json_object import JSONObject
+from velocity.py.colonyos.serialization.json_time import utc
+from velocity.py.colonyos.types.cron_expression import next_match
 
 
 @dataclass

@@ -9,7 +9,7 @@ from typing import Any
 
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
-from velocity.py.colonyos.json_object import JSONObject, omitted
+from velocity.py.colonyos.serialization.json_object import JSONObject, omitted
 
 
 @dataclass

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from velocity._core.document import OfDocument
-from velocity.py.colonyos.json_object import JSONObject
+from velocity.py.colonyos.serialization.json_object import JSONObject
 
 
 class Deferred(JSONObject, OfDocument):

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from velocity.py.colonyos.constants import WAITING, ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
-from velocity.py.colonyos.json_object import JSONObject
+from velocity.py.colonyos.serialization.json_object import JSONObject
 from velocity.py.colonyos.types.graph_walk import GraphWalk
 
 

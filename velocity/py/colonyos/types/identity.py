@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from velocity.py.colonyos.constants import ZERO_TIME
-from velocity.py.colonyos.json_object import JSONObject, nullable, omitted
+from velocity.py.colonyos.serialization.json_object import JSONObject, nullable, omitted
 
 
 @dataclass

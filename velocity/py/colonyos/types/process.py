@@ -8,9 +8,9 @@ from typing import Any
 
 from velocity.py.colonyos.constants import PENDING, RUNNING, WAITING, ZERO_TIME
 from velocity.py.colonyos.identifiers import attribute_id, random_id
-from velocity.py.colonyos.json_kinds import wrong
-from velocity.py.colonyos.json_object import JSONObject, named
-from velocity.py.colonyos.json_time import unix_nanoseconds, utc
+from velocity.py.colonyos.serialization.json_kinds import wrong
+from velocity.py.colonyos.serialization.json_object import JSONObject, named
+from velocity.py.colonyos.serialization.json_time import unix_nanoseconds, utc
 from velocity.py.colonyos.types.deferred import Deferred
 from velocity.py.colonyos.types.spec import FunctionSpec
 

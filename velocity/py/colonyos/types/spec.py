@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from velocity.py.colonyos.json_object import JSONObject, omitted
+from velocity.py.colonyos.serialization.json_object import JSONObject, omitted
 from velocity.py.colonyos.types.deferred import Deferred
 from velocity.py.colonyos.types.identity import GPU
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from velocity.py.colonyos.json_object import JSONObject
+from velocity.py.colonyos.serialization.json_object import JSONObject
 
 
 @dataclass

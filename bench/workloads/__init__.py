@@ -1,0 +1,1 @@
+"""The benchmarks, by subject. Each module with a `main` also runs on its own."""

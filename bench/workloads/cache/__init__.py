@@ -1,0 +1,1 @@
+"""Cache hit ratios, compared with simulated policies and with cache libraries."""

@@ -1,0 +1,1 @@
+"""A cluster of three nodes, compared with etcd."""

@@ -1,0 +1,1 @@
+"""Columnar export and import."""

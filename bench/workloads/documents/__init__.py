@@ -1,0 +1,1 @@
+"""Reads and writes of documents: throughput, latency and scaling with threads."""

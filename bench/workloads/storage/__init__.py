@@ -1,0 +1,1 @@
+"""Storage: commits, disk space, backups and recovery."""

@@ -1,0 +1,1 @@
+"""Commands that monitor and maintain a database or a cluster."""

@@ -1,0 +1,87 @@
+"""status, stats, compact, verify: the state of a data directory."""
+
+from __future__ import annotations
+
+import argparse
+import json
+from dataclasses import asdict
+from typing import Any
+
+from velocity._core.engine import directory_owner
+from velocity.py.backup.verify import verify
+from velocity.py.cli.common.database import check_there, open_database
+from velocity.py.cli.common.json_text import print_result
+from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
+
+
+def add_commands(commands: Any) -> None:
+    status = add_command(commands, "status", run_status, "say whether the database is well")
+    stats = add_command(commands, "stats", run_stats, "print counters")
+    compact = add_command(commands, "compact", run_compact, "give back the space of old versions")
+    check = add_command(commands, "verify", run_verify, "read and check every file; change nothing")
+    for parser in (status, stats, compact, check):
+        add_database(parser)
+        add_json(parser)
+
+
+def run_status(options: argparse.Namespace) -> int:
+    with open_database(options, reads=True) as db:
+        health, stats = db.health(), db.stats()
+        _, holder = directory_owner(db._engine) if options.connect is None else (None, "")
+    facts = {
+        "ok": health.ok,
+        "checks": health.checks,
+        "in_use": holder or None,
+        "collections": stats.collections,
+        "documents": stats.documents,
+        "disk_usage": stats.disk_usage,
+    }
+    lines = [f"in use: {holder}"] if holder else []
+    lines += ["ok" if health.ok else "problems found"]
+    lines += [f"  {check}: {text}" for check, text in health.checks.items()]
+    lines += [
+        f"  collections: {stats.collections:,}",
+        f"  documents: {stats.documents:,}",
+        f"  disk: {human_size(stats.disk_usage)}",
+    ]
+    print_result(options, facts, *lines)
+    return 0 if health.ok else 1
+
+
+def run_stats(options: argparse.Namespace) -> int:
+    with open_database(options, reads=True) as db:
+        counters = asdict(db.stats())
+    counters.update(counters.pop("extra"))
+    if options.json:
+        print(json.dumps(counters, default=str))
+        return 0
+    width = max(map(len, counters))
+    for name, value in counters.items():
+        shown = f"{value:,.3f}" if isinstance(value, float) else f"{value:,}"
+        print(f"{name:{width}}  {shown:>18}")
+    return 0
+
+
+def run_compact(options: argparse.Namespace) -> int:
+    with open_database(options) as db:
+        size = db.compact()
+    print_result(options, {"given_back": size}, f"{human_size(size)} given back")
+    return 0
+
+
+def run_verify(options: argparse.Namespace) -> int:
+    path = data_dir(options)
+    check_there(path, "")
+    report = verify(path)
+    found = f"{'ok' if report.ok else 'problems found'}: {report.records:,} records read"
+    print_result(options, vars(report), *report.errors, found)
+    return 0 if report.ok else 1
+
+
+def human_size(size: float) -> str:
+    """Bytes in the unit that leaves a short number."""
+    units = ["B", "KiB", "MiB", "GiB", "TiB"]
+    while abs(size) >= 1024 and len(units) > 1:
+        size /= 1024
+        units.pop(0)
+    return f"{size:,.{int(units[0] != 'B')}f} {units[0]}"

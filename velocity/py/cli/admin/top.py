@@ -1,0 +1,159 @@
+"""top: what a database does now, on one screen."""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import time
+from contextlib import suppress
+from typing import Any
+
+from velocity._core.errors import NotFoundError, UnavailableError
+from velocity.py.api.database import VelocityDB
+from velocity.py.cli.admin.maintenance import human_size
+from velocity.py.cli.common.database import open_database, through_owner
+from velocity.py.cli.common.json_text import dump_json
+from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
+from velocity.py.cli.common.table import on_terminal, print_table
+from velocity.py.embedded.call_stats import quantile
+
+CLEAR = "\x1b[H\x1b[J"
+AROUND = 9  # lines that are no collections, calls or slow queries
+SLOW = 5  # queries that are shown
+
+
+def add_commands(commands: Any) -> None:
+    parser = add_command(commands, "top", run_top, "show what a database does now, until Ctrl-C")
+    add_database(parser)
+    parser.add_argument(
+        "--every", type=float, default=1.0, metavar="SECONDS", help="between two looks (default: 1)"
+    )
+    parser.add_argument("--count", type=int, metavar="N", help="end after so many looks")
+    add_json(parser, "print a JSON line for each look on a terminal, too")
+
+
+def run_top(options: argparse.Namespace) -> int:
+    with _opened(options) as db, suppress(KeyboardInterrupt):
+        before = _look(db)
+        looks = 0
+        while options.count is None or looks < options.count:
+            time.sleep(max(0.0, options.every))
+            now = _look(db)
+            rates = _rates(before, now)
+            if on_terminal() and not options.json:
+                _draw(now, rates)
+            else:
+                print(dump_json({**now, "rates": rates}), flush=True)
+            before = now
+            looks += 1
+    return 0
+
+
+def _opened(options: argparse.Namespace) -> VelocityDB:
+    """Through its owner if that serves others, as its counters say more than those of a reader."""
+    through = through_owner(data_dir(options)) if options.connect is None else None
+    return through or open_database(options, reads=True)
+
+
+def _look(db: VelocityDB) -> dict[str, Any]:
+    stats = db.stats()
+    collections = {}
+    try:
+        names = db.list_collections()
+    except UnavailableError:  # of a cluster without a majority; the rest says more
+        names = []
+    for name in names:
+        try:
+            collection = db.collection(name)
+            collections[name] = {"documents": len(collection), "changes": collection.change_count}
+        except (NotFoundError, UnavailableError):
+            continue  # it was dropped just now, or the majority is gone
+    return {
+        "time": time.time(),
+        "ok": db.health().ok,
+        "documents": stats.documents,
+        "reads": stats.cache_hits + stats.cache_misses,
+        "hits": stats.cache_hits,
+        "memory": stats.memory_usage,
+        "disk": stats.disk_usage,
+        "garbage": stats.garbage_ratio,
+        "lag": stats.lag,
+        "calls": db.calls(),
+        "slow_queries": db.slow_queries(),
+        "collections": collections,
+    }
+
+
+def _rates(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
+    """Reads a second, and changes a second of each collection."""
+    seconds = max(now["time"] - before["time"], 1e-3)
+    changed = {
+        name: each["changes"] - before["collections"].get(name, {"changes": 0})["changes"]
+        for name, each in now["collections"].items()
+    }
+    rates = {name: round(max(0, count) / seconds, 1) for name, count in changed.items()}
+    reads = round((now["reads"] - before["reads"]) / seconds, 1)
+    calls = {}
+    for name, call in now["calls"].items():
+        once = before["calls"][name]
+        times = [max(0, a - b) for a, b in zip(call["times"], once["times"])]
+        calls[name] = {
+            "per_second": round((call["count"] - once["count"]) / seconds, 1),
+            "p50": quantile(times, 0.5),
+            "p99": quantile(times, 0.99),
+        }
+    return {"reads": reads, "changes": rates, "calls": calls}
+
+
+def print_calls(now: dict[str, Any], rates: dict[str, Any]) -> None:
+    """The calls of the last moment, and the slowest of the last queries."""
+    rows = [
+        [name, f"{call['per_second']:,.0f}", _duration(call["p50"]), _duration(call["p99"])]
+        for name, call in rates["calls"].items()
+        if call["per_second"]
+    ]
+    if rows:
+        print_table(["call", "calls/s", "half within", "99 % within"], rows)
+        print()
+    slow = now["slow_queries"][:SLOW]
+    if slow:
+        shown = [[_duration(q["seconds"]), q["collection"], q["call"], q["query"]] for q in slow]
+        print_table(["slow", "collection", "call", "query"], shown)
+        print()
+
+
+def _duration(seconds: float) -> str:
+    if not seconds:
+        return "-"
+    factor, unit = (1e6, "µs") if seconds < 1e-3 else (1e3, "ms") if seconds < 1 else (1, "s")
+    return f"{seconds * factor:.3g} {unit}"
+
+
+def _draw(now: dict[str, Any], rates: dict[str, Any]) -> None:
+    changes = rates["changes"]
+    hits = f"{100 * now['hits'] / now['reads']:.1f} %" if now["reads"] else "-"
+    print(CLEAR, end="")
+    state = "all is well" if now["ok"] else "problems: velocity status says which"
+    print(f"{time.strftime('%H:%M:%S')}  {state}\n")
+    names = ["changes/s", "reads/s", "from memory", "documents", "memory", "disk", "garbage"]
+    row = [
+        f"{sum(changes.values()):,.0f}",
+        f"{rates['reads']:,.0f}",
+        hits,
+        f"{now['documents']:,}",
+        human_size(now["memory"]),
+        human_size(now["disk"]),
+        f"{100 * now['garbage']:.0f} %",
+    ]
+    if now["lag"] >= 0.01:
+        names, row = [*names, "behind"], [*row, f"{now['lag']:.2f} s"]
+    print_table(names, [row])
+    print()
+    print_calls(now, rates)
+    busiest = sorted(changes, key=lambda name: (-changes[name], name))
+    taken = AROUND + len(rates["calls"]) + len(now["slow_queries"][:SLOW])
+    shown = busiest[: max(1, shutil.get_terminal_size().lines - taken)]
+    if shown:
+        collections = now["collections"]
+        rows = [[n, f"{changes[n]:,.0f}", f"{collections[n]['documents']:,}"] for n in shown]
+        print_table(["collection", "changes/s", "documents"], rows)

@@ -1,0 +1,1 @@
+"""Code that the commands share: options, settings, errors, input and output."""

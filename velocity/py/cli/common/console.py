@@ -1,0 +1,58 @@
+"""The standard streams: input, messages on stderr and the progress bar."""
+
+from __future__ import annotations
+
+import os
+import sys
+from typing import IO, TextIO
+
+from tqdm import tqdm
+
+from velocity.py.cli.common.errors import InputError
+
+
+def standard_input() -> TextIO:
+    if sys.stdin is None:
+        raise InputError("standard input is closed")
+    return sys.stdin
+
+
+def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
+    """Open a file, or standard input or output for "-". named: another name for error texts."""
+    if path == "-":
+        stream = standard_input() if "r" in mode else sys.stdout
+        return os.fdopen(os.dup(stream.fileno()), mode)
+    try:
+        return open(path, mode)
+    except OSError as error:
+        raise InputError(f"{named or path}: {error.strerror}") from None
+
+
+def say(text: str) -> None:
+    """Print a line on stderr, above the progress that is shown there."""
+    tqdm.write(text, file=sys.stderr)
+
+
+class Progress:
+    """One line on stderr that counts, when stderr is a terminal. It goes when an error ends the
+    work."""
+
+    def __init__(self, what: str, total: int | None = None) -> None:
+        tqdm.monitor_interval = 0  # no thread of its own
+        self._bar = tqdm(
+            desc=what,
+            total=total,
+            unit="",
+            leave=False,
+            disable=None,
+            file=sys.stderr,
+            dynamic_ncols=True,
+        )
+
+    def show(self, count: int) -> None:
+        self._bar.update(count - self._bar.n)
+
+    def end(self, count: int) -> None:
+        self.show(count)
+        self._bar.leave = True
+        self._bar.close()

@@ -1,0 +1,85 @@
+"""Opens or connects to the database that a command's options specify."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from velocity._core.errors import DatabaseLockedError, NotFoundError
+from velocity.py.api.database import VelocityDB
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.options import (
+    DEFAULT_MODE,
+    data_dir,
+    tls_of,
+)
+from velocity.py.cli.common.settings import Settings, warn
+from velocity.py.client.connect import connect
+from velocity.py.client.connection import connected_to
+from velocity.py.embedded.collection import Collection
+from velocity.py.shared.owner import SOCKET
+from velocity.py.wire.addresses import address_of
+
+MANIFEST = "MANIFEST"  # what makes a directory a data directory
+NAMES_SHOWN = 10
+PATIENCE = 10.0  # seconds that an owner has to answer
+
+
+def check_there(path: str, file: str = MANIFEST) -> None:
+    """Raise InputError if there is no database, or one that may not be read. file: "" for one that
+    may be damaged, or a backup."""
+    try:
+        os.stat(os.path.join(path, file) if file else path)
+    except (FileNotFoundError, NotADirectoryError):
+        raise InputError(f"{path}: there is no database") from None
+    except OSError as error:
+        raise InputError(f"{path}: {error.strerror}") from None
+
+
+def open_database(
+    options: argparse.Namespace, make: bool = False, reads: bool = False
+) -> VelocityDB:
+    """Open the directory of the arguments, or use it through an owner that shares it. `make`:
+    create a database if there is none. `reads`: write no file, so that nobody else's database gets
+    files of ours. With --connect: connect."""
+    if options.connect is not None:
+        return connect_to(options)
+    path = data_dir(options)
+    if not make:
+        check_there(path)
+    try:
+        return VelocityDB(Settings(options).config(storage_mode=DEFAULT_MODE, read_only=reads))
+    except DatabaseLockedError:
+        db = through_owner(path)
+        if db is None:
+            raise
+        if options.storage_mode not in (None, mode := db.config.storage_mode.value):
+            warn(options, f"--storage-mode has no effect: {path} is already open in {mode} mode")
+        return db
+
+
+def through_owner(path: str) -> VelocityDB | None:
+    """The database of a directory through the process that owns it; None: that serves nobody."""
+    address = address_of(f"unix:{os.path.join(path, SOCKET)}")
+    try:
+        connected_to(address, PATIENCE).close()
+    except OSError:
+        return None
+    return connect(address.text, timeout=PATIENCE)
+
+
+def connect_to(options: argparse.Namespace) -> VelocityDB:
+    if options.connect is None:
+        raise InputError("no address given: use --connect HOST:PORT")
+    if options.data_dir is not None:
+        raise InputError("--connect and --data-dir name two databases: give one")
+    return connect(options.connect, tls=tls_of(options))
+
+
+def collection_of(db: VelocityDB, name: str) -> Collection:
+    """The collection. Raises NotFoundError, which lists the collections that exist."""
+    if name not in db:
+        names = db.list_collections()
+        there = ", ".join(names[:NAMES_SHOWN]) + (", ..." if len(names) > NAMES_SHOWN else "")
+        raise NotFoundError(f"there is no collection {name!r}; there is {there or 'none'}")
+    return db.collection(name)

@@ -1,0 +1,54 @@
+"""Values of libraries that read typed files, as values that documents hold."""
+
+from __future__ import annotations
+
+import datetime as dt
+import math
+from collections.abc import Mapping
+from decimal import Decimal
+from typing import Any
+from uuid import UUID
+
+from velocity.py.cli.common.errors import InputError
+
+
+def stored(value: Any) -> Any:
+    """Times without a zone, dates and times of day become text as in ISO 8601: which moment they
+    mean is not in the file. Raises InputError for what has no counterpart."""
+    if value is None or isinstance(value, (bool, int, float, str, bytes)):
+        return value
+    if isinstance(value, dt.datetime):
+        return value if value.tzinfo else value.isoformat(" ")
+    if isinstance(value, (dt.date, dt.time)):
+        return value.isoformat()
+    if isinstance(value, dt.timedelta):
+        return value.total_seconds()
+    if isinstance(value, Decimal):
+        return number(value)
+    if isinstance(value, UUID):
+        return str(value)
+    if isinstance(value, Mapping):
+        return {_name(name): stored(item) for name, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [stored(item) for item in value]
+    raise InputError(f"{type(value).__name__} {value!r} is no value of a document")
+
+
+def _name(name: Any) -> str:
+    if isinstance(name, str):
+        return name
+    if type(name) is int:
+        return str(name)
+    raise InputError(f"{name!r} is no name of a field: a text is wanted")
+
+
+def number(value: Decimal) -> int | float:
+    """Raises InputError if digits would be lost."""
+    if value.is_finite() and value == value.to_integral_value() and abs(value) < 1 << 63:
+        return int(value)
+    near = float(value)
+    if value.is_finite() and math.isinf(near):
+        raise InputError(f"{value} is too large for a float")
+    if value.is_finite() and Decimal(repr(near)) != value:
+        raise InputError(f"{value} has more digits than a float keeps: make it a text first")
+    return near

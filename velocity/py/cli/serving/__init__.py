@@ -1,0 +1,1 @@
+"""The serve command, for a single database or a cluster node."""

@@ -1,0 +1,66 @@
+"""serve --node-id: a process that is one node of a cluster."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.settings import Settings
+from velocity.py.config.tls import TLSConfig
+
+
+def add_node(parser: argparse.ArgumentParser) -> None:
+    node = parser.add_argument_group("as a node of a cluster")
+    node.add_argument("--node-id", metavar="NAME", help="its name, which no other node ever had")
+    node.add_argument(
+        "--peer",
+        metavar="NAME=ADDRESS",
+        action="append",
+        default=[],
+        help="another node of a cluster that begins; may be repeated",
+    )
+    node.add_argument("--join", metavar="ADDRESS", help="any member of a cluster that is there")
+    node.add_argument(
+        "--metadata",
+        metavar="KEY=VALUE",
+        action="append",
+        default=[],
+        help="what the others shall know of it; may be repeated",
+    )
+
+
+def apply_node_flags(
+    options: argparse.Namespace, tls: TLSConfig | None, settings: Settings
+) -> None:
+    """Apply the flags to the cluster settings, if --node-id or the config file makes a node."""
+    if options.node_id is None and not settings.has_table("cluster"):
+        if options.peer or options.join or options.metadata:
+            raise InputError("--peer, --join and --metadata are for nodes: give --node-id, too")
+        return
+    listen = options.listen or [settings.get("cluster.listen")]
+    if len(listen) != 1 or listen[0] is None:
+        raise InputError("a node has one address: give --listen HOST:PORT once")
+    for name, value, flag in (
+        ("node_id", options.node_id, "--node-id"),
+        ("listen", options.listen and listen[0], "--listen"),
+        ("peers", _pairs("--peer", options.peer) or None, "--peer"),
+        ("join", options.join, "--join"),
+        ("metadata", _pairs("--metadata", options.metadata) or None, "--metadata"),
+        ("insecure", options.insecure or None, "--insecure"),
+        ("tls.ca", tls and tls.ca, "--tls-ca"),
+        ("tls.cert", tls and tls.cert, "--tls-cert"),
+        ("tls.key", tls and tls.key, "--tls-key"),
+    ):
+        settings.add_flag(f"cluster.{name}", value, flag)
+
+
+def _pairs(option: str, given: Sequence[str]) -> dict[str, str]:
+    """Of an option that is repeated."""
+    pairs: dict[str, str] = {}
+    for each in given:
+        name, equals, value = each.partition("=")
+        if not equals or not name or name in pairs:
+            raise InputError(f"{option} {each}: wants a name that is not taken, '=' and a value")
+        pairs[name] = value
+    return pairs

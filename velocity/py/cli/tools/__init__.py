@@ -1,0 +1,1 @@
+"""The shell, shell completion, and the bench, demo and simulate commands."""

@@ -1,0 +1,71 @@
+"""The lines of `export --schemas`: a collection's schema, consistency level and indexes.
+
+A field's "default" is always literal, even if it looks like {"$time": ...}. A default that the
+format cannot represent literally is written as "encoded_default", in the notation of documents.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from velocity.py.api.database import VelocityDB
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.json_text import from_plain, to_plain
+from velocity.py.embedded.collection import Collection
+
+_KEYS = {"collection", "consistency", "schema", "indexes"}
+_INDEX_KEYS = {"fields", "unique", "where", "name"}
+
+
+def schema_line(collection: Collection, binary: bool) -> dict[str, Any]:
+    """Describe a collection. binary: the format has bytes and all floats, as msgpack does."""
+    schema = None if collection.schema is None else collection.schema.to_dict()
+    for field in schema["fields"].values() if schema else ():
+        if "default" in field and to_plain(field["default"], binary) != field["default"]:
+            field["encoded_default"] = to_plain(field.pop("default"), binary)
+    return {
+        "collection": collection.name,
+        "consistency": collection.consistency.value,
+        "schema": schema,
+        "indexes": [
+            {
+                "fields": list(each.fields),
+                "unique": each.unique,
+                "where": to_plain(each.where, binary),
+                "name": each.name,
+            }
+            for each in collection.indexes
+        ],
+    }
+
+
+def is_schema_line(value: Any) -> bool:
+    return isinstance(value, dict) and value.keys() == _KEYS
+
+
+def create_collection(db: VelocityDB, name: str, line: dict[str, Any]) -> None:
+    """Create the collection that a line describes, under `name`, and its missing indexes."""
+    schema, indexes = line["schema"], line["indexes"]
+    if not isinstance(indexes, list) or not all(map(_is_index, indexes)):
+        raise InputError(f"indexes must be a list of index definitions, got {indexes!r}")
+    if isinstance(schema, dict) and isinstance(schema.get("fields"), dict):
+        schema["fields"] = {key: _decoded(field) for key, field in schema["fields"].items()}
+        if name != line["collection"]:
+            schema["name"] = name
+    collection = db.create_collection(
+        name, schema, consistency=line["consistency"], if_not_exists=True
+    )
+    existing = [index.name for index in collection.indexes]
+    for index in indexes:
+        if index.get("name") not in existing:
+            collection.create_index(**{**index, "where": from_plain(index.get("where"))})
+
+
+def _is_index(value: Any) -> bool:
+    return isinstance(value, dict) and "fields" in value and _INDEX_KEYS.issuperset(value)
+
+
+def _decoded(field: Any) -> Any:
+    if isinstance(field, dict) and "encoded_default" in field:
+        field["default"] = from_plain(field.pop("encoded_default"))
+    return field

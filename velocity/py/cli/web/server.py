@@ -1,0 +1,206 @@
+"""The server of `--http`. It only reads, and needs nothing but Python.
+
+Each connection has a thread, of which there are few, and a time after which it ends. On this
+machine no token is needed. Then the name by which a browser asks must be one of this machine, so
+that no page of the internet can reach it under a name of its own (DNS rebinding).
+"""
+
+from __future__ import annotations
+
+import hmac
+import ipaddress
+import logging
+import socket
+import ssl
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qsl, urlsplit
+
+from velocity._core.errors import ConfigError, StorageError, VelocityError
+from velocity.py.api.database import VelocityDB
+from velocity.py.cli.web.connections import Connections
+from velocity.py.cli.web.routes import ANSWERS, Answer, answer, refusal
+from velocity.py.wire.addresses import Address
+
+logger = logging.getLogger("velocity")
+
+PATIENCE = 20.0  # seconds for a request to come, and for an answer to be taken
+FILES = {
+    "/": ("page.html", "text/html; charset=utf-8"),
+    "/page.css": ("page.css", "text/css; charset=utf-8"),
+    "/page.js": ("page.js", "text/javascript; charset=utf-8"),
+}
+HEADERS = {
+    "Cache-Control": "no-store",
+    "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
+    "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    "Referrer-Policy": "no-referrer",
+    "X-Content-Type-Options": "nosniff",
+}
+
+
+class PageServer:
+    """Serves the page and its data until it is closed."""
+
+    def __init__(
+        self,
+        db: VelocityDB,
+        address: Address,
+        token: str | None = None,
+        certificate: tuple[str, str] | None = None,
+    ) -> None:
+        """token: who asks for data must show it. certificate: files of a certificate and its key.
+        Raises ConfigError, and StorageError when the address is taken."""
+        if address.path is not None:
+            raise ConfigError(f"{address.text}: browsers reach no unix socket: use HOST:PORT")
+        if not address.stays_here and not (token and certificate):
+            raise ConfigError(
+                f"{address.text}: is beyond this machine, so the page needs a certificate with its "
+                "key, and a token"
+            )
+        context = None
+        if certificate is not None:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            try:
+                context.load_cert_chain(*certificate)
+                db._certificates.add(certificate[0])
+            except OSError as error:
+                raise ConfigError(f"{certificate[0]}: {error.strerror or error}") from None
+        try:
+            self._server = _Server(db, address, token, context)
+        except OSError as error:
+            raise StorageError(error.errno, f"{address.text}: {error.strerror}") from None
+        port = self._server.server_address[1]
+        host = f"[{address.host}]" if ":" in address.host else address.host
+        self.url = f"http{'s' if context else ''}://{host}:{port}/"
+        self._thread = threading.Thread(
+            target=self._server.serve_forever, name="velocity-page", daemon=True
+        )
+        self._thread.start()
+
+    def __enter__(self) -> PageServer:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._server.connections.close()
+        self._server.shutdown()
+        self._server.server_close()
+        self._thread.join()
+
+
+class _Server(ThreadingHTTPServer):
+    daemon_threads = True
+    block_on_close = False  # a browser keeps connections that it does not use
+    request_queue_size = 128  # clients that wait for a slot
+
+    def __init__(
+        self, db: VelocityDB, address: Address, token: str | None, context: ssl.SSLContext | None
+    ) -> None:
+        self.db, self.token, self.context = db, token, context
+        self.host = address.host
+        self.address_family = address.family
+        self.connections = Connections()
+        super().__init__((address.host, address.port), _Handler)
+
+    def server_bind(self) -> None:
+        """As HTTPServer's, which would ask the name service who we are."""
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.socket.bind(self.server_address)
+        self.server_address = self.socket.getsockname()
+        self.server_name, self.server_port = self.host, self.server_address[1]
+
+    def get_request(self) -> tuple[socket.socket, Any]:
+        request, client_address = super().get_request()
+        if self.context is not None:  # the first read, in the connection's thread, shakes hands
+            request = self.context.wrap_socket(
+                request, server_side=True, do_handshake_on_connect=False
+            )
+        return request, client_address
+
+    def verify_request(self, request: Any, client_address: Any) -> bool:
+        return self.connections.admit(request)
+
+    def shutdown_request(self, request: Any) -> None:
+        self.connections.remove(request)
+        super().shutdown_request(request)
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        logger.debug("the page: a connection of %s ended", client_address, exc_info=True)
+
+
+class _Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    server_version, sys_version = "velocity", ""
+    timeout = PATIENCE
+    disable_nagle_algorithm = True  # headers and body are separate writes
+    server: _Server
+
+    def do_GET(self) -> None:
+        with self.server.connections.busy(self.connection):
+            self._send(self._answer(), body=self.command == "GET")
+
+    do_HEAD = do_GET
+
+    def _answer(self) -> Answer:
+        if not self._is_for_us():
+            return refusal(403, "ask by this machine's address, not through another site")
+        asked = urlsplit(self.path)
+        if asked.path in FILES:
+            name, kind = FILES[asked.path]
+            return Answer(200, kind, Path(__file__).with_name(name).read_bytes())
+        if asked.path not in ANSWERS:
+            return refusal(404, f"there is no {asked.path}: there is / {' '.join(ANSWERS)}")
+        if self._is_embedded():
+            return refusal(403, "the data is not for pages of other sites")
+        if not self._may_read():
+            return refusal(401, "send the token: Authorization: Bearer TOKEN")
+        try:
+            values = dict(parse_qsl(asked.query, keep_blank_values=True))
+            return answer(self.server.db, asked.path, values)
+        except VelocityError as error:
+            return refusal(503, str(error))
+
+    def _is_for_us(self) -> bool:
+        """Whether the browser knows whom it asks."""
+        if self.server.token is not None:
+            return True  # which another site does not know
+        name = (urlsplit(f"//{self.headers.get('Host', '')}").hostname or "").rstrip(".")
+        if name in ("localhost", self.server.host):
+            return True
+        try:
+            return ipaddress.ip_address(name).is_loopback
+        except ValueError:
+            return False
+
+    def _is_embedded(self) -> bool:
+        """Whether a page of another site asks, and not the person at the browser."""
+        site = self.headers.get("Sec-Fetch-Site", "none")
+        return site not in ("none", "same-origin") and (
+            self.headers.get("Sec-Fetch-Mode") != "navigate"
+        )
+
+    def _may_read(self) -> bool:
+        token = self.server.token
+        shown = self.headers.get("Authorization", "").removeprefix("Bearer ")
+        return token is None or hmac.compare_digest(shown.encode("latin-1"), token.encode())
+
+    def _send(self, answer: Answer, body: bool) -> None:
+        self.send_response(answer.status)
+        headers = {"Content-Type": answer.kind, "Content-Length": str(len(answer.body)), **HEADERS}
+        if answer.status == 401:
+            headers["WWW-Authenticate"] = "Bearer"
+        if self.server.connections.contended:
+            headers["Connection"] = "close"
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+        if body:
+            self.wfile.write(answer.body)
+
+    def log_message(self, format: str, *values: object) -> None:
+        logger.debug("the page: " + format, *values)

@@ -1,0 +1,1 @@
+"""Crons and generators, which start workflows automatically."""

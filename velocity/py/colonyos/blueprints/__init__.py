@@ -1,0 +1,1 @@
+"""Blueprints, their definitions and their history."""

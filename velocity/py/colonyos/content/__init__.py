@@ -1,0 +1,1 @@
+"""Logs, file metadata and snapshots."""

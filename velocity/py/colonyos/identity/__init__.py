@@ -1,0 +1,1 @@
+"""Colonies and their members: users, executors, functions and locations."""

@@ -1,0 +1,1 @@
+"""Processes: their documents, attributes, queue and lifecycle."""

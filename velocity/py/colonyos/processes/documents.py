@@ -1,0 +1,287 @@
+"""A process as it is stored: stored_processes.py reads it back.
+
+What is free-form (input, output) or only read as a whole (gpu, fs) is JSON text in a field of the
+document, "" where it is empty; so are arguments that a document could not hold as they are. Amounts
+of resources are numbers. The fields of the specification that queries use stand beside the
+process's own. The rest is in the objects `spec` and `conditions`. `env` is not stored with it: it
+is what the process's ENV attributes say.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from dataclasses import dataclass
+from datetime import datetime
+from functools import lru_cache
+from operator import attrgetter
+from typing import Any
+
+from velocity._core.errors import SchemaError
+from velocity.py.colonyos.constants import ENV, WAITING, ZERO_TIME
+from velocity.py.colonyos.processes.attributes import attribute_document
+from velocity.py.colonyos.processes.transitions import place, wait_deadline
+from velocity.py.colonyos.resources import millicores, size_bytes, size_text
+from velocity.py.colonyos.serialization.json_time import unix_nanoseconds, utc
+from velocity.py.colonyos.serialization.json_values import to_hold, write_json
+from velocity.py.colonyos.storage.store import Data, check_texts, check_whole, checked, id_or_new
+from velocity.py.colonyos.types.identity import GPU
+from velocity.py.colonyos.types.process import PRIORITY_NANOSECONDS, Attribute, Process
+from velocity.py.colonyos.types.spec import Conditions, Filesystem, FunctionSpec
+
+ANYONE = ["*"]  # names no executor, as [] does
+
+_NO_GPU, _NO_FILES = GPU(), Filesystem()
+
+_EMPTY_LISTS: tuple[list[Any], ...] = ([], [], [], [], [])  # as most processes have them
+
+_read_conditions = attrgetter(
+    "colonyname",
+    "executortype",
+    "locationname",
+    "nodes",
+    "processes",
+    "processespernode",
+    "cpu",
+    "mem",
+    "storage",
+    "walltime",
+)
+
+
+@dataclass
+class NewProcess:
+    """A process that is to be added: its document, and what its object is to say then."""
+
+    id: str
+    fields: dict[str, Any]
+    attributes: list[Attribute]
+    documents: list[tuple[str, dict[str, Any]]]  # of the attributes
+
+    def tell(self, process: Process) -> None:
+        """Set on the object what adding it decided."""
+        process.processid = self.id
+        process.submissiontime = self.fields["submissiontime"]
+        process.prioritytime = self.fields["prioritytime"]
+        process.waitdeadline = self.fields["waitdeadline"]
+        process.attributes = self.attributes
+
+
+def new_process(data: Data, process: Process, moment: datetime) -> NewProcess:
+    """What adding a process at a moment writes. Raises SchemaError; the object stays as it is."""
+    spec = checked(process, Process, "process").spec
+    conditions = checked(spec, FunctionSpec, "process.spec").conditions
+    checked(conditions, Conditions, "process.spec.conditions")
+    id = id_or_new(process.processid, "process.processid")
+    state, maxwaittime, priority = process.state, spec.maxwaittime, spec.priority
+    check_whole("spec.maxwaittime, priority", maxwaittime, priority)
+    sequence = data.sequence.next()
+    prioritytime = unix_nanoseconds(moment) - priority * PRIORITY_NANOSECONDS
+    fields = _start(conditions).copy()
+    fields["state"] = state
+    fields["order"] = place(state, prioritytime, ZERO_TIME, ZERO_TIME)
+    fields["isassigned"] = process.isassigned
+    fields["waitforparents"] = process.waitforparents
+    fields["initiatorname"] = process.initiatorname
+    fields["label"] = spec.label
+    fields["maxwaittime"] = maxwaittime
+    fields["assignedexecutorid"] = process.assignedexecutorid
+    fields["processgraphid"] = process.processgraphid
+    fields["prioritytime"] = prioritytime
+    fields["sequence"] = sequence
+    fields["submissiontime"] = moment
+    fields["waitdeadline"] = wait_deadline(moment, maxwaittime)
+    fields["execdeadline"] = utc(process.execdeadline, "process.execdeadline")
+    fields["maxexectime"] = spec.maxexectime
+    fields["maxretries"] = spec.maxretries
+    fields["initiatorid"] = process.initiatorid
+    fields["spec"] = _spec(spec)
+    lists = (process.input, process.output, process.errors, process.parents, process.children)
+    if lists != _EMPTY_LISTS:
+        fields.update(_lists(*lists))
+    if conditions.executornames != []:
+        fields["executornames"] = pool(conditions.executornames)
+    if conditions.dependencies != [] or conditions.gpu != _NO_GPU:
+        fields["conditions"] = {
+            **fields["conditions"],
+            "dependencies": texts(conditions.dependencies, "conditions.dependencies"),
+            "gpu": _gpu_text(conditions.gpu),
+        }
+    if not process.attributes and not spec.env:
+        return NewProcess(id, fields, [], [])
+    attributes = _attributes(id, process, conditions.colonyname)
+    documents = [attribute_document(data, each, moment) for each in attributes]
+    return NewProcess(id, fields, attributes, documents)
+
+
+def _start(conditions: Conditions) -> dict[str, Any]:
+    """The fields of a process that its conditions decide, and those that begin all the same.
+
+    The same few conditions come again and again, so it is kept: to be copied, not changed.
+    """
+    given = _read_conditions(conditions)
+    try:
+        return _kept_start(*given)
+    except TypeError:  # a value that has no hash: it is of a wrong type
+        return _made_start(*given)
+
+
+def _made_start(
+    colonyname: str,
+    executortype: str,
+    locationname: str,
+    nodes: int,
+    processes: int,
+    processespernode: int,
+    cpu: str,
+    mem: str,
+    storage: str,
+    walltime: int,
+) -> dict[str, Any]:
+    check_texts(colonyname=colonyname, executortype=executortype, locationname=locationname)
+    counts = (nodes, processes, processespernode)
+    check_whole("conditions.nodes, processes, processespernode, walltime", *counts, walltime)
+    # Fields are looked for from the front: by executors in `spec`, by claims in the fields that
+    # they set, in that order, by indexes at every write.
+    return {
+        "spec": {},
+        "state": WAITING,
+        "isassigned": False,
+        "execdeadlineset": True,
+        "assignedexecutorid": "",
+        "statesequence": 0,
+        "starttime": ZERO_TIME,
+        "order": 0,
+        "countmax": max(counts),
+        "colonyname": colonyname,
+        "executortype": executortype,
+        "sequence": 0,
+        "waitforparents": False,
+        "initiatorname": "",
+        "label": "",
+        "maxwaittime": 0,
+        "processgraphid": "",
+        "prioritytime": 0,
+        "executornames": None,
+        "locationname": locationname.casefold(),
+        "submissiontime": ZERO_TIME,
+        "waitdeadline": ZERO_TIME,
+        "nodes": nodes,
+        "processes": processes,
+        "processespernode": processespernode,
+        "cpu": millicores(cpu, "conditions.cpu"),
+        "mem": size_bytes(mem, "conditions.mem"),
+        "storage": size_bytes(storage, "conditions.storage"),
+        "endtime": ZERO_TIME,
+        "execdeadline": ZERO_TIME,
+        "retries": 0,
+        "maxexectime": 0,
+        "maxretries": 0,
+        "initiatorid": "",
+        "in": "",
+        "out": "",
+        "errors": [],
+        "parents": [],
+        "children": [],
+        "conditions": {
+            "locationname": locationname,
+            "dependencies": [],
+            "gpu": "",
+            "walltime": walltime,
+        },
+    }
+
+
+_kept_start = lru_cache(1024, typed=True)(_made_start)
+
+
+def _lists(
+    input: Any, output: Any, errors: Any, parents: Any, children: Any
+) -> dict[str, str | list[str]]:
+    return {
+        "in": list_text(input, "in"),
+        "out": list_text(output, "out"),
+        "errors": texts(errors, "errors"),
+        "parents": texts(parents, "parents"),
+        "children": texts(children, "children"),
+    }
+
+
+def _spec(spec: FunctionSpec) -> dict[str, Any]:
+    """What of a specification is only read as a whole."""
+    nodename, funcname = spec.nodename, spec.funcname
+    if type(nodename) is not str or type(funcname) is not str:
+        check_texts(nodename=nodename, funcname=funcname)
+    args, kwargs = spec.args, spec.kwargs
+    args, kwargs = [] if args is None else args, {} if kwargs is None else kwargs
+    if not isinstance(args, (list, tuple)):
+        raise SchemaError(f"spec.args: wants a list, not {type(args).__name__}")
+    checked(kwargs, dict, "spec.kwargs")
+    return {
+        "funcname": funcname,
+        "args": to_hold(args, "spec.args"),
+        "kwargs": to_hold(kwargs, "spec.kwargs"),
+        "nodename": nodename,
+        "priority": spec.priority,
+        "channels": texts(spec.channels, "spec.channels"),
+        "fs": _files_text(spec.fs),
+    }
+
+
+def pool(executornames: Any) -> list[str] | None:
+    """The executors that a process is for; None: any, the general pool."""
+    names = texts(executornames, "conditions.executornames")
+    return names if names and names != ANYONE else None
+
+
+def list_text(value: Any, what: str) -> str:
+    """A list as JSON text, "" for an empty one and None. Raises SchemaError for what JSON cannot
+    hold."""
+    if value is None or value == []:
+        return ""
+    if not isinstance(value, (list, tuple)):
+        raise SchemaError(f"{what}: wants a list, not {type(value).__name__}")
+    return write_json(value, what)
+
+
+def texts(value: Any, what: str) -> list[str]:
+    """A list of strings; None is an empty one. Raises SchemaError."""
+    if value is None or value == []:
+        return []
+    if not isinstance(value, (list, tuple)):
+        raise SchemaError(f"{what}: wants a list, not {type(value).__name__}")
+    for at, each in enumerate(value):
+        checked(each, str, f"{what}[{at}]")
+    return list(value)
+
+
+def _files_text(files: Any) -> str:
+    """JSON text, "" for what is as new and None."""
+    if files is None or checked(files, Filesystem, "spec.fs") == _NO_FILES:
+        return ""
+    text: str = files.to_json()
+    return text
+
+
+def _gpu_text(gpu: Any) -> str:
+    """The same, with its memory as it is to be read back."""
+    if gpu is None or checked(gpu, GPU, "conditions.gpu") == _NO_GPU:
+        return ""
+    normalised = copy(gpu)
+    mem = checked(gpu.mem, str, "conditions.gpu.mem")
+    normalised.mem = size_text(size_bytes(mem, "conditions.gpu.mem"))
+    text: str = normalised.to_json()
+    return text
+
+
+def _attributes(id: str, process: Process, colony_name: str) -> list[Attribute]:
+    """The attributes that the object has, and one for each pair of env, in its place if need be."""
+    env = checked(process.spec.env or {}, dict, "spec.env")
+    given = checked(process.attributes or [], list, "attributes")
+    for at, each in enumerate(given):
+        checked(each, Attribute, f"attributes[{at}]")
+    made = [
+        Attribute.create(id, colony_name, process.processgraphid, ENV, key, value)
+        for key, value in env.items()
+    ]
+    taken = {each.attributeid for each in made}
+    return [each for each in given if each.attributeid not in taken] + made

@@ -1,0 +1,1 @@
+"""Assignment of processes to executors, paused colonies and timeouts."""

@@ -1,0 +1,161 @@
+"""assign_process: a claim by an executor that the database knows, as the server makes it.
+
+A process outside of graphs is claimed in one step of the core, as select_and_assign does it. One
+that belongs to a graph takes a transaction, for its graph changes with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from velocity._core.document import Document
+from velocity._core.engine import PreparedClaim
+from velocity._core.errors import NotFoundError
+from velocity.py.api.database import VelocityDB
+from velocity.py.colonyos.constants import UNREGISTERED
+from velocity.py.colonyos.processes.candidates import (
+    COUNT_MAX,
+    QUEUE_ORDER,
+    RESOURCE_MAX,
+    candidates,
+)
+from velocity.py.colonyos.processes.lazy import process_of
+from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
+from velocity.py.colonyos.processes.transitions import claimed
+from velocity.py.colonyos.scheduling.pauses import is_paused
+from velocity.py.colonyos.storage.heartbeats import Heard, heard_of
+from velocity.py.colonyos.storage.store import Data, Step, check_text, now
+from velocity.py.colonyos.types.process import Process
+from velocity.py.colonyos.workflows.graph_transitions import parents_output, resolve_graph
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import Consistency
+
+OUTSIDE_OF_GRAPHS = {"processgraphid": ""}
+
+
+class Known(NamedTuple):
+    """An executor that has asked before, as its document was then."""
+
+    id: str
+    version: int
+    claim: PreparedClaim
+    heard: Heard
+
+
+class Assignment(ProcessQueue):
+    """Claims that take the process's graph along."""
+
+    def __init__(
+        self,
+        config: Config | VelocityDB,
+        *,
+        consistency: Mapping[str, Consistency | str] | None = None,
+    ) -> None:
+        super().__init__(config, consistency=consistency)
+        self._known: dict[tuple[Any, ...], Known] = {}  # by what it asks with
+
+    def assign_process(
+        self,
+        colony_name: str,
+        executor_id: str,
+        cpu: int = RESOURCE_MAX,
+        memory: int = RESOURCE_MAX,
+        storage: int = RESOURCE_MAX,
+    ) -> Process | None:
+        """Give the first candidate of the queue to an executor of the colony, which is alive.
+
+        executor_id: its id, or else its name. As select_and_assign with the executor's own name,
+        type and location; a process with parents gets their outputs as its input, and its graph is
+        resolved, all in one step. None when there is no candidate, or assignments are paused.
+        Raises NotFoundError when there is no such executor.
+        """
+        data = self._open or self._data  # which raises
+        asked: tuple[Any, ...] = (colony_name, executor_id)
+        if not cpu is memory is storage is RESOURCE_MAX:
+            asked += (cpu, memory, storage, type(cpu), type(memory), type(storage))
+        try:
+            known = self._known.get(asked)
+        except TypeError:  # an argument that has no hash: it is of a wrong type
+            known = None
+        if known is not None:
+            executor = data.executors.get(known.id)
+            if executor is None or executor.version != known.version:
+                known = None  # it changes once a second: heard.py
+        if known is None:
+            known = self._know(data, asked, (cpu, memory, storage))
+        if is_paused(data, colony_name):
+            known.heard.hear(data, None)
+            return None
+        document = known.claim.take((data.sequence.next(),))
+        if document is False:  # the first belongs to a graph
+            document = self._atomically(
+                lambda step: _assign(data, step, colony_name, executor_id, (cpu, memory, storage))
+            )
+        else:
+            known.heard.hear(data, document)
+        return None if document is None else process_of(data, document)
+
+    def _know(self, data: Data, asked: tuple[Any, ...], sizes: tuple[int, int, int]) -> Known:
+        """Look for an executor. Raises SchemaError, NotFoundError."""
+        colony_name, executor_id = asked[:2]
+        check_text(colony_name, "colony_name")
+        check_text(executor_id, "executor_id")
+        executor = _executor(data, colony_name, executor_id)
+        claim = self._claim_for(
+            executor["executorid"],
+            colony_name,
+            executor["executortype"],
+            executor["executorname"],
+            executor["locationname"],
+            (*sizes, COUNT_MAX, COUNT_MAX, COUNT_MAX),
+            OUTSIDE_OF_GRAPHS,
+        )
+        if len(self._known) >= CLAIMS_MAX:
+            self._known.clear()
+        known = Known(executor.id, executor.version, claim, heard_of(data, executor))
+        self._known[asked] = known
+        return known
+
+
+def _assign(
+    data: Data, step: Step, colony_name: str, executor_id: str, sizes: tuple[int, int, int]
+) -> Document | None:
+    """assign_process as a transaction."""
+    executor = _executor(data, colony_name, executor_id)
+    step.remember("executors", executor)
+    moment = now()
+    step.update("executors", executor.id, {"lastheardfromtime": moment})
+    where = candidates(
+        colony_name,
+        executor["executortype"],
+        (None, executor["executorname"]),
+        executor["locationname"],
+        *sizes,
+        COUNT_MAX,
+        COUNT_MAX,
+        COUNT_MAX,
+    )
+    found = step.find_committed("processes", where, QUEUE_ORDER, 1)
+    if not found:
+        return None
+    process = found[0]
+    taken = claimed(executor["executorid"], moment, data.sequence.next())
+    step.update("processes", process.id, {**taken, **parents_output(step, process)})
+    resolve_graph(data, step, process, moment)
+    assigned: Document = step.get("processes", process.id)
+    return assigned
+
+
+def _executor(data: Data, colony_name: str, executor_id: str) -> Document:
+    """The colony's executor with this id or else this name, unless it was removed."""
+    for name in ("executorid", "executorname"):
+        wanted = {name: executor_id, "colonyname": colony_name}
+        executor = data.executors.find_one(wanted, "sequence")
+        if executor is not None and executor["state"] == UNREGISTERED:
+            # A younger one may have the id.
+            registered = {**wanted, "state": {"$ne": UNREGISTERED}}
+            executor = data.executors.find_one(registered, "sequence")
+        if executor is not None:
+            return executor
+    raise NotFoundError(f"there is no executor {executor_id!r} in colony {colony_name!r}")

@@ -1,0 +1,54 @@
+"""Pauses: colonies whose executors are given nothing, until somebody says otherwise.
+
+The names are stored, so that a pause outlives a restart.
+"""
+
+from __future__ import annotations
+
+import json
+
+from velocity.py.colonyos.storage.store import Data, Step, Store, check_text
+
+PAUSED = "paused"  # the id of the document that holds the names
+
+
+class Pauses(Store):
+    """Assignments of a colony, paused and resumed."""
+
+    def pause_assignments(self, colony_name: str) -> None:
+        """Have assign_process give nothing to the colony's executors; what runs goes on."""
+        self._set_paused(colony_name, True)
+
+    def resume_assignments(self, colony_name: str) -> None:
+        """End a pause; nothing when there is none."""
+        self._set_paused(colony_name, False)
+
+    def are_assignments_paused(self, colony_name: str) -> bool:
+        """Whether assign_process gives nothing to the colony's executors."""
+        data = self._data
+        check_text(colony_name, "colony_name")
+        return is_paused(data, colony_name)
+
+    def _set_paused(self, colony_name: str, paused: bool) -> None:
+        _ = self._data
+        check_text(colony_name, "colony_name")
+        self._atomically(lambda step: set_paused(step, colony_name, paused))
+
+
+def is_paused(data: Data, colony_name: str) -> bool:
+    """Whether a colony is paused: quick, since it is asked before each assignment."""
+    document = data.security.get(PAUSED)
+    return document is not None and colony_name in json.loads(document["value"])
+
+
+def set_paused(step: Step, colony_name: str, paused: bool) -> None:
+    """Pause or resume a colony as a part of a step."""
+    document = step.get("security", PAUSED)
+    names = [] if document is None else json.loads(document["value"])
+    if (colony_name in names) == paused:
+        return
+    names = [*names, colony_name] if paused else [each for each in names if each != colony_name]
+    if names:
+        step.put("security", PAUSED, {"value": json.dumps(names)})
+    else:
+        step.delete("security", PAUSED)

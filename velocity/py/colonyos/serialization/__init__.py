@@ -1,0 +1,1 @@
+"""Conversion between the ColonyOS types and their JSON."""

@@ -1,0 +1,1 @@
+"""The adapter's collections, transactions, sequence numbers and argument checks."""

@@ -1,0 +1,1 @@
+"""Workflows: graphs of processes that depend on each other."""

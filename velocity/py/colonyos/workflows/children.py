@@ -1,0 +1,124 @@
+"""Processes that are added to a workflow while it runs."""
+
+from __future__ import annotations
+
+from copy import copy
+from datetime import datetime
+
+from velocity._core.document import Document
+from velocity._core.errors import DuplicateKeyError, NotFoundError
+from velocity.py.colonyos.constants import RUNNING, WAITING
+from velocity.py.colonyos.errors import ProcessStateError
+from velocity.py.colonyos.processes.documents import NewProcess, new_process
+from velocity.py.colonyos.processes.lazy import process_of
+from velocity.py.colonyos.processes.transitions import NAMES
+from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked, now
+from velocity.py.colonyos.types.process import Process
+from velocity.py.colonyos.workflows.workflows import spec_in_workflow
+
+
+class Children(Store):
+    """What an executor adds below the process that it runs."""
+
+    def add_child(
+        self,
+        process_graph_id: str,
+        parent_process_id: str,
+        child_process_id: str,
+        process: Process,
+        executor_id: str,
+        insert: bool = False,
+    ) -> Process:
+        """Add a process to a graph, to wait for one that this executor runs. Returns it as stored.
+
+        child_process_id: a process that waits and shall wait for the new one, too; "" for none.
+        insert: the new process comes between the parent and all of its children, which wait for it
+        in place of the parent; child_process_id has no effect then. The new process is of the
+        graph's colony and initiator, and a maxexectime of 0 becomes -1.
+        One atomic step. Raises NotFoundError for a graph, a parent or a child that is not there,
+        ProcessStateError for a parent that the executor does not run and a child that does not
+        wait, DuplicateKeyError for an id that is taken, and SchemaError.
+        """
+        data = self._data
+        check_texts(
+            process_graph_id=process_graph_id,
+            parent_process_id=parent_process_id,
+            child_process_id=child_process_id,
+            executor_id=executor_id,
+        )
+        checked(process, Process, "process")
+        checked(insert, bool, "insert")
+        moment = now()
+
+        def step(run: Step) -> tuple[NewProcess, Document]:
+            graph = run.get("processgraphs", process_graph_id)
+            if graph is None:
+                raise NotFoundError(f"there is no process graph {process_graph_id!r}")
+            parent = _member(run, process_graph_id, parent_process_id)
+            if parent["state"] != RUNNING or parent["assignedexecutorid"] != executor_id:
+                raise ProcessStateError(f"executor {executor_id!r} does not run {parent.id!r}")
+            new = _new_child(data, graph, parent, process, moment)
+            run.insert("processes", new.id, new.fields)
+            for attribute, its in new.documents:
+                run.insert("attributes", attribute, its)
+            if insert:
+                _take_children(run, parent, new.id)
+            else:
+                run.update("processes", parent.id, {"children": [*parent["children"], new.id]})
+                if child_process_id:
+                    child = _member(run, process_graph_id, child_process_id)
+                    _add_parent(run, graph, child, new.id)
+            added: Document = run.get("processes", new.id)
+            return new, added
+
+        try:
+            new, document = self._atomically(step)
+        except DuplicateKeyError as error:
+            what = f"process {process.processid!r}, or an attribute of it,"
+            raise DuplicateKeyError(f"{what} already exists: {error}") from None
+        new.tell(process)
+        return process_of(data, document)
+
+
+def _member(step: Step, graph_id: str, id: str) -> Document:
+    """A process of the graph."""
+    found: Document | None = step.get("processes", id)
+    if found is None or found["processgraphid"] != graph_id:
+        raise NotFoundError(f"process graph {graph_id!r} has no process {id!r}")
+    return found
+
+
+def _new_child(
+    data: Data, graph: Document, parent: Document, process: Process, moment: datetime
+) -> NewProcess:
+    """The process as it belongs to the graph; the object stays as it is."""
+    child = copy(process)
+    child.spec = spec_in_workflow(process.spec, graph["colonyname"], "process.spec")
+    child.initiatorid, child.initiatorname = graph["initiatorid"], graph["initiatorname"]
+    child.processgraphid, child.waitforparents = graph.id, True
+    child.parents, child.children = [parent.id], []
+    return new_process(data, child, moment)
+
+
+def _take_children(step: Step, parent: Document, id: str) -> None:
+    """Put a process between a parent and its children."""
+    step.update("processes", parent.id, {"children": [id]})
+    step.update("processes", id, {"children": parent["children"]})
+    for each in parent["children"]:
+        child = step.get("processes", each)
+        if child is not None:
+            parents = [other for other in child["parents"] if other != parent.id]
+            step.update("processes", each, {"parents": [*parents, id]})
+
+
+def _add_parent(step: Step, graph: Document, child: Document, id: str) -> None:
+    """Have a process wait for one more."""
+    if child["state"] != WAITING:
+        state = NAMES[child["state"]]
+        raise ProcessStateError(f"process {child.id!r} is {state}: it cannot wait for another")
+    fields = {"parents": [*child["parents"], id], "waitforparents": True}
+    step.update("processes", child.id, fields)
+    step.update("processes", id, {"children": [child.id]})
+    if child.id in graph["rootprocessids"]:
+        roots = [each for each in graph["rootprocessids"] if each != child.id]
+        step.update("processgraphs", graph.id, {"rootprocessids": roots})

@@ -1,0 +1,51 @@
+"""Statistics of functions: how often they ran, and how long it took."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any
+
+from velocity._core.document import Document
+from velocity.py.colonyos.constants import RUNNING
+from velocity.py.colonyos.processes.lifecycle import durations
+from velocity.py.colonyos.storage.store import Data, Step
+
+
+def count_call(data: Data, step: Step, process: Document, moment: datetime) -> None:
+    """Count a process that ends at a moment in the functions of this name that its executor offers.
+
+    process: as it was before. One that had ended already has been counted.
+    """
+    if process["state"] != RUNNING:
+        return
+    colony = {"colonyname": process["colonyname"]}
+    holder = {"executorid": process["assignedexecutorid"], **colony}
+    executor = data.executors.find_one(holder, "sequence")
+    if executor is None:
+        return
+    waited, took = durations(process, moment)
+    offered = {
+        **colony,
+        "executorname": executor["executorname"],
+        "funcname": process["spec"]["funcname"],
+    }
+    for function in step.find_committed("functions", offered):
+        counted = {
+            "counter": function["counter"] + 1,
+            **_counted(function, "waittime", waited),
+            **_counted(function, "exectime", took),
+        }
+        step.update("functions", function.id, counted)
+
+
+def _counted(function: Document, what: str, seconds: float) -> dict[str, Any]:
+    """Least, most and mean, with one call more."""
+    calls = function["counter"]
+    if calls <= 0:
+        return dict.fromkeys((f"min{what}", f"max{what}", f"avg{what}"), seconds)
+    mean = function[f"avg{what}"]
+    return {
+        f"min{what}": min(function[f"min{what}"], seconds),
+        f"max{what}": max(function[f"max{what}"], seconds),
+        f"avg{what}": mean + (seconds - mean) / (calls + 1),
+    }

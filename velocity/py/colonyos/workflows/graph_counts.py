@@ -1,0 +1,55 @@
+"""Numbers of process graphs, counted by an index."""
+
+from __future__ import annotations
+
+from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
+from velocity.py.colonyos.storage.documents import count_in_state
+from velocity.py.colonyos.storage.store import Store
+
+
+class ProcessGraphCounts(Store):
+    """How many process graphs there are, of all colonies and of one."""
+
+    def count_process_graphs(self) -> int:
+        """The number of graphs of all colonies."""
+        return len(self._data.processgraphs)
+
+    def count_waiting_process_graphs(self) -> int:
+        """The number of WAITING graphs of all colonies."""
+        return count_in_state(self._data.processgraphs, WAITING)
+
+    def count_running_process_graphs(self) -> int:
+        """The number of RUNNING graphs of all colonies."""
+        return count_in_state(self._data.processgraphs, RUNNING)
+
+    def count_successful_process_graphs(self) -> int:
+        """The number of SUCCESS graphs of all colonies."""
+        return count_in_state(self._data.processgraphs, SUCCESS)
+
+    def count_failed_process_graphs(self) -> int:
+        """The number of FAILED graphs of all colonies."""
+        return count_in_state(self._data.processgraphs, FAILED)
+
+    def count_cancelled_process_graphs(self) -> int:
+        """The number of CANCELLED graphs of all colonies."""
+        return count_in_state(self._data.processgraphs, CANCELLED)
+
+    def count_waiting_process_graphs_by_colony_name(self, colony_name: str) -> int:
+        """The number of a colony's WAITING graphs."""
+        return count_in_state(self._data.processgraphs, WAITING, colonyname=colony_name)
+
+    def count_running_process_graphs_by_colony_name(self, colony_name: str) -> int:
+        """The number of a colony's RUNNING graphs."""
+        return count_in_state(self._data.processgraphs, RUNNING, colonyname=colony_name)
+
+    def count_successful_process_graphs_by_colony_name(self, colony_name: str) -> int:
+        """The number of a colony's SUCCESS graphs."""
+        return count_in_state(self._data.processgraphs, SUCCESS, colonyname=colony_name)
+
+    def count_failed_process_graphs_by_colony_name(self, colony_name: str) -> int:
+        """The number of a colony's FAILED graphs."""
+        return count_in_state(self._data.processgraphs, FAILED, colonyname=colony_name)
+
+    def count_cancelled_process_graphs_by_colony_name(self, colony_name: str) -> int:
+        """The number of a colony's CANCELLED graphs."""
+        return count_in_state(self._data.processgraphs, CANCELLED, colonyname=colony_name)
