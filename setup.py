@@ -24,9 +24,9 @@ from setuptools.command.build_ext import build_ext
 
 CORE = "velocity/_core"
 
-# The rooms of the core: each uses only those before it. An extension is one .pyx over the C files
+# The layers of the core: each uses only those before it. An extension is one .pyx over the C files
 # of some: `engine` is the database, the others let parts be tested and measured on their own.
-ROOMS = (
+LAYERS = (
     "base",
     "heap",
     "value",
@@ -35,10 +35,17 @@ ROOMS = (
     "log",
     "runs",
     "db",
+    "keydir",
+    "scan",
     "index",
     "write",
     "query",
-    "upkeep",
+    "ddl",
+    "backup",
+    "replay",
+    "checkpoint",
+    "compaction",
+    "lifecycle",
     "follow",
     "serve",
 )
@@ -50,7 +57,7 @@ EXTENSIONS = {
     "waiting": ("base",),
     "testing.memory": ("base", "heap"),
     "testing.storage": ("base", "value", "python", "log"),
-    "engine": ROOMS,
+    "engine": LAYERS,
 }
 TESTING = "velocity._core.testing."  # built in the source tree only, never into a wheel
 
@@ -96,7 +103,9 @@ def extensions():
             f"velocity._core.{name}",
             [
                 f"{CORE}/{name.replace('.', '/')}.pyx",
-                *sorted(str(p) for room in EXTENSIONS[name] for p in Path(CORE, room).glob("*.c")),
+                *sorted(
+                    str(p) for layer in EXTENSIONS[name] for p in Path(CORE, layer).glob("*.c")
+                ),
             ],
             include_dirs=[CORE],
             depends=headers,

@@ -1,5 +1,5 @@
 /* backup.c: a backup: its header, then its blocks, each read as backup_load.c reads it. */
-#include "upkeep/backup_file.h"
+#include "backup/backup_file.h"
 #include "fuzz.h"
 #include "base/xxh3.h"
 #include "value/record.h"

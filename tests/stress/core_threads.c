@@ -15,13 +15,13 @@
  * that closing compares indexes and ordered ids with the documents.
  */
 #include "core_threads.h"
-#include "db/read.h"
-#include "upkeep/catalog_change.h"
-#include "upkeep/compaction.h"
-#include "upkeep/index_build.h"
-#include "upkeep/lifecycle.h"
-#include "upkeep/stats.h"
-#include "upkeep/verify.h"
+#include "checkpoint/index_build.h"
+#include "compaction/compaction.h"
+#include "ddl/catalog_change.h"
+#include "keydir/read.h"
+#include "lifecycle/lifecycle.h"
+#include "lifecycle/stats.h"
+#include "lifecycle/verify.h"
 #include "value/value_write.h"
 #include "write/apply.h"
 

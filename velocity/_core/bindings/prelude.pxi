@@ -38,7 +38,7 @@ from velocity._core.errors import (
     UniqueError,
 )
 
-cdef extern from "db/read.h" nogil:
+cdef extern from "keydir/read.h" nogil:
     ctypedef struct slab_mapping:
         pass
     void slab_release(slab_mapping *m)

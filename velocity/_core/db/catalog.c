@@ -1,7 +1,6 @@
 /* catalog.c: see catalog.h. */
 #include "db/catalog.h"
 
-#include "db/parts.h"
 #include "db/rules.h"
 
 vel_status catalog_charge_names(vel_engine *e, vel_collection *c) {
@@ -19,7 +18,6 @@ void collection_free(vel_collection *c) {
     free(c->name);
     free(c->metadata);
     rules_free(c->rules);
-    parts_close(c);
     free(c);
 }
 
@@ -74,7 +72,7 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
     c->name[name_size] = 0;
     c->listed = true;
     c->names->read_only = e->options.read_only;
-    map_begin(e, c);
+    spaces_add_map(e, c);
     if (engine_reads_journals(e)) spaces_add(e, &c->ids);
     e->collections[e->collection_count++] = c;
     e->alive_hashes[e->alive_count] = (uint32_t)xxh3_64(name, name_size, 0);

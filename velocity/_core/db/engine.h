@@ -68,7 +68,7 @@ struct vel_engine {
     int64_t pid;              /* of the process that opened it */
     uint32_t record_offset;
     uint32_t has_cold;        /* atomic: some documents are on disk only: in bounded modes, or
-                               * until memory has all of them (upkeep/heat.h) */
+                               * until memory has all of them (checkpoint/heat.h) */
     bool stays_cold;          /* one could not be read */
     struct vel_write *marker; /* owned by the caller; NULL: none: write/dictated.h */
     int lock_fd;

@@ -54,6 +54,12 @@ void spaces_add(vel_engine *e, vel_btree *t) {
     t->journal = &e->spaces.journal;
 }
 
+void spaces_add_map(vel_engine *e, vel_collection *c) {
+    engine_requires_lock(e);
+    c->notes_map = spaces_note(e);
+    if (c->notes_map) c->map = SPACE_OF_MAP | e->spaces.next++;
+}
+
 /* The first listed tree of a collection; they are in the order of collections. */
 static uint32_t first_listed(const runs_listing *l, uint32_t collection) {
     uint32_t low = 0, high = l->tree_count;

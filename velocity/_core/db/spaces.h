@@ -3,7 +3,7 @@
  *
  * Each index has a key space, and so have the ordered ids of each collection. A key space is a
  * number that is never used again. The journal gathers the changes of all trees, and a thread
- * writes them to runs (upkeep/keep.h). After the opening a tree is one gap. Reads and writes then
+ * writes them to runs (checkpoint/keep.h). After the opening a tree is one gap. Reads and writes then
  * bring the parts that they need from the runs.
  *
  * The reader adds the journals that are not written yet to the runs, and so sees all as it is now.
@@ -19,6 +19,7 @@
 #include "runs/listing.h"
 #include "runs/unwritten.h"
 
+struct vel_collection;
 struct vel_engine;
 
 /* A journal that was taken to be written. */
@@ -41,16 +42,16 @@ typedef struct {
     sum_cursor readers[RUN_FAMILIES];  /* over all runs of each */
     run_pages *pages;         /* owned: the readers' */
     uint32_t next;            /* key space, without SPACE_OF_MAP */
-    uint32_t expiries;        /* key space of what expires, in all collections (db/map.h) */
+    uint32_t expiries;        /* key space of what expires, in all collections (keydir/map.h) */
     uint64_t first_run;       /* where the log was read instead: older ones are of no use */
     uint64_t next_run;        /* id; who writes runs */
     uint64_t shed_at;         /* bytes in the slab at which shed looks next; UINT64_MAX: never */
     uint64_t stay_seq;        /* no document leaves a table until the log is on disk up to here */
     uint64_t tail_reads;      /* that opening would make for the journal (map.h); read relaxed */
     uint64_t room;            /* bytes that the journal may take; UINT64_MAX: any */
-    void (*make_room)(struct vel_engine *e);  /* keep_make_room in upkeep/keep.h */
+    void (*make_room)(struct vel_engine *e);  /* keep_make_room in checkpoint/keep.h */
     void (*give_back)(struct vel_engine *e);  /* keep_give_back, likewise */
-    /* See keep_anew in upkeep/keep.h. */
+    /* See keep_anew in checkpoint/keep.h. */
     vel_status (*build_anew)(struct vel_engine *e, vel_error *error);
     bool lost;                /* the runs are not what the trees are: nobody may open with them */
     char text[VEL_WHAT_MAX];  /* why a run could not be read or written; "" when none */
@@ -60,7 +61,7 @@ typedef struct {
     runs_listing listed;
     bool closed_cleanly;      /* so the list has no tree of an index that was dropped */
     uint64_t opened_seq;      /* the log's sequence at opening */
-    struct runs_tail *tail;   /* documents that the runs do not know as they are; upkeep/tail.h */
+    struct runs_tail *tail;   /* documents that the runs do not know as they are; replay/tail.h */
     uint32_t waiting;         /* atomic */
     bool replaying;           /* opening applies the log to what the runs have */
     bool refused;             /* opening has failed with them, and does without; `text` says why */
@@ -118,6 +119,8 @@ void spaces_close(vel_spaces *s);
 bool spaces_note(const struct vel_engine *e);
 /* Give an empty tree a new key space, if the journal gets what changes. */
 void spaces_add(struct vel_engine *e, vel_btree *t);
+/* Give a new collection a key space for its map, if the engine keeps runs. */
+void spaces_add_map(struct vel_engine *e, struct vel_collection *c);
 
 /* Bring the part of a tree that a key belongs to into memory, unless it is there. `latch` is the
  * one that the tree's readers use; it is NULL if they hold commit_lock. Returns VEL_OK; VEL_BUSY if

@@ -2,8 +2,8 @@
 #include "follow/collections.h"
 
 #include "db/catalog.h"
+#include "ddl/catalog_change.h"
 #include "index/index.h"
-#include "upkeep/catalog_change.h"
 
 static void count_change(vel_follower *f) { atomic_add_relaxed(&f->catalog_changes, 1); }
 

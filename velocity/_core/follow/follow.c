@@ -2,12 +2,12 @@
 #include "follow/follower.h"
 
 #include "base/report.h"
-#include "db/prune.h"
 #include "db/wake.h"
 #include "follow/compacted.h"
 #include "follow/frames.h"
 #include "follow/renew.h"
 #include "follow/transition.h"
+#include "keydir/prune.h"
 
 #include <unistd.h>
 

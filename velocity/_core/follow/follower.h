@@ -1,4 +1,4 @@
-/* follower.h: what the files of this room share; follow.h says what it is for.
+/* follower.h: what the files of this layer share; follow.h says what it is for.
  *
  * Threads: `lock`, unless a field says otherwise.
  */

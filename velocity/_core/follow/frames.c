@@ -2,7 +2,7 @@
 #include "follow/frames.h"
 
 #include "follow/collections.h"
-#include "upkeep/replay.h"
+#include "replay/replay.h"
 
 #define WINDOW_FIRST ((size_t)4 << 10)  /* bytes read when there may be nothing new */
 #define WINDOW ((size_t)64 << 10)       /* and when there is */

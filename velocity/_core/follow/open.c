@@ -1,8 +1,8 @@
 /* open.c: opens and frees a follower. See follow.h. */
 #include "follow/follower.h"
 
+#include "lifecycle/lifecycle.h"
 #include "log/lock.h"
-#include "upkeep/lifecycle.h"
 
 #include <unistd.h>
 

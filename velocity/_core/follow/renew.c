@@ -2,14 +2,14 @@
 #include "follow/renew.h"
 
 #include "base/radix.h"
+#include "checkpoint/index_build.h"
 #include "db/catalog.h"
-#include "db/parts.h"
-#include "db/read.h"
 #include "db/wake.h"
 #include "follow/collections.h"
 #include "follow/transition.h"
-#include "upkeep/index_build.h"
-#include "upkeep/replay.h"
+#include "keydir/parts.h"
+#include "keydir/read.h"
+#include "replay/replay.h"
 
 #include <unistd.h>
 

@@ -1,7 +1,7 @@
 /* index_apply.c: what the operations of a batch change in indexes: noted while it is planned, made
  * when it is published, taken back when it is undone. See index.h. */
-#include "db/parts.h"
 #include "index/index.h"
+#include "keydir/parts.h"
 
 #define PLACES_MIN 64u
 #define BYTES_AHEAD 1024u  /* of what a batch notes are being fetched */

@@ -1,6 +1,6 @@
 /* index_bring.c: gets into memory what a read or a write needs of an index. See index.h. */
-#include "db/shed.h"
 #include "index/index.h"
+#include "keydir/shed.h"
 
 #define ENTRY_BYTES 32u  /* about as many takes an entry in a tree */
 

@@ -1,8 +1,8 @@
 /* index_check.c: whether indexes say what the documents say (debug). See index.h. */
 #include "db/block.h"
 #include "db/engine.h"
-#include "db/read.h"
 #include "index/index.h"
+#include "keydir/read.h"
 
 #ifdef VEL_DEBUG
 

@@ -1,8 +1,8 @@
 /* index_scan.c: reading an index in slices, counting, and reading the documents it names. See
  * index.h. */
-#include "db/parts.h"
-#include "db/read.h"
 #include "index/index.h"
+#include "keydir/parts.h"
+#include "keydir/read.h"
 
 #define READ_AHEAD 16  /* documents in flight, as in read.c */
 #define FETCHED 512u   /* bytes of one that is to be copied soon; what is behind comes by itself */

@@ -1,7 +1,7 @@
 /* index_twin.c: documents of one hash, which share their entries. See index.h. */
 #include "db/block.h"
-#include "db/read.h"
 #include "index/index.h"
+#include "keydir/read.h"
 
 /* The next document of a hash, its record in the slab or in *cold: VEL_OK; VEL_END: there is no
  * more; VEL_BUSY, VEL_E_*. */

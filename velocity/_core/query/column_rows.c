@@ -2,9 +2,9 @@
 #include "query/column_rows.h"
 
 #include "db/block.h"
-#include "db/memory_scan.h"
-#include "db/read.h"
 #include "db/wake.h"
+#include "keydir/read.h"
+#include "scan/memory_scan.h"
 
 #define NOTES_MIN 64u              /* changes that a collection notes, at least */
 #define NOTES_SHARE 8              /* or one for so many documents */

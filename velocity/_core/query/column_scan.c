@@ -1,7 +1,7 @@
 /* column_scan.c: see column_scan.h. */
 #include "query/column_scan.h"
 
-#include "db/read.h"
+#include "keydir/read.h"
 #include "query/column_filter.h"
 
 void column_scan_close(vel_column_scan *s) {

@@ -11,9 +11,9 @@
 #define VEL_COLUMN_SCAN_H
 
 #include "db/engine.h"
-#include "db/memory_scan.h"
 #include "eval/column.h"
 #include "eval/filter.h"
+#include "scan/memory_scan.h"
 
 typedef struct {
     vel_columns columns;

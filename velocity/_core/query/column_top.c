@@ -1,8 +1,8 @@
 /* column_top.c: see column_top.h. */
 #include "query/column_top.h"
 
-#include "db/scan.h"
 #include "query/column_filter.h"
+#include "scan/scan.h"
 #include "value/value_key.h"
 
 #define TOP_MAX 1024u               /* documents wanted; with more, all are sorted */

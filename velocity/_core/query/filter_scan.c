@@ -2,9 +2,9 @@
 #include "query/filter_scan.h"
 
 #include "db/block.h"
-#include "db/memory_scan.h"
-#include "db/read.h"
+#include "keydir/read.h"
 #include "query/column_filter.h"
+#include "scan/memory_scan.h"
 
 #define SCAN_CHUNKS 64              /* of the table in one call: up to 4096 documents each */
 #define SCAN_BYTES (1u << 20)       /* of records that end a call */

@@ -7,8 +7,8 @@
 #ifndef VEL_FILTER_SCAN_H
 #define VEL_FILTER_SCAN_H
 
-#include "db/scan.h"
 #include "eval/filter.h"
+#include "scan/scan.h"
 
 typedef struct {
     vel_filter *filter;

@@ -1,8 +1,8 @@
 /* group_scan.c: see group_scan.h. */
 #include "query/group_scan.h"
 
-#include "db/memory_scan.h"
 #include "query/column_filter.h"
+#include "scan/memory_scan.h"
 
 typedef struct { vel_filter *filter; vel_group *group; vel_error *error; } grouping;
 

@@ -8,9 +8,9 @@
 #define VEL_GROUP_SCAN_H
 
 #include "db/engine.h"
-#include "db/scan.h"
 #include "eval/filter.h"
 #include "eval/group.h"
+#include "scan/scan.h"
 
 /* Group the next few hundred thousand documents. Start with a zeroed walk, and call until it is
  * done. The filter must not need Python; NULL takes all documents. Returns as group_add, or as

@@ -5,7 +5,7 @@
  * to remember between two slices. In a slice each range has a cursor, and a heap of these tells
  * which comes next.
  */
-#include "db/shed.h"
+#include "keydir/shed.h"
 #include "query/query.h"
 
 typedef struct {

@@ -27,7 +27,7 @@
 
 /* Instead of an index's definition: */
 #define LISTED_IDS 0          /* the ordered ids */
-#define LISTED_MAP 1          /* where the documents of a collection are (db/parts.h) */
+#define LISTED_MAP 1          /* where the documents of a collection are (keydir/parts.h) */
 #define LISTED_EXPIRIES 2     /* when documents expire, in all collections: that of collection 0 */
 
 typedef struct {

@@ -3,7 +3,7 @@
 
 #include "db/calls.h"
 #include "db/catalog.h"
-#include "db/read.h"
+#include "keydir/read.h"
 #include "serve/frame.h"
 #include "write/apply.h"
 

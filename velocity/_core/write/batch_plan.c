@@ -3,10 +3,10 @@
  * `previous`. */
 #include "write/batch_plan.h"
 
-#include "db/parts.h"
-#include "db/read.h"
 #include "db/rules.h"
 #include "index/index.h"
+#include "keydir/parts.h"
+#include "keydir/read.h"
 #include "write/ids.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, and then records, are fetched together */

@@ -5,7 +5,7 @@
 #ifndef VEL_BATCH_PLAN_H
 #define VEL_BATCH_PLAN_H
 
-#include "db/publish.h"
+#include "keydir/publish.h"
 #include "write/apply.h"
 
 /* What one operation does. */

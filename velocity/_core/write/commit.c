@@ -1,10 +1,10 @@
 /* commit.c: see commit.h. */
 #include "write/commit.h"
 
-#include "db/read.h"
-#include "db/shed.h"
 #include "db/wake.h"
 #include "index/index.h"
+#include "keydir/read.h"
+#include "keydir/shed.h"
 
 #define SCRATCH_KEPT ((size_t)16 << 10)  /* bytes: more than this is given back after a batch */
 #define LIMBO_KEPT ((uint64_t)64 << 10)  /* bytes: more than this is not left for the next write */

@@ -3,7 +3,7 @@
 
 #include "db/block.h"
 #include "db/column_memory.h"
-#include "db/prune.h"
+#include "keydir/prune.h"
 #include "write/dictated.h"
 #include "write/repack.h"
 

@@ -2,9 +2,9 @@
 #include "write/ids.h"
 
 #include "db/block.h"
-#include "db/read.h"
-#include "db/shed.h"
-#include "db/sweep.h"
+#include "keydir/read.h"
+#include "keydir/shed.h"
+#include "scan/sweep.h"
 
 #define BUILD_SLICE 64                     /* ids put in at a time: some tens of microseconds */
 #define BUILD_PINNED ((size_t)512 << 10)   /* documents read while pinned: a tenth of a second */

@@ -14,7 +14,7 @@
 #ifndef VEL_IDS_H
 #define VEL_IDS_H
 
-#include "db/scan.h"
+#include "scan/scan.h"
 #include "write/batch_plan.h"
 
 /* Copy at most `limit` ids of a range into ids and the arena, which is emptied first. They are the

@@ -3,9 +3,9 @@
 #include "write/reap.h"
 
 #include "db/catalog.h"
-#include "db/parts.h"
-#include "db/prune.h"
-#include "db/read.h"
+#include "keydir/parts.h"
+#include "keydir/prune.h"
+#include "keydir/read.h"
 #include "write/apply.h"
 
 #define REAP_BATCH 256

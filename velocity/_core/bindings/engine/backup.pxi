@@ -1,6 +1,6 @@
 # Part of engine.pyx: backups (backup.h, backup_load.h).
 
-cdef extern from "upkeep/backup.h" nogil:
+cdef extern from "backup/backup.h" nogil:
     ctypedef vel_status (*backup_progress)(void *context, uint64_t records) noexcept
     ctypedef struct backup_header:
         uint8_t database[16]
@@ -48,7 +48,7 @@ cdef extern from "upkeep/backup.h" nogil:
         BACKUP_COLLECTION
     void backup_collection_read(const backup_block *b, backup_collection *out)
 
-cdef extern from "upkeep/backup_load.h" nogil:
+cdef extern from "backup/backup_load.h" nogil:
     ctypedef struct backup_reader:
         backup_header header
         backup_end end
@@ -281,7 +281,7 @@ cdef class BackupReader:
 
 # --- repair -----------------------------------------------------------------------------------
 
-cdef extern from "upkeep/salvage.h" nogil:
+cdef extern from "backup/salvage.h" nogil:
     ctypedef void (*salvage_lost)(void *context, const char *path, uint64_t from_, uint64_t to,
                                   const char *collection, const uint8_t *id,
                                   size_t id_size) noexcept

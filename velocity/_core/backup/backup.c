@@ -1,0 +1,326 @@
+/* backup.c: see backup.h. */
+#include "backup/backup.h"
+
+#include "backup/sessions.h"
+#include "base/random.h"
+#include "base/report.h"
+#include "db/block.h"
+#include "db/catalog.h"
+#include "write/drop.h"
+
+#include <unistd.h>
+
+#define ID_RANDOM 8u                     /* bytes of a backup's id before its session */
+#define MEMORY_SLICE 4096u               /* documents between two looks at the feed, in memory */
+#define DISK_SLICE ((size_t)1 << 20)     /* and on disk, where more at a time are read in order */
+#define REST_FOR_CHANGE_NS 10000         /* so a few writes hardly slow a backup down */
+#define REST_TIMES_MAX 3                 /* as long as the work before it */
+#define NAP_NS 2000000                   /* between two looks at the feed in a rest */
+
+/* --- collections ---------------------------------------------------------------------------- */
+
+/* Where a collection is in b->sources, or belongs. */
+static size_t source_place(const vel_backup *b, uint32_t id) {
+    size_t low = 0, high = b->source_count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (b->sources[middle].c->id < id) low = middle + 1;
+        else high = middle;
+    }
+    return low;
+}
+
+static int compare_ids(const void *a, const void *b) {
+    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* Whether the earlier backup has a collection. One that it lacks may still be older than that:
+ * a drop has no sequence, and a copy of the directory can undo it. */
+static bool base_has(const vel_backup *b, uint32_t id) {
+    const backup_base *base = b->base;
+    return base && (!base->collections || bsearch(&id, base->collections, base->collection_count,
+                                                  sizeof id, compare_ids));
+}
+
+/* Hold a collection. Requires commit_lock. */
+static vel_status source_add(vel_backup *b, vel_collection *c, uint64_t swept) {
+    engine_requires_lock(b->e);
+    size_t at = source_place(b, c->id);
+    if (array_reserve(b->sources, b->source_count, b->source_capacity, 1, 16)) return VEL_E_NOMEM;
+    memmove(b->sources + at + 1, b->sources + at, (b->source_count - at) * sizeof *b->sources);
+    collection_hold(c);
+    b->sources[at] = (backup_source){c, 0, swept};
+    b->source_count++;
+    return VEL_OK;
+}
+
+/* The collection of a change; *out NULL: it was dropped. */
+static vel_status source_find(vel_backup *b, uint32_t id, backup_source **out) {
+    size_t at = source_place(b, id);
+    vel_status status = VEL_OK;
+    *out = NULL;
+    if (at == b->source_count || b->sources[at].c->id != id) {
+        pthread_mutex_lock(&b->e->commit_lock);
+        vel_collection *c = catalog_by_id(b->e, id);
+        if (c && collection_dropped(c)) c = NULL;
+        if (c) status = source_add(b, c, TABLE_TAGS);
+        pthread_mutex_unlock(&b->e->commit_lock);
+        if (!c || status) return status;
+    }
+    *out = &b->sources[at];
+    return VEL_OK;
+}
+
+/* Write the names that a collection has got since the last time: its records may use them. */
+static vel_status write_names(backup_out *o, uint32_t collection) {
+    vel_backup *b = (vel_backup *)o;
+    backup_source *s = &b->sources[source_place(b, collection)];
+    vel_buffer names = {0};
+    uint32_t count = names_count(s->c->names);
+    if (count == s->names) return VEL_OK;
+    vel_status status = names_write(s->c->names, s->names + 1, count - s->names, &names);
+    if (!status) status = backup_out_block(o, BACKUP_NAMES, collection, names.data, names.size);
+    buffer_free(&names);
+    s->names = count;
+    return status;
+}
+
+/* --- what changes meanwhile ----------------------------------------------------------------- */
+
+/* Whether the sweep is still to come to a document. It will find this change, or a later one. */
+static bool lies_ahead(const vel_backup *b, const backup_source *source, const uint8_t *record) {
+    return table_tag(engine_hash(b->e, record_id(record), record_id_size(record))) > source->swept;
+}
+
+/* Take in what has changed, at least up to this batch. */
+static vel_status follow(vel_backup *b, uint64_t seq) {
+    vel_status status = VEL_OK;
+    for (size_t count = 1; !status && count && atomic_get_relaxed(&b->changes.seq) < seq;) {
+        status = changes_read(&b->changes, &b->items, &count, b->out.error);
+        b->followed += count;
+        const uint8_t *at = b->items.data;
+        for (size_t i = 0; i < count && !status; i++) {
+            const change_item *item = (const void *)at;
+            backup_source *source = NULL;
+            if (item->seq > b->last) break;
+            status = source_find(b, item->collection, &source);
+            if (source && !status && !lies_ahead(b, source, at + sizeof *item))
+                status = backup_out_record(&b->out, item->collection, at + sizeof *item);
+            at += sizeof *item + vel_align8(item->size);
+        }
+    }
+    return status;
+}
+
+/* --- all documents -------------------------------------------------------------------------- */
+
+typedef struct { vel_backup *b; uint32_t collection; uint64_t before; } sweeping;
+
+static vel_status visit(void *context, const uint8_t *record, uint64_t header) {
+    const sweeping *s = context;
+    if ((header & BLOCK_LOCATION) < s->before)
+        return backup_out_kept(&s->b->out, s->collection, record);
+    return backup_out_record(&s->b->out, s->collection, record);
+}
+
+/* Leave the processor to writers, the longer the more they write, and keep up with them meanwhile.
+ * begun: when a slice began, which took the processor for `worked` ns. What it has waited for the
+ * disk or a client counts as rest. */
+static vel_status rest(vel_backup *b, int64_t begun, int64_t worked) {
+    int64_t earned = (int64_t)b->followed * REST_FOR_CHANGE_NS, most = REST_TIMES_MAX * worked;
+    int64_t left, end = begun + worked + (earned < most ? earned : most);
+    vel_status status = VEL_OK;
+    b->followed = 0;
+    while (!status && (left = end - clock_monotonic_ns()) > NAP_NS / 10) {
+        usleep((useconds_t)((left < NAP_NS ? left : NAP_NS) / 1000));
+        status = follow(b, atomic_get_acquire(&b->e->log.seq));
+    }
+    return status;
+}
+
+/* Write all documents of the source at this place. */
+static vel_status sweep(vel_backup *b, size_t at) {
+    vel_sweep s;
+    vel_collection *c = b->sources[at].c;
+    sweeping to = {b, c->id, base_has(b, c->id) ? b->before : 0};
+    size_t slice = b->e->options.bounded ? DISK_SLICE : MEMORY_SLICE;
+    vel_status status = sweep_open(&s, b->e, c, false, b->out.error);
+    while (!status && !s.done && !collection_dropped(c)) {
+        int64_t begun = clock_monotonic_ns(), before = clock_thread_ns();
+        status = sweep_next(&s, slice, visit, &to);
+        int64_t worked = clock_thread_ns() - before;
+        b->sources[at].swept = sweep_reached(&s);
+        if (status == VEL_NOT_FOUND && collection_dropped(c)) status = VEL_OK;
+        if (!status) status = follow(b, atomic_get_acquire(&b->e->log.seq));
+        if (!status && !s.done) status = rest(b, begun, worked);
+        if (!status && atomic_get_relaxed(&b->e->closing)) status = VEL_E_CLOSED;
+    }
+    sweep_close(&s);
+    return status;
+}
+
+/* --- the end -------------------------------------------------------------------------------- */
+
+/* The collections as they are after the last batch so far, one behind the other in *out, each with
+ * its size and id before it. Requires commit_lock. */
+static vel_status copy_catalog(vel_backup *b, vel_buffer *out) {
+    engine_requires_lock(b->e);
+    vel_engine *e = b->e;
+    vel_status status = VEL_OK;
+    b->last = e->log.seq;
+    b->out.end.last_stamp = e->stamps.last;
+    if (!e->options.read_only) b->out.end.address = log_end_address(&e->log);
+    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
+        const vel_collection *c = e->alive[i];
+        if (collection_dropped(c)) continue;
+        backup_collection x = {(const uint8_t *)c->name, c->metadata, c->name_size,
+                               c->metadata_size, collection_count(c), c->level};
+        size_t at = out->size;
+        if ((status = buffer_reserve(out, 8))) break;
+        out->size += 8;
+        status = backup_collection_write(&x, out);
+        store_u32(out->data + at, (uint32_t)(out->size - at - 8));
+        store_u32(out->data + at + 4, c->id);
+        b->out.end.documents += x.documents;
+    }
+    return status;
+}
+
+static vel_status write_catalog(vel_backup *b, const vel_buffer *catalog) {
+    vel_status status = VEL_OK;
+    for (size_t at = 0; at < catalog->size && !status; at += 8 + load_u32(catalog->data + at)) {
+        const uint8_t *c = catalog->data + at;
+        status = backup_out_collection(&b->out, load_u32(c + 4), c + 8, load_u32(c));
+    }
+    return status;
+}
+
+/* Choose the last batch, and write all up to it. A database that an earlier failure of the disk has
+ * stopped does not change, and cannot be synced. */
+static vel_status finish(vel_backup *b) {
+    vel_engine *e = b->e;
+    vel_buffer catalog = {0};
+    pthread_mutex_lock(&e->commit_lock);
+    vel_status status = copy_catalog(b, &catalog);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status && !b->failed) status = engine_flush(e, b->out.error);
+    if (!status) status = follow(b, b->last);
+    if (!status) status = backup_out_records(&b->out);
+    if (!status) status = write_catalog(b, &catalog);
+    buffer_free(&catalog);
+    if (status) return status;
+    /* With sync_writes, a failed sync has undone the batches that are not on disk. Otherwise they
+     * are in the backup; if they get lost, the next session begins before this sequence. */
+    uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
+    bool undone = e->options.sync_writes && durable < b->last;
+    b->out.end.sequence = undone ? durable : b->last;
+    if (undone || !e->directory) b->out.end.address = 0;
+    return backup_out_end(&b->out);
+}
+
+/* --- the whole ------------------------------------------------------------------------------ */
+
+/* Give the backup its id, and find out whether b->base is part of this database's history. */
+static vel_status identify(vel_backup *b, bool *continues, vel_error *error) {
+    const vel_directory *directory = b->e->directory;
+    uint64_t seq = atomic_get_acquire(&b->e->log.seq), session = SESSION_FIRST;
+    vel_status status = random_bytes(b->out.header.id, ID_RANDOM, error);
+    if (!status && directory) status = sessions_find(directory, seq, &session, error);
+    store_u64(b->out.header.id + ID_RANDOM, session);
+    *continues = b->base && b->base->sequence <= seq;
+    if (status || !*continues || !directory) return status;
+    session_position base = {load_u64(b->base->id + ID_RANDOM), b->base->sequence,
+                             b->base->address};
+    if ((base.id & SESSION_MARK) != SESSION_MARK) base.id = SESSION_FIRST;
+    return sessions_contain(directory, &base, continues, error);
+}
+
+/* Choose how much to write, and start to read the changes. */
+static vel_status choose_extent(vel_backup *b, bool continues) {
+    vel_engine *e = b->e;
+    backup_header *h = &b->out.header;
+    uint64_t floor, newest;
+    h->extent = BACKUP_WHOLE;
+    if (continues) {
+        uint64_t since = b->base->sequence;
+        vel_status status =
+            changes_open_reclaiming(&b->changes, e, NULL, since, UINT32_MAX, &floor, &newest);
+        if (!status) {
+            h->extent = BACKUP_CHANGES;
+            h->since = since;
+        }
+        if (status != VEL_NOT_FOUND) return status;
+        if (b->base->address && e->directory && !e->options.read_only) {
+            h->extent = BACKUP_DIFFERENCE;
+            b->before = b->base->address;
+        }
+    }
+    return changes_open_reclaiming(&b->changes, e, NULL, CHANGES_NOW, 0, &floor, &newest);
+}
+
+vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, vel_error *error) {
+    bool continues;
+    *b = (vel_backup){.e = e, .base = base, .last = UINT64_MAX};
+    b->failed = atomic_get_acquire(&e->log.failed);
+    backup_header *h = &b->out.header;
+    memcpy(h->database, e->uuid, sizeof h->database);
+    if (base) memcpy(h->before, base->id, sizeof h->before);
+    h->made = clock_wall_ns();
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    status = identify(b, &continues, error);
+    if (!status && base && !continues && e->directory)
+        vel_report(REPORT_WARNING, e->directory->path, "the backup passed as since is not in the "
+                   "recorded history of this directory, so a full backup is written");
+    if (!status) status = choose_extent(b, continues);
+    b->watches = !status;
+    engine_leave(e);
+    return status;
+}
+
+/* Hold the collections that exist. The documents of those with swept == 0 are to be visited. */
+static vel_status add_sources(vel_backup *b) {
+    vel_engine *e = b->e;
+    vel_status status = VEL_OK;
+    pthread_mutex_lock(&e->commit_lock);
+    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
+        vel_collection *c = e->alive[i];
+        bool in_feed = b->out.header.extent == BACKUP_CHANGES && base_has(b, c->id);
+        if (!collection_dropped(c)) status = source_add(b, c, in_feed ? TABLE_TAGS : 0);
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    return status;
+}
+
+vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress progress,
+                        void *context, vel_error *error) {
+    vel_engine *e = b->e;
+    backup_out *o = &b->out;
+    o->fd = fd;
+    o->path = path;
+    o->progress = progress;
+    o->context = context;
+    o->error = error;
+    o->before = write_names;
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    status = add_sources(b);
+    size_t count = b->source_count;  /* those that come later are in the feed */
+    if (!status) status = backup_out_begin(o);
+    if (!status) status = follow(b, atomic_get_acquire(&e->log.seq));
+    for (size_t i = 0; i < count && !status; i++)
+        if (!b->sources[i].swept) status = sweep(b, i);
+    if (!status) status = finish(b);
+    engine_leave(e);
+    return status;
+}
+
+void backup_close(vel_backup *b) {
+    if (b->watches) changes_close(&b->changes);
+    buffer_free(&b->items);
+    backup_out_close(&b->out);
+    for (size_t i = 0; i < b->source_count; i++) collection_release(b->sources[i].c);
+    free(b->sources);
+    *b = (vel_backup){0};
+}

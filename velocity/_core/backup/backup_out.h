@@ -1,0 +1,43 @@
+/* backup_out.h: writes the blocks of a backup to a file, pipe or socket.
+ *
+ * Threads: a backup_out belongs to one thread, without the GIL.
+ */
+#ifndef VEL_BACKUP_OUT_H
+#define VEL_BACKUP_OUT_H
+
+#include "backup/backup_file.h"
+
+typedef struct backup_out {
+    int fd;                      /* the caller's */
+    const char *path;            /* for errors */
+    vel_error *error;
+    backup_progress progress;
+    void *context;               /* of `progress` */
+    backup_header header;
+    backup_end end;              /* counts what is written */
+    uint64_t written;            /* bytes */
+    vel_buffer block;            /* being filled, with room for its header */
+    uint32_t collection, count;  /* of the records in it */
+    vel_buffer kept;             /* hashes that wait to be written, of that collection */
+    /* Called before records of a collection are written, or NULL. */
+    vel_status (*before)(struct backup_out *o, uint32_t collection);
+} backup_out;
+
+/* Begin with the header. fd, path, error, progress, context, header are set. */
+vel_status backup_out_begin(backup_out *o);
+/* Add a record to those that are written together. */
+vel_status backup_out_record(backup_out *o, uint32_t collection, const uint8_t *record);
+/* Note a document that stays as an earlier backup has it. */
+vel_status backup_out_kept(backup_out *o, uint32_t collection, const uint8_t *record);
+/* Write the records and hashes that were added. */
+vel_status backup_out_records(backup_out *o);
+/* Write a block of another kind. Records that wait stay, and come after it. */
+vel_status backup_out_block(backup_out *o, backup_kind kind, uint32_t collection,
+                            const uint8_t *payload, size_t size);
+/* Write a collection, after all records. */
+vel_status backup_out_collection(backup_out *o, uint32_t id, const uint8_t *payload, size_t size);
+/* End the backup. */
+vel_status backup_out_end(backup_out *o);
+void backup_out_close(backup_out *o);
+
+#endif

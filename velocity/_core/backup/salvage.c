@@ -1,0 +1,401 @@
+/* salvage.c: see salvage.h. */
+#include "backup/salvage.h"
+
+#include "base/random.h"
+#include "db/collection.h"
+#include "log/manifest.h"
+#include "log/packed.h"
+#include "log/segment.h"
+
+#include <fcntl.h>
+
+#define CORRECTED_MAX ((size_t)32 << 10)  /* bytes of a manifest: the search takes quadratic time */
+
+typedef struct { uint64_t id, base_seq, salt, size; uint32_t kind; bool log; } salvage_file;
+
+typedef struct { uint32_t id, names; bool listed; } salvage_collection;  /* names: how many */
+
+typedef struct {
+    vel_directory directory;
+    vel_manifest m;
+    bool listed;                 /* the manifest can be read */
+    salvage_file *files;         /* from the oldest to the newest */
+    size_t file_count, file_capacity;
+    uint64_t durable_seq, seq;   /* known to be synced; of the last frame that was read */
+    salvage_collection *collections;
+    size_t collection_count, collection_capacity;
+    backup_out *out;
+    salvage_lost lost;
+    void *context;
+    char path[VEL_PATH_MAX];     /* of the segment at hand */
+    vel_buffer data;
+} salvager;
+
+static void lose(salvager *s, uint64_t from, uint64_t to) {
+    s->lost(s->context, s->path, from, to, NULL, NULL, 0);
+}
+
+/* Look for one flipped bit that explains why `decode` rejects the bytes, from the last bit to the
+ * first. If there is one, `decode` has filled *out. The bytes are left as they were. */
+static bool decode_corrected(uint8_t *data, size_t size, void *out,
+                             bool (*decode)(const uint8_t *data, size_t size, void *out)) {
+    bool found = false;
+    for (size_t bit = 8 * size; !found && bit-- > 0;) {
+        data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        found = decode(data, size, out);
+        data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+    }
+    return found;
+}
+
+/* --- the manifest --------------------------------------------------------------------------- */
+
+static bool decode_manifest(const uint8_t *data, size_t size, void *out) {
+    uint64_t where;
+    const char *why;
+    return !manifest_decode(data, size, out, &where, &why);
+}
+
+/* Read one whose checksum is wrong. Unless a single bit corrects it, its parts are used where they
+ * are consistent. */
+static vel_status read_damaged_manifest(salvager *s) {
+    vel_buffer data = {0};
+    uint64_t where;
+    const char *why;
+    vel_status status = file_load(&s->directory, s->path, MANIFEST_SIZE_MAX, &data, NULL);
+    bool corrected = !status && data.size <= CORRECTED_MAX &&
+                     decode_corrected(data.data, data.size, &s->m, decode_manifest);
+    if (!status && !corrected) {
+        manifest_reseal(data.data, data.size);
+        status = manifest_decode(data.data, data.size, &s->m, &where, &why);
+    }
+    buffer_free(&data);
+    return status;
+}
+
+static vel_status read_manifest(salvager *s) {
+    vel_status status = manifest_path(s->path, &s->directory, s->out->error);
+    if (status) return status;
+    status = manifest_load(&s->directory, &s->m, s->out->error);
+    if (status == VEL_E_CORRUPT || status == VEL_NOT_FOUND) {
+        lose(s, 0, 0);
+        if (status == VEL_E_CORRUPT) status = read_damaged_manifest(s);
+    }
+    s->listed = !status;
+    s->durable_seq = s->listed ? s->m.durable_seq : 0;
+    return status == VEL_E_CORRUPT || status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+/* --- the files ------------------------------------------------------------------------------ */
+
+static const manifest_segment *find_listed(const salvager *s, uint64_t id) {
+    for (uint32_t i = 0; s->listed && i < s->m.segment_count; i++)
+        if (s->m.segments[i].id == id) return &s->m.segments[i];
+    return NULL;
+}
+
+static bool decode_header(const uint8_t *data, size_t size, void *out) {
+    const char *why;
+    return !segment_header_read(data, size, out, &why);
+}
+
+/* What is known of a segment, from its header or, where that is damaged, from the manifest. */
+static vel_status describe_file(salvager *s, uint64_t id, salvage_file *f) {
+    uint8_t bytes[SEGMENT_HEADER_SIZE];
+    const manifest_segment *m = find_listed(s, id);
+    segment_header h;
+    size_t got = 0;
+    int fd;
+    segment_name(s->path, sizeof s->path, &s->directory, id, "seg");
+    vel_status status = file_open(&s->directory, s->path, O_RDONLY, &fd, s->out->error);
+    if (status) return status;
+    status = file_read(fd, s->path, 0, bytes, sizeof bytes, &got, s->out->error);
+    file_close(fd);
+    if (status) return status;
+    if (decode_header(bytes, got, &h) || decode_corrected(bytes, got, &h, decode_header)) {
+        *f = (salvage_file){id, h.base_seq, h.salt, m ? m->size : 0, h.kind,
+                            h.kind == SEGMENT_LOG};
+        if (h.durable_seq > s->durable_seq) s->durable_seq = h.durable_seq;
+        return VEL_OK;
+    }
+    if (!m) return VEL_NOT_FOUND;
+    *f = (salvage_file){id, m->base_seq, m->salt, m->size, m->kind, m->kind == SEGMENT_LOG};
+    return VEL_OK;
+}
+
+static int compare_files(const void *a, const void *b) {
+    const salvage_file *x = a, *y = b;
+    if (x->base_seq != y->base_seq) return x->base_seq < y->base_seq ? -1 : 1;
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+/* Whether a file belongs to the database, and is not left over from a compaction. */
+static bool belongs(const salvager *s, const salvage_file *f) {
+    return !s->listed || find_listed(s, f->id) || (f->id >= s->m.next_segment_id && f->log);
+}
+
+static vel_status find_files(salvager *s) {
+    const struct dirent *entry;
+    uint64_t id;
+    DIR *d;
+    vel_status status = directory_list(&s->directory, &d, s->out->error);
+    if (status) return status;
+    while (!status && (entry = directory_next(d))) {
+        salvage_file f;
+        if (!segment_name_read(entry->d_name, "seg", &id)) continue;
+        status = describe_file(s, id, &f);
+        if (status == VEL_NOT_FOUND || status == VEL_E_IO) {
+            /* Nothing can be checked without its salt. One that was being made has nothing. */
+            if (status == VEL_E_IO || find_listed(s, id)) lose(s, 0, 0);
+            status = VEL_OK;
+            continue;
+        }
+        if (status || !belongs(s, &f)) continue;
+        status = array_reserve(s->files, s->file_count, s->file_capacity, 1, 16);
+        if (status) break;
+        s->files[s->file_count++] = f;
+    }
+    closedir(d);
+    if (s->file_count) qsort(s->files, s->file_count, sizeof *s->files, compare_files);
+    return status;
+}
+
+static void find_missing(salvager *s) {
+    for (uint32_t i = 0; s->listed && i < s->m.segment_count; i++) {
+        segment_name(s->path, sizeof s->path, &s->directory, s->m.segments[i].id, "seg");
+        if (!file_exists(&s->directory, s->path)) lose(s, 0, 0);
+    }
+}
+
+/* --- reading a segment ---------------------------------------------------------------------- */
+
+static vel_status load_packed(salvager *s, const salvage_file *f) {
+    int fd;
+    vel_status status = file_open(&s->directory, s->path, O_RDONLY, &fd, s->out->error);
+    if (status) return status;
+    status = packed_salvage(fd, s->path, f->kind, f->salt, f->size, &s->data, s->out->error);
+    file_close(fd);
+    return status;
+}
+
+/* Have the segment in s->data. */
+static vel_status load(salvager *s, const salvage_file *f) {
+    s->data.size = 0;
+    if (segment_kind_packed(f->kind)) return load_packed(s, f);
+    return file_load(&s->directory, s->path, SEGMENT_SIZE_MAX, &s->data, s->out->error);
+}
+
+static const char *name_of(const salvager *s, uint32_t id, char *room, size_t size) {
+    for (uint32_t i = 0; s->listed && i < s->m.collection_count; i++) {
+        const manifest_collection *c = &s->m.collections[i];
+        if (c->id != id) continue;
+        snprintf(room, size, "%.*s", (int)c->name_size, (const char *)c->name);
+        return room;
+    }
+    snprintf(room, size, "collection%u", id);
+    return room;
+}
+
+/* The collection of an operation. NULL: no memory. */
+static salvage_collection *note_collection(salvager *s, uint32_t id) {
+    for (size_t i = 0; i < s->collection_count; i++)
+        if (s->collections[i].id == id) return &s->collections[i];
+    if (array_reserve(s->collections, s->collection_count, s->collection_capacity, 1, 16))
+        return NULL;
+    s->collections[s->collection_count] = (salvage_collection){.id = id};
+    return &s->collections[s->collection_count++];
+}
+
+/* Take a define in. Those of names that stand for lost ones come too late. */
+static vel_status keep_names(salvager *s, salvage_collection *c, const uint8_t *names,
+                             size_t names_size) {
+    const char *why;
+    size_t used;
+    if (define_check(names, names_size, &used, &why) || load_u32(names) != c->names + 1)
+        return VEL_OK;
+    c->names += load_u32(names + 4);
+    vel_status status = backup_out_records(s->out);
+    return status ? status : backup_out_block(s->out, BACKUP_NAMES, c->id, names, used);
+}
+
+/* Compaction removes defines, for the manifest has all names. Where that is gone, others stand for
+ * those that a document needs. */
+static vel_status make_names(salvager *s, salvage_collection *c, const vel_record *r) {
+    size_t where;
+    const char *why;
+    vel_status status = VEL_OK;
+    while (!status && c->names < NAMES_MAX &&
+           body_validate(r->body, r->body_size, c->names, &where, &why)) {
+        uint8_t define[40];
+        store_u32(define, c->names + 1);
+        store_u32(define + 4, 1);
+        define[8] = (uint8_t)snprintf((char *)define + 9, sizeof define - 9, "lost name %u",
+                                      c->names + 1);
+        status = keep_names(s, c, define, 9 + (size_t)define[8]);
+    }
+    return status;
+}
+
+static vel_status keep(salvager *s, const segment_op *op) {
+    vel_record r;
+    size_t where;
+    const char *why;
+    if (op->kind == OP_SKIP) return VEL_OK;
+    salvage_collection *c = note_collection(s, op->collection);
+    if (!c) return VEL_E_NOMEM;
+    if (op->kind == OP_DEFINE) return keep_names(s, c, op->payload, op->payload_size);
+    record_read(op->payload, &r);
+    if (op->kind == OP_PUT && body_validate(r.body, r.body_size, c->names, &where, &why)) {
+        if (body_validate(r.body, r.body_size, NAMES_MAX, &where, &why)) {
+            char name[COLLECTION_NAME_MAX + 1];
+            s->lost(s->context, s->path, 0, 0, name_of(s, c->id, name, sizeof name), r.id,
+                    r.id_size);
+            return VEL_OK;
+        }
+        vel_status status = make_names(s, c, &r);
+        if (status) return status;
+    }
+    return backup_out_record(s->out, op->collection, op->payload);
+}
+
+/* The operation that damaged bytes were, if it can be seen. */
+static bool damaged_put(const uint8_t *op, uint64_t size, const uint8_t **id, size_t *id_size) {
+    if (size < OP_SIZE_MIN || load_u32(op) != size || op[12] != OP_PUT) return false;
+    const uint8_t *record = op + OP_HEADER_SIZE;
+    *id_size = record_id_size(record);
+    *id = record_id(record);
+    return *id_size && *id_size <= ID_SIZE_MAX && *id + *id_size <= op + size &&
+           utf8_valid(*id, *id_size);
+}
+
+static void lose_bytes(salvager *s, uint64_t from, uint64_t to) {
+    const uint8_t *op = s->data.data + from, *id;
+    size_t id_size;
+    char name[COLLECTION_NAME_MAX + 1];
+    bool found = damaged_put(op, to - from, &id, &id_size);
+    if (!found && to - from > FRAME_HEADER_SIZE) {  /* the first one of its frame */
+        op += FRAME_HEADER_SIZE;
+        found = damaged_put(op, to - from - FRAME_HEADER_SIZE, &id, &id_size);
+    }
+    if (!found) lose(s, from, to);
+    else s->lost(s->context, s->path, from, to, name_of(s, load_u32(op + 8), name, sizeof name),
+                 id, id_size);
+}
+
+/* Whether the log may end there: what was being written when the process or the power failed is not
+ * lost. */
+static bool is_end(const salvager *s, const salvage_file *f) {
+    return f->log && !f->size && s->seq >= s->durable_seq;
+}
+
+static vel_status walk(salvager *s, const salvage_file *f) {
+    const uint8_t *data = s->data.data;
+    uint64_t size = s->data.size, at = SEGMENT_HEADER_SIZE, damage = 0;
+    vel_status status = VEL_OK;
+    if (f->size && size > f->size) size = s->data.size = f->size;
+    while (at < size && !status) {
+        segment_frame frame = {0};
+        segment_op op;
+        const char *why;
+        if (!frame_read(data, size, at, f->salt, &frame, &why)) {
+            if (damage) lose_bytes(s, damage, at);
+            damage = 0;
+            s->seq = frame.seq;
+            if (frame.durable_seq > s->durable_seq) s->durable_seq = frame.durable_seq;
+            uint64_t end = at + frame.length;
+            for (at += FRAME_HEADER_SIZE; at < end && !status; at += op.size) {
+                op_view(data + at, &op);
+                status = keep(s, &op);
+            }
+        } else if (!op_read(data + at, data + size, f->salt, &op, &why)) {
+            /* Of a damaged frame. Its header holds no document. */
+            if (damage && at - damage != FRAME_HEADER_SIZE) lose_bytes(s, damage, at);
+            damage = 0;
+            status = keep(s, &op);
+            at += op.size;
+        } else {
+            if (!damage) damage = at;
+            at += 8;
+        }
+    }
+    if (!status && damage && !is_end(s, f)) lose_bytes(s, damage, size);
+    return status;
+}
+
+/* --- the whole ------------------------------------------------------------------------------ */
+
+static vel_status note_listed(salvager *s) {
+    vel_status status = VEL_OK;
+    for (uint32_t i = 0; s->listed && i < s->m.collection_count && !status; i++) {
+        const manifest_collection *m = &s->m.collections[i];
+        salvage_collection *c = note_collection(s, m->id);
+        if (!c) return VEL_E_NOMEM;
+        c->listed = true;
+        if (m->names_size) status = keep_names(s, c, m->names, m->names_size);
+    }
+    return status;
+}
+
+static vel_status write_collection(salvager *s, uint32_t id, const backup_collection *c) {
+    vel_buffer payload = {0};
+    vel_status status = backup_collection_write(c, &payload);
+    if (!status) status = backup_out_collection(s->out, id, payload.data, payload.size);
+    buffer_free(&payload);
+    return status;
+}
+
+static vel_status write_collections(salvager *s) {
+    char room[COLLECTION_NAME_MAX + 1];
+    vel_status status = VEL_OK;
+    for (uint32_t i = 0; s->listed && i < s->m.collection_count && !status; i++) {
+        const manifest_collection *c = &s->m.collections[i];
+        status = write_collection(s, c->id, &(backup_collection){
+            c->name, c->metadata, c->name_size, c->metadata_size, 0, c->level});
+    }
+    /* Those that it does not list were dropped. */
+    for (size_t i = 0; !s->listed && i < s->collection_count && !status; i++) {
+        const char *name = name_of(s, s->collections[i].id, room, sizeof room);
+        status = write_collection(s, s->collections[i].id, &(backup_collection){
+            (const uint8_t *)name, NULL, (uint32_t)strlen(name), 0, 0, 0});
+    }
+    return status;
+}
+
+static vel_status salvage(salvager *s) {
+    vel_status status = read_manifest(s);
+    if (!status) status = find_files(s);
+    if (!status && !s->listed && !s->file_count)
+        return vel_fail(s->out->error, VEL_E_INVALID, 0, s->directory.path, 0,
+                        "there is no database");
+    find_missing(s);
+    if (!status) status = note_listed(s);
+    for (size_t i = 0; i < s->file_count && !status; i++) {
+        const salvage_file *f = &s->files[i];
+        segment_name(s->path, sizeof s->path, &s->directory, f->id, "seg");
+        status = load(s, f);
+        if (!status) status = walk(s, f);
+        if (status == VEL_E_CORRUPT) {
+            lose(s, 0, 0);
+            status = VEL_OK;
+        }
+    }
+    if (!status) status = backup_out_records(s->out);
+    if (!status) status = write_collections(s);
+    return status ? status : backup_out_end(s->out);
+}
+
+vel_status salvage_directory(const char *path, backup_out *out, salvage_lost lost, void *context) {
+    salvager s = {.out = out, .lost = lost, .context = context};
+    vel_status status = directory_open(&s.directory, path, out->error);
+    out->header.extent = BACKUP_WHOLE;
+    out->header.made = clock_wall_ns();
+    if (!status) status = random_bytes(out->header.id, sizeof out->header.id, out->error);
+    if (!status) status = backup_out_begin(out);
+    if (!status) status = salvage(&s);
+    directory_close(&s.directory);
+    manifest_free(&s.m);
+    buffer_free(&s.data);
+    free(s.files);
+    free(s.collections);
+    return status;
+}

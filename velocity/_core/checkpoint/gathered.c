@@ -1,0 +1,50 @@
+/* gathered.c: see gathered.h. */
+#include "checkpoint/gathered.h"
+
+vel_status gathered_add(gathered *g, vel_index *ix, const index_keys *keys, uint64_t hash) {
+    if (keys->lists) index_lists_add(ix, keys->lists);
+    for (size_t i = 0; i < keys->count; i++) {
+        const index_spot *spot = &index_keys_spots(keys)[i];
+        uint32_t size = spot->size + INDEX_HASH_SIZE;
+        radix_item item = {0, g->strings.size};
+        if (buffer_reserve(&g->strings, sizeof size + size + STRING_SLACK) ||
+            buffer_reserve(&g->items, sizeof item))
+            return VEL_E_NOMEM;
+        uint8_t *to = g->strings.data + g->strings.size;
+        store_u32(to, size);
+        memcpy(to + sizeof size, keys->bytes.data + spot->at, spot->size);
+        index_store_hash(to + sizeof size + spot->size, hash);
+        memcpy(g->items.data + g->items.size, &item, sizeof item);
+        g->strings.size += sizeof size + size;
+        g->items.size += sizeof item;
+    }
+    return VEL_OK;
+}
+
+vel_status gathered_insert(gathered *g, vel_index *ix) {
+    size_t count = g->items.size / sizeof(radix_item);
+    if (!count) return VEL_OK;
+    if (buffer_reserve(&g->items, g->items.size)) return VEL_E_NOMEM;
+    radix_item *items = (radix_item *)(void *)g->items.data;
+    radix_sort_strings(g->strings.data, items, items + count, count, 0);
+    vel_status status = VEL_OK;
+    const uint8_t *before = NULL;
+    latch_close(&ix->latch);
+    for (size_t i = 0; i < count && !status; i++) {
+        const uint8_t *string = g->strings.data + items[i].value;
+        /* Documents of one hash share an entry, and a gap would count it twice. */
+        if (before && !bytes_order(before + 4, load_u32(before), string + 4, load_u32(string)))
+            continue;
+        if (!(status = btree_reserve(&ix->tree, 1)))
+            btree_insert(&ix->tree, string + 4, load_u32(string));
+        before = string;
+    }
+    latch_open(&ix->latch);
+    g->strings.size = g->items.size = 0;
+    return status;
+}
+
+void gathered_free(gathered *g) {
+    buffer_free(&g->strings);
+    buffer_free(&g->items);
+}

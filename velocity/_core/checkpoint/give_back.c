@@ -1,0 +1,89 @@
+/* give_back.c: chooses what leaves memory. See keydir/shed.h. */
+#include "checkpoint/keep.h"
+#include "index/index.h"
+#include "keydir/parts.h"
+#include "keydir/shed.h"
+#include "write/repack.h"
+
+/* Memory may grow by a step until the next look. So what was just brought in is used before it
+ * leaves, and a look takes a few milliseconds at most. */
+#define STEP_SHARE 64u
+#define STEP_MIN ((uint64_t)64 << 10)
+#define STEP_MAX ((uint64_t)1 << 20)
+#define IDLE_SHARE 16u     /* of the budget may lie between blocks: journals come and go there */
+#define LEAVING_MIN 4096u  /* bytes: what is smaller stays */
+
+/* One walk over all that may leave. */
+typedef struct {
+    vel_engine *e;
+    uint64_t limit;           /* bytes */
+    uint64_t least;           /* what has so many bytes leaves, while there is an excess */
+    uint64_t largest;         /* out: of what is smaller */
+    uint64_t building;        /* out: bytes of ordered ids being built; they do not count */
+} survey;
+
+static int64_t excess(const survey *s) {
+    return (int64_t)(shed_used(s->e) - spaces_sorted_memory(&s->e->spaces) - s->limit);
+}
+
+static bool leaves(survey *s, uint64_t bytes) {
+    if (bytes < s->least && bytes > s->largest) s->largest = bytes;
+    return bytes >= s->least && excess(s) > 0;
+}
+
+/* A tree that leaves is one gap again. */
+static void survey_tree(survey *s, vel_btree *t, vel_latch *latch) {
+    vel_btree gap, old;
+    if (t->height == 1 || !leaves(s, t->memory)) return;
+    if (btree_open_gap(&gap, t->slab, t, t->count)) return;
+    if (latch) latch_close(latch);
+    old = *t;
+    *t = gap;
+    if (latch) latch_open(latch);
+    btree_close(&old);
+}
+
+static void survey_collection(survey *s, vel_collection *c) {
+    if (c->ids_complete) survey_tree(s, &c->ids, NULL);
+    else s->building += c->ids.memory;
+    for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++) {
+        vel_index *ix = c->indexes->at[n];
+        survey_tree(s, &ix->tree, &ix->latch);
+    }
+    if (!atomic_get_acquire(&c->whole) && leaves(s, (c->table.used - c->cached) * PLACE_BYTES))
+        parts_leave(s->e, c, (uint64_t)excess(s));
+}
+
+static void survey_all(survey *s) {
+    vel_engine *e = s->e;
+    s->largest = 0;
+    for (uint32_t i = 0; i < e->alive_count; i++)
+        if (!e->alive[i]->dropped) survey_collection(s, e->alive[i]);
+    if (e->expiry.capacity <= 2 * EXPIRIES_SLICE || !leaves(s, e->expiry_charged)) return;
+    expiry_forget(&e->expiry);
+    slab_uncharge(&e->slab, e->expiry_charged);
+    e->expiry_charged = 0;
+}
+
+static bool may_leave(const vel_engine *e) {
+    const vel_spaces *s = &e->spaces;
+    return !s->lost && !s->journal.lost && !s->waiting && !atomic_get_relaxed(&e->closing);
+}
+
+void keep_give_back(vel_engine *e) {
+    engine_requires_lock(e);
+    const vel_cache *cache = &e->cache;
+    uint64_t step = cache->budget / STEP_SHARE;
+    step = step < STEP_MIN ? STEP_MIN : step > STEP_MAX ? STEP_MAX : step;
+    survey s = {.e = e, .least = UINT64_MAX};
+    s.limit = cache->budget + cache->budget / SHED_SHARE;
+    if (excess(&s) > 0 && may_leave(e)) survey_all(&s);
+    s.limit += s.building;
+    /* Half a step is left for the next time: tables give back their slots late. */
+    while (excess(&s) > (int64_t)step / 2 && s.largest >= LEAVING_MIN) {
+        s.least = s.largest - s.largest / 4;
+        survey_all(&s);
+    }
+    if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_leave(e)) repack(e, step);
+    e->spaces.shed_at = shed_used(e) + step;
+}

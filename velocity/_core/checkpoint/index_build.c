@@ -1,0 +1,115 @@
+/* index_build.c: creates indexes, beside writers or when a database is opened. See index_build.h.
+ */
+#include "checkpoint/index_build.h"
+
+#include "checkpoint/keep.h"
+#include "db/wake.h"
+#include "index/index_list.h"
+#include "keydir/shed.h"
+#include "replay/tail.h"
+#include "write/drop.h"
+
+#define LISTED_AT_ONCE 65536u  /* entries: a smaller index is built again in a moment */
+
+vel_status index_name_document(vel_status status, const uint8_t *record, vel_error *error) {
+    char why[VEL_WHAT_MAX];
+    int size = record_id_size(record) < 100 ? record_id_size(record) : 100;
+    if (status != VEL_E_UNFIT) return status;
+    memcpy(why, error->what, sizeof why);
+    return vel_fail(error, status, 0, NULL, 0, "%.200s (document %.*s)", why, size,
+                    (const char *)record_id(record));
+}
+
+/* Make the index ready for readers, or remove it. */
+static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_error *error) {
+    if (!status) status = index_check_unique(e, ix, error);
+    pthread_mutex_lock(&e->commit_lock);
+    if (!status) status = index_wanted(e, ix);
+    if (status) index_remove(e, ix);
+    else atomic_set_release(&ix->state, INDEX_READY);
+    /* An opening after a kill would build it again, unless the list of runs has it. */
+    bool lists = !status && ix->tree.journal && ix->tree.count >= LISTED_AT_ONCE;
+    if (lists) atomic_set_relaxed(&e->spaces.stale, true);
+    shed_soon(e);
+    shed(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (lists) background_wake_keeper(e);
+    return status;
+}
+
+/* Put a new index on the list. Writers maintain it from now on, for the tags below `covered`. */
+static vel_status begin(vel_engine *e, vel_collection *c, const index_definition *d,
+                        uint64_t covered, vel_index **out, vel_error *error) {
+    vel_status status = index_new(c, d, out, error);
+    if (status) return status;
+    (*out)->covered = covered;
+    pthread_mutex_lock(&e->commit_lock);
+    status = index_enlist(e, c, *out);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (status) index_release(*out);
+    return status;
+}
+
+vel_status index_create(vel_engine *e, vel_collection *c, const index_definition *d,
+                        vel_index **out, vel_error *error) {
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    vel_index *ix;
+    status = begin(e, c, d, 0, &ix, error);
+    if (!status && (status = finish(e, ix, index_grow(e, ix, error), error))) index_release(ix);
+    engine_leave(e);
+    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
+        return index_create(e, c, d, out, error);
+    if (!status) *out = ix;
+    return status;
+}
+
+/* Take an index over from the runs, if they have it. */
+static bool take(vel_engine *e, vel_index *ix) {
+    const listed_tree *x = spaces_take(e, &ix->tree, ix->collection->id, ix->definition);
+    vel_error error;
+    /* After a crash, the old hash could be that of another index, which was dropped. */
+    if (!x && e->spaces.closed_cleanly)
+        x = spaces_take(e, &ix->tree, ix->collection->id, ix->old_definition);
+    if (!x) return false;
+    uint64_t count = x->count;
+    ix->lists = (index_lists){x->fields, x->documents, x->ever, false};
+    atomic_set_release(&ix->state, INDEX_READY);
+    e->spaces.replaying = e->spaces.tail != NULL;
+    vel_status status = e->spaces.tail ? tail_index(e, ix, &count, &error) : VEL_OK;
+    e->spaces.replaying = false;
+    if (!status) {
+        btree_begin_gap(&ix->tree, count);
+        return true;
+    }
+    ix->lists = (index_lists){0};
+    atomic_set_release(&ix->state, INDEX_BUILDING);
+    spaces_add(e, &ix->tree);
+    return false;
+}
+
+vel_status index_create_all(vel_engine *e, vel_collection *c, const index_definition *d,
+                            size_t count, vel_error *error) {
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    vel_index **made = calloc(count + 1, sizeof *made);
+    size_t begun = 0;
+    if (!made) status = VEL_E_NOMEM;
+    while (!status && begun < count)
+        if (!(status = begin(e, c, &d[begun], TABLE_TAGS, &made[begun], error))) begun++;
+    pthread_mutex_lock(&e->commit_lock);
+    size_t taken = 0;
+    for (size_t i = 0; !status && i < begun; i++) taken += take(e, made[i]);
+    if (!status && taken < begun) status = index_fill(e, c, error);
+    spaces_taken(e, c->id);
+    if (!status && !e->spaces.waiting) status = keep_end_tail(e, error);
+    pthread_mutex_unlock(&e->commit_lock);
+    for (size_t i = 0; i < begun; i++) {
+        if (status || index_state_of(made[i]) != INDEX_READY)
+            status = finish(e, made[i], status, error);
+        index_release(made[i]);
+    }
+    free(made);
+    engine_leave(e);
+    return status;
+}

@@ -1,0 +1,71 @@
+/* index_fill.c: fills all indexes of a collection in one pass over its documents. See
+ * index_build.h. */
+#include "checkpoint/gathered.h"
+#include "checkpoint/index_build.h"
+#include "checkpoint/keep.h"
+#include "index/index_list.h"
+#include "scan/sweep.h"
+
+#define GATHERED_MAX ((size_t)256 << 20)  /* bytes of entries that are sorted together */
+
+typedef struct {
+    vel_engine *e;
+    vel_collection *c;
+    gathered *of;             /* by position in the collection's list; owned */
+    index_keys keys;
+    vel_error *error;
+} filler;
+
+static vel_status insert_gathered(filler *f) {
+    vel_status status = VEL_OK;
+    for (uint32_t i = 0; i < f->c->indexes->count && !status; i++)
+        status = gathered_insert(&f->of[i], f->c->indexes->at[i]);
+    if (keep_is_full(f->e)) keep_flush(f->e);
+    return status;
+}
+
+/* sweep_visit */
+static vel_status add_document(void *context, const uint8_t *record, uint64_t header) {
+    (void)header;
+    filler *f = context;
+    index_list *list = f->c->indexes;
+    vel_record r;
+    record_read(record, &r);
+    index_body none = {0}, body = {r.body, r.body_size};
+    vel_status status = VEL_OK;
+    if (!list->fields || list->fields->names_seen != names_count(f->c->names))
+        status = index_fields_make(list, f->c->names);
+    if (status) return status;
+    index_fields_find(list->fields, none, body, none);
+    uint64_t hash = engine_hash(f->e, r.id, r.id_size);
+    size_t size = 0;
+    for (uint32_t i = 0; i < list->count && !status; i++) {
+        vel_index *ix = list->at[i];
+        size += gathered_size(&f->of[i]);
+        if (index_state_of(ix) != INDEX_BUILDING || !index_covers(ix, hash) ||
+            !index_takes(ix, body, list->fields->after))
+            continue;
+        status = index_keys_found(ix, body, list->fields->after, &f->keys, f->error);
+        if (!status) status = gathered_add(&f->of[i], ix, &f->keys, hash);
+        else status = index_name_document(status, record, f->error);
+    }
+    if (!status && size > GATHERED_MAX) status = insert_gathered(f);
+    return status;
+}
+
+vel_status index_fill(vel_engine *e, vel_collection *c, vel_error *error) {
+    engine_requires_lock(e);
+    filler f = {.e = e, .c = c, .error = error};
+    vel_sweep sweep;
+    f.of = calloc(c->indexes->count, sizeof *f.of);
+    index_keys_open(&f.keys);
+    vel_status status = sweep_open(&sweep, e, c, true, error);
+    if (!f.of) status = VEL_E_NOMEM;
+    while (!status && !sweep.done) status = sweep_next(&sweep, SIZE_MAX, add_document, &f);
+    if (!status) status = insert_gathered(&f);
+    for (uint32_t i = 0; f.of && i < c->indexes->count; i++) gathered_free(&f.of[i]);
+    free(f.of);
+    sweep_close(&sweep);
+    index_keys_free(&f.keys);
+    return status;
+}

@@ -1,0 +1,152 @@
+/* index_unique.c: looks for keys that several documents have in a unique index that was just built.
+ * See index_build.h. */
+#include "checkpoint/index_build.h"
+#include "db/block.h"
+#include "db/engine.h"
+#include "db/wake.h"
+#include "index/index_list.h"
+#include "keydir/parts.h"
+#include "keydir/read.h"
+#include "write/apply.h"
+
+typedef struct {
+    vel_engine *e;
+    vel_index *ix;
+    vel_buffer cold;          /* a record on disk */
+    vel_error *error;
+} search;
+
+typedef struct {
+    index_conflict *first, **last;
+    size_t count;
+} conflicts;
+
+/* A document of a hash that counts: its id is appended to *ids. VEL_END: none. Requires:
+ * commit_lock. */
+static vel_status live_id(search *w, uint64_t hash, int64_t now, vel_buffer *ids) {
+    engine_requires_lock(w->e);
+    vel_engine *e = w->e;
+    table_probe probe;
+    uint32_t position;
+    vel_ref ref;
+    vel_status brought;
+    while ((brought = parts_bring(e, w->ix->collection, hash, false, w->error)))
+        if (brought != VEL_BUSY) return brought;
+    table_probe_begin(&w->ix->collection->table, hash, &probe);
+    while ((ref = table_probe_next(&probe, &position))) {
+        const uint8_t *record;
+        vel_status status =
+            engine_read_block(e, slab_at(&e->slab, ref), &w->cold, &record, w->error);
+        if (status) return status;
+        uint16_t size = record_id_size(record);
+        if (engine_hash(e, record_id(record), size) != hash) continue;
+        int64_t expiry = record_expiry(record);
+        if (expiry && expiry <= now) continue;
+        status = buffer_reserve(ids, size);
+        if (status) return status;
+        memcpy(ids->data + ids->size, record_id(record), size);
+        ids->size += size;
+        return VEL_OK;
+    }
+    return VEL_END;
+}
+
+/* Two entries of one key were met: whether they are still there, and their documents count.
+ * *first_counts: the document of `a` does. */
+static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uint64_t a, uint64_t b,
+                               int64_t now, conflicts *found, bool *first_counts) {
+    uint8_t entry[INDEX_ENTRY_MAX];
+    vel_buffer ids = {0};
+    size_t split = 0;
+    memcpy(entry, key, size);
+    pthread_mutex_lock(&w->e->commit_lock);
+    vel_status status = index_wanted(w->e, w->ix);
+    uint64_t hashes[2] = {a, b};
+    for (int i = 0; i < 2 && !status; i++) {
+        split = ids.size;
+        index_store_hash(entry + size, hashes[i]);
+        do status = index_bring(w->e, w->ix, key, size, hashes[i], false, w->error);
+        while (status == VEL_BUSY);
+        if (!status)
+            status = btree_has(&w->ix->tree, entry, size + INDEX_HASH_SIZE)
+                         ? live_id(w, hashes[i], now, &ids) : VEL_END;
+        if (!i) *first_counts = !status;
+    }
+    pthread_mutex_unlock(&w->e->commit_lock);
+    if (!status) {
+        status = index_conflict_make(key, size, ids.data, split, ids.data + split,
+                                     ids.size - split, found->last);
+        if (!status) {
+            found->last = &(*found->last)->next;
+            found->count++;
+        }
+    }
+    buffer_free(&ids);
+    return status == VEL_END ? VEL_OK : status;
+}
+
+/* The next entries of a walk, from disk too. */
+static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t *count,
+                       vel_buffer *keys) {
+    vel_status status;
+    while ((status = index_scan(cursor, hashes, INDEX_SLICE, count, keys)) == VEL_BUSY) {
+        if (atomic_get_relaxed(&w->e->closing)) return VEL_E_CLOSED;
+        if ((status = index_bring_next(w->e, cursor, false, w->error)) < 0) break;
+        background_give_way();
+    }
+    return status;
+}
+
+/* Look at neighbours in the whole index: documents of one key come one behind the other, also those
+ * that have expired, which do not count. */
+static vel_status find_conflicts(search *w, conflicts *found) {
+    index_cursor cursor;
+    uint64_t hashes[INDEX_SLICE], last_hash = 0;
+    uint8_t last[INDEX_KEY_MAX];
+    uint32_t last_size = UINT32_MAX;
+    vel_buffer keys = {0};
+    size_t count;
+    vel_status status;
+    int64_t now = clock_wall_ns();
+    index_cursor_open(&cursor, w->ix, NULL, 0, NULL, 0, false);
+    while (!(status = scan(w, &cursor, hashes, &count, &keys)) && count) {
+        const uint8_t *at = keys.data;
+        for (size_t i = 0; i < count && !status && found->count < INDEX_CONFLICTS_MAX; i++) {
+            uint32_t size = load_u32(at);
+            bool keeps = size == last_size && memcmp(last, at + 4, size) == 0;
+            if (keeps)
+                status = add_conflict(w, last, size, last_hash, hashes[i], now, found, &keeps);
+            memcpy(last, at + 4, size);
+            last_size = size;
+            if (!keeps) last_hash = hashes[i];
+            at += 4 + size;
+        }
+        keys.size = 0;
+        if (status || found->count == INDEX_CONFLICTS_MAX) break;
+    }
+    buffer_free(&keys);
+    return status;
+}
+
+vel_status index_wanted(const vel_engine *e, const vel_index *ix) {
+    engine_requires_lock(e);
+    if (atomic_get_relaxed(&e->closing)) return VEL_E_CLOSED;
+    /* A dropped collection gives back its documents before its indexes. */
+    return index_state_of(ix) == INDEX_GONE || ix->collection->dropped ? VEL_NOT_FOUND : VEL_OK;
+}
+
+vel_status index_check_unique(vel_engine *e, vel_index *ix, vel_error *error) {
+    search w = {.e = e, .ix = ix, .error = error};
+    conflicts found = {NULL, &found.first, 0};
+    pthread_mutex_lock(&e->commit_lock);
+    if (index_state_of(ix) != INDEX_GONE) atomic_set_release(&ix->state, INDEX_CHECKING);
+    pthread_mutex_unlock(&e->commit_lock);
+    /* A write that is undone would stay in the index if that covered its document only later. */
+    vel_status status = engine_wait_synced(e, atomic_get_acquire(&e->log.seq), error);
+    if (status || !ix->unique) return status;
+    status = find_conflicts(&w, &found);
+    buffer_free(&w.cold);
+    if (!status && found.count) return index_refuse(ix, found.first, error);
+    index_conflict_free(found.first);
+    return status;
+}

@@ -1,0 +1,343 @@
+/* keep.c: see keep.h. The keeper's work. */
+#include "checkpoint/keep.h"
+
+#include "checkpoint/heat.h"
+#include "db/wake.h"
+#include "index/index.h"
+#include "keydir/parts.h"
+#include "keydir/shed.h"
+
+#define LIST_WAIT ((int64_t)5000000000)  /* ns */
+
+static uint64_t journal_full = JOURNAL_FULL;
+
+void journal_full_set(uint64_t bytes) { journal_full = bytes ? bytes : JOURNAL_FULL; }
+
+bool keep_is_full(const vel_engine *e) {
+    return atomic_get_relaxed(&e->spaces.journal.bytes) >= journal_full ||
+           atomic_get_relaxed(&e->spaces.tail_reads) >= TAIL_READS_FULL ||
+           spaces_room_is_short(&e->spaces);
+}
+
+bool keep_is_due(const vel_engine *e) {
+    const vel_spaces *s = &e->spaces;
+    if (e->options.read_only || atomic_get_acquire(&s->waiting)) return false;
+    return keep_is_full(e) ||
+           (atomic_get_relaxed(&s->stale) &&
+            (spaces_most_runs(s) || atomic_get_relaxed(&s->journal.count)));
+}
+
+/* --- writing --------------------------------------------------------------------------------- */
+
+static run_info next_run(vel_engine *e, uint32_t family) {
+    uint64_t id = atomic_add_relaxed(&e->spaces.next_run, 1);
+    uint64_t salt = xxh3_64(e->uuid, sizeof e->uuid, id ^ (uint64_t)clock_wall_ns());
+    return (run_info){.id = id, .salt = salt, .family = family};
+}
+
+static vel_status write_runs(vel_engine *e, const vel_journal *j, vel_run *out[RUN_FAMILIES],
+                             vel_error *error) {
+    run_info infos[RUN_FAMILIES];
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) infos[family] = next_run(e, family);
+    return runs_of_journal(j, e->directory, infos, out, error);
+}
+
+/* The next opening has to build the trees from the documents. */
+static void note_lost(vel_engine *e, const vel_error *error) {
+    engine_requires_lock(e);
+    atomic_set_relaxed(&e->spaces.lost, true);
+    snprintf(e->spaces.text, sizeof e->spaces.text, "%.300s", error->what);
+}
+
+/* A journal on its way to the list of runs. */
+typedef struct {
+    vel_journal journal;
+    taken_journal *read;      /* where the reader finds it meanwhile; NULL: it needs none */
+    uint32_t older[RUN_FAMILIES];  /* runs: a writer may add the next ones first */
+    vel_run *runs[RUN_FAMILIES];
+    vel_status status;
+    vel_error error;
+} flush;
+
+static void flush_begin(vel_engine *e, flush *f) {
+    engine_requires_lock(e);
+    vel_spaces *s = &e->spaces;
+    vel_journal *j = &s->journal;
+    *f = (flush){.journal = *j};
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
+        f->older[family] = atomic_get_relaxed(&s->runs[family].count);
+    if (s->read && (j->first || j->lost)) {
+        for (f->read = s->taken; f->read->journal.first || f->read->journal.lost;) f->read++;
+        vel_assert(f->read < s->taken + TAKEN_MAX);
+        *f->read = (taken_journal){*j, s->sorted};
+        s->sorted = NULL;
+    }
+    if (s->lost) s->read = false;
+    j->first = j->last = NULL;
+    j->lost = s->keeper_told = false;
+    atomic_set_relaxed(&s->tail_reads, 0);
+    atomic_set_relaxed(&j->count, 0);
+    atomic_set_relaxed(&j->bytes, 0);
+}
+
+/* Needs no lock. VEL_BUSY: runs are no longer written. */
+static void flush_write(vel_engine *e, flush *f) {
+    error_begin(&f->error);
+    if (f->journal.lost) f->status = VEL_E_NOMEM;
+    else if (atomic_get_relaxed(&e->spaces.lost)) f->status = VEL_BUSY;
+    else if (f->journal.count) f->status = write_runs(e, &f->journal, f->runs, &f->error);
+    if (!f->read) journal_free(&f->journal);
+}
+
+/* The reader exchanges the journal for its runs in one step. */
+static void flush_end(vel_engine *e, flush *f) {
+    engine_requires_lock(e);
+    if (f->status < 0) note_lost(e, &f->error);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
+        if (f->runs[family]) runs_add(&e->spaces.runs[family], f->runs[family], f->older[family]);
+    if (f->read && !f->status) taken_journal_free(f->read);
+    spaces_close_readers(&e->spaces);  /* they would keep the files of runs that were joined */
+    shed_soon(e);
+}
+
+void keep_flush(vel_engine *e) {
+    engine_requires_lock(e);
+    flush f;
+    flush_begin(e, &f);
+    flush_write(e, &f);
+    flush_end(e, &f);
+}
+
+void keep_flush_full(vel_engine *e) {
+    engine_requires_lock(e);
+    uint32_t runs = spaces_most_runs(&e->spaces);
+    if (e->spaces.journal.bytes >= journal_full << runs / 8) keep_flush(e);
+}
+
+void keep_make_room(vel_engine *e) {
+    engine_requires_lock(e);
+    if (e->spaces.journal.bytes <= e->spaces.room) return;  /* another one has made room */
+    atomic_set_relaxed(&e->spaces.stale, true);
+    /* Where joining is far behind, too, the journal takes more. */
+    if (spaces_most_runs(&e->spaces) < RUNS_MAX / 2) keep_flush(e);
+    background_wake_keeper(e);
+}
+
+/* Who kills the process then finds little behind the runs. */
+static void write_and_list(vel_engine *e) {
+    keep_moment m;
+    vel_error error;
+    flush f;
+    /* Once the runs are lost nothing merges them, and the journal must still be emptied. */
+    if (spaces_most_runs(&e->spaces) >= RUNS_MAX - 1 && !atomic_get_relaxed(&e->spaces.lost))
+        return;
+    pthread_mutex_lock(&e->commit_lock);
+    flush_begin(e, &f);
+    atomic_set_release(&e->spaces.listing, true);
+    atomic_set_release(&e->spaces.stale, false);
+    vel_status status = keep_describe(e, &m);
+    if (status == VEL_BUSY) atomic_set_relaxed(&e->spaces.stale, true);
+    pthread_mutex_unlock(&e->commit_lock);
+    flush_write(e, &f);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
+        if (f.runs[family]) keep_hold(&m, f.runs[family]);
+    pthread_mutex_lock(&e->commit_lock);
+    flush_end(e, &f);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status) status = f.status;
+    if (!status) status = log_sync(&e->log, &e->commit_lock, m.seq, &error);
+    /* Else the old list holds on, and more lies behind it. */
+    (void)keep_list(e, &m, status, &error);
+    pthread_mutex_lock(&e->wake_lock);
+    atomic_set_release(&e->spaces.listing, false);
+    pthread_cond_broadcast(&e->room_wake);
+    pthread_mutex_unlock(&e->wake_lock);
+}
+
+static bool list_is_behind(const vel_engine *e) {
+    return (atomic_get_acquire(&e->spaces.stale) && keep_is_due(e)) ||
+           atomic_get_acquire(&e->spaces.listing);
+}
+
+void keep_await_list(vel_engine *e) {
+    int64_t left, end = clock_monotonic_ns() + LIST_WAIT;
+    background_wake_keeper(e);
+    pthread_mutex_lock(&e->wake_lock);
+    while (!atomic_get_relaxed(&e->closing) && list_is_behind(e) &&
+           (left = end - clock_monotonic_ns()) > 0)
+        cond_wait_ns(&e->room_wake, &e->wake_lock, left);
+    pthread_mutex_unlock(&e->wake_lock);
+}
+
+static void keep_meanwhile(vel_engine *e) {
+    if (keep_is_due(e)) write_and_list(e);
+}
+
+/* --- joining --------------------------------------------------------------------------------- */
+
+typedef struct {
+    vel_engine *e;
+    uint32_t busy[RUN_FAMILIES];  /* the runs up to there are being joined, or older */
+    uint32_t *spaces;
+    size_t count;
+    bool closing;
+} joining;
+
+static int compare_numbers(const void *a, const void *b) {
+    const uint32_t *x = a, *y = b;
+    return (*x > *y) - (*x < *y);
+}
+
+/* All key spaces in use, in order. */
+static vel_status list_spaces(joining *j) {
+    vel_engine *e = j->e;
+    vel_buffer found = {0};
+    vel_status status = VEL_OK;
+    pthread_mutex_lock(&e->commit_lock);
+    for (uint32_t i = 0; i < e->collection_count && !status; i++) {
+        const vel_collection *c = e->collections[i];
+        if (!c->table.directory) continue;  /* a dropped one needs its map until it is cleared */
+        uint32_t count = c->indexes ? c->indexes->count : 0;
+        if ((status = buffer_reserve(&found, (count + 2) * sizeof(uint32_t)))) break;
+        uint32_t *to = (uint32_t *)(void *)(found.data + found.size);
+        if (c->map) *to++ = c->map;
+        if (c->ids.journal) *to++ = c->ids.space;
+        for (uint32_t n = 0; n < count; n++) *to++ = c->indexes->at[n]->tree.space;
+        found.size = (size_t)((uint8_t *)to - found.data);
+    }
+    if (!status && !(status = buffer_reserve(&found, sizeof(uint32_t)))) {
+        store_u32(found.data + found.size, e->spaces.expiries);
+        found.size += sizeof(uint32_t);
+    }
+    /* Those of indexes that are still to be made. */
+    const runs_listing *l = &e->spaces.listed;
+    for (uint32_t i = 0; e->spaces.waiting && i < l->tree_count && !status; i++) {
+        if ((status = buffer_reserve(&found, sizeof(uint32_t)))) break;
+        store_u32(found.data + found.size, l->trees[i].space);
+        found.size += sizeof(uint32_t);
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    j->spaces = (uint32_t *)(void *)found.data;
+    j->count = found.size / sizeof(uint32_t);
+    if (j->count) qsort(j->spaces, j->count, sizeof *j->spaces, compare_numbers);
+    return status;
+}
+
+static bool is_there(void *context, uint32_t space) {
+    const joining *j = context;
+    return j->count && bsearch(&space, j->spaces, j->count, sizeof space, compare_numbers);
+}
+
+/* How many keys the runs of a family would have if nothing had gone. */
+static uint64_t count_living(vel_engine *e, uint32_t family) {
+    pthread_mutex_lock(&e->commit_lock);
+    uint64_t maps = 0, trees = e->spaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
+    for (uint32_t i = 0; i < e->alive_count; i++) {
+        const vel_collection *c = e->alive[i];
+        maps += c->documents;
+        if (c->ids.journal) trees += c->documents;
+        for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
+            trees += c->indexes->at[n]->tree.count;
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    return family == FAMILY_MAPS ? maps : trees;
+}
+
+static bool join_any(vel_engine *e, const uint32_t busy[RUN_FAMILIES], uint64_t pages_max);
+
+/* A long join does not hold up the journal, nor the joins of the runs that come meanwhile. */
+static bool goes_on(void *context) {
+    joining *j = context;
+    if (j->closing) return true;
+    if (keep_is_due(j->e)) {
+        write_and_list(j->e);
+        join_any(j->e, j->busy, UINT64_MAX);
+    }
+    return !atomic_get_relaxed(&j->e->closing);
+}
+
+static bool join_family(vel_engine *e, uint32_t family, const uint32_t busy[RUN_FAMILIES],
+                        uint64_t pages_max) {
+    vel_runs *runs = &e->spaces.runs[family];
+    joining j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
+    runs_choice choice;
+    vel_error error;
+    if (atomic_get_relaxed(&e->spaces.lost) || e->options.read_only ||
+        !runs_choose(runs, busy[family], count_living(e, family), pages_max, &choice))
+        return false;
+    memcpy(j.busy, busy, sizeof j.busy);
+    j.busy[family] = choice.to;
+    error_begin(&error);
+    const run_info info = next_run(e, family);
+    const runs_asks asks = {is_there, goes_on, &j};
+    vel_status status = list_spaces(&j);
+    if (!status) status = runs_join(runs, e->directory, &choice, &info, &asks, &error);
+    free(j.spaces);
+    if (!status || status == VEL_E_CLOSED) return !status;
+    runs_forget_seeks(runs);
+    if (choice.sought && file_met_full_disk(&error)) return false;  /* the runs do as they are */
+    pthread_mutex_lock(&e->commit_lock);
+    note_lost(e, &error);
+    pthread_mutex_unlock(&e->commit_lock);
+    return false;
+}
+
+static bool join_any(vel_engine *e, const uint32_t busy[RUN_FAMILIES], uint64_t pages_max) {
+    bool maps = join_family(e, FAMILY_MAPS, busy, pages_max);
+    return join_family(e, FAMILY_TREES, busy, pages_max) || maps;
+}
+
+bool keep_join(vel_engine *e, uint64_t pages_max) {
+    return join_any(e, (uint32_t[RUN_FAMILIES]){0}, pages_max);
+}
+
+/* --- bringing in ----------------------------------------------------------------------------- */
+
+/* Some of a tree's gaps; false: it has none. `at` is zeroed for another tree. */
+static bool bring_some(vel_engine *e, uint32_t collection, uint32_t index, btree_gap *at) {
+    vel_error error;
+    vel_status status = VEL_END;
+    pthread_mutex_lock(&e->commit_lock);
+    vel_collection *c = collection < e->alive_count ? e->alive[collection] : NULL;
+    if (c && !c->dropped && !atomic_get_relaxed(&e->closing)) {
+        vel_index *ix = index && c->indexes && index <= c->indexes->count
+                            ? c->indexes->at[index - 1] : NULL;
+        if (ix) status = spaces_bring_some(e, &ix->tree, &ix->latch, at, &error);
+        else if (!index && c->ids.root) status = spaces_bring_some(e, &c->ids, NULL, at, &error);
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    return !status;
+}
+
+/* The ordered ids count as one; 0: there is no such collection. */
+static uint32_t tree_count(vel_engine *e, uint32_t collection) {
+    pthread_mutex_lock(&e->commit_lock);
+    const vel_collection *c = collection < e->alive_count ? e->alive[collection] : NULL;
+    uint32_t count = !c ? 0 : c->indexes ? 1 + c->indexes->count : 1;
+    pthread_mutex_unlock(&e->commit_lock);
+    return count;
+}
+
+static void bring_all(vel_engine *e) {
+    btree_gap at;
+    for (uint32_t i = 0, count; (count = tree_count(e, i)); i++) {
+        for (uint32_t n = 0; n < count; n++) {
+            at.low_size = 0;
+            while (bring_some(e, i, n, &at)) keep_meanwhile(e);
+        }
+    }
+}
+
+void keep_all(vel_engine *e) {
+    vel_error error;
+    if (atomic_get_acquire(&e->spaces.waiting)) return;  /* opening is not done */
+    if (heat_is_due(e)) e->stays_cold = heat_all(e, keep_meanwhile, &error) != VEL_OK;
+    parts_end(e);
+    bool behind = atomic_get_relaxed(&e->spaces.wants_all), joined = false;
+    do {
+        if (joined || keep_is_due(e)) write_and_list(e);
+        if (behind) bring_all(e);
+        behind = false;
+        joined = !atomic_get_relaxed(&e->closing) && keep_join(e, UINT64_MAX);
+    } while (joined || (!atomic_get_relaxed(&e->closing) && keep_is_full(e)));
+}

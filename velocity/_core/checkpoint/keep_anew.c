@@ -1,0 +1,149 @@
+/* keep_anew.c: see keep_anew in keep.h. */
+#include "base/report.h"
+#include "checkpoint/index_build.h"
+#include "checkpoint/keep.h"
+#include "checkpoint/restore.h"
+#include "index/index.h"
+#include "keydir/parts.h"
+#include "keydir/read.h"
+#include "write/ids.h"
+
+typedef struct { vel_btree tree; index_lists lists; index_state state; } contents;
+
+/* Exchange what an index has for nothing. Who reads it waits for commit_lock then. */
+static vel_status empty(vel_engine *e, vel_index *ix, contents *old) {
+    vel_btree tree;
+    vel_status status = btree_open(&tree, &e->slab);
+    if (status) return status;
+    spaces_add(e, &tree);
+    tree.shape = ix->tree.shape + 1;  /* ways in the old one are wrong */
+    latch_close(&ix->latch);
+    *old = (contents){ix->tree, ix->lists, index_state_of(ix)};
+    ix->tree = tree;
+    ix->lists = (index_lists){.fields = ((old->lists.fields >> 32) + 1) << 32};
+    atomic_set_release(&ix->state, INDEX_BUILDING);
+    latch_open(&ix->latch);
+    return VEL_OK;
+}
+
+/* Build the indexes of a collection that are not whole in memory. */
+static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
+    uint32_t count = c->indexes ? c->indexes->count : 0, emptied = 0;
+    contents *old = calloc(count + 1, sizeof *old);
+    vel_status status = old ? VEL_OK : VEL_E_NOMEM;
+    for (uint32_t i = 0; i < count && !status; i++) {
+        vel_index *ix = c->indexes->at[i];
+        /* index_fill takes all that are being built. */
+        if (!ix->tree.gaps && index_state_of(ix) != INDEX_BUILDING) continue;
+        status = empty(e, ix, &old[i]);
+        emptied += !status;
+    }
+    if (!status && emptied) status = index_fill(e, c, error);
+    for (uint32_t i = 0; i < count && old; i++) {
+        vel_index *ix = c->indexes->at[i];
+        if (!old[i].tree.root) continue;
+        latch_close(&ix->latch);
+        if (status) {  /* it is tried again by who needs it next */
+            old[i].tree.shape = ix->tree.shape + 1;
+            btree_close(&ix->tree);
+            ix->tree = old[i].tree;
+            ix->lists = old[i].lists;
+        } else {
+            btree_close(&old[i].tree);
+        }
+        atomic_set_release(&ix->state, old[i].state);
+        latch_open(&ix->latch);
+    }
+    free(old);
+    return status;
+}
+
+/* Write all of a tree to the journal, in a key space that the runs do not know. */
+static void write_anew(vel_engine *e, vel_btree *t) {
+    btree_cursor at;
+    spaces_add(e, t);
+    btree_seek(t, &at, NULL, 0, false);
+    while (t->journal && btree_next(&at)) {
+        journal_add(t->journal, t->space, at.key, at.size, true);
+        keep_flush_full(e);
+    }
+}
+
+/* The same of where a document is, and when it expires; the heap gets what it lacks. */
+static vel_status write_document(vel_engine *e, const vel_collection *c, uint64_t slot,
+                                 vel_buffer *cold, vel_error *error) {
+    const uint8_t *block = slab_at(&e->slab, table_slot_ref(slot)), *record;
+    uint64_t header = block_header(block);
+    map_note(e, c, table_hash(slot >> SLAB_REF_BITS), header, true);
+    if (!(header & BLOCK_EXPIRES)) return VEL_OK;
+    vel_status status = engine_read_block(e, block, cold, &record, error);
+    if (status) return status;
+    uint64_t hash = engine_hash(e, record_id(record), record_id_size(record));
+    int64_t expiry = record_expiry(record);
+    expiries_note(e, c, hash, header, expiry, true);
+    if (expiry < e->expiry.horizon) return VEL_OK;
+    if (!(status = expiry_reserve(&e->expiry, 1))) expiry_push(&e->expiry, expiry, c->id, hash);
+    return status;
+}
+
+static vel_status write_map(vel_engine *e, vel_collection *c, vel_error *error) {
+    uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots), cursor = 0;
+    vel_buffer cold = {0};
+    vel_status status = slots ? VEL_OK : VEL_E_NOMEM;
+    bool done = false;
+    spaces_add_map(e, c);
+    while (!status && !done) {
+        size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
+        for (size_t i = 0; i < count && !status; i++)
+            status = write_document(e, c, slots[i], &cold, error);
+        keep_flush_full(e);
+    }
+    buffer_free(&cold);
+    free(slots);
+    return status;
+}
+
+/* What the runs knew of all documents. After a failure nobody may open with them. */
+static vel_status write_maps(vel_engine *e, vel_error *error) {
+    vel_status status = VEL_OK;
+    e->spaces.expiries = e->spaces.next++;
+    for (uint32_t i = 0; i < e->alive_count && !status; i++)
+        if (!e->alive[i]->dropped) status = write_map(e, e->alive[i], error);
+    if (!status) expiry_set_horizon(&e->expiry, INT64_MAX);
+    else atomic_set_relaxed(&e->spaces.lost, true);
+    return status;
+}
+
+vel_status keep_anew(vel_engine *e, vel_error *error) {
+    engine_requires_lock(e);
+    vel_spaces *s = &e->spaces;
+    uint32_t first_space = s->next;
+    uint64_t first_run = atomic_get_relaxed(&s->next_run);
+    snprintf(s->text, sizeof s->text, "indexes were built anew, for a run cannot be used: %.200s",
+             error->what);
+    vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
+    vel_status status = restore_away(e, error);
+    if (!status) status = write_maps(e, error);
+    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
+        vel_collection *c = e->alive[i];
+        if (c->dropped) continue;
+        if (c->ids.gaps || ids_noted(c)) ids_close(c);
+        status = fill(e, c, error);
+    }
+    if (status) return status;
+    for (uint32_t i = 0; i < e->alive_count; i++) {
+        vel_collection *c = e->alive[i];
+        if (c->dropped) continue;
+        if (c->ids.root && c->ids.space < first_space) write_anew(e, &c->ids);
+        for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
+            if (c->indexes->at[n]->tree.space < first_space)
+                write_anew(e, &c->indexes->at[n]->tree);
+    }
+    atomic_set_release(&s->waiting, 0);
+    spaces_close_readers(s);
+    for (vel_runs *runs = s->runs; runs < s->runs + RUN_FAMILIES; runs++) {
+        if (e->options.read_only) runs_forget(runs);
+        else runs_drop(runs, e->directory, first_run);
+    }
+    return VEL_OK;
+}

@@ -1,0 +1,41 @@
+/* keep_check.c: whether the runs say what the trees say (debug). See keep.h. */
+#include "checkpoint/keep.h"
+#include "index/index.h"
+
+#ifdef VEL_DEBUG
+
+static vel_status check_tree(sum_cursor *c, const vel_btree *t, const char **why) {
+    uint8_t key[JOURNAL_SPACE_SIZE];
+    btree_cursor at;
+    vel_error error;
+    store_u32(key, __builtin_bswap32(t->space));
+    if (t->gaps || sum_seek(c, key, sizeof key, NULL, &error)) return VEL_OK;
+    btree_seek(t, &at, NULL, 0, false);
+    while (btree_next(&at)) {
+        vel_status status = sum_next(c, &error);
+        if (status < 0) return VEL_OK;  /* a disk that fails */
+        *why = "the runs do not have what a tree has";
+        if (status || c->sum != 1 || memcmp(c->key, key, sizeof key) ||
+            bytes_order(c->key + sizeof key, c->size - sizeof key, at.key, at.size))
+            return VEL_E_CORRUPT;
+    }
+    *why = "the runs have keys that a tree does not have";
+    return !sum_next(c, &error) && !memcmp(c->key, key, sizeof key) ? VEL_E_CORRUPT : VEL_OK;
+}
+
+vel_status keep_check(vel_engine *e, const char **why) {
+    vel_spaces *s = &e->spaces;
+    sum_cursor c;
+    if (!spaces_most_runs(s) || s->lost || s->journal.count || e->options.read_only) return VEL_OK;
+    vel_status status = sum_open(&c, &s->runs[FAMILY_TREES], 0, RUNS_MAX);
+    for (uint32_t i = 0; !status && i < e->alive_count; i++) {
+        const vel_collection *x = e->alive[i];
+        if (x->ids_complete) status = check_tree(&c, &x->ids, why);
+        for (uint32_t n = 0; !status && x->indexes && n < x->indexes->count; n++)
+            status = check_tree(&c, &x->indexes->at[n]->tree, why);
+    }
+    sum_close(&c);
+    return status;
+}
+
+#endif

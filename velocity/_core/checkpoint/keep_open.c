@@ -1,0 +1,279 @@
+/* keep_open.c: see keep.h. Taking the runs up when a database is opened. */
+#include "base/report.h"
+#include "checkpoint/keep.h"
+#include "checkpoint/restore.h"
+#include "db/catalog.h"
+#include "index/index.h"
+#include "keydir/parts.h"
+#include "log/segment.h"
+#include "write/ids.h"
+
+static bool is_listed(const runs_listing *l, uint64_t id) {
+    for (uint32_t i = 0; i < l->run_count; i++)
+        if (l->runs[i].id == id) return true;
+    return false;
+}
+
+/* Remove runs that no list names: nothing else ever would. */
+static void clear(const vel_engine *e, const runs_listing *l, uint64_t below) {
+    char path[VEL_PATH_MAX];
+    struct dirent *entry;
+    uint64_t id;
+    DIR *d;
+    if (e->options.read_only || directory_list(e->directory, &d, NULL)) return;
+    while ((entry = directory_next(d))) {
+        if (!segment_name_read(entry->d_name, "run", &id) || id >= below || is_listed(l, id))
+            continue;
+        segment_name(path, sizeof path, e->directory, id, "run");
+        file_discard(e->directory, path);
+    }
+    closedir(d);
+}
+
+void keep_clear(vel_engine *e) {
+    if (e->options.read_only) return;
+    listing_remove(e->directory);
+    clear(e, &e->spaces.listed, e->spaces.first_run);
+}
+
+/* An id that no run in the directory has, nor a later one. */
+static uint64_t free_run(const vel_engine *e) {
+    struct dirent *entry;
+    uint64_t id, next = 1;
+    DIR *d;
+    if (directory_list(e->directory, &d, NULL)) return next;
+    while ((entry = directory_next(d)))
+        if (segment_name_read(entry->d_name, "run", &id) && id >= next) next = id + 1;
+    closedir(d);
+    return next;
+}
+
+/* The position of the segment up to which the runs go, if the log has the same ones up to there. */
+static bool find_place(const vel_engine *e, const runs_listing *l, uint32_t *position) {
+    uint64_t hash = 0;
+    *position = 0;
+    for (uint32_t i = 0; i < e->log.count && l->segment; i++) {
+        const vel_segment *s = e->log.list[i];
+        hash = listing_hash(hash, s->id, s->salt);
+        if (s->id != l->segment) continue;
+        *position = i;
+        return hash == l->segments && l->offset <= s->tail;
+    }
+    return !l->segment;
+}
+
+/* Whether the log that a manifest lists has the same, too. */
+static bool fits(const vel_manifest *m, const runs_listing *l) {
+    uint64_t hash = 0;
+    for (uint32_t i = 0; i < m->segment_count; i++) {
+        hash = listing_hash(hash, m->segments[i].id, m->segments[i].salt);
+        if (m->segments[i].id == l->segment) return hash == l->segments;
+    }
+    return false;
+}
+
+/* Read a run to its end, and put it on a list if it has maps. */
+static vel_status verify_run(const vel_directory *in, const run_info *info, vel_runs *maps,
+                             vel_error *error) {
+    vel_run *run;
+    vel_status status = run_open_listed(in, info, &run, error);
+    if (status) return status;
+    status = run_verify(run, error);
+    if (info->family == FAMILY_MAPS) runs_add(maps, run, RUNS_MAX);
+    else run_release(run);
+    return status;
+}
+
+static vel_status list_documents(vel_runs *maps, const runs_listing *l, vel_buffer *out,
+                                 vel_error *error) {
+    sum_cursor in;
+    vel_status status = sum_open(&in, maps, 0, RUNS_MAX);
+    for (uint32_t i = 0; i < l->tree_count && !status; i++)
+        if (l->trees[i].definition == LISTED_MAP)
+            status = map_list(&in, l->trees[i].space, out, error);
+    sum_close(&in);
+    return status;
+}
+
+vel_status keep_verify(const vel_directory *in, const vel_manifest *m, vel_buffer *documents,
+                       vel_error *error) {
+    runs_listing l;
+    vel_runs maps;
+    vel_status status = m->clean ? listing_load(in, &l, error) : VEL_NOT_FOUND;
+    if (!m->clean) return VEL_OK;
+    runs_begin(&maps, FAMILY_MAPS);
+    if (!status && (!fits(m, &l) || listing_most_runs(&l) >= RUNS_MAX)) status = VEL_NOT_FOUND;
+    for (uint32_t i = 0; !status && i < l.run_count; i++)
+        status = verify_run(in, &l.runs[i], &maps, error);
+    if (!status) status = list_documents(&maps, &l, documents, error);
+    runs_close(&maps);
+    buffer_free(&l.data);
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+static vel_status open_runs(vel_engine *e, const runs_listing *l, vel_error *error) {
+    vel_status status = VEL_OK;
+    for (uint32_t i = 0; i < l->run_count && !status; i++) {
+        vel_run *run;
+        status = run_open_listed(e->directory, &l->runs[i], &run, error);
+        if (!status) runs_add(&e->spaces.runs[run->info.family], run, RUNS_MAX);
+    }
+    return status;
+}
+
+/* The ordered ids need no definition. */
+static vel_status take_ids(vel_engine *e) {
+    const runs_listing *l = &e->spaces.listed;
+    vel_status status = VEL_OK;
+    for (uint32_t i = 0; i < l->tree_count && !status; i++) {
+        const listed_tree *x = &l->trees[i];
+        vel_collection *c =
+            x->definition == LISTED_IDS ? catalog_by_id(e, x->collection) : NULL;
+        uint64_t count = x->count;
+        if (!c || e->slab.budget) continue;  /* max_memory is spent on them only by a scan */
+        spaces_add(e, &c->ids);
+        c->ids.space = x->space;
+        if (e->spaces.tail) tail_ids(e, c, &count);
+        if (count != collection_count(c)) ids_close(c);
+        else if (e->options.read_only) status = ids_open(e, c);
+    }
+    return status;
+}
+
+/* The runs are not used, and stay until opening has done without. error: why, if that is worth a
+ * word. */
+static void forget(vel_engine *e, const vel_error *error) {
+    vel_spaces *s = &e->spaces;
+    if (error) {
+        snprintf(s->text, sizeof s->text, "indexes were built anew: %.250s", error->what);
+        vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
+    }
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_forget(&s->runs[family]);
+    buffer_free(&s->listed.data);
+    s->listed = (runs_listing){0};
+    s->stale = true;
+    s->first_run = s->next_run = free_run(e);
+}
+
+/* Whether all collections are still there: else their documents count in the segments. */
+static bool has_collections(vel_engine *e, const runs_listing *l) {
+    for (uint32_t i = 0; i < l->tree_count; i++)
+        if (l->trees[i].definition == LISTED_MAP && !catalog_by_id(e, l->trees[i].collection))
+            return false;
+    return true;
+}
+
+/* The documents of all collections are in the runs only. */
+static vel_status take_maps(vel_engine *e) {
+    vel_spaces *s = &e->spaces;
+    const runs_listing *l = &s->listed;
+    vel_status status = VEL_OK;
+    s->next = l->next_space;
+    s->next_run = l->next_run;
+    for (uint32_t i = 0; i < e->collection_count; i++) {  /* some may be newer than the list */
+        spaces_add_map(e, e->collections[i]);
+        if (ids_noted(e->collections[i])) spaces_add(e, &e->collections[i]->ids);
+    }
+    for (uint32_t i = 0; i < l->tree_count && !status; i++) {
+        const listed_tree *x = &l->trees[i];
+        if (x->definition == LISTED_EXPIRIES) {
+            s->expiries = x->space;
+            e->expiry.live = x->count;
+            if (x->count) expiry_set_horizon(&e->expiry, INT64_MIN);
+        } else if (x->definition == LISTED_MAP) {
+            vel_collection *c = catalog_by_id(e, x->collection);
+            c->map = x->space;
+            ids_close(c);  /* until take_ids */
+            c->documents = x->count;
+            status = parts_open(e, c, x->count);
+        }
+    }
+    for (uint32_t i = 0; i < l->segment_count; i++) {
+        vel_segment *to = e->log.list[i];
+        to->put_bytes = l->totals[i].put_bytes;
+        to->live_bytes = l->totals[i].live_bytes;
+        to->tombstone_bytes = l->totals[i].tombstone_bytes;
+        to->live_count = l->totals[i].live_count;
+        to->max_stamp = l->totals[i].max_stamp;
+    }
+    atomic_set_relaxed(&e->has_cold, 1);
+    return status;
+}
+
+/* A staged list is the newer one. It does not fit until the manifest has followed. */
+static vel_status load_list(vel_engine *e, vel_error *error) {
+    runs_listing *l = &e->spaces.listed;
+    uint32_t position;
+    if (listing_load_staged(e->directory, l) && find_place(e, l, &position))
+        return e->options.read_only ? VEL_OK : listing_take_staged(e->directory, error);
+    buffer_free(&l->data);
+    return listing_load(e->directory, l, error);
+}
+
+vel_status keep_open(vel_engine *e) {
+    vel_spaces *s = &e->spaces;
+    const vel_log *log = &e->log;
+    const runs_listing *l = &s->listed;
+    vel_error error;
+    uint32_t position = 0;
+    if (s->refused) {
+        forget(e, NULL);
+        return VEL_NOT_FOUND;
+    }
+    vel_status status = load_list(e, &error);
+    if (!status && (!find_place(e, l, &position) || listing_most_runs(l) > RUNS_MAX * 3 / 4 ||
+                    l->segment_count != (l->segment ? position + 1 : 0) || !has_collections(e, l)))
+        status = VEL_NOT_FOUND;
+    bool behind = log->count && (position + 1 < log->count ||
+                                 l->offset < log->list[position]->tail);
+    /* Tests may have documents share their hashes. */
+    if (!status && behind && e->hash_mask != UINT64_MAX)
+        status = VEL_NOT_FOUND;
+    if (!status) status = open_runs(e, l, &error);
+    if (!status && behind) status = tail_new(position, l->offset, &s->tail);
+    if (!status) status = take_maps(e);
+    if (!status || status == VEL_E_NOMEM) return status;
+    forget(e, status == VEL_NOT_FOUND ? NULL : &error);
+    return VEL_NOT_FOUND;
+}
+
+vel_status keep_take(vel_engine *e, vel_error *error) {
+    vel_spaces *s = &e->spaces;
+    if (s->tail) tail_sort(s->tail);
+    clear(e, &s->listed, UINT64_MAX);
+    s->opened_seq = e->log.seq;
+    s->stale = s->tail != NULL;
+    /* Nobody asks for those of collections that were dropped since. */
+    for (uint32_t i = 0; i < s->listed.tree_count; i++)
+        s->waiting += listed_waits(&s->listed.trees[i]) &&
+                      catalog_by_id(e, s->listed.trees[i].collection) != NULL;
+    vel_status status = take_ids(e);
+    if (!status) status = expiries_bring(e, INT64_MIN, error);
+    if (s->journal.count) keep_flush(e);
+    /* Else the runs would bring documents in as they were. */
+    if (!status && s->tail && s->lost) status = restore_away(e, error);
+    return status || s->waiting ? status : keep_end_tail(e, error);
+}
+
+static void end_notes(vel_engine *e) {
+    for (uint32_t i = 0; i < e->collection_count; i++) {
+        vel_collection *c = e->collections[i];
+        c->notes_map = false;
+        c->ids.journal = NULL;
+        for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
+            c->indexes->at[n]->tree.journal = NULL;
+    }
+}
+
+vel_status keep_end_tail(vel_engine *e, vel_error *error) {
+    engine_requires_lock(e);
+    vel_spaces *s = &e->spaces;
+    if (!s->tail) return VEL_OK;
+    tail_free(s->tail);
+    s->tail = NULL;
+    if (s->journal.count) keep_flush(e);
+    if (!spaces_note(e)) end_notes(e);
+    if (!s->lost) return VEL_OK;
+    snprintf(error->what, sizeof error->what, "%s", s->text);
+    return keep_anew(e, error);  /* what the tail had is in no run */
+}

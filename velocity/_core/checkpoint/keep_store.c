@@ -1,0 +1,139 @@
+/* keep_store.c: see keep.h. Listing the runs, also when the database is closed. */
+#include "checkpoint/keep.h"
+#include "ddl/catalog_change.h"
+#include "index/index.h"
+#include "log/segment.h"
+#include "write/ids.h"
+
+#define JOINED_AT_CLOSE 4096u  /* pages: more are left to the next time */
+
+static void describe_index(const vel_index *ix, listed_tree *to) {
+    *to = (listed_tree){.definition = ix->definition, .count = ix->tree.count,
+                        .documents = ix->lists.documents, .space = ix->tree.space,
+                        .collection = ix->collection->id, .fields = (uint32_t)ix->lists.fields,
+                        .ever = ix->lists.ever};
+}
+
+/* Whether an index may be taken over: what is not known of its lists is found out by building it
+ * anew. */
+static bool is_whole(const vel_index *ix) {
+    return index_state_of(ix) == INDEX_READY && !ix->lists.unsure;
+}
+
+/* Every tree that is whole. */
+static vel_status describe(vel_engine *e, vel_buffer *trees) {
+    vel_status status = buffer_reserve(trees, sizeof(listed_tree));
+    if (status) return status;
+    *(listed_tree *)(void *)trees->data =
+        (listed_tree){LISTED_EXPIRIES, e->expiry.live, 0, e->spaces.expiries, 0, 0, 0};
+    trees->size = sizeof(listed_tree);
+    for (uint32_t i = 0; i < e->collection_count; i++) {
+        const vel_collection *c = e->collections[i];
+        uint32_t count = c->indexes ? c->indexes->count : 0;
+        /* While one that was dropped is being cleared, its documents count in the segments. */
+        if (c->dropped && c->documents && c->table.directory) return VEL_BUSY;
+        if (c->dropped) continue;
+        status = buffer_reserve(trees, (count + 2) * sizeof(listed_tree));
+        if (status) return status;
+        listed_tree *to = (listed_tree *)(void *)(trees->data + trees->size);
+        *to++ = (listed_tree){LISTED_MAP, c->documents, 0, c->map, c->id, 0, 0};
+        if (c->ids_complete || ids_noted(c))
+            *to++ = (listed_tree){LISTED_IDS, c->documents, 0, c->ids.space, c->id, 0, 0};
+        for (uint32_t n = 0; n < count; n++)
+            if (is_whole(c->indexes->at[n])) describe_index(c->indexes->at[n], to++);
+        trees->size = (size_t)((uint8_t *)to - trees->data);
+    }
+    return VEL_OK;
+}
+
+vel_status keep_describe(vel_engine *e, keep_moment *m) {
+    engine_requires_lock(e);
+    vel_spaces *s = &e->spaces;
+    memset(m, 0, sizeof *m);
+    m->seq = e->log.seq;
+    m->withheld = e->log.withholds;
+    m->l.next_space = s->next;
+    uint64_t hash = 0;
+    for (uint32_t i = 0; i < e->log.count; i++) {
+        const vel_segment *x = e->log.list[i];
+        if (x->tail == SEGMENT_HEADER_SIZE) break;  /* one without frames may not stay */
+        m->l.segments = hash = listing_hash(hash, x->id, x->salt);
+        m->l.segment = x->id;
+        m->l.offset = x->tail;
+        m->l.segment_count++;
+        listed_segment item = {x->put_bytes, x->live_bytes, x->tombstone_bytes, x->live_count,
+                               x->max_stamp};
+        vel_status status = buffer_reserve(&m->totals, sizeof item);
+        if (status) return status;
+        memcpy(m->totals.data + m->totals.size, &item, sizeof item);
+        m->totals.size += sizeof item;
+    }
+    for (vel_runs *runs = s->runs; runs < s->runs + RUN_FAMILIES; runs++) {
+        pthread_mutex_lock(&runs->lock);
+        for (uint32_t i = 0; i < runs->count; i++) keep_hold(m, runs->at[i]);
+        pthread_mutex_unlock(&runs->lock);
+    }
+    return describe(e, &m->trees);
+}
+
+static void sweep_runs(vel_engine *e) {
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
+        runs_sweep(&e->spaces.runs[family], e->directory);
+}
+
+/* A list fits only the segments that it was made for. So a manifest with others is stored between
+ * the list's two steps: whenever the process ends, the old list or the staged one fits. */
+static vel_status store(vel_engine *e, const keep_moment *m, vel_error *error) {
+    vel_status status = listing_stage(e->directory, &m->l, error);
+    if (status) return status == VEL_END ? VEL_OK : status;
+    if (m->withheld) {
+        log_end_withholding(&e->log, &e->commit_lock);
+        (void)catalog_store(e, error);  /* compaction stores one, too, and tells of a failure */
+    }
+    return listing_take_staged(e->directory, error);
+}
+
+vel_status keep_list(vel_engine *e, keep_moment *m, vel_status status, vel_error *error) {
+    run_info infos[RUN_FAMILIES * RUNS_MAX];
+    bool named = true;
+    if (!status && atomic_get_relaxed(&e->spaces.lost)) status = VEL_E_CORRUPT;
+    for (uint32_t i = 0; i < m->count && !status; i++) {
+        infos[i] = m->runs[i]->info;
+        named &= m->runs[i]->synced;
+        status = run_sync(m->runs[i], error);
+    }
+    /* Else power loss could leave the list without a run. */
+    if (!status && !named) status = directory_sync(e->directory, error);
+    m->l.next_run = atomic_get_relaxed(&e->spaces.next_run);
+    m->l.run_count = m->count;
+    m->l.runs = infos;
+    m->l.tree_count = (uint32_t)(m->trees.size / sizeof(listed_tree));
+    m->l.trees = (const listed_tree *)(const void *)m->trees.data;
+    m->l.totals = (const listed_segment *)(const void *)m->totals.data;
+    if (!status) status = store(e, m, error);
+    if (!status) sweep_runs(e);
+    for (uint32_t i = 0; i < m->count; i++) run_release(m->runs[i]);
+    buffer_free(&m->trees);
+    buffer_free(&m->totals);
+    return status;
+}
+
+void keep_close(vel_engine *e) {
+    vel_spaces *s = &e->spaces;
+    keep_moment m;
+    vel_error error;
+    pthread_mutex_lock(&e->commit_lock);
+    keep_flush(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    while (keep_join(e, JOINED_AT_CLOSE)) {}
+    pthread_mutex_lock(&e->commit_lock);
+    vel_status status = s->waiting ? VEL_BUSY : keep_describe(e, &m);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (status == VEL_BUSY) return;  /* nobody has used it: what is listed still holds */
+    if (!m.count && !status) status = VEL_NOT_FOUND;
+    if (!keep_list(e, &m, status, &error)) return;
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
+        runs_drop(&s->runs[family], e->directory, UINT64_MAX);
+    listing_remove(e->directory);
+    sweep_runs(e);
+}

@@ -1,0 +1,288 @@
+/* restore.c: see restore.h. The catalog comes from the manifest, and the documents from the
+ * segments, met from the newest operation to the oldest: the first one of an id is its present
+ * state. Bounded modes need only its place, the others copy the records. */
+#include "checkpoint/restore.h"
+
+#include "checkpoint/keep.h"
+#include "db/catalog.h"
+#include "keydir/parts.h"
+#include "replay/tail.h"
+#include "write/ids.h"
+
+#define PREFETCH_DISTANCE 12
+
+static vel_status keep_define(recovery *r, const segment_op *op) {
+    if (array_reserve(r->define_at, r->define_count, r->define_capacity, 1, 64)) return VEL_E_NOMEM;
+    vel_status status = buffer_reserve(&r->defines, 8 + op->payload_size);
+    if (status) return status;
+    r->define_at[r->define_count++] = r->defines.size;
+    store_u32(r->defines.data + r->defines.size, op->collection);
+    store_u32(r->defines.data + r->defines.size + 4, op->payload_size);
+    memcpy(r->defines.data + r->defines.size + 8, op->payload, op->payload_size);
+    r->defines.size += 8 + op->payload_size;
+    return VEL_OK;
+}
+
+static vel_status restore_document(recovery *r, vel_segment *s, vel_collection *c,
+                                   const log_entry *x) {
+    vel_engine *e = r->e;
+    vel_ref ref;
+    const uint8_t *record = r->data.data + entry_offset(x) + OP_HEADER_SIZE;
+    uint32_t size = record_size(record);
+    bool cold = atomic_get_relaxed(&e->has_cold);
+    uint64_t header = block_header_make(entry_address(x), size, x->expiry != 0);
+    vel_status status = table_reserve(&c->table, &x->hash, 1);
+    if (!status && x->expiry) status = expiry_reserve(&e->expiry, 1);
+    uint64_t block_size = cold ? sizeof header : e->record_offset + (uint64_t)size;
+    if (!status) status = slab_alloc(&e->slab, block_size, &ref);
+    if (status) return status;
+    uint8_t *block = slab_at(&e->slab, ref);
+    store_u64(block, cold ? header | BLOCK_COLD : header);
+    if (!cold) memcpy(block + e->record_offset, record, size);
+    table_insert(&c->table, x->hash, ref);
+    if (r->away) return VEL_OK;  /* it is counted */
+    c->documents++;
+    s->live_bytes += block_bytes(header);
+    s->live_count++;
+    map_note(e, c, x->hash, header, true);
+    if (ids_noted(c))
+        journal_add(c->ids.journal, c->ids.space, record_id(record), record_id_size(record), true);
+    if (x->expiry) {
+        e->expiry.live++;
+        expiry_push(&e->expiry, x->expiry, c->id, x->hash);
+        expiries_note(e, c, x->hash, header, x->expiry, true);
+    }
+    return VEL_OK;
+}
+
+/* Whether the table has the document of an operation whose segment is in memory. Only when it has
+ * all records in memory, too. */
+static bool is_in_table(const recovery *r, const vel_collection *c, const log_entry *x) {
+    const vel_engine *e = r->e;
+    const uint8_t *record = r->data.data + entry_offset(x) + OP_HEADER_SIZE;
+    table_probe probe;
+    uint32_t position;
+    vel_ref ref;
+    table_probe_begin(&c->table, x->hash, &probe);
+    while ((ref = table_probe_next(&probe, &position)))
+        if (record_has_id(block_record(e, slab_at(&e->slab, ref)), record_id(record),
+                          record_id_size(record)))
+            return true;
+    return false;
+}
+
+/* *fresh: nothing newer was met of the operation's id. */
+static vel_status meet(recovery *r, const vel_collection *c, const log_entry *x, bool *fresh) {
+    if (atomic_get_relaxed(&r->e->has_cold) || entry_kind(x) == OP_DELETE)
+        return seen_add(&r->seen, x->collection, x->hash, x->check, fresh);
+    *fresh = !(r->seen.count && seen_has(&r->seen, x->collection, x->hash, x->check)) &&
+             !is_in_table(r, c, x);
+    return VEL_OK;
+}
+
+static void view_op(const recovery *r, const log_entry *x, segment_op *op) {
+    op_view(r->data.data + entry_offset(x), op);
+}
+
+static vel_status restore_entry(recovery *r, vel_segment *s, const log_entry *x) {
+    bool fresh;
+    vel_collection *c = catalog_by_id(r->e, x->collection);
+    if (r->away && !(c && x->hash && parts_away(c, x->hash))) return VEL_OK;
+    if (entry_kind(x) == OP_DEFINE) {
+        segment_op op;
+        view_op(r, x, &op);
+        return keep_define(r, &op);
+    }
+    if (!r->away) {
+        if (x->stamp > s->max_stamp) s->max_stamp = x->stamp;
+        if (x->stamp > r->e->stamps.last) r->e->stamps.last = x->stamp;
+        if (entry_kind(x) == OP_PUT) s->put_bytes += class_size(size_class(x->size));
+        else s->tombstone_bytes += x->size;
+    }
+    if (!c) return VEL_OK;  /* dropped */
+    vel_status status = meet(r, c, x, &fresh);
+    if (status || !fresh || entry_kind(x) != OP_PUT) return status;
+    /* It stayed in the cache when its part left. */
+    if (r->away && engine_find_location(r->e, c, x->hash, entry_address(x))) return VEL_OK;
+    return restore_document(r, s, c, x);
+}
+
+/* The entries of a sealed segment, which is loaded into r->data. */
+static vel_status entries_of(recovery *r, vel_segment *s, vel_entries *scanned,
+                             const vel_entries **out) {
+    vel_status status = segment_load(s, &r->data, r->error);
+    *out = scanned;
+    if (status || (scanned && scanned->entries)) return status;
+    *out = &r->entries;
+    r->entries.count = 0;
+    return entries_scan(&r->entries, s, r->data.data, r->e->hash_seed, r->error);
+}
+
+/* Start fetching what an entry some steps ahead will touch: it is all cache misses. */
+static void prefetch_entry(const recovery *r, const log_entry *x) {
+    const vel_collection *c = catalog_by_id(r->e, x->collection);
+    if (atomic_get_relaxed(&r->e->has_cold)) seen_prefetch(&r->seen, x->collection, x->hash);
+    if (!c) return;
+    table_probe probe;
+    table_probe_begin(&c->table, x->hash, &probe);
+    __builtin_prefetch(table_probe_home(&probe), 1);
+}
+
+vel_status restore_segment(recovery *r, uint32_t position) {
+    vel_segment *s = r->e->log.list[position];
+    vel_entries *scanned = r->scanned ? &r->scanned[position] : NULL;
+    const vel_entries *all;
+    vel_status status = entries_of(r, s, scanned, &all);
+    for (size_t i = status ? 0 : all->count; !status && i-- > 0;) {
+        if (i >= PREFETCH_DISTANCE) prefetch_entry(r, &all->entries[i - PREFETCH_DISTANCE]);
+        status = restore_entry(r, s, &all->entries[i]);
+    }
+    if (scanned) entries_free(scanned);
+    keep_flush_full(r->e);
+    return status;
+}
+
+vel_status restore_defines(recovery *r) {
+    vel_status status = VEL_OK;
+    for (uint32_t i = r->e->log.count; i-- > 0 && !status;) {
+        const vel_entries *x = &r->scanned[i];
+        bool loaded = false;
+        for (size_t n = x->count; n-- > 0 && !status;) {
+            segment_op op;
+            if (x->entries[n].stamp > r->e->stamps.last) r->e->stamps.last = x->entries[n].stamp;
+            if (entry_kind(&x->entries[n]) != OP_DEFINE) continue;
+            if (!loaded) status = segment_load(r->e->log.list[i], &r->data, r->error);
+            loaded = true;
+            if (status) break;
+            view_op(r, &x->entries[n], &op);
+            status = keep_define(r, &op);
+        }
+    }
+    return status;
+}
+
+/* Add the tags of a segment's operations, above them the collection. */
+static vel_status add_tags(const vel_entries *all, uint64_t from, vel_buffer *tags) {
+    vel_status status = VEL_OK;
+    for (size_t i = 0; i < all->count && !status; i++) {
+        const log_entry *x = &all->entries[i];
+        if (entry_kind(x) == OP_DEFINE || entry_offset(x) < from) continue;
+        radix_item item = {(uint64_t)x->collection << 32 | table_tag(x->hash), 0};
+        if ((status = buffer_reserve(tags, sizeof item))) break;
+        memcpy(tags->data + tags->size, &item, sizeof item);
+        tags->size += sizeof item;
+    }
+    return status;
+}
+
+/* Sort the tags, and leave each once. Returns how many there are. */
+static vel_status sort_tags(vel_buffer *tags, size_t *count) {
+    size_t all = tags->size / sizeof(radix_item);
+    vel_status status = buffer_reserve(tags, tags->size);
+    radix_item *items = (radix_item *)(void *)tags->data;
+    *count = 0;
+    if (status || !all) return status;
+    radix_sort(items, items + all, all);
+    for (size_t i = 0; i < all; i++)
+        if (!*count || items[*count - 1].key != items[i].key) items[(*count)++] = items[i];
+    return VEL_OK;
+}
+
+vel_status restore_changed(recovery *r) {
+    vel_engine *e = r->e;
+    const runs_tail *tail = e->spaces.tail;
+    vel_buffer tags = {0};
+    size_t count = 0;
+    vel_status status = VEL_OK;
+    for (uint32_t i = tail->position; i < e->log.count && !status; i++) {
+        const vel_entries *all = &r->scanned[i];
+        if (!all->entries) status = entries_of(r, e->log.list[i], NULL, &all);
+        if (!status) status = add_tags(all, i == tail->position ? tail->offset : 0, &tags);
+    }
+    if (!status) status = sort_tags(&tags, &count);
+    radix_item *items = (radix_item *)(void *)tags.data;
+    for (size_t i = 0, next; i < count && !status; i = next) {
+        uint64_t id = items[i].key >> 32;
+        vel_collection *c = catalog_by_id(e, (uint32_t)id);
+        for (next = i; next < count && items[next].key >> 32 == id; next++)
+            items[next].key = (uint32_t)items[next].key;
+        if (c && c->parts) status = parts_bring_tags(e, c, items + i, next - i, r->error);
+    }
+    buffer_free(&tags);
+    return status;
+}
+
+uint64_t restore_room(recovery *r) {
+    uint64_t bytes = 0, most, told = 0;
+    for (uint32_t i = 0; i < r->e->log.count; i++) bytes += r->e->log.list[i]->tail;
+    most = bytes / (OP_SIZE_MIN + RECORD_HEADER_SIZE);
+    for (uint32_t i = 0; i < r->m.collection_count; i++) {
+        uint64_t documents = r->m.collections[i].documents;
+        vel_collection *c = catalog_by_id(r->e, r->m.collections[i].id);
+        if (documents > most - told) documents = most - told;
+        told += documents;
+        if (c) table_presize(&c->table, documents);
+    }
+    return told;
+}
+
+vel_status restore_names(recovery *r) {
+    for (size_t i = r->define_count; i-- > 0;) {
+        const uint8_t *p = r->defines.data + r->define_at[i];
+        vel_collection *c = catalog_by_id(r->e, load_u32(p));
+        vel_status status = c ? names_read(c->names, p + 8, load_u32(p + 4)) : VEL_OK;
+        if (status == VEL_E_CORRUPT)
+            return vel_fail(r->error, status, 0, r->e->directory->path, 0,
+                            "the field names of collection %s do not follow on", c->name);
+        if (status) return status;
+    }
+    for (uint32_t i = 0; i < r->e->collection_count; i++) {
+        vel_collection *c = r->e->collections[i];
+        c->names_logged = names_count(c->names);
+        vel_status status = catalog_charge_names(r->e, c);
+        if (status) return status;
+    }
+    return VEL_OK;
+}
+
+void restore_seeds(recovery *r) {
+    vel_engine *e = r->e;
+    memcpy(e->uuid, r->m.uuid, sizeof e->uuid);
+    e->hash_seed = r->m.hash_seed;
+    e->stamps.last = r->m.last_stamp;
+    e->log.next_id = r->m.next_segment_id;
+    if (r->m.next_address) e->log.next_address = r->m.next_address;
+    r->durable_seq = r->m.durable_seq;
+}
+
+vel_status restore_catalog(recovery *r) {
+    vel_engine *e = r->e;
+    e->next_collection_id = r->m.next_collection_id;
+    for (uint32_t i = 0; i < r->m.collection_count; i++) {
+        const manifest_collection *m = &r->m.collections[i];
+        vel_collection *c;
+        vel_status status = catalog_add(e, m->id, m->level, m->name, m->name_size, &c);
+        if (!status && m->names_size) status = names_read(c->names, m->names, m->names_size);
+        if (!status) status = catalog_keep_metadata(c, m->metadata, m->metadata_size);
+        if (status == VEL_E_CORRUPT)
+            return vel_fail(r->error, status, 0, e->directory->path, 0,
+                            "MANIFEST: the field names of collection %s are damaged", c->name);
+        if (status) return status;
+    }
+    return VEL_OK;
+}
+
+vel_status restore_away(vel_engine *e, vel_error *error) {
+    engine_requires_lock(e);
+    recovery r = {.e = e, .error = error, .away = true};
+    vel_status status = seen_open(&r.seen, 0);
+    for (uint32_t i = 0; i < e->collection_count; i++)
+        parts_move_begin(e->collections[i], TURN_RESTORING);
+    for (uint32_t i = e->log.count; i-- > 0 && !status;) status = restore_segment(&r, i);
+    for (uint32_t i = 0; i < e->collection_count && !status; i++)
+        parts_forget(e->collections[i]);
+    entries_free(&r.entries);
+    seen_close(&r.seen);
+    buffer_free(&r.data);
+    return status;
+}

@@ -1,0 +1,420 @@
+/* compaction.c: giving back the space of dead records.
+ *
+ * A pass goes over the segments from the oldest to the newest and rewrites those worth it;
+ * neighbours are merged into one output, which takes their place in sequence order. What is kept
+ * keeps its address, so that nobody who knows of it is touched. A put is live when its
+ * collection still names its location. A tombstone is needed while an older segment
+ * may hold a dead record of its id: it goes when every older segment either has no dead puts or
+ * was cleaned after the tombstone was written.
+ *
+ * Order of a rewrite: write and sync the output; sync the log, since what made records dead must be
+ * on disk before they go (an undone write must find its old record); wait for readers, who may know
+ * of dead ones; exchange the segments; store the manifest; wait for readers of the inputs; delete
+ * these. Where that breaks off, the inputs are left for the next pass.
+ */
+#include "compaction/compaction.h"
+
+#include "base/random.h"
+#include "base/report.h"
+#include "compaction/compaction_choice.h"
+#include "compaction/living.h"
+#include "compaction/replaced.h"
+#include "db/catalog.h"
+#include "db/wake.h"
+#include "ddl/catalog_change.h"
+#include "log/manifest.h"
+#include "replay/entries.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#define DELAY_MIN ((int64_t)1000000000)       /* ns after a failure; twice that after the next */
+#define DELAY_MAX (16 * DELAY_MIN)
+#define REREAD_DELAY (3 * DELAY_MIN)          /* after a read error; passes skip the segment */
+#define WAY_US 100                            /* between looks at whether another still waits */
+#define WAY_LOOKS 100                         /* then it is this pass's turn again */
+#define JOINS_AT_OPEN 128                     /* see compaction_begin */
+
+typedef struct {
+    vel_engine *e;
+    compaction_choice choice;
+    vel_segment *out;             /* being written; NULL between runs */
+    vel_buffer bytes;             /* the whole output segment */
+    vel_buffer packed;            /* its file */
+    uint32_t ops;                 /* operations in it */
+    uint64_t next;                /* address behind the last one */
+    uint32_t first, last;         /* list positions of the run: inputs are [first, last) */
+    int64_t started_stamp;
+    uint64_t stamp_steps;         /* when it started */
+    vel_buffer input;
+    living puts;                  /* of the input */
+    size_t next_put;
+    uint64_t given_back;
+    bool no_room;                 /* the last output did not fit on the disk */
+    vel_error *error;
+} compaction;
+
+/* --- writing the output ----------------------------------------------------------------------- */
+
+static vel_status out_begin(compaction *k, const vel_segment *first) {
+    vel_engine *e = k->e;
+    vel_segment *s = calloc(1, sizeof *s);
+    if (!s) return VEL_E_NOMEM;
+    k->bytes.size = k->ops = 0;
+    k->next = first->first;
+    vel_status status = buffer_reserve(&k->bytes, SEGMENT_HEADER_SIZE + FRAME_HEADER_SIZE);
+    if (!status) status = random_bytes(&s->salt, sizeof s->salt, k->error);
+    if (status) { free(s); return status; }
+    s->id = log_take_id(&e->log, &e->commit_lock);
+    s->fd = -1;
+    s->base_seq = first->base_seq;
+    s->first = first->first;
+    s->cleaned_stamp = k->started_stamp;
+    segment_name(s->path, sizeof s->path, e->directory, s->id, "seg");
+    s->kind = SEGMENT_SPARSE;
+    k->bytes.size = SEGMENT_HEADER_SIZE + FRAME_HEADER_SIZE;
+    k->out = s;
+    return VEL_OK;
+}
+
+/* Copy one operation to the output. */
+static vel_status keep(compaction *k, const segment_op *op, uint64_t address) {
+    vel_status status = buffer_reserve(&k->bytes, (uint64_t)op->size + OP_SIZE_MIN);
+    if (status) return status;
+    uint64_t gap = address - k->next;
+    if (gap > OP_GAP_MAX) {
+        uint8_t *to = k->bytes.data + k->bytes.size;
+        memset(to + OP_HEADER_SIZE, 0, OP_SIZE_MIN - OP_HEADER_SIZE);
+        store_u64(to + OP_HEADER_SIZE, gap);
+        op_seal_apart(to, OP_SKIP, 0, OP_SIZE_MIN - OP_HEADER_SIZE, 0, k->out->salt);
+        k->bytes.size += OP_SIZE_MIN;
+        k->ops++;
+        gap = 0;
+    }
+    uint8_t *to = k->bytes.data + k->bytes.size;
+    uint32_t payload = record_size(op->payload);
+    memcpy(to + OP_HEADER_SIZE, op->payload, payload);
+    op_seal_apart(to, op->kind, op->collection, payload, (uint32_t)gap, k->out->salt);
+    if (op->kind == OP_PUT) k->out->put_bytes += class_size(size_class(op->size));
+    else k->out->tombstone_bytes += op->size;
+    if (record_stamp(op->payload) > k->out->max_stamp)
+        k->out->max_stamp = record_stamp(op->payload);
+    k->bytes.size += op->size;
+    k->next = address + op->size / 8;
+    k->ops++;
+    return VEL_OK;
+}
+
+static vel_status ask_if_live(compaction *k, const segment_op *op, uint64_t address) {
+    const vel_collection *c = op->kind == OP_PUT ? catalog_by_id(k->e, op->collection) : NULL;
+    if (!c) return VEL_OK;
+    uint64_t hash = engine_hash(k->e, record_id(op->payload), record_id_size(op->payload));
+    return living_ask(&k->puts, c, hash, address);
+}
+
+static vel_status keep_if_live(compaction *k, const segment_op *op, uint64_t address) {
+    vel_engine *e = k->e;
+    /* The manifest that will list the output holds all names. */
+    if (op->kind == OP_DEFINE || op->kind == OP_SKIP) return VEL_OK;
+    bool live = false;
+    /* catalog_lock keeps the list of collections as it is. */
+    vel_collection *c = catalog_by_id(e, op->collection);
+    if (c && op->kind == OP_PUT) {
+        live = living_says(&k->puts, k->next_put++);
+    } else if (c) {
+        /* Those before in this run are being cleaned right now: only segments before the run
+         * count. */
+        pthread_mutex_lock(&e->commit_lock);
+        live = !compaction_older_clean(e, k->first, record_stamp(op->payload));
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    return live ? keep(k, op, address) : VEL_OK;
+}
+
+static vel_status check_input(compaction *k, const vel_segment *s) {
+    segment_frame frame;
+    for (uint64_t at = SEGMENT_HEADER_SIZE; at < s->tail; at += frame.length) {
+        const char *why = "a frame is missing";
+        if (frame_read(k->input.data, s->tail, at, s->salt, &frame, &why))
+            return vel_fail(k->error, VEL_E_CORRUPT, 0, s->path, at, "damage in synced data: %s",
+                            why);
+        k->out->last_seq = frame.seq;
+    }
+    return VEL_OK;
+}
+
+/* Go through the operations of a segment that is loaded and checked. */
+static vel_status walk_input(compaction *k, const vel_segment *s,
+                             vel_status (*visit)(compaction *, const segment_op *, uint64_t)) {
+    vel_status status = VEL_OK;
+    uint64_t next = s->first;
+    for (uint64_t at = SEGMENT_HEADER_SIZE; !status && at < s->tail;) {
+        uint32_t count = load_u32(k->input.data + at + 16);
+        for (at += FRAME_HEADER_SIZE; !status && count; count--) {
+            segment_op op;
+            op_view(k->input.data + at, &op);
+            op.at = at;
+            at += op.size;
+            status = visit(k, &op, op_address(s->kind, s->first, &op, &next));
+        }
+        if (atomic_get_relaxed(&k->e->closing)) return VEL_E_CLOSED;
+    }
+    return status;
+}
+
+static vel_status copy_segment(compaction *k, vel_segment *s) {
+    k->puts = (living){.e = k->e};
+    k->next_put = 0;
+    vel_status status = segment_load(s, &k->input, k->error);
+    if (!status) status = check_input(k, s);
+    if (!status) status = walk_input(k, s, ask_if_live);
+    if (!status) status = living_settle(&k->puts, k->error);
+    if (!status) status = walk_input(k, s, keep_if_live);
+    living_free(&k->puts);
+    return status;
+}
+
+/* All operations are one frame. */
+static void out_seal(compaction *k) {
+    const vel_segment *s = k->out;
+    segment_header h = {s->id, s->base_seq, atomic_get_relaxed(&k->e->log.durable_seq), s->salt,
+                        s->kind, s->first};
+    segment_frame frame = {.at = SEGMENT_HEADER_SIZE, .count = k->ops,
+                           .length = (uint32_t)(k->bytes.size - SEGMENT_HEADER_SIZE)};
+    segment_header_write(k->bytes.data, &h);
+    frame_seal(k->bytes.data + frame.at, frame.length, s->last_seq, k->ops, 0, s->salt);
+}
+
+static vel_status out_store(compaction *k) {
+    vel_segment *s = k->out;
+    const vel_buffer *file = &k->packed;
+    k->packed.size = 0;
+    out_seal(k);
+    vel_status status = packed_write(k->bytes.data, k->bytes.size, s->first, s->salt, &k->packed);
+    if (status) return status;
+    s->tail = s->synced = k->bytes.size;
+    s->allocated = file->size;
+    s->sealed = s->on_disk = true;
+    status = file_open(k->e->directory, s->path, O_RDWR | O_CREAT | O_TRUNC, &s->fd, k->error);
+    if (!status) segment_opened(s);
+    if (!status) status = file_write(s->fd, s->path, 0, file->data, file->size, k->error);
+    if (!status) status = file_sync(s->fd, s->path, k->error);
+    if (!status)
+        status = packed_open(s->fd, s->path, file->size, s->kind, s->salt, &s->packed, k->error);
+    if (!status) status = directory_sync(k->e->directory, k->error);
+    return status;
+}
+
+/* --- taking the inputs' place ----------------------------------------------------------------- */
+
+/* Put the output, or nothing when all was dead, in the place of list[first, last). */
+static vel_status replace_run(compaction *k) {
+    vel_engine *e = k->e;
+    vel_segment *with = k->ops ? k->out : NULL;
+    vel_status status = with ? out_store(k) : VEL_OK;
+    k->no_room = status && file_met_full_disk(k->error);
+    if (!status) status = log_sync_all(&e->log, &e->commit_lock, k->error);
+    if (status) return status;
+    epoch_wait();
+    pthread_mutex_lock(&e->commit_lock);
+    if (with && k->stamp_steps != e->stamps.steps) with->cleaned_stamp = 0;
+    status = replaced_add(e, k->first, k->last, with);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (status) return status;
+    k->last = k->first;
+    if (with) {
+        k->out = NULL;  /* the log's now */
+        k->last++;
+        k->given_back -= with->allocated;
+        segment_share(with, &e->log.files);
+    }
+    return replaced_remove(e, &k->given_back, k->error);
+}
+
+/* --- a pass ----------------------------------------------------------------------------------- */
+
+static void out_abandon(compaction *k) {
+    if (!k->out) return;
+    if (k->out->fd >= 0) {
+        file_close(k->out->fd);
+        file_discard(k->e->directory, k->out->path);
+    }
+    free(k->out->packed);
+    free(k->out);
+    k->out = NULL;
+}
+
+static vel_status compact_run(compaction *k) {
+    vel_engine *e = k->e;
+    uint32_t count = k->last - k->first;
+    vel_segment **inputs = malloc(count * sizeof *inputs);
+    if (!inputs) return VEL_E_NOMEM;
+    pthread_mutex_lock(&e->commit_lock);  /* the list itself moves when a writer begins a segment */
+    memcpy(inputs, e->log.list + k->first, count * sizeof *inputs);
+    pthread_mutex_unlock(&e->commit_lock);
+    vel_status status = out_begin(k, inputs[0]);
+    k->no_room = false;
+    for (uint32_t i = 0; !status && i < count; i++) {
+        status = copy_segment(k, inputs[i]);
+        bool unreadable = status == VEL_E_IO;
+        if (unreadable) status = VEL_E_CORRUPT;  /* the pass skips it in the same way */
+        if (status != VEL_E_CORRUPT) continue;
+        pthread_mutex_lock(&e->commit_lock);
+        inputs[i]->damaged = k->choice.pass;
+        inputs[i]->reread_at = unreadable ? clock_monotonic_ns() + REREAD_DELAY : 0;
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    if (!status) status = replace_run(k);
+    out_abandon(k);
+    free(inputs);
+    return status;
+}
+
+/* Others wait for catalog_lock as long as one output takes, not a whole pass. */
+static void make_way(vel_engine *e) {
+    if (!atomic_get_relaxed(&e->catalog_wanted)) return;
+    pthread_mutex_unlock(&e->catalog_lock);
+    for (int i = 0; i < WAY_LOOKS && atomic_get_relaxed(&e->catalog_wanted); i++) usleep(WAY_US);
+    pthread_mutex_lock(&e->catalog_lock);
+}
+
+/* The list only changes in here, but for new segments at its end. Goes round a segment
+ * in which it finds damage or whose output finds no room, and returns the first such error at the
+ * end. */
+static vel_status compact_pass(compaction *k) {
+    vel_engine *e = k->e;
+    vel_status status = VEL_OK;
+    vel_error passed_over = {0};
+    /* Before anything else: where this fails, the log must not be ended early again and again. */
+    if (e->log.replaced_bytes) status = replaced_remove(e, &k->given_back, k->error);
+    if (status) return status;
+    pthread_mutex_lock(&e->commit_lock);
+    k->choice.held = changes_held(e);
+    if (compaction_ends_active(&k->choice)) log_roll(&e->log);
+    compaction_choose(&k->choice);
+    pthread_mutex_unlock(&e->commit_lock);
+    status = log_seal(&e->log, &e->commit_lock, false, k->error);
+    if (!status) status = replaced_remove_dead(&k->choice, &k->given_back, k->error);
+    for (uint32_t position = 0; !status;) {
+        pthread_mutex_lock(&e->commit_lock);
+        k->started_stamp = clock_wall_ns();  /* stamps may be ahead of it, and go back */
+        if (k->started_stamp > e->stamps.last) k->started_stamp = e->stamps.last;
+        k->stamp_steps = e->stamps.steps;
+        k->choice.held = changes_held(e);
+        uint32_t count = e->log.count;
+        uint32_t end = position < count ? compaction_run_end(&k->choice, position) : count;
+        pthread_mutex_unlock(&e->commit_lock);
+        if (position >= count) break;
+        if (end == position) {
+            position++;
+            continue;
+        }
+        k->first = position;
+        k->last = end;
+        status = compact_run(k);
+        make_way(e);
+        bool damaged = status == VEL_E_CORRUPT;
+        if (damaged || k->no_room) {
+            if (!passed_over.status) passed_over = *k->error;
+            status = VEL_OK;
+        }
+        if (!damaged) position = k->last;  /* else once more, without the damaged one */
+    }
+    if (!status && passed_over.status) *k->error = passed_over;
+    return status ? status : passed_over.status;
+}
+
+/* One in which damage was found, if any. Requires commit_lock. */
+static const vel_segment *damaged_segment(const vel_engine *e) {
+    engine_requires_lock(e);
+    for (uint32_t i = 0; i < e->log.count; i++)
+        if (e->log.list[i]->damaged) return e->log.list[i];
+    return NULL;
+}
+
+/* For stats and health. */
+static void note_pass(const compaction *k, vel_status status) {
+    vel_engine *e = k->e;
+    char *text = e->compaction_text;
+    size_t size = sizeof e->compaction_text;
+    pthread_mutex_lock(&e->commit_lock);
+    const vel_segment *damaged = damaged_segment(e);
+    e->compaction_count++;
+    e->compaction_given_back += k->given_back;
+    bool helped = k->given_back && file_met_full_disk(k->error), was_well = !*text;
+    bool failed = status && status != VEL_E_CLOSED && !helped;
+    int64_t delay = 2 * e->compaction_delay;
+    if (delay < DELAY_MIN) delay = DELAY_MIN;
+    e->compaction_delay = !failed ? 0 : delay < DELAY_MAX ? delay : DELAY_MAX;
+    e->compaction_next = clock_monotonic_ns() + e->compaction_delay;
+    e->compaction_unfinished = status && status != VEL_E_CLOSED;
+    if (e->compaction_unfinished) background_retry_later(e);
+    if (e->compaction_unfinished) snprintf(text, size, "%.250s", k->error->what);
+    else if (damaged && damaged->reread_at)
+        snprintf(text, size, "cannot read %.200s", damaged->path);
+    else if (damaged) snprintf(text, size, "damage in synced data: %.200s", damaged->path);
+    else *text = 0;
+    if (was_well && *text)
+        vel_report(REPORT_WARNING, e->directory->path, "compaction failed: %.250s", text);
+    pthread_mutex_unlock(&e->commit_lock);
+}
+
+void compaction_retry(vel_engine *e) {
+    int64_t now = clock_monotonic_ns();
+    bool later = false;
+    pthread_mutex_lock(&e->commit_lock);
+    for (uint32_t i = 0; i < e->log.count; i++) {
+        vel_segment *s = e->log.list[i];
+        later |= now < s->reread_at;
+        if (!s->reread_at || now < s->reread_at) continue;
+        s->damaged = 0;
+        s->reread_at = 0;
+        e->compaction_unfinished = true;
+    }
+    if (e->compaction_unfinished && now >= e->compaction_next) background_wake_compactor(e);
+    else later |= e->compaction_unfinished;
+    pthread_mutex_unlock(&e->commit_lock);
+    if (later) background_retry_later(e);
+}
+
+/* Where sessions that end before a pass does have left very many files, it is done at once. */
+void compaction_begin(vel_engine *e) {
+    uint64_t given_back;
+    vel_error error;
+    if (!e->directory || e->options.read_only) return;
+    pthread_mutex_lock(&e->commit_lock);
+    bool at_once = compaction_joins(&e->log) > JOINS_AT_OPEN, pays = compaction_pays(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    /* A failure is kept for health. */
+    if (at_once) (void)engine_compact(e, COMPACT_SMALL, &given_back, &error);
+    else if (pays) background_wake_compactor(e);
+}
+
+vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *given_back,
+                          vel_error *error) {
+    *given_back = 0;
+    if (!e->directory) return engine_usable(e);
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    compaction k = {.e = e, .choice = {.e = e, .extent = extent}, .error = error};
+    error_begin(error);
+    pthread_mutex_lock(&e->compaction_lock);
+    pthread_mutex_lock(&e->catalog_lock);
+    k.choice.pass = e->compaction_count + 1;
+    background_tell_pass(e, PASS_BEGINS);
+    if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
+    else status = manifest_check_there(e->directory, error);
+    if (!status) status = compact_pass(&k);
+    if ((int64_t)k.given_back < 0) k.given_back = 0;  /* merging alone may cost a few bytes */
+    note_pass(&k, status);
+    background_tell_pass(e, PASS_ENDS);
+    pthread_mutex_unlock(&e->catalog_lock);
+    pthread_mutex_unlock(&e->compaction_lock);
+    background_wake_flusher(e);  /* the runs and their list are behind now */
+    buffer_free(&k.bytes);
+    buffer_free(&k.packed);
+    buffer_free(&k.input);
+    *given_back = k.given_back;
+    engine_leave(e);
+    return status;
+}

@@ -1,0 +1,112 @@
+/* compaction_choice.c: see compaction_choice.h. */
+#include "compaction/compaction_choice.h"
+
+#include "compaction/compaction.h"
+
+#define GARBAGE_MIN ((uint64_t)1 << 20)       /* bytes: below this nobody is woken */
+#define GARBAGE_RATIO 4                       /* one part in this many of the files */
+#define JOINS_MAX 32                          /* more files than this that could be a part of the
+                                               * one before are merged */
+
+static uint64_t dead_puts(const vel_segment *s) { return s->put_bytes - s->live_bytes; }
+
+static uint64_t garbage_of(const vel_segment *s) { return dead_puts(s) + s->tombstone_bytes; }
+
+/* What an output takes of it, at most, but for the headers of frames. */
+static uint64_t kept(const vel_segment *s) { return s->live_bytes + s->tombstone_bytes; }
+
+uint32_t compaction_joins(const vel_log *log) {
+    log_requires_lock(log);
+    uint64_t most = log_merged_size(log);
+    uint32_t joins = 0;
+    for (uint32_t i = 1; i < log->count; i++) {
+        const vel_segment *a = log->list[i - 1], *b = log->list[i];
+        joins += a->sealed && b->sealed && !a->damaged && !b->damaged && kept(a) + kept(b) <= most;
+    }
+    return joins;
+}
+
+bool compaction_pays(vel_engine *e) {
+    engine_requires_lock(e);
+    uint64_t garbage = 0, used = 0;
+    if (e->options.read_only) return false;
+    if (e->compaction_delay && clock_monotonic_ns() < e->compaction_next) return false;
+    for (uint32_t i = 0; i < e->log.count; i++) {
+        const vel_segment *s = e->log.list[i];
+        if (!s->damaged) garbage += garbage_of(s);
+        used += s->tail;
+    }
+    return (garbage > GARBAGE_MIN && garbage > used / GARBAGE_RATIO) ||
+           compaction_joins(&e->log) > JOINS_MAX || e->log.replaced_bytes;
+}
+
+bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stamp) {
+    engine_requires_lock(e);
+    for (uint32_t i = 0; i < position; i++) {
+        const vel_segment *s = e->log.list[i];
+        if (dead_puts(s) && s->cleaned_stamp < stamp) return false;
+    }
+    return true;
+}
+
+bool compaction_ends_active(const compaction_choice *c) {
+    engine_requires_lock(c->e);
+    const vel_log *log = &c->e->log;
+    if (!log->active || log->seq > c->held) return false;
+    if (c->extent == COMPACT_ALL) return garbage_of(log->active) > 0;
+    /* Not after a failure, or each try would leave one more file. */
+    return c->extent == COMPACT_PAYING && !c->e->compaction_delay &&
+           garbage_of(log->active) * 4 > log->active->tail;
+}
+
+void compaction_choose(compaction_choice *c) {
+    engine_requires_lock(c->e);
+    const vel_log *log = &c->e->log;
+    uint64_t tombstones = 0, used = 0;
+    for (uint32_t i = 0; i < log->count; i++) {
+        tombstones += log->list[i]->tombstone_bytes;
+        used += log->list[i]->tail;
+    }
+    /* Many tombstones can only go when nothing dead is left before them. */
+    if (c->extent == COMPACT_PAYING && tombstones > used / 8) c->extent = COMPACT_ALL;
+    c->merge = compaction_joins(log) > (c->extent == COMPACT_ALL ? 0 : JOINS_MAX);
+}
+
+static bool can_go(const compaction_choice *c, const vel_segment *s) {
+    if (!s->sealed || s->last_seq > c->held) return false;
+    return !s->damaged || (c->extent == COMPACT_ALL && s->damaged != c->pass);
+}
+
+bool compaction_is_dead(const compaction_choice *c, uint32_t position) {
+    engine_requires_lock(c->e);
+    const vel_segment *s = c->e->log.list[position];
+    if (!can_go(c, s) || s->live_bytes) return false;
+    return !s->tombstone_bytes || compaction_older_clean(c->e, position, s->max_stamp);
+}
+
+/* Whether the garbage of a segment is worth a rewrite. */
+static bool pays(const compaction_choice *c, uint32_t position) {
+    const vel_segment *s = c->e->log.list[position];
+    uint64_t garbage = dead_puts(s);
+    if (c->extent == COMPACT_SMALL) return false;
+    if (s->tombstone_bytes && compaction_older_clean(c->e, position, s->max_stamp))
+        garbage += s->tombstone_bytes;
+    return c->extent == COMPACT_ALL ? garbage > 0 : garbage * 10 > s->tail;
+}
+
+uint32_t compaction_run_end(const compaction_choice *c, uint32_t position) {
+    engine_requires_lock(c->e);
+    const vel_log *log = &c->e->log;
+    uint64_t size = log_segment_size(log), merged = log_merged_size(log), bytes = 0;
+    uint32_t end = position;
+    bool any = false;
+    if (size > SEGMENT_SIZE_MAX / 2) size = SEGMENT_SIZE_MAX / 2;
+    for (; end < log->count && can_go(c, log->list[end]); end++) {
+        bool garbage = pays(c, end);
+        bytes += kept(log->list[end]);
+        if (!garbage && !c->merge) break;
+        if (end > position && bytes > (garbage ? size : merged)) break;
+        any |= garbage;
+    }
+    return any || end > position + 1 ? end : position;  /* one alone has nothing to merge with */
+}

@@ -1,0 +1,84 @@
+/* living.c: see living.h. */
+#include "compaction/living.h"
+
+#include "db/catalog.h"
+#include "db/wake.h"
+#include "keydir/parts.h"
+
+#define TOGETHER 256u  /* puts that are looked up under one hold of commit_lock */
+
+vel_status living_ask(living *l, const vel_collection *c, uint64_t hash, uint64_t address) {
+    radix_item item = {(uint64_t)c->id << 32 | table_tag(hash), l->addresses.size / sizeof address};
+    if (buffer_reserve(&l->addresses, sizeof address) || buffer_reserve(&l->open, sizeof item))
+        return VEL_E_NOMEM;
+    epoch_slot *slot = epoch_pin_take();
+    uint64_t turn = parts_turn(c);
+    if (!engine_find_location(l->e, c, hash, address)) {
+        if (parts_met_all(c, hash, turn, table_has_tag(&c->table, hash))) {
+            address = 0;
+        } else {
+            memcpy(l->open.data + l->open.size, &item, sizeof item);
+            l->open.size += sizeof item;
+        }
+    }
+    epoch_pin_give(slot);
+    store_u64(l->addresses.data + l->addresses.size, address);
+    l->addresses.size += sizeof address;
+    return VEL_OK;
+}
+
+/* Answer for puts of one tag. */
+static vel_status settle_tag(living *l, map_cursor *m, const radix_item *items, size_t count) {
+    const uint64_t met = (uint64_t)1 << 63, tag = (uint32_t)items->key, hash = table_hash(tag);
+    uint64_t *addresses = (uint64_t *)(void *)l->addresses.data;
+    bool away = parts_away(m->c, hash);
+    vel_status status = away ? map_skip(m, tag) : VEL_OK;
+    while (away && !status && m->tag == tag && !(status = map_check(m))) {
+        for (size_t i = 0; i < count; i++) {
+            uint64_t *address = &addresses[items[i].value];
+            if (*address == (m->place & BLOCK_LOCATION)) *address |= met;
+        }
+        status = map_next(m);
+    }
+    for (size_t i = 0; i < count; i++) {
+        uint64_t *address = &addresses[items[i].value];
+        bool lives = away ? *address & met : engine_find_location(l->e, m->c, hash, *address);
+        *address = lives || status ? *address & ~met : 0;
+    }
+    return status;
+}
+
+/* Answer for some puts of one collection, from *at on. */
+static vel_status settle_some(living *l, const radix_item *items, size_t count, size_t *at,
+                              vel_error *error) {
+    uint32_t id = (uint32_t)(items[*at].key >> 32);
+    vel_status status = VEL_OK;
+    pthread_mutex_lock(&l->e->commit_lock);
+    map_cursor m = {.e = l->e, .c = catalog_by_id(l->e, id), .error = error};
+    for (size_t end = *at + TOGETHER; *at < end && *at < count && items[*at].key >> 32 == id;) {
+        size_t next = *at;
+        while (next < count && items[next].key == items[*at].key) next++;
+        if ((status = settle_tag(l, &m, items + *at, next - *at))) break;
+        *at = next;
+    }
+    status = spaces_mend(l->e, status, error);
+    pthread_mutex_unlock(&l->e->commit_lock);
+    return status == VEL_BUSY ? VEL_OK : status;
+}
+
+vel_status living_settle(living *l, vel_error *error) {
+    size_t count = l->open.size / sizeof(radix_item);
+    vel_status status = buffer_reserve(&l->open, l->open.size);
+    radix_item *items = (radix_item *)(void *)l->open.data;
+    if (!status && count) radix_sort(items, items + count, count);
+    for (size_t at = 0; !status && at < count;) {
+        if (at) background_give_way();
+        status = settle_some(l, items, count, &at, error);
+    }
+    return status;
+}
+
+void living_free(living *l) {
+    buffer_free(&l->addresses);
+    buffer_free(&l->open);
+}

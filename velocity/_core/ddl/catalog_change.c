@@ -1,0 +1,381 @@
+/* catalog_change.c: see catalog_change.h. */
+#include "ddl/catalog_change.h"
+
+#include "db/catalog.h"
+#include "db/column_memory.h"
+#include "db/wake.h"
+#include "index/index.h"
+#include "keydir/parts.h"
+#include "keydir/tag_filter.h"
+#include "log/manifest.h"
+#include "write/drop.h"
+#include "write/ids.h"
+#include "write/mark.h"
+
+/* --- the manifest --------------------------------------------------------------------------- */
+
+static vel_status describe_collection(const vel_collection *c, manifest_collection *m) {
+    vel_buffer names = {0};
+    m->id = c->id;
+    m->level = c->level;
+    m->documents = collection_count(c);
+    vel_status status = catalog_copy(c->name, c->name_size, &m->name, &m->name_size);
+    if (!status) status = names_write(c->names, 1, c->names_logged, &names);
+    if (!status) status = catalog_copy(names.data, names.size, &m->names, &m->names_size);
+    if (!status)
+        status = catalog_copy(c->metadata, c->metadata_size, &m->metadata, &m->metadata_size);
+    buffer_free(&names);
+    return status;
+}
+
+static void describe_segment(const vel_segment *s, int64_t cleaned_stamp, vel_manifest *m) {
+    m->segments[m->segment_count++] = (manifest_segment){
+        .id = s->id, .salt = s->salt, .base_seq = s->base_seq, .last_seq = s->last_seq,
+        .kind = s->kind, .size = s->sealed ? s->tail : 0, .cleaned_stamp = cleaned_stamp,
+        .first = s->first};
+}
+
+static int compare_addresses(const void *a, const void *b) {
+    const manifest_segment *x = a, *y = b;
+    return (x->first > y->first) - (x->first < y->first);
+}
+
+/* The engine's state as a manifest. Requires commit_lock.
+ * Owns: manifest_free, also after failure. */
+static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
+    engine_requires_lock(e);
+    memset(m, 0, sizeof *m);
+    memcpy(m->uuid, e->uuid, sizeof m->uuid);
+    m->hash_seed = e->hash_seed;
+    /* A prepared segment is found by listing, too, once it was begun. */
+    m->next_segment_id = e->log.ahead_id ? e->log.ahead_id : e->log.next_id;
+    m->next_collection_id = e->next_collection_id;
+    m->clean = clean;
+    m->sealed_seq = e->log.seq;
+    m->durable_seq = atomic_get_acquire(&e->log.durable_seq);
+    m->last_stamp = e->stamps.last;
+    m->next_address = e->log.next_address;
+    m->collections = calloc(e->alive_count + 1, sizeof *m->collections);
+    const vel_segment *withheld = e->log.withholds ? e->log.replaced : NULL;
+    size_t count = e->log.count;
+    for (const vel_segment *s = withheld; s; s = s->next_replaced) count++;
+    m->segments = calloc(count + 1, sizeof *m->segments);
+    if (!m->collections || !m->segments) return VEL_E_NOMEM;
+    for (uint32_t i = 0; i < e->alive_count; i++) {
+        if (!e->alive[i]->listed) continue;
+        manifest_collection *to = &m->collections[m->collection_count++];
+        vel_status status = describe_collection(e->alive[i], to);
+        if (status) return status;
+    }
+    for (uint32_t i = 0; i < e->log.count; i++) {
+        const vel_segment *s = e->log.list[i];
+        if (!s->sealed && s->base_seq <= m->sealed_seq) m->sealed_seq = s->base_seq - 1;
+        if (!s->on_disk) {
+            /* Power loss may take it: it is found by listing, as all that come after it. */
+            if (s->id < m->next_segment_id) m->next_segment_id = s->id;
+            continue;
+        }
+        if (s != e->log.replacement) describe_segment(s, s->cleaned_stamp, m);
+    }
+    /* A clock that goes back makes void the cleaned stamps of the log's list, but not these. */
+    for (const vel_segment *s = withheld; s; s = s->next_replaced) describe_segment(s, 0, m);
+    if (withheld) qsort(m->segments, m->segment_count, sizeof *m->segments, compare_addresses);
+    return VEL_OK;
+}
+
+/* Requires manifest_lock. */
+static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *error) {
+    vel_manifest m;
+    if (e->options.read_only) return log_refuse(&e->log, error);
+    /* Opening makes the first one. */
+    vel_status status = e->threads_run ? manifest_check_there(e->directory, error) : VEL_OK;
+    if (status) return status;
+    pthread_mutex_lock(&e->commit_lock);
+    status = describe(e, clean, &m);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (status)
+        status = vel_fail(error, status, 0, e->directory->path, 0,
+                          "no memory to write the manifest");
+    else
+        status = manifest_store(e->directory, &m, &e->manifest_tail, in_place, error);
+    manifest_free(&m);
+    return status;
+}
+
+/* Health tells of the last failure until a success. */
+static vel_status note(vel_engine *e, vel_status status, const vel_error *error) {
+    pthread_mutex_lock(&e->commit_lock);
+    snprintf(e->catalog_text, sizeof e->catalog_text, "%.250s", status ? error->what : "");
+    pthread_mutex_unlock(&e->commit_lock);
+    if (status && e->threads_run) background_retry_later(e);
+    return status;
+}
+
+vel_status catalog_store(void *engine, vel_error *error) {
+    vel_engine *e = engine;
+    pthread_mutex_lock(&e->manifest_lock);
+    vel_status status = note(e, store(e, false, NULL, error), error);
+    pthread_mutex_unlock(&e->manifest_lock);
+    return status;
+}
+
+void catalog_let_stamps_back(vel_engine *e) {
+    vel_error error;
+    if (e->options.read_only) return;
+    pthread_mutex_lock(&e->commit_lock);
+    bool unsaved = stamp_forget_cleaned(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!unsaved || catalog_store(e, &error)) return;
+    pthread_mutex_lock(&e->commit_lock);
+    e->stamps.unsaved = false;
+    pthread_mutex_unlock(&e->commit_lock);
+}
+
+vel_status catalog_sync_and_store(vel_engine *e, bool clean, vel_error *error) {
+    vel_status status = log_sync_all(&e->log, &e->commit_lock, error);
+    pthread_mutex_lock(&e->manifest_lock);
+    if (!status) status = note(e, store(e, clean, NULL, error), error);
+    pthread_mutex_unlock(&e->manifest_lock);
+    return status;
+}
+
+/* What is to become of a collection: on the list or off it, or with other metadata. */
+typedef struct {
+    vel_collection *c;
+    bool describes;            /* the metadata is changed, not the list */
+    bool listed;
+    uint8_t *metadata;         /* malloc'ed */
+    uint32_t metadata_size;
+} catalog_change;
+
+/* Make the change; x is then what takes it back. */
+static void change_make(vel_engine *e, catalog_change *x) {
+    catalog_change old = *x;
+    pthread_mutex_lock(&e->commit_lock);
+    if (x->describes) {
+        old.metadata = x->c->metadata;
+        old.metadata_size = x->c->metadata_size;
+        x->c->metadata = x->metadata;
+        x->c->metadata_size = x->metadata_size;
+        atomic_add_relaxed(&x->c->metadata_changes, 1);
+    } else {
+        old.listed = x->c->listed;
+        x->c->listed = x->listed;
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    *x = old;
+}
+
+/* Store the manifest after a change of one collection. Requires manifest_lock. */
+static vel_status store_collection(vel_engine *e, const vel_collection *c, bool *in_place,
+                                   vel_error *error) {
+    manifest_collection m = {0};
+    vel_status status = manifest_check_there(e->directory, error);
+    if (status) return status;
+    pthread_mutex_lock(&e->commit_lock);
+    bool dropped = !c->listed;
+    status = describe_collection(c, &m);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status)
+        status = manifest_append(e->directory, &e->manifest_tail, &m, dropped, in_place, error);
+    else
+        status = vel_fail(error, status, 0, e->directory->path, 0,
+                          "no memory to write the manifest");
+    manifest_free_collection(&m);
+    return status == VEL_NOT_FOUND ? store(e, false, in_place, error) : status;
+}
+
+/* Make a change on disk, too; earlier writes are made durable first, which also orders the change
+ * for read-only processes (follow/transition.h). On failure all is as before. x is then what is no
+ * longer used. */
+static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *error) {
+    mark_catalog();
+    bool in_place = false;
+    vel_status status = e->directory ? log_sync_all(&e->log, &e->commit_lock, error) : VEL_OK;
+    if (status) return status;
+    pthread_mutex_lock(&e->manifest_lock);
+    change_make(e, x);
+    if (e->directory && (status = store_collection(e, x->c, &in_place, error))) {
+        vel_error again;
+        change_make(e, x);
+        /* The new manifest may be in place, only its durability unknown. Put the old state back:
+         * where that is not known to be durable either, nothing more may be promised. */
+        if (in_place && store(e, false, NULL, &again)) log_fail(&e->log, error);
+    }
+    if (e->directory) status = note(e, status, error);
+    pthread_mutex_unlock(&e->manifest_lock);
+    return status;
+}
+
+static vel_status list_collection(vel_engine *e, vel_collection *c, bool listed, vel_error *error) {
+    catalog_change x = {.c = c, .listed = listed};
+    return change_store(e, &x, error);
+}
+
+/* --- metadata ------------------------------------------------------------------------------- */
+
+static vel_status metadata_check(size_t size, vel_error *error) {
+    if (size <= METADATA_SIZE_MAX) return VEL_OK;
+    return vel_fail(error, VEL_E_TOO_LARGE, 0, NULL, 0,
+                    "a collection's schema and indexes may take at most %zu bytes, not %zu",
+                    METADATA_SIZE_MAX, size);
+}
+
+vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t *data, size_t size,
+                                vel_error *error) {
+    catalog_change x = {.c = c, .describes = true};
+    vel_status status = metadata_check(size, error);
+    if (!status) status = engine_enter(e);
+    if (status) return status;
+    if (collection_dropped(c)) status = VEL_NOT_FOUND;
+    if (!status) status = catalog_copy(data, size, &x.metadata, &x.metadata_size);
+    if (!status) status = change_store(e, &x, error);
+    free(x.metadata);
+    engine_leave(e);
+    return status;
+}
+
+/* --- create and drop ------------------------------------------------------------------------ */
+
+/* Take catalog_lock, which compaction gives up where it is wanted. */
+static void take_turn(vel_engine *e) {
+    atomic_add_relaxed(&e->catalog_wanted, 1);
+    pthread_mutex_lock(&e->catalog_lock);
+    atomic_add_relaxed(&e->catalog_wanted, -1);
+}
+
+vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uint8_t level,
+                          const uint8_t *metadata, size_t metadata_size, vel_collection **out,
+                          vel_error *error) {
+    vel_status status = metadata_check(metadata_size, error);
+    if (!status) status = engine_enter(e);
+    if (status) return status;
+    vel_collection *c = NULL;
+    take_turn(e);
+    pthread_mutex_lock(&e->commit_lock);
+    if ((*out = catalog_by_name(e, name, name_size))) {
+        status = VEL_MISMATCH;
+    } else if (atomic_get_relaxed(&e->log.failed)) {
+        status = log_refuse(&e->log, error);
+    } else {
+        status = catalog_add(e, e->next_collection_id, level, (const uint8_t *)name,
+                             (uint32_t)name_size, &c);
+        if (!status) {
+            e->next_collection_id++;
+            c->dropped = 1;
+            c->listed = false;
+            status = catalog_keep_metadata(c, metadata, metadata_size);
+        }
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status) status = list_collection(e, c, true, error);
+    pthread_mutex_lock(&e->commit_lock);
+    if (c && !status) {
+        atomic_set_release(&c->dropped, 0);
+    } else if (c) {  /* nobody has seen it, and it is the last of all */
+        e->alive_count--;
+        e->collection_count--;
+        table_close(&c->table);
+        slab_uncharge(&e->slab, catalog_own_memory(c->name_size));
+        parts_close(c);
+        collection_free(c);
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    pthread_mutex_unlock(&e->catalog_lock);
+    engine_leave(e);
+    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
+        return catalog_create(e, name, name_size, level, metadata, metadata_size, out, error);
+    if (!status) *out = c;
+    return status;
+}
+
+static void forget_block(vel_engine *e, vel_collection *c, vel_ref ref) {
+    uint8_t *block = slab_at(&e->slab, ref);
+    bool cold = block_is_cold(e, block), expires = false;
+    if (e->directory) {
+        uint64_t header = block_header(block);
+        vel_segment *s = log_segment(&e->log, header & BLOCK_LOCATION);
+        s->live_bytes -= block_bytes(header);
+        s->live_count--;
+        expires = header & BLOCK_EXPIRES;
+    } else {
+        expires = record_expiry(block_record(e, block)) != 0;
+    }
+    if (expires) e->expiry.live--;
+    if (e->options.bounded && !cold) cache_remove(e, c, ref);
+    slab_free(&e->slab, ref);
+}
+
+/* Give back the blocks and the table of a dropped collection, a leaf at a time so that writers are
+ * not held up. */
+static void collection_clear(vel_engine *e, vel_collection *c) {
+    uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
+    uint64_t cursor = 0;
+    bool done = slots == NULL;  /* without memory for the walk the blocks stay until close */
+    epoch_wait();
+    column_cache_free(e, c);
+    while (!done) {
+        pthread_mutex_lock(&e->commit_lock);
+        /* Those that are away count in their segments, too. */
+        uint64_t end = cursor >> 32;
+        if (parts_bring_next(e, c, &end, NULL)) parts_forget(c);
+        size_t count = parts_walk(c, &cursor, end, slots, &done);
+        /* The table would grow with them. A walk within one tag needs its leaf as it is. */
+        bool removes = c->parts && c->parts->left && !(uint32_t)cursor;
+        for (size_t i = 0; i < count; i++) {
+            if (removes) table_remove(&c->table, slots[i], table_slot_ref(slots[i]));
+            forget_block(e, c, table_slot_ref(slots[i]));
+        }
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    if (slots) {
+        pthread_mutex_lock(&e->commit_lock);
+        index_drop_all(e, c);
+        table_close(&c->table);
+        tag_filter_free(e, c);
+        ids_close(c);
+        slab_uncharge(&e->slab, c->names_charged + catalog_own_memory(c->name_size));
+        c->names_charged = 0;
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    free(slots);
+}
+
+void catalog_mark_dropped(vel_engine *e, vel_collection *c) {
+    engine_requires_lock(e);
+    atomic_set_release(&c->dropped, 1);
+    catalog_remove(e, c);
+    atomic_set_relaxed(&e->spaces.stale, true);
+}
+
+void catalog_clear(vel_engine *e, vel_collection *c) {
+    changes_wake(e);
+    collection_clear(e, c);
+    background_wake_flusher(e);  /* the runs and their list are behind now */
+}
+
+vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_collection **out,
+                        vel_error *error) {
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    take_turn(e);
+    pthread_mutex_lock(&e->commit_lock);
+    vel_collection *c = *out = catalog_by_name(e, name, name_size);
+    if (c) atomic_add_relaxed(&c->handles, 1);
+    if (!c) status = VEL_NOT_FOUND;
+    else if (atomic_get_relaxed(&e->log.failed))
+        status = log_refuse(&e->log, error);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status) status = list_collection(e, c, false, error);
+    if (!status) {
+        pthread_mutex_lock(&e->commit_lock);
+        catalog_mark_dropped(e, c);
+        pthread_mutex_unlock(&e->commit_lock);
+        catalog_clear(e, c);
+    }
+    pthread_mutex_unlock(&e->catalog_lock);
+    engine_leave(e);
+    if (!status) background_wake_flusher(e);  /* it gives memory back */
+    if (!status && e->directory) background_wake_compactor(e);
+    return status;
+}

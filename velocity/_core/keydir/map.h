@@ -1,0 +1,61 @@
+/* map.h: what the runs say of documents: where each one is, and when it expires.
+ *
+ * The *map* of a collection has a key for each document:
+ *   tag of its id's hash, big-endian (4); place in the log, big-endian (8): see BLOCK_PLACE
+ * The expiries of all collections share one key space:
+ *   time, its sign inverted (8); collection (4); hash (8); place (8); all big-endian
+ *
+ * Threads: commit_lock, except for map_list.
+ */
+#ifndef VEL_MAP_H
+#define VEL_MAP_H
+
+#include "base/radix.h"
+#include "db/block.h"
+
+#define MAP_KEY_SIZE 12u
+#define MAP_LARGE (1u << 18)  /* documents: of more, few are changed twice in one journal */
+#define MAP_UNPACKING 3u      /* reads of a leaf take as long as one of a packed document */
+#define EXPIRIES_KEY_SIZE 28u
+#define EXPIRIES_SLICE 4096u  /* come into the heap together */
+
+/* Note in the journal that a document came to a place, or went. */
+VEL_INLINE void map_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
+                         bool comes) {
+    if (!c->notes_map) return;
+    uint8_t *key = journal_begin(&e->spaces.journal, c->map, MAP_KEY_SIZE, comes);
+    if (!key) return;
+    uint64_t reads = c->documents > MAP_LARGE;
+    if (!comes && (header & BLOCK_LOCATION) < e->log.packed_end) reads += MAP_UNPACKING;
+    if (vel_unlikely(reads))
+        atomic_set_relaxed(&e->spaces.tail_reads, e->spaces.tail_reads + reads);
+    store_u32(key, __builtin_bswap32((uint32_t)table_tag(hash)));
+    store_u64(key + 4, __builtin_bswap64(header & BLOCK_PLACE));
+}
+
+/* Reads a map in the order of tags, during one hold of commit_lock. */
+typedef struct {
+    vel_engine *e;
+    const vel_collection *c;
+    vel_error *error;
+    bool begun;
+    uint64_t tag, place;      /* of the document at hand; tag TABLE_TAGS: there is no more */
+} map_cursor;
+/* Go to the first document whose tag is not less than this one, but never back; or go to the next
+ * one. VEL_OK, VEL_E_*. */
+vel_status map_skip(map_cursor *m, uint64_t tag);
+vel_status map_next(map_cursor *m);
+/* As map_skip for a new cursor that is only asked for the documents of this tag. */
+vel_status map_find(map_cursor *m, uint64_t tag);
+/* VEL_E_CORRUPT unless the document at hand can be there. Requires: its part is away. */
+vel_status map_check(const map_cursor *m);
+
+/* Append place and tag of each document of a map to *out, as radix_item. VEL_OK, VEL_E_*. */
+vel_status map_list(sum_cursor *in, uint32_t space, vel_buffer *out, vel_error *error);
+
+void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
+                   int64_t expiry, bool comes);
+/* Bring in what expires next, until the heap has all that is due at `now`. */
+vel_status expiries_bring(vel_engine *e, int64_t now, vel_error *error);
+
+#endif

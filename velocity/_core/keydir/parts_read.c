@@ -1,0 +1,90 @@
+/* parts_read.c: reads tables whose documents come and leave meanwhile. See parts.h. */
+#include "keydir/parts.h"
+
+#include "db/wake.h"
+#include "keydir/read.h"
+#include "keydir/shed.h"
+
+/* The blocks that the table has under a tag, as vel_ref. Requires: pinned. */
+static vel_status list_blocks(const vel_collection *c, uint64_t hash, vel_buffer *refs) {
+    table_probe probe;
+    uint32_t position;
+    vel_ref ref;
+    refs->size = 0;
+    table_probe_begin(&c->table, hash, &probe);
+    while ((ref = table_probe_next(&probe, &position))) {
+        if (buffer_reserve(refs, sizeof ref)) return VEL_E_NOMEM;
+        store_u64(refs->data + refs->size, ref);
+        refs->size += sizeof ref;
+    }
+    return VEL_OK;
+}
+
+/* The same with all that the map has. It takes *pin before it gives up the lock. */
+static vel_status bring_blocks(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
+                               vel_buffer *refs, epoch_slot **pin, vel_error *error) {
+    if (!locked) pthread_mutex_lock(&e->commit_lock);
+    vel_status status = engine_readable(e, c);
+    if (!status && !locked) shed(e);
+    if (!status) status = parts_bring(e, c, hash, false, error);
+    if (status == VEL_BUSY && !locked) status = VEL_OK;  /* after damage the table has all */
+    *pin = epoch_pin_take();
+    if (!status) status = list_blocks(c, hash, refs);
+    if (!locked) pthread_mutex_unlock(&e->commit_lock);
+    return status;
+}
+
+vel_status parts_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
+                       block_visit visit, void *context, vel_error *error) {
+    uint8_t few[8 * sizeof(vel_ref)];
+    vel_buffer refs = {.data = few, .capacity = sizeof few, .borrowed = few};
+    epoch_slot *pin = epoch_pin_take();
+    uint64_t turn = parts_turn(c);
+    vel_status status = engine_readable(e, c);
+    if (!status) status = list_blocks(c, hash, &refs);
+    if (!status && !parts_met_all(c, hash, turn, refs.size != 0)) {
+        epoch_pin_give(pin);
+        status = bring_blocks(e, c, hash, locked, &refs, &pin, error);
+    }
+    for (size_t at = 0; !status && at < refs.size; at += sizeof(vel_ref))
+        status = visit(context, slab_at(&e->slab, load_u64(refs.data + at)));
+    epoch_pin_give(pin);
+    buffer_free(&refs);
+    return status;
+}
+
+vel_status parts_hold(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
+                      uint64_t *end, vel_error *error) {
+    uint64_t documents = collection_count(c), from = cursor >> 32;
+    uint64_t wanted = count < documents ? from + count * TABLE_TAGS / documents : TABLE_TAGS;
+    bool sheds = engine_sheds(e);
+    vel_status status = VEL_OK;
+    if (sheds) pthread_mutex_lock(&e->commit_lock);
+    if (sheds) shed(e);
+    atomic_add_relaxed(&c->whole, 1);
+    if (sheds) pthread_mutex_unlock(&e->commit_lock);
+    *end = atomic_get_acquire(&c->parts) ? from : TABLE_TAGS;
+    while (!status && *end <= wanted && *end < TABLE_TAGS) {
+        if (*end > from) background_give_way();
+        pthread_mutex_lock(&e->commit_lock);
+        status = engine_usable(e);
+        if (c->dropped) *end = TABLE_TAGS;
+        else if (!status) status = parts_bring_next(e, c, end, error);
+        pthread_mutex_unlock(&e->commit_lock);
+        if (status == VEL_BUSY) status = VEL_OK;
+    }
+    return status;
+}
+
+size_t parts_walk(const vel_collection *c, uint64_t *cursor, uint64_t end, uint64_t *slots,
+                  bool *done) {
+    size_t count = table_walk(&c->table, cursor, slots, TABLE_WALK_MIN, done), kept = 0;
+    if (*cursor <= end << 32) return count;
+    for (size_t i = 0; i < count; i++) {
+        slots[kept] = slots[i];
+        kept += slots[i] >> SLAB_REF_BITS < end;
+    }
+    *cursor = end << 32;
+    *done = false;
+    return kept;
+}

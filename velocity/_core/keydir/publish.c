@@ -1,0 +1,71 @@
+/* publish.c: see publish.h. */
+#include "keydir/publish.h"
+
+#include "db/block.h"
+#include "db/engine.h"
+#include "keydir/map.h"
+#include "keydir/tag_filter.h"
+
+/* New documents, and many that are replaced, are in the newest one. */
+VEL_INLINE vel_segment *segment_of(const vel_log *log, uint64_t location) {
+    const log_item *newest = &log->map->items[log->map->count - 1];
+    return location >= newest->first ? newest->segment : log_segment(log, location);
+}
+
+VEL_INLINE void count_live(vel_engine *e, const vel_collection *c, uint64_t hash,
+                           const vel_published *p, int64_t sign) {
+    if (e->directory) {
+        uint64_t header = block_header(slab_at(&e->slab, p->ref));
+        vel_segment *s = segment_of(&e->log, header & BLOCK_LOCATION);
+        s->live_bytes += (uint64_t)(block_bytes(header) * sign);
+        s->live_count += (uint64_t)sign;
+        map_note(e, c, hash, header, sign > 0);
+        if (vel_unlikely(p->expiry)) expiries_note(e, c, hash, header, p->expiry, sign > 0);
+    }
+    if (p->expiry) atomic_set_relaxed(&e->expiry.live, e->expiry.live + (uint64_t)sign);
+}
+
+static void publish_cached(vel_engine *e, vel_collection *c, uint64_t hash, vel_ref old,
+                           vel_ref with) {
+    bool leaves = old && !block_is_cold(e, slab_at(&e->slab, old));
+    bool enters = !block_is_cold(e, slab_at(&e->slab, with));
+    if (leaves && enters) cache_replace(e, old, with);
+    else if (enters) cache_insert(e, c, with, hash);
+    else if (leaves) cache_remove(e, c, old);
+}
+
+void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old,
+                 const vel_published *with) {
+    engine_requires_lock(e);
+    if (e->options.bounded) publish_cached(e, c, hash, old->ref, with->ref);
+    if (old->ref) table_replace(&c->table, hash, old->ref, with->ref);
+    else table_insert(&c->table, hash, with->ref);
+    if (!old->ref) atomic_set_relaxed(&c->documents, c->documents + 1);
+    if (!old->ref && vel_unlikely(c->filter != NULL)) tag_filter_add(c->filter, table_tag(hash));
+    count_live(e, c, hash, with, 1);
+    /* A document that keeps its expiry keeps its entry, too. */
+    if (with->expiry && with->expiry != old->expiry)
+        expiry_push(&e->expiry, with->expiry, c->id, hash);
+    if (old->ref) count_live(e, c, hash, old, -1);
+    collection_changed(c, hash);
+}
+
+void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old) {
+    engine_requires_lock(e);
+    table_remove(&c->table, hash, old->ref);
+    /* An undo would put it back without the others of its tag, if these had left. */
+    if (e->options.sync_writes && table_has_tag(&c->table, hash)) e->spaces.stay_seq = e->log.seq;
+    atomic_set_relaxed(&c->documents, c->documents - 1);
+    count_live(e, c, hash, old, -1);
+    if (e->options.bounded && !block_is_cold(e, slab_at(&e->slab, old->ref)))
+        cache_remove(e, c, old->ref);
+    collection_changed(c, hash);
+}
+
+void publish_prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    engine_requires_lock(e);
+    table_prefetch(&c->table, hash);
+    if (!e->options.bounded) return;
+    cache_prefetch(&e->cache, hash);
+    tag_filter_prefetch(c->filter, table_tag(hash));
+}

@@ -1,0 +1,370 @@
+/* read.c: reads. They take no lock: pin, probe, copy, unpin. A record on disk is read by code
+ * without the GIL, in a pin slot of its own, and then offered to the cache. */
+#include "keydir/read.h"
+
+#include "db/block.h"
+#include "db/engine.h"
+#include "db/wake.h"
+#include "keydir/parts.h"
+#include "keydir/shed.h"
+#include "keydir/tag_filter.h"
+
+/* A batch of so many writes mostly loads new documents. One in WARM_SAMPLE tells if it does. */
+#define WARM_SAMPLED 1000u
+#define WARM_SAMPLE 16u
+#define READ_AHEAD 16  /* keys in flight in a batch read: the knee measured on this layout */
+
+bool engine_is_expired(int64_t expiry) {
+    return vel_unlikely(expiry) && expiry <= clock_wall_ns();
+}
+
+void engine_mark_visited(const vel_engine *e, const uint8_t *block) {
+    if (e->options.bounded && !(block_header(block) & BLOCK_VISITED))
+        __atomic_fetch_or((uint64_t *)(void *)(uintptr_t)block, BLOCK_VISITED, __ATOMIC_RELAXED);
+}
+
+/* --- one record ----------------------------------------------------------------------------- */
+
+VEL_INLINE void prefetch_home(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    table_prefetch(&c->table, hash);
+    if (e->options.bounded) cache_prefetch(&e->cache, hash);
+}
+
+VEL_INLINE void prefetch_block(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    table_probe probe;
+    uint32_t position;
+    table_probe_begin(&c->table, hash, &probe);
+    vel_ref ref = table_probe_next(&probe, &position);
+    if (ref) {
+        __builtin_prefetch(slab_at(&e->slab, ref));
+        __builtin_prefetch(slab_at(&e->slab, ref) + 64);
+    } else {
+        table_prefetch_counts(&c->table, hash);
+    }
+}
+
+VEL_INLINE void prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash,
+                         void (*fetch)(const vel_engine *, const vel_collection *, uint64_t)) {
+    epoch_slot *slot = epoch_slot_attached();
+    epoch_pin(slot);
+    if (vel_likely(!atomic_get_acquire(&e->closed) && !atomic_get_acquire(&c->dropped)))
+        fetch(e, c, hash);
+    epoch_unpin(slot);
+}
+
+void engine_prefetch_slot(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    prefetch(e, c, hash, prefetch_home);
+}
+
+void engine_prefetch_record(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    prefetch(e, c, hash, prefetch_block);
+}
+
+/* The block of an id among those in memory; VEL_BUSY when one on disk has to be looked at.
+ * Requires: pinned. */
+VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c, uint64_t hash,
+                                    const uint8_t *id, size_t id_size, vel_ref *out) {
+    table_probe probe;
+    uint32_t position;
+    vel_ref ref;
+    for (uint64_t turn = 0;;) {
+        table_probe_begin(&c->table, hash, &probe);
+        while ((ref = table_probe_next(&probe, &position))) {
+            const uint8_t *block = slab_at(&e->slab, ref);
+            if (vel_unlikely(block_is_cold(e, block))) return VEL_BUSY;
+            const uint8_t *record = block_record(e, block);
+            if (vel_likely(record_has_id(record, id, id_size))) {
+                if (engine_is_expired(record_expiry(record))) return VEL_NOT_FOUND;
+                *out = ref;
+                return VEL_OK;
+            }
+        }
+        if (vel_likely(!atomic_get_acquire(&c->parts))) return VEL_NOT_FOUND;
+        if (parts_away(c, hash)) return VEL_BUSY;
+        uint64_t now = parts_turn(c);
+        if (now == turn) return VEL_NOT_FOUND;
+        turn = now;  /* it may have come or left meanwhile */
+    }
+}
+
+vel_status engine_readable(const vel_engine *e, const vel_collection *c) {
+    vel_status status = engine_usable(e);
+    if (vel_unlikely(status)) return status;
+    return vel_unlikely(atomic_get_acquire(&c->dropped)) ? VEL_NOT_FOUND : VEL_OK;
+}
+
+/* Where documents go for good, an id that is not there is a miss. */
+VEL_INLINE void count_read(vel_engine *e, vel_status status) {
+    if (!e->options.bounded) return;
+    if (!status) tally_add(&e->cache_hits, 1);
+    else if (status == VEL_NOT_FOUND && engine_drops(e)) tally_add(&e->cache_misses, 1);
+}
+
+vel_status engine_read(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
+                       size_t id_size, uint8_t *buffer, size_t capacity, size_t *size) {
+    vel_ref ref;
+    epoch_slot *slot = epoch_slot_attached();
+    epoch_pin(slot);
+    vel_status status = engine_readable(e, c);
+    if (vel_likely(!status)) status = find_resident(e, c, hash, id, id_size, &ref);
+    if (vel_likely(!status)) {
+        const uint8_t *block = slab_at(&e->slab, ref), *record = block_record(e, block);
+        *size = record_size(record);
+        if (vel_likely(*size <= capacity)) {
+            memcpy(buffer, record, *size);
+            engine_mark_visited(e, block);
+        } else {
+            status = VEL_E_TOO_LARGE;
+        }
+    }
+    epoch_unpin(slot);
+    count_read(e, status);
+    return status;
+}
+
+vel_status engine_read_held(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
+                            size_t id_size, const uint8_t **record, slab_mapping **held) {
+    vel_ref ref;
+    epoch_slot *slot = epoch_slot_attached();
+    epoch_pin(slot);
+    vel_status status = engine_readable(e, c);
+    if (!status) status = find_resident(e, c, hash, id, id_size, &ref);
+    if (!status) {
+        const uint8_t *block = slab_at(&e->slab, ref);
+        *record = block_record(e, block);
+        if (e->record_offset + (uint64_t)record_size(*record) > SLAB_BLOCK_SIZE_MAX) {
+            *held = slab_hold(&e->slab, ref);
+            engine_mark_visited(e, block);
+        } else {
+            status = VEL_BUSY;
+        }
+    }
+    epoch_unpin(slot);
+    count_read(e, status);
+    return status;
+}
+
+vel_status engine_has(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
+                      size_t id_size) {
+    vel_ref ref;
+    epoch_slot *slot = epoch_slot_attached();
+    epoch_pin(slot);
+    vel_status status = engine_readable(e, c);
+    if (!status) status = find_resident(e, c, hash, id, id_size, &ref);
+    epoch_unpin(slot);
+    return status;
+}
+
+vel_status engine_put_in_memory(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t header,
+                                const uint8_t *record) {
+    engine_requires_lock(e);
+    uint64_t size = e->record_offset + (uint64_t)record_size(record);
+    table_probe probe;
+    uint32_t position;
+    vel_ref ref = 0, hot;
+    if (c->dropped) return VEL_OK;
+    table_probe_begin(&c->table, hash, &probe);
+    while ((ref = table_probe_next(&probe, &position)))
+        if (block_header(slab_at(&e->slab, ref)) == header) break;
+    if (!ref) return VEL_OK;
+    if (e->options.bounded) cache_evict(e, size);
+    vel_status status = slab_alloc(&e->slab, size, &hot);
+    if (status) return status;
+    uint8_t *block = slab_at(&e->slab, hot);
+    store_u64(block, header & ~BLOCK_COLD);
+    memcpy(block + e->record_offset, record, record_size(record));
+    if (e->options.bounded) cache_insert(e, c, hot, hash);
+    table_replace(&c->table, hash, ref, hot);
+    epoch_retire(&e->limbo, &e->slab, ref);
+    return VEL_OK;
+}
+
+void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t header,
+                  const uint8_t *record) {
+    uint64_t size = e->record_offset + (uint64_t)record_size(record);
+    if (e->options.bounded && size > e->cache.budget / 8) return;
+    if (pthread_mutex_trylock(&e->commit_lock)) return;
+    if (!engine_usable(e)) (void)engine_put_in_memory(e, c, hash, header, record);
+    shed(e);
+    background_unlock_filled(e);
+}
+
+/* A search for an id among the documents of its tag. */
+typedef struct {
+    vel_engine *e;
+    const vel_key *key;
+    vel_buffer *out;
+    vel_error *error;
+    size_t at;                /* of its record in `out` */
+    uint64_t cold;            /* the header of its block if it came from disk, else 0 */
+} search;
+
+/* block_visit. VEL_END: this is the one. */
+static vel_status copy_if_sought(void *context, const uint8_t *block) {
+    search *s = context;
+    size_t base = s->at = s->out->size;
+    s->cold = block_is_cold(s->e, block) ? block_header(block) : 0;
+    vel_status status = s->cold ? engine_read_location(s->e, s->cold, s->out, &s->at, s->error)
+                                : record_append(s->out, block_record(s->e, block));
+    if (status) return status;
+    const uint8_t *record = s->out->data + s->at;
+    if (!record_has_id(record, s->key->id, s->key->id_size) ||
+        engine_is_expired(record_expiry(record))) {
+        s->out->size = base;
+        return VEL_OK;
+    }
+    if (!s->cold) engine_mark_visited(s->e, block);
+    return VEL_END;
+}
+
+/* Append the record of a key to *out, from memory or disk, and set key->at. Requires: not
+ * pinned. */
+static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, vel_buffer *out,
+                                vel_error *error) {
+    search s = {e, key, out, error, 0, 0};
+    vel_status status = parts_visit(e, c, key->hash, false, copy_if_sought, &s, error);
+    if (status != VEL_END) return status;
+    key->at = s.at + 1;
+    if (s.cold) engine_admit(e, c, key->hash, s.cold, out->data + s.at);
+    if (e->options.bounded) tally_add(s.cold ? &e->cache_misses : &e->cache_hits, 1);
+    return VEL_OK;
+}
+
+vel_status engine_read_cold(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
+                            size_t id_size, vel_buffer *out, vel_error *error) {
+    vel_key key = {id, (uint32_t)id_size, hash, 0};
+    out->size = 0;
+    vel_status status = read_anywhere(e, c, &key, out, error);
+    if (status || !key.at) return status ? status : VEL_NOT_FOUND;
+    size_t at = key.at - 1;
+    out->size = record_size(out->data + at);
+    memmove(out->data, out->data + at, out->size);
+    return VEL_OK;
+}
+
+/* --- many records --------------------------------------------------------------------------- */
+
+static vel_status copy_resident(vel_engine *e, vel_key *key, const uint8_t *block,
+                                vel_buffer *arena) {
+    size_t at = arena->size;
+    vel_status status = record_append(arena, block_record(e, block));
+    if (status) return status;
+    key->at = at + 1;
+    engine_mark_visited(e, block);
+    return VEL_OK;
+}
+
+/* One group of keys, pinned. Those that are done count in *done. VEL_BUSY: the next one may be on
+ * disk. */
+static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
+                             vel_buffer *arena, size_t *done) {
+    for (size_t i = 0; i < count; i++) {
+        keys[i].hash = engine_hash(e, keys[i].id, keys[i].id_size);
+        table_prefetch(&c->table, keys[i].hash);
+    }
+    for (size_t i = 0; i < count; i++) prefetch_block(e, c, keys[i].hash);
+    uint64_t hits = 0, misses = 0;
+    vel_status status = VEL_OK;
+    for (size_t i = 0; i < count && !status; i++) {
+        vel_ref ref;
+        vel_key *key = &keys[i];
+        key->at = 0;
+        status = find_resident(e, c, key->hash, key->id, key->id_size, &ref);
+        if (!status) {
+            status = copy_resident(e, key, slab_at(&e->slab, ref), arena);
+            hits++;
+        } else if (status == VEL_NOT_FOUND) {
+            misses += engine_drops(e);
+            status = VEL_OK;
+        }
+        *done += !status;
+    }
+    if (e->options.bounded) {
+        tally_add(&e->cache_hits, hits);
+        tally_add(&e->cache_misses, misses);
+    }
+    return status;
+}
+
+vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
+                            bool attached, vel_buffer *arena, vel_error *error) {
+    vel_status status = VEL_OK;
+    for (size_t i = 0; i < count && !status;) {
+        size_t n = count - i < READ_AHEAD ? count - i : READ_AHEAD;
+        epoch_slot *slot = attached ? epoch_slot_attached() : epoch_pin_take();
+        if (attached) epoch_pin(slot);
+        status = engine_readable(e, c);
+        if (!status) status = read_group(e, c, keys + i, n, arena, &i);
+        if (attached) epoch_unpin(slot);
+        else epoch_pin_give(slot);
+        if (status == VEL_BUSY && !attached) status = read_anywhere(e, c, &keys[i++], arena, error);
+    }
+    return status;
+}
+
+/* --- ahead of writing ------------------------------------------------------------------------- */
+
+/* Whether a record on disk may have to be read to find an id. Requires: pinned. */
+static bool may_be_cold(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    table_probe probe;
+    uint32_t position;
+    vel_ref ref;
+    table_probe_begin(&c->table, hash, &probe);
+    while ((ref = table_probe_next(&probe, &position)))
+        if (block_is_cold(e, slab_at(&e->slab, ref))) return true;
+    return parts_away(c, hash) && !table_has_tag(&c->table, hash);
+}
+
+bool engine_may_read_disk(const vel_engine *e, const vel_collection *c, uint64_t hash) {
+    if (!atomic_get_relaxed(&e->has_cold)) return false;
+    epoch_slot *slot = epoch_pin_take();
+    bool cold = !engine_readable(e, c) && may_be_cold(e, c, hash);
+    epoch_pin_give(slot);
+    return cold;
+}
+
+/* Leave out the writes whose ids are surely new. Returns how many are left. */
+static size_t without_new(vel_engine *e, const vel_write **writes, size_t count) {
+    size_t left = 0;
+    pthread_mutex_lock(&e->commit_lock);
+    for (size_t i = 0; i < count; i++)
+        tag_filter_prefetch(writes[i]->collection->filter, table_tag(writes[i]->hash));
+    for (size_t i = 0; i < count; i++)
+        if (!tag_filter_denies(writes[i]->collection->filter, table_tag(writes[i]->hash)))
+            writes[left++] = writes[i];
+    pthread_mutex_unlock(&e->commit_lock);
+    return left;
+}
+
+/* engine_warm for READ_AHEAD writes at most. Returns whether that was worth it: a document was on
+ * disk, or the filter has let many through, as it does while it is begun. */
+static bool warm_group(vel_engine *e, const vel_write *writes, size_t count, vel_buffer *unused) {
+    const vel_write *group[READ_AHEAD];
+    size_t n = 0, cold = 0;
+    bool found = false;
+    epoch_slot *slot = epoch_pin_take();
+    for (const vel_write *w = writes; w < writes + count && w < writes + READ_AHEAD; w++) {
+        if (w->kind == WRITE_UNCHANGED || engine_readable(e, w->collection)) continue;
+        group[n++] = w;
+        prefetch_home(e, w->collection, w->hash);
+    }
+    for (size_t j = 0; j < n; j++) prefetch_block(e, group[j]->collection, group[j]->hash);
+    for (size_t j = 0; j < n; j++)
+        if (may_be_cold(e, group[j]->collection, group[j]->hash)) group[cold++] = group[j];
+    epoch_pin_give(slot);
+    if (cold > 1) cold = without_new(e, group, cold);
+    for (size_t j = 0; j < cold; j++)  /* the batch reads again what failed, and tells of it */
+        found |= !engine_read_cold(e, group[j]->collection, group[j]->hash, group[j]->id,
+                                   group[j]->id_size, unused, NULL);
+    return found || cold > READ_AHEAD / 4;
+}
+
+void engine_warm(vel_engine *e, const vel_write *writes, size_t count) {
+    vel_buffer unused = {0};
+    bool all = count < WARM_SAMPLED;
+    for (size_t i = 0; i < count && !all; i += WARM_SAMPLE * READ_AHEAD)
+        all = warm_group(e, writes + i, count - i, &unused);
+    for (size_t i = 0; i < count && all; i += READ_AHEAD)
+        warm_group(e, writes + i, count - i, &unused);
+    buffer_free(&unused);
+}

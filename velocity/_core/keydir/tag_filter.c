@@ -1,0 +1,76 @@
+/* tag_filter.c: see tag_filter.h. */
+#include "keydir/tag_filter.h"
+
+#include "base/bloom.h"
+#include "keydir/map.h"
+
+#define SHARE 8u         /* of the cache's budget */
+#define WORD_TAGS 3u     /* when a filter is begun, if there is room; twice as many in the end */
+#define SLICE_TAGS 512u  /* take about as long to read as a lookup */
+
+void tag_filter_add(tag_filter *f, uint64_t tag) {
+    *tag_filter_word(f, tag) |= bloom_bits(tag);
+    if (f->misses[tag % FILTER_MISSES] == tag + 1) f->misses[tag % FILTER_MISSES] = 0;
+    f->tags++;
+}
+
+bool tag_filter_denies(tag_filter *f, uint64_t tag) {
+    if (!f) return false;
+    return (tag < f->known && bloom_denies(*tag_filter_word(f, tag), tag)) ||
+           f->misses[tag % FILTER_MISSES] == tag + 1;
+}
+
+static uint64_t bytes_for(uint64_t words) { return sizeof(tag_filter) + words * sizeof(uint64_t); }
+
+void tag_filter_free(vel_engine *e, vel_collection *c) {
+    engine_requires_lock(e);
+    if (c->filter) slab_uncharge(&e->slab, bytes_for(c->filter->count));
+    free(c->filter);
+    c->filter = NULL;
+}
+
+/* A collection's part of the words, among so many documents in all. */
+static uint64_t share_of(const vel_engine *e, const vel_collection *c, uint64_t all) {
+    uint64_t words = e->cache.budget / SHARE / sizeof(uint64_t);
+    return 1 + (uint64_t)((double)words * (double)c->documents / (double)all);
+}
+
+/* Without memory the collection has none. Others lose theirs if it is far above their share. */
+static void begin(vel_engine *e, vel_collection *c) {
+    uint64_t all = 1, words = 1 + c->documents / WORD_TAGS;
+    for (uint32_t i = 0; i < e->alive_count; i++) all += e->alive[i]->documents;
+    if (words > share_of(e, c, all)) words = share_of(e, c, all);
+    tag_filter *f = c->filter;
+    if (f && f->count >= words - words / 4 && f->tags - f->tags / 4 <= c->documents) {
+        f->tags_max = 2 * f->tags;  /* a new one would be hardly better */
+        return;
+    }
+    for (uint32_t i = 0; i < e->alive_count; i++) {
+        vel_collection *other = e->alive[i];
+        if (other->filter && other->filter->count / 2 > share_of(e, other, all))
+            tag_filter_free(e, other);
+    }
+    tag_filter_free(e, c);
+    if (!(c->filter = calloc(1, bytes_for(words)))) return;
+    (void)slab_charge(&e->slab, (int64_t)bytes_for(words));  /* this slab has no budget */
+    c->filter->count = words;
+    c->filter->tags = c->documents;
+    c->filter->tags_max = 2 * c->documents;
+}
+
+vel_status tag_filter_miss(vel_engine *e, vel_collection *c, uint64_t tag, vel_error *error) {
+    engine_requires_lock(e);
+    if (!c->filter || c->filter->tags > c->filter->tags_max) begin(e, c);
+    tag_filter *f = c->filter;
+    if (!f) return VEL_OK;
+    f->misses[tag % FILTER_MISSES] = (uint32_t)tag + 1;
+    if (f->known == TABLE_TAGS) return VEL_OK;
+    map_cursor m = {.e = e, .c = c, .error = error};
+    vel_status status = map_skip(&m, f->known);
+    for (uint32_t n = 0; !status && n < SLICE_TAGS && m.tag < TABLE_TAGS; n++) {
+        *tag_filter_word(f, m.tag) |= bloom_bits(m.tag);
+        status = map_next(&m);
+    }
+    if (!status) f->known = m.tag;
+    return status;
+}

@@ -1,0 +1,303 @@
+/* background.c: see background.h. */
+#include "lifecycle/background.h"
+
+#include "base/thread.h"
+#include "checkpoint/keep.h"
+#include "compaction/compaction.h"
+#include "db/wake.h"
+#include "ddl/catalog_change.h"
+#include "keydir/shed.h"
+#include "query/column_cache.h"
+#include "write/reap.h"
+
+/* ns: the wall clock may be set; look again after this. */
+#define REAP_CHECK_MAX ((int64_t)1000000000)
+#define TRIM_AFTER ((int64_t)1000000000)  /* ns without a write */
+#define REST_MAX ((int64_t)250000000)     /* ns */
+#define REST_TIMES 8
+
+/* ns until the flusher has work: 0 now, -1 nothing to wait for. Says so in flusher_idle, under the
+ * lock that writers hold. */
+static int64_t flusher_delay(vel_engine *e, bool reap_failed) {
+    int64_t delay = -1, next = engine_next_expiry(e);
+    pthread_mutex_lock(&e->commit_lock);
+    bool dirty = e->directory && e->log.seq > atomic_get_relaxed(&e->log.durable_seq) &&
+                 !atomic_get_relaxed(&e->log.failed);
+    bool trims = e->slab.trims;
+    /* Without a log a write only tells of memory to give back, and not while that is awaited. */
+    e->flusher_idle = !dirty && (e->directory || !trims);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (trims) delay = TRIM_AFTER;
+    if (dirty) delay = e->options.flush_interval;
+    if (next != INT64_MAX && !atomic_get_relaxed(&e->log.failed)) {
+        int64_t left = next - clock_wall_ns();
+        if (left > REAP_CHECK_MAX) left = REAP_CHECK_MAX;
+        if (left < 0) left = reap_failed ? REAP_CHECK_MAX : 0;
+        if (delay < 0 || left < delay) delay = left;
+    }
+    return delay;
+}
+
+/* A manifest that knows the segments sealed since: the next opening has less to read. */
+static void keep_opening_fast(vel_engine *e, uint64_t *stored) {
+    vel_error error;
+    uint64_t sealed = atomic_get_relaxed(&e->log.seal_count);
+    if (sealed == *stored || pthread_mutex_trylock(&e->catalog_lock)) return;
+    if (!catalog_store(e, &error)) *stored = sealed;
+    pthread_mutex_unlock(&e->catalog_lock);
+}
+
+/* Returns whether expired documents could not be removed: then it is tried again later, not at
+ * once. */
+static bool flusher_work(vel_engine *e, uint64_t *stored) {
+    vel_error error;
+    bool more, reap_failed;
+    if (e->directory) {
+        /* A failure is latched in the log, and said in health and by the next write. */
+        (void)log_sync_all(&e->log, &e->commit_lock, &error);
+        /* In sync_writes mode what a background thread wrote, which waited for nothing. */
+        if (e->options.sync_writes) changes_wake(e);
+        (void)log_seal(&e->log, &e->commit_lock, false, &error);
+        catalog_let_stamps_back(e);
+        keep_opening_fast(e, stored);
+    }
+    /* What is still due then comes after the next sync, which others wait for. */
+    int64_t end = clock_monotonic_ns() + e->options.flush_interval;
+    do reap_failed = engine_reap(e, clock_wall_ns(), &more, &error) != VEL_OK;
+    while (more && !reap_failed && !atomic_get_relaxed(&e->closing) && clock_monotonic_ns() < end);
+    pthread_mutex_lock(&e->commit_lock);
+    shed(e);
+    epoch_collect(&e->limbo, &e->slab);
+    slab_trim(&e->slab);
+    bool pays = e->directory && compaction_pays(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    buffers_trim();
+    if (pays) background_wake_compactor(e);
+    if (keep_is_due(e)) background_wake_keeper(e);
+    return reap_failed;
+}
+
+/* Give back columns that nobody has read for long; *looked: when that was looked at. */
+static void trim_columns(vel_engine *e, int64_t *looked) {
+    int64_t now = clock_monotonic_ns();
+    if (!atomic_get_relaxed(&e->column_memory) || now - *looked < COLUMN_CACHE_IDLE) return;
+    column_cache_trim(e, now - COLUMN_CACHE_IDLE);
+    *looked = now;
+}
+
+/* A small database that is written fast would be rewritten all the time. So the compactor rests
+ * after a pass that took so many ns, unless a whole segment is written meanwhile. */
+static void compactor_rest(vel_engine *e, int64_t took) {
+    uint64_t sealed = atomic_get_relaxed(&e->log.seal_count);
+    int64_t left = took < REST_MAX / REST_TIMES ? REST_TIMES * took : REST_MAX;
+    int64_t end = clock_monotonic_ns() + left;
+    pthread_mutex_lock(&e->wake_lock);
+    while (!e->stop && !e->room_wanted && atomic_get_relaxed(&e->log.seal_count) == sealed &&
+           (left = end - clock_monotonic_ns()) > 0)
+        cond_wait_ns(&e->compactor_wake, &e->wake_lock, left);
+    pthread_mutex_unlock(&e->wake_lock);
+}
+
+static void *compactor_main(void *argument) {
+    vel_engine *e = argument;
+    vel_error error;
+    for (;;) {
+        pthread_mutex_lock(&e->wake_lock);
+        while (!e->stop && !e->compaction_wanted)
+            pthread_cond_wait(&e->compactor_wake, &e->wake_lock);
+        e->compaction_wanted = false;
+        bool stop = e->stop;
+        pthread_mutex_unlock(&e->wake_lock);
+        if (stop) return NULL;
+        uint64_t given_back;
+        bool again;
+        do {
+            int64_t begun = clock_monotonic_ns();
+            /* A failure's text is kept for health. */
+            vel_status status = engine_compact(e, COMPACT_PAYING, &given_back, &error);
+            compactor_rest(e, clock_monotonic_ns() - begun);
+            pthread_mutex_lock(&e->commit_lock);
+            again = !status && given_back && compaction_pays(e) && !atomic_get_relaxed(&e->closing);
+            pthread_mutex_unlock(&e->commit_lock);
+        } while (again);
+    }
+}
+
+/* A region of memory whose pages are there: touching a huge page first takes 0.2 ms and more. */
+static void prepare_memory(vel_engine *e) {
+    pthread_mutex_lock(&e->commit_lock);
+    bool wanted = e->spare_asked;
+    e->spare_asked = false;
+    pthread_mutex_unlock(&e->commit_lock);
+    uint8_t *base = wanted ? slab_spare_map() : NULL;
+    if (!base) return;
+    pthread_mutex_lock(&e->commit_lock);
+    slab_spare_add(&e->slab, base);
+    pthread_mutex_unlock(&e->commit_lock);
+}
+
+static void *keeper_main(void *argument) {
+    vel_engine *e = argument;
+    for (;;) {
+        pthread_mutex_lock(&e->wake_lock);
+        while (!e->stop && !e->keeping_wanted)
+            pthread_cond_wait(&e->keeper_wake, &e->wake_lock);
+        e->keeping_wanted = false;
+        bool stop = e->stop;
+        pthread_mutex_unlock(&e->wake_lock);
+        if (stop) return NULL;
+        keep_all(e);
+    }
+}
+
+/* Each step that fails again schedules the next retry. */
+static void retry_failures(vel_engine *e) {
+    vel_error error;
+    if (!e->directory || atomic_get_acquire(&e->log.failed)) return;
+    log_retry_listing(&e->log, &e->commit_lock);
+    pthread_mutex_lock(&e->commit_lock);
+    bool manifest_failed = e->catalog_text[0];
+    pthread_mutex_unlock(&e->commit_lock);
+    if (manifest_failed) (void)catalog_store(e, &error);
+    if (!log_probe_room(&e->log, &e->commit_lock)) background_retry_later(e);
+    compaction_retry(e);
+}
+
+/* Wait for work or for the end of the engine. Returns whether a retry is due. Requires wake_lock.
+ */
+static bool preparer_wait(vel_engine *e) {
+    for (;;) {
+        int64_t left = e->retry_at - clock_monotonic_ns();
+        if (e->retry_at && left <= 0) return true;
+        if (e->stop || e->preparing_wanted) return false;
+        if (e->retry_at) cond_wait_ns(&e->preparer_wake, &e->wake_lock, left);
+        else pthread_cond_wait(&e->preparer_wake, &e->wake_lock);
+    }
+}
+
+static void *preparer_main(void *argument) {
+    vel_engine *e = argument;
+    for (;;) {
+        pthread_mutex_lock(&e->wake_lock);
+        bool retries = preparer_wait(e), prepares = e->preparing_wanted, stop = e->stop;
+        if (retries) e->retry_at = 0;
+        e->preparing_wanted = false;
+        pthread_mutex_unlock(&e->wake_lock);
+        if (stop) return NULL;
+        if (retries) retry_failures(e);
+        if (!prepares) continue;
+        prepare_memory(e);
+        if (e->directory) log_ahead(&e->log, &e->commit_lock);
+    }
+}
+
+/* Start the others when they are first wanted: an idle database has one thread. One that cannot be
+ * started is tried again when it is next wanted. Requires wake_lock. */
+static void start_wanted(vel_engine *e) {
+    if (e->stop) return;
+    if (e->compaction_wanted && !e->compactor_runs) {
+        e->compactor_runs = !thread_start(&e->compactor, compactor_main, e);
+        if (!e->compactor_runs) {  /* nobody must wait for it */
+            e->passes_ended = ++e->passes_begun;
+            pthread_cond_broadcast(&e->room_wake);
+        }
+    }
+    if ((e->preparing_wanted || e->retry_at) && !e->preparer_runs)
+        e->preparer_runs = !thread_start(&e->preparer, preparer_main, e);
+    if (e->keeping_wanted && !e->keeper_runs)
+        e->keeper_runs = !thread_start(&e->keeper, keeper_main, e);
+}
+
+/* Woken from idleness by the first write: let others join it for a flush interval, or until a
+ * document expires. Requires wake_lock. */
+static void gather(vel_engine *e) {
+    int64_t left, end = clock_monotonic_ns() + e->options.flush_interval;
+    while (!e->stop && (left = end - clock_monotonic_ns()) > 0) {
+        start_wanted(e);
+        int64_t next = engine_next_expiry(e);
+        int64_t until = next == INT64_MAX ? left : next - clock_wall_ns();
+        if (until <= 0) return;
+        cond_wait_ns(&e->flusher_wake, &e->wake_lock, until < left ? until : left);
+    }
+}
+
+/* Wait for the time, a wish or the end of the engine, and start the threads asked for meanwhile.
+ * Returns whether it was the time; delay < 0: there is none. Requires wake_lock. */
+static bool flusher_wait(vel_engine *e, int64_t delay) {
+    int64_t left = delay, end = clock_monotonic_ns() + delay;
+    for (;;) {
+        start_wanted(e);
+        if (e->stop || e->flush_wanted) return false;
+        if (delay < 0) {
+            pthread_cond_wait(&e->flusher_wake, &e->wake_lock);
+        } else {
+            if (left <= 0) return true;
+            cond_wait_ns(&e->flusher_wake, &e->wake_lock, left);
+            left = end - clock_monotonic_ns();
+        }
+    }
+}
+
+static void *flusher_main(void *argument) {
+    vel_engine *e = argument;
+    bool reap_failed = false, trimmed = true;
+    uint64_t stored = 0;
+    int64_t columns_looked = 0;
+    for (;;) {
+        trim_columns(e, &columns_looked);
+        int64_t delay = flusher_delay(e, reap_failed);
+        int64_t wait = delay;
+        if (delay < 0 && (!trimmed || atomic_get_relaxed(&e->column_memory)))
+            wait = trimmed ? COLUMN_CACHE_IDLE : TRIM_AFTER;
+        pthread_mutex_lock(&e->wake_lock);
+        if (flusher_wait(e, wait) && delay < 0) {
+            pthread_mutex_unlock(&e->wake_lock);
+            if (!trimmed) log_trim(&e->log, &e->commit_lock);
+            buffers_trim();
+            trimmed = true;
+            continue;
+        }
+        trimmed = !e->directory;
+        e->flush_wanted = false;
+        if (delay < 0 && e->directory) gather(e);
+        bool stop = e->stop;
+        pthread_mutex_unlock(&e->wake_lock);
+        if (stop) return NULL;
+        reap_failed = flusher_work(e, &stored);
+    }
+}
+
+static void stop_threads(vel_engine *e) {
+    pthread_mutex_lock(&e->wake_lock);
+    e->stop = true;
+    pthread_cond_broadcast(&e->flusher_wake);
+    pthread_cond_broadcast(&e->compactor_wake);
+    pthread_cond_broadcast(&e->preparer_wake);
+    pthread_cond_broadcast(&e->keeper_wake);
+    pthread_cond_broadcast(&e->room_wake);
+    pthread_mutex_unlock(&e->wake_lock);
+}
+
+vel_status background_start(vel_engine *e, vel_error *error) {
+    pthread_mutex_init(&e->wake_lock, NULL);
+    cond_init(&e->flusher_wake);
+    cond_init(&e->compactor_wake);
+    cond_init(&e->preparer_wake);
+    cond_init(&e->keeper_wake);
+    cond_init(&e->room_wake);
+    e->slab.spares_come = true;
+    int failed = thread_start(&e->flusher, flusher_main, e);
+    e->threads_run = !failed;
+    if (!failed) return VEL_OK;
+    return vel_fail(error, VEL_E_IO, failed, NULL, 0, "cannot start a background thread");
+}
+
+/* Calls that began before go on meanwhile and read what runs: nothing of it is written here. */
+void background_stop(vel_engine *e) {
+    if (!e->threads_run) return;
+    stop_threads(e);
+    pthread_join(e->flusher, NULL);  /* nobody else starts one */
+    if (e->compactor_runs) pthread_join(e->compactor, NULL);
+    if (e->preparer_runs) pthread_join(e->preparer, NULL);
+    if (e->keeper_runs) pthread_join(e->keeper, NULL);
+}

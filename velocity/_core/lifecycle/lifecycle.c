@@ -1,0 +1,262 @@
+/* lifecycle.c: opening, closing, and who may use an engine. */
+#include "lifecycle/lifecycle.h"
+
+#include "base/random.h"
+#include "base/report.h"
+#include "checkpoint/heat.h"
+#include "checkpoint/keep.h"
+#include "compaction/compaction.h"
+#include "db/catalog.h"
+#include "db/engine.h"
+#include "db/wake.h"
+#include "ddl/catalog_change.h"
+#include "index/index.h"
+#include "keydir/parts.h"
+#include "keydir/parts.h"
+#include "keydir/shed.h"
+#include "lifecycle/background.h"
+#include "lifecycle/check.h"
+#include "lifecycle/recovery.h"
+#include "log/lock.h"
+#include "query/column_cache.h"
+
+#include <unistd.h>
+
+/* --- open ----------------------------------------------------------------------------------- */
+
+static vel_status open_directory(vel_engine *e, vel_error *error) {
+    int64_t pid = 0;
+    const char *path = e->options.data_dir;
+    vel_status status = e->options.existing ? VEL_OK : directory_make(path, error);
+    if (!status) status = directory_open(e->directory, path, error);
+    e->options.data_dir = e->directory->path; /* the caller's goes */
+    e->directory->only_read = e->options.read_only;
+    if (!status) status = engine_refuse_foreign(e, error);
+    if (!status && !e->options.read_only)
+        status = lock_take(e->directory, e->options.sync_writes, &e->lock_fd, &pid, error);
+    if (status == VEL_E_LOCKED && error) error->offset = (uint64_t)pid;
+    if (!status) status = engine_recover(e, error);
+    if (e->options.read_only) log_only_read(&e->log);
+    return status;
+}
+
+#define MEMORY_ASIDE_MAX ((uint64_t)64 << 10)  /* bytes */
+
+/* A transaction compares change counts, also across a restart or failover. So the counts of
+ * existing collections start at the time in ns, above any that an earlier opening has reached. */
+static void start_change_counts(vel_engine *e) {
+    uint64_t now = (uint64_t)clock_wall_ns();
+    for (uint32_t i = 0; i < e->collection_count; i++) e->collections[i]->change_count = now;
+}
+
+static vel_status open_parts(vel_engine *e, vel_error *error) {
+    const vel_options *o = &e->options;
+    vel_status status = random_bytes(&e->hash_seed, sizeof e->hash_seed, error);
+    if (!status) status = random_bytes(e->uuid, sizeof e->uuid, error);
+    /* A part of max_memory is for the small arrays that are not charged one by one (limbo, scratch,
+     * undo). */
+    uint64_t aside = o->max_memory / 16 < MEMORY_ASIDE_MAX ? o->max_memory / 16 : MEMORY_ASIDE_MAX;
+    uint64_t budget = o->max_memory - aside;
+    bool drops = engine_drops(e);
+    if (!status) status = slab_open(&e->slab, o->bounded && !drops ? 0 : budget);
+    if (!status && o->bounded) status = cache_open(&e->cache, drops ? budget : o->cache_size);
+    if (!status && drops) status = slab_charge(&e->slab, (int64_t)(budget - e->cache.budget));
+    if (!status && e->directory) status = open_directory(e, error);
+    e->recovered_seq = e->log.seq;
+    start_change_counts(e);
+    if (!status) status = background_start(e, error);
+    return status;
+}
+
+/* A part of max_memory is for the journal of runs. What is there already may take it. */
+static void leave_room_for_journal(vel_engine *e) {
+    if (!e->slab.budget || !e->directory) return;
+    uint64_t part = e->options.max_memory / 16;
+    e->spaces.room = part < JOURNAL_FULL ? part : JOURNAL_FULL;
+    e->slab.budget -= e->spaces.room;
+}
+
+static void read_journals(vel_engine *e) {
+    if (!engine_reads_journals(e)) return;
+    pthread_mutex_lock(&e->commit_lock);
+    if (engine_sheds(e)) e->spaces.room = JOURNAL_ROOM;
+    e->spaces.read = !e->spaces.lost;
+    shed_soon(e);
+    pthread_mutex_unlock(&e->commit_lock);
+}
+
+/* What every debug build looks at before it closes. */
+static void assert_whole(vel_engine *e) {
+#ifdef VEL_DEBUG
+    const char *why = "";
+    if (engine_check(e, &why) == VEL_E_CORRUPT || keep_check(e, &why) == VEL_E_CORRUPT)
+        vel_assert_failed(why, __FILE__, __LINE__);
+#else
+    (void)e;
+#endif
+}
+
+/* Free everything but the names, which need the interpreter. */
+static void release(vel_engine *e) {
+    for (uint32_t i = 0; i < e->collection_count; i++) {
+        index_drop_all(e, e->collections[i]);
+        column_cache_close(e->collections[i]);
+        if (e->collections[i]->table.directory) table_close(&e->collections[i]->table);
+    }
+    tail_free(e->spaces.tail);
+    spaces_close(&e->spaces);
+    epoch_limbo_free(&e->limbo);
+    cache_close(&e->cache);
+    expiry_close(&e->expiry);
+    buffer_free(&e->scratch);
+    ring_close(&e->ring, e);
+    for (uint64_t i = 0; i < e->undo_count; i++) free(e->undo[i].indexes);
+    free(e->undo);
+    e->undo = NULL;
+    e->undo_count = 0;
+    if (e->index_batch) index_batch_free(e->index_batch);
+    free(e->index_batch);
+    e->index_batch = NULL;
+    slab_close(&e->slab);
+    log_close(&e->log);
+    if (e->lock_fd >= 0) {
+        lock_release(e->directory, e->lock_fd);
+        e->lock_fd = -1;
+    }
+    if (e->directory) directory_close(e->directory);
+}
+
+/* refused: why the runs are not to be used; "" when they are, and then what was wrong with them. */
+static vel_status open_once(const vel_options *options, char *refused, vel_engine **out,
+                            vel_error *error) {
+    vel_engine *e = calloc(1, sizeof *e);
+    if (!e) return VEL_E_NOMEM;
+    buffers_keep();
+    e->options = *options;
+    e->options.bounded = options->bounded && (options->data_dir || options->max_memory);
+    e->options.sync_writes = options->sync_writes && options->data_dir;
+    e->directory = options->data_dir ? calloc(1, sizeof *e->directory) : NULL;
+    if (e->directory) e->directory->fd = -1;
+    e->lock_fd = -1;
+    e->has_cold = e->options.bounded && e->directory;
+    e->pid = getpid();
+    e->next_collection_id = 1;
+    e->hash_mask = engine_hash_mask();
+    e->fork_generation_at_open = atomic_get_relaxed(&fork_generation);
+    e->record_offset = e->options.bounded ? 16 : e->directory ? 8 : 0;
+    mutex_begin(&e->commit_lock);
+    mutex_begin(&e->catalog_lock);
+    pthread_mutex_init(&e->compaction_lock, NULL);
+    pthread_mutex_init(&e->reap_lock, NULL);
+    pthread_mutex_init(&e->manifest_lock, NULL);
+    pthread_mutex_init(&e->watch_lock, NULL);
+    cond_init(&e->watch_wake);
+    expiry_open(&e->expiry);
+    spaces_begin(&e->spaces);
+    e->spaces.build_anew = keep_anew;
+    e->spaces.make_room = keep_make_room;
+    e->spaces.give_back = keep_give_back;
+    e->spaces.refused = *refused;
+    memcpy(e->spaces.text, refused, sizeof e->spaces.text);
+    e->index_batch = calloc(1, sizeof *e->index_batch);
+    bool room = e->index_batch && (e->directory || !options->data_dir);
+    vel_status status = room ? log_open(&e->log, e->directory) : VEL_E_NOMEM;
+    e->log.segment_synced = catalog_store;
+    e->log.context = e;
+    e->log.writers_wait = e->options.sync_writes;
+    if (!status && e->options.read_only) open_files_keep(&e->log.files);
+    if (!status) status = open_parts(e, error);
+    /* Whether there is room for all is said at once. */
+    if (!status && e->options.max_memory && heat_is_due(e)) status = heat_all(e, NULL, error);
+    if (status) {
+        if (e->spaces.replaying && (status == VEL_E_CORRUPT || status == VEL_E_IO))
+            snprintf(refused, VEL_WHAT_MAX, "indexes were built anew: %.250s", error->what);
+        e->closing = 1;
+        background_stop(e);
+        e->closed = 1;
+        release(e);
+        engine_free(e);
+        return status;
+    }
+    leave_room_for_journal(e);
+    read_journals(e);
+    catalog_let_stamps_back(e);
+    compaction_begin(e);
+    e->opened = true;
+    e->log.guard = &e->commit_lock;
+    if (heat_is_due(e)) background_wake_keeper(e);
+    *out = e;
+    return VEL_OK;
+}
+
+vel_status engine_open(const vel_options *options, vel_engine **out, vel_error *error) {
+    char refused[VEL_WHAT_MAX] = "";
+    vel_error own;
+    if (!error) error = &own;
+    vel_status status = open_once(options, refused, out, error);
+    if (!status || !*refused) return status;
+    vel_report(REPORT_WARNING, options->data_dir, "%.300s", refused);
+    return open_once(options, refused, out, error);
+}
+
+/* --- close ---------------------------------------------------------------------------------- */
+
+static vel_status store_all(vel_engine *e, vel_error *error) {
+    if (atomic_get_acquire(&e->log.failed))
+        return log_refuse(&e->log, error);
+    log_drop_next(&e->log, &e->commit_lock);
+    vel_status status = log_check_there(&e->log, &e->commit_lock, true, error);
+    if (!status) status = log_seal(&e->log, &e->commit_lock, true, error);
+    pthread_mutex_lock(&e->catalog_lock);
+    if (!status) keep_close(e);
+    if (!status) status = catalog_sync_and_store(e, true, error);
+    pthread_mutex_unlock(&e->catalog_lock);
+    return status;
+}
+
+vel_status engine_close(vel_engine *e, vel_error *error) {
+    if (engine_is_inherited(e)) {
+        atomic_set_seq(&e->closed, 1);  /* the memory and the files are the parent's affair */
+        return VEL_OK;
+    }
+    if (__atomic_exchange_n(&e->closing, 1, __ATOMIC_SEQ_CST)) {
+        while (!atomic_get_acquire(&e->released)) usleep(1000);
+        return VEL_E_CLOSED;
+    }
+    changes_wake(e);
+    background_stop(e);
+    pthread_mutex_lock(&e->commit_lock);
+    atomic_set_seq(&e->closed, 1);
+    pthread_mutex_unlock(&e->commit_lock);
+    while (atomic_get_seq(&e->busy)) usleep(100);
+    epoch_wait();
+    bool stores = e->directory && !e->options.read_only;
+    vel_status status = stores ? store_all(e, error) : VEL_OK;
+    pthread_mutex_lock(&e->commit_lock);
+    assert_whole(e);
+    release(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    atomic_set_release(&e->released, 1);
+    return status;
+}
+
+void engine_free(vel_engine *e) {
+    if (engine_is_inherited(e)) return;
+    for (uint32_t i = 0; i < e->collection_count; i++) {
+        parts_close(e->collections[i]);
+        collection_free(e->collections[i]);
+    }
+    free(e->collections);
+    free(e->alive);
+    free(e->alive_hashes);
+    free(e->calls);
+    pthread_mutex_destroy(&e->commit_lock);
+    pthread_mutex_destroy(&e->catalog_lock);
+    pthread_mutex_destroy(&e->compaction_lock);
+    pthread_mutex_destroy(&e->reap_lock);
+    pthread_mutex_destroy(&e->manifest_lock);
+    pthread_mutex_destroy(&e->watch_lock);
+    pthread_cond_destroy(&e->watch_wake);
+    free(e->directory);
+    free(e);
+}

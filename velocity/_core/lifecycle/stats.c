@@ -1,0 +1,90 @@
+/* stats.c: see stats.h. */
+#include "lifecycle/stats.h"
+
+#include "checkpoint/keep.h"
+#include "index/index.h"
+#include "keydir/shed.h"
+#include "log/manifest.h"
+
+#include <time.h>
+
+static void count_building(const vel_collection *c, vel_stats *out) {
+    for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
+        const vel_index *ix = c->indexes->at[i];
+        double share = (double)ix->covered / TABLE_TAGS;
+        out->indexes_building += index_state_of(ix) != INDEX_READY;
+        if (share < out->index_progress) out->index_progress = share;
+    }
+}
+
+void engine_stats(vel_engine *e, vel_stats *out) {
+    *out = (vel_stats){.index_progress = 1};
+    pthread_mutex_lock(&e->commit_lock);
+    for (uint32_t i = 0; i < e->alive_count; i++) {
+        const vel_collection *c = e->alive[i];
+        if (c->dropped) continue;
+        out->collections++;
+        out->documents += c->documents;
+        out->table_memory += c->table.memory;
+        out->name_memory += c->names_charged;
+        out->index_memory += c->ids.memory + index_memory(c);
+        count_building(c, out);
+    }
+    for (uint32_t i = 0; i < e->log.count; i++) {
+        const vel_segment *s = e->log.list[i];
+        out->live_bytes += s->live_bytes;
+        out->garbage_bytes += s->put_bytes - s->live_bytes + s->tombstone_bytes;
+    }
+    out->segments = e->log.count;
+    out->disk_usage = log_disk_usage(&e->log);
+    out->memory_usage = e->slab.memory + e->slab.charged + e->scratch.capacity +
+                        e->undo_capacity * sizeof *e->undo +
+                        (e->collection_count - e->alive_count) * sizeof(vel_collection) +
+                        e->limbo.capacity * sizeof *e->limbo.items + e->spaces.journal.bytes;
+    /* Tables and trees live in the slab, too. */
+    out->record_memory = e->slab.used - out->table_memory - out->index_memory -
+                         spaces_sorted_memory(&e->spaces);
+    out->index_memory += e->expiry.capacity * sizeof *e->expiry.entries;
+    out->cache_memory = cache_memory(&e->cache);
+    out->column_memory = e->column_memory;
+    if (engine_sheds(e)) out->memory_beside_cache = e->cache.budget / SHED_SHARE + KEEP_MEMORY;
+    out->cache_hits = tally_sum(&e->cache_hits);
+    out->cache_misses = tally_sum(&e->cache_misses);
+    out->sequence = e->log.seq;
+    out->durable_sequence = atomic_get_relaxed(&e->log.durable_seq);
+    out->writes = e->write_count;
+    out->expired = e->expired_count;
+    out->compactions = e->compaction_count;
+    out->compacted_bytes = e->compaction_given_back;
+    pthread_mutex_unlock(&e->commit_lock);
+}
+
+void engine_health(vel_engine *e, vel_health *out) {
+    vel_error error;
+    memset(out, 0, sizeof *out);
+    vel_status status = VEL_OK;
+    /* Compaction removes files that a reader still has. */
+    if (e->options.read_only) status = manifest_check_there(e->directory, &error);
+    else if (e->directory) status = log_check_there(&e->log, &e->commit_lock, true, &error);
+    bool gone = status != VEL_OK;
+    pthread_mutex_lock(&e->commit_lock);
+    if (gone) snprintf(out->log, sizeof out->log, "%s", error.what);
+    else if (atomic_get_acquire(&e->log.failed) && !e->options.read_only)
+        snprintf(out->log, sizeof out->log, "%s", e->log.failed_text);
+    const char *disk = e->log.full_text[0] ? e->log.full_text : e->log.unsynced_text;
+    snprintf(out->disk, sizeof out->disk, "%s", disk[0] ? disk : e->catalog_text);
+    if (!engine_is_due_now(e)) e->expiry_text[0] = 0;  /* the documents went in another way */
+    snprintf(out->expiry, sizeof out->expiry, "%s", e->expiry_text);
+    snprintf(out->compaction, sizeof out->compaction, "%s", e->compaction_text);
+    time_t future = (time_t)(stamp_future(e) / 1000000000);
+    struct tm at;
+    if (future && gmtime_r(&future, &at))
+        strftime(out->clock, sizeof out->clock,
+                 "documents were written up to %Y-%m-%dT%H:%M:%SZ, which is to come: "
+                 "the clock was ahead", &at);
+    if (e->torn_bytes)
+        snprintf(out->recovery, sizeof out->recovery, "%llu bytes: %.280s",
+                 (unsigned long long)e->torn_bytes, e->torn_text);
+    else snprintf(out->recovery, sizeof out->recovery, "%s", e->spaces.text);
+    pthread_mutex_unlock(&e->commit_lock);
+}

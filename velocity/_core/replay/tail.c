@@ -1,0 +1,197 @@
+/* tail.c: see tail.h. */
+#include "replay/tail.h"
+
+#include "db/engine.h"
+
+#define PLACES_MIN 1024u
+
+vel_status tail_new(uint32_t position, uint64_t offset, runs_tail **out) {
+    runs_tail *t = calloc(1, sizeof *t);
+    if (t) t->places = calloc(PLACES_MIN, sizeof *t->places);
+    if (!t || !t->places) {
+        free(t);
+        return VEL_E_NOMEM;
+    }
+    t->position = position;
+    t->offset = offset;
+    t->mask = PLACES_MIN - 1;
+    *out = t;
+    return VEL_OK;
+}
+
+void tail_free(runs_tail *t) {
+    if (!t) return;
+    free(t->documents);
+    free(t->places);
+    buffer_free(&t->records);
+    free(t);
+}
+
+/* --- noting ---------------------------------------------------------------------------------- */
+
+/* The place of a document, or the empty one where it belongs. */
+static uint32_t *place_of(const runs_tail *t, uint32_t collection, uint64_t hash, uint32_t check) {
+    size_t at = (hash ^ check) & t->mask;
+    for (;; at = (at + 1) & t->mask) {
+        const tail_document *d = t->places[at] ? &t->documents[t->places[at] - 1] : NULL;
+        if (!d || (d->hash == hash && d->check == check && d->collection == collection))
+            return &t->places[at];
+    }
+}
+
+static vel_status grow(runs_tail *t) {
+    size_t capacity = t->capacity;
+    if (array_reserve(t->documents, t->count, capacity, 1, PLACES_MIN / 2)) return VEL_E_NOMEM;
+    uint32_t *places = calloc(2 * capacity, sizeof *places);
+    if (!places) return VEL_E_NOMEM;
+    free(t->places);
+    t->places = places;
+    t->capacity = capacity;
+    t->mask = 2 * capacity - 1;
+    for (size_t i = 0; i < t->count; i++) {
+        const tail_document *d = &t->documents[i];
+        *place_of(t, d->collection, d->hash, d->check) = (uint32_t)i + 1;
+    }
+    return VEL_OK;
+}
+
+static vel_status keep_record(runs_tail *t, const uint8_t *record, size_t *at) {
+    *at = 0;
+    if (!record) return VEL_OK;
+    vel_status status = buffer_reserve(&t->records, record_size(record));
+    if (status) return status;
+    memcpy(t->records.data + t->records.size, record, record_size(record));
+    *at = t->records.size + 1;
+    t->records.size += record_size(record);
+    return VEL_OK;
+}
+
+vel_status tail_note(runs_tail *t, const vel_write *w, const uint8_t *before,
+                     const uint8_t *after) {
+    uint32_t check = (uint32_t)xxh3_64(w->id, w->id_size, w->hash), collection = w->collection->id;
+    uint32_t found = *place_of(t, collection, w->hash, check);
+    if (found) return keep_record(t, after, &t->documents[found - 1].after);
+    vel_status status = t->count == t->capacity ? grow(t) : VEL_OK;
+    tail_document d = {w->hash, collection, check, 0, 0};
+    if (!status) status = keep_record(t, before, &d.before);
+    if (!status) status = keep_record(t, after, &d.after);
+    if (status) return status;
+    t->documents[t->count++] = d;
+    *place_of(t, collection, w->hash, check) = (uint32_t)t->count;
+    return VEL_OK;
+}
+
+static int compare_collections(const void *a, const void *b) {
+    const tail_document *x = a, *y = b;
+    return (x->collection > y->collection) - (x->collection < y->collection);
+}
+
+void tail_sort(runs_tail *t) {
+    if (t->count) qsort(t->documents, t->count, sizeof *t->documents, compare_collections);
+    free(t->places);
+    t->places = NULL;
+}
+
+/* --- what is lacking ------------------------------------------------------------------------- */
+
+/* The documents of a collection: [first, *end). */
+static const tail_document *documents_of(const runs_tail *t, uint32_t collection,
+                                         const tail_document **end) {
+    size_t low = 0, high = t->count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (t->documents[middle].collection < collection) low = middle + 1;
+        else high = middle;
+    }
+    for (high = low; high < t->count && t->documents[high].collection == collection;) high++;
+    *end = t->documents + high;
+    return t->documents + low;
+}
+
+typedef struct {
+    vel_engine *e;
+    vel_index *ix;
+    index_keys before, after;
+    uint64_t *count;
+    vel_error *error;
+} lacking;
+
+static vel_status keys_of(lacking *l, size_t at, index_keys *k) {
+    vel_record r;
+    k->count = k->lists = 0;
+    if (!at) return VEL_OK;
+    record_read(l->e->spaces.tail->records.data + at - 1, &r);
+    return index_keys_of(l->ix, r.body, r.body_size, k, l->error);
+}
+
+static vel_status add_entry(lacking *l, const tail_document *d, const uint8_t *key, uint32_t size,
+                            bool comes) {
+    vel_btree *t = &l->ix->tree;
+    uint8_t entry[INDEX_ENTRY_MAX];
+    vel_record r;
+    index_twin other = {0};
+    if (!comes) {  /* another document of the hash may keep the entry */
+        record_read(l->e->spaces.tail->records.data + d->before - 1, &r);
+        const index_write w = {.collection = l->ix->collection, .hash = d->hash, .id = r.id,
+                               .id_size = r.id_size, .in_table = d->after != 0};
+        vel_status status = index_find_twin(l->e, l->ix, &w, key, size, INT64_MIN, false, &other,
+                                            l->error);
+        buffer_free(&other.cold);
+        if (status || other.id) return status;
+    }
+    memcpy(entry, key, size);
+    index_store_hash(entry + size, d->hash);
+    journal_add(t->journal, t->space, entry, size + INDEX_HASH_SIZE, comes);
+    *l->count += comes ? 1 : UINT64_MAX;
+    return VEL_OK;
+}
+
+/* Both sets are in order. */
+static vel_status add_difference(lacking *l, const tail_document *d) {
+    const index_keys *before = &l->before, *after = &l->after;
+    vel_status status = VEL_OK;
+    for (size_t i = 0, j = 0; !status && (i < before->count || j < after->count);) {
+        const index_spot *x = &index_keys_spots(before)[i], *y = &index_keys_spots(after)[j];
+        int order = i == before->count ? 1 : j == after->count ? -1
+                    : bytes_order(before->bytes.data + x->at, x->size, after->bytes.data + y->at,
+                                  y->size);
+        if (order < 0) status = add_entry(l, d, before->bytes.data + x->at, x->size, false);
+        else if (order > 0) status = add_entry(l, d, after->bytes.data + y->at, y->size, true);
+        i += order <= 0;
+        j += order >= 0;
+    }
+    return status;
+}
+
+vel_status tail_index(vel_engine *e, vel_index *ix, uint64_t *count, vel_error *error) {
+    engine_requires_lock(e);
+    const tail_document *end, *d = documents_of(e->spaces.tail, ix->collection->id, &end);
+    lacking l = {.e = e, .ix = ix, .count = count, .error = error};
+    vel_status status = VEL_OK;
+    index_keys_open(&l.before);
+    index_keys_open(&l.after);
+    for (; d < end && !status; d++) {
+        status = keys_of(&l, d->before, &l.before);
+        if (!status) status = keys_of(&l, d->after, &l.after);
+        if (!status) status = add_difference(&l, d);
+        if (status) break;
+        if (l.before.lists) index_lists_remove(ix);
+        if (l.after.lists) index_lists_add(ix, l.after.lists);
+    }
+    index_keys_free(&l.before);
+    index_keys_free(&l.after);
+    return status;
+}
+
+void tail_ids(vel_engine *e, vel_collection *c, uint64_t *count) {
+    engine_requires_lock(e);
+    const runs_tail *t = e->spaces.tail;
+    const tail_document *end, *d = documents_of(t, c->id, &end);
+    for (; d < end; d++) {
+        if (!d->before == !d->after) continue;
+        const uint8_t *record = t->records.data + (d->before ? d->before : d->after) - 1;
+        journal_add(c->ids.journal, c->ids.space, record_id(record), record_id_size(record),
+                    d->after != 0);
+        *count += d->after ? 1 : UINT64_MAX;
+    }
+}

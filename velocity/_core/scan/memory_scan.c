@@ -1,0 +1,101 @@
+/* memory_scan.c: see memory_scan.h. */
+#include "scan/memory_scan.h"
+
+#include "db/block.h"
+#include "keydir/read.h"
+
+/* So the whole bitmap is read a few times only, and blocks that are replaced meanwhile wait for
+ * some tens of milliseconds. */
+#define SLICE_MIN ((size_t)1 << 20)
+#define SLICES_MAX 8
+#define TABLE_CHUNKS 64            /* of up to 4,096 documents, in the table's order */
+#define BATCH 512                  /* records taken out of the bitmap at a time */
+
+void memory_marks_free(memory_marks *m) {
+    free(m->bits);
+    *m = (memory_marks){0};
+}
+
+/* The bitmap has a bit for each reference of the slab, whatever it stands for. */
+static vel_status grow_bits(memory_marks *m, vel_ref ref) {
+    size_t words = (ref >> SLAB_REF_REGION_SHIFT << SLAB_REF_REGION_SHIFT) / 64 +
+                   ((size_t)1 << SLAB_REF_REGION_SHIFT) / 64;
+    uint64_t *bits = realloc(m->bits, words * sizeof *bits);
+    if (!bits) return VEL_E_NOMEM;
+    memset(bits + m->words, 0, (words - m->words) * sizeof *bits);
+    m->bits = bits;
+    m->words = words;
+    return VEL_OK;
+}
+
+vel_status memory_mark(const vel_collection *c, memory_marks *m, vel_walk *walk, size_t *count) {
+    uint64_t slots[TABLE_WALK_MIN];
+    size_t wanted = collection_count(c) / SLICES_MAX;
+    if (wanted < SLICE_MIN) wanted = SLICE_MIN;
+    *count = 0;
+    while (!walk->done && *count < wanted) {
+        size_t found = table_walk(&c->table, &walk->cursor, slots, TABLE_WALK_MIN, &walk->done);
+        for (size_t i = 0; i < found; i++) {
+            vel_ref ref = table_slot_ref(slots[i]);
+            if (vel_unlikely(ref / 64 >= m->words)) {
+                vel_status status = grow_bits(m, ref);
+                if (status) return status;
+            }
+            m->bits[ref / 64] |= (uint64_t)1 << ref % 64;
+        }
+        *count += found;
+    }
+    return VEL_OK;
+}
+
+vel_status memory_read(const vel_engine *e, memory_marks *m, records_visit visit, void *context) {
+    const uint8_t *records[BATCH + 64];
+    size_t count = 0;
+    vel_status status = VEL_OK;
+    for (size_t i = 0; i < m->words && !status; i++) {
+        uint64_t word = m->bits[i];
+        if (!word) continue;
+        m->bits[i] = 0;
+        for (; word; word &= word - 1) {
+            vel_ref ref = i * 64 + (unsigned)__builtin_ctzll(word);
+            records[count++] = block_record(e, slab_at(&e->slab, ref));
+        }
+        if (count < BATCH) continue;
+        status = visit(context, records, count);
+        count = 0;
+    }
+    return status ? status : visit(context, records, count);
+}
+
+typedef struct { vel_engine *e; record_visit visit; void *context; int64_t now; } visiting;
+
+static vel_status visit_each(void *context, const uint8_t **records, size_t count) {
+    const visiting *v = context;
+    vel_status status = VEL_OK;
+    for (size_t i = 0; i < count && !status; i++) {
+        memory_prefetch(records, i, count);
+        int64_t expiry = record_expiry(records[i]);
+        if (!expiry || expiry > v->now) status = v->visit(v->context, v->e, records[i]);
+    }
+    return status;
+}
+
+vel_status memory_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
+                             void *context, vel_error *error) {
+    vel_status status = VEL_OK;
+    if (!memory_order_pays(e, c)) {
+        for (int i = 0; i < TABLE_CHUNKS && !walk->done && !status; i++)
+            status = engine_visit_next(e, c, walk, visit, context, error);
+        return status;
+    }
+    visiting v = {e, visit, context, clock_wall_ns()};
+    memory_marks marks = {0};
+    size_t count;
+    epoch_slot *slot = epoch_pin_take();
+    status = engine_readable(e, c);
+    if (!status) status = memory_mark(c, &marks, walk, &count);
+    if (!status) status = memory_read(e, &marks, visit_each, &v);
+    epoch_pin_give(slot);
+    memory_marks_free(&marks);
+    return status;
+}

@@ -1,0 +1,135 @@
+/* scan.c: reads of whole collections: visit every record, list the ids. A walk is pinned for a
+ * chunk of the table at a time, never across chunks. */
+#include "scan/scan.h"
+
+#include "keydir/parts.h"
+#include "keydir/read.h"
+
+#define WALK_AHEAD 16  /* records being fetched ahead of the one visited */
+
+typedef struct {
+    vel_engine *e;
+    record_visit visit;
+    void *context;
+    vel_error *error;
+    vel_buffer cold;
+} visitor;
+
+/* block_visit */
+static inline vel_status visit_block(void *context, const uint8_t *block) {
+    visitor *v = context;
+    const uint8_t *record;
+    vel_status status = engine_read_block(v->e, block, &v->cold, &record, v->error);
+    if (status) return status;
+    return engine_is_expired(record_expiry(record)) ? VEL_OK : v->visit(v->context, v->e, record);
+}
+
+vel_status engine_visit_tag(vel_engine *e, vel_collection *c, uint64_t tag, record_visit visit,
+                            void *context, vel_error *error) {
+    visitor v = {e, visit, context, error, {0}};
+    vel_status status = parts_visit(e, c, table_hash(tag), false, visit_block, &v, error);
+    buffer_free(&v.cold);
+    return status;
+}
+
+vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
+                             void *context, vel_error *error) {
+    uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
+    visitor v = {e, visit, context, error, {0}};
+    if (!slots) return VEL_E_NOMEM;
+    uint64_t end;
+    size_t count = 0;
+    vel_status status = parts_hold(e, c, walk->cursor, 0, &end, error);
+    epoch_slot *slot = epoch_pin_take();
+    if (!status) status = engine_readable(e, c);
+    if (!status) count = parts_walk(c, &walk->cursor, end, slots, &walk->done);
+    parts_let(c);
+    for (size_t i = 0; i < count && !status; i++) {
+        if (i + WALK_AHEAD < count) {
+            const uint8_t *ahead = slab_at(&e->slab, table_slot_ref(slots[i + WALK_AHEAD]));
+            __builtin_prefetch(ahead);
+            __builtin_prefetch(ahead + 64);
+        }
+        status = visit_block(&v, slab_at(&e->slab, table_slot_ref(slots[i])));
+    }
+    epoch_pin_give(slot);
+    free(slots);
+    buffer_free(&v.cold);
+    return status;
+}
+
+static vel_status engine_visit(vel_engine *e, vel_collection *c, record_visit visit, void *context,
+                               vel_error *error) {
+    vel_walk walk = {0};
+    vel_status status = VEL_OK;
+    while (!status && !walk.done) status = engine_visit_next(e, c, &walk, visit, context, error);
+    return status;
+}
+
+typedef struct {
+    const vel_range *range;
+    vel_buffer *arena;
+    vel_id *ids;
+    size_t count, capacity;
+} id_list;
+
+static bool in_range(const vel_range *r, const uint8_t *id, size_t size) {
+    return bytes_order(id, size, r->from, r->from_size) >= 0 &&
+           (!r->to || bytes_order(id, size, r->to, r->to_size) < 0);
+}
+
+static vel_status collect_id(void *context, vel_engine *e, const uint8_t *record) {
+    id_list *list = context;
+    const uint8_t *id = record_id(record);
+    uint16_t size = record_id_size(record);
+    if (!in_range(list->range, id, size)) return VEL_OK;
+    if (array_reserve(list->ids, list->count, list->capacity, 1, 1024)) return VEL_E_NOMEM;
+    vel_status status = buffer_reserve(list->arena, size);
+    if (status) return status;
+    memcpy(list->arena->data + list->arena->size, id, size);
+    list->ids[list->count++] = (vel_id){list->arena->size, size};
+    list->arena->size += size;
+    return VEL_OK;
+}
+
+/* Sort by bytes: first by an 8-byte prefix held beside the position, ties by the bytes. */
+typedef struct { uint64_t prefix; const uint8_t *id; uint32_t size; } sort_key;
+
+static int compare_keys(const void *a, const void *b) {
+    const sort_key *x = a, *y = b;
+    if (x->prefix != y->prefix) return x->prefix < y->prefix ? -1 : 1;
+    return bytes_order(x->id, x->size, y->id, y->size);
+}
+
+static vel_status sort_ids(id_list *list) {
+    sort_key *keys = malloc((list->count + 1) * sizeof *keys);
+    if (!keys) return VEL_E_NOMEM;
+    for (size_t i = 0; i < list->count; i++) {
+        uint8_t first[8] = {0};
+        keys[i].id = list->arena->data + list->ids[i].at;
+        keys[i].size = list->ids[i].size;
+        memcpy(first, keys[i].id, keys[i].size < 8 ? keys[i].size : 8);
+        keys[i].prefix = __builtin_bswap64(load_u64(first));
+    }
+    qsort(keys, list->count, sizeof *keys, compare_keys);
+    size_t kept = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        /* A document deleted and put back during the walk may have been met twice. */
+        if (kept && compare_keys(&keys[i - 1], &keys[i]) == 0) continue;
+        list->ids[kept++] = (vel_id){(uint64_t)(keys[i].id - list->arena->data), keys[i].size};
+    }
+    list->count = kept;
+    free(keys);
+    return VEL_OK;
+}
+
+vel_status engine_ids(vel_engine *e, vel_collection *c, const vel_range *range, vel_id **ids,
+                      size_t *count, vel_buffer *arena, vel_error *error) {
+    id_list list = {range, arena, NULL, 0, 0};
+    vel_status status = engine_visit(e, c, collect_id, &list, error);
+    if (!status) status = sort_ids(&list);
+    if (status) { free(list.ids); list.ids = NULL; list.count = 0; }
+    *ids = list.ids;
+    *count = list.count;
+    return status;
+}

@@ -1,0 +1,185 @@
+/* sweep.c: see sweep.h. */
+#include "scan/sweep.h"
+
+#include "keydir/parts.h"
+#include "keydir/read.h"
+#include "log/packed.h"
+
+#define PIECE_MAX ((uint64_t)1 << 20)  /* bytes read at a time */
+#define PIECE_SPARSE ((size_t)64 << 10)
+#define GAP_MAX ((uint64_t)16 << 10)   /* bytes between two documents that are read along */
+
+vel_status sweep_open(vel_sweep *s, vel_engine *e, vel_collection *c, bool locked,
+                      vel_error *error) {
+    *s = (vel_sweep){.e = e, .c = c, .locked = locked, .end = TABLE_TAGS, .error = error};
+    if (!(s->slots = malloc(TABLE_WALK_MIN * sizeof *s->slots))) return VEL_E_NOMEM;
+    return locked ? parts_bring_all(e, c, error) : VEL_OK;
+}
+
+/* Let the documents of the last slice leave the table, and bring in those of the next one. */
+static vel_status hold_next(vel_sweep *s, size_t count) {
+    if (s->held) parts_let(s->c);
+    s->held = true;
+    return parts_hold(s->e, s->c, s->cursor, count, &s->end, s->error);
+}
+
+static bool holds_more(const vel_sweep *s) { return sweep_reached(s) < s->end; }
+
+void sweep_close(vel_sweep *s) {
+    if (s->held) parts_let(s->c);
+    free(s->slots);
+    buffer_free(&s->places);
+    buffer_free(&s->piece);
+}
+
+static vel_status add_place(vel_sweep *s, uint64_t header) {
+    vel_status status = buffer_reserve(&s->places, sizeof(radix_item));
+    if (status) return status;
+    radix_item place = {header & BLOCK_LOCATION, header};
+    memcpy(s->places.data + s->places.size, &place, sizeof place);
+    s->places.size += sizeof place;
+    return VEL_OK;
+}
+
+/* Visit the documents of a part of the table that are in memory, and note the others. */
+static vel_status visit_memory(vel_sweep *s, size_t *found, sweep_visit visit, void *context) {
+    vel_engine *e = s->e;
+    size_t count = parts_walk(s->c, &s->cursor, s->end, s->slots, &s->done);
+    vel_status status = VEL_OK;
+    for (size_t i = 0; i < count && !status; i++) {
+        if (i + 16 < count) {
+            const uint8_t *ahead = slab_at(&e->slab, table_slot_ref(s->slots[i + 16]));
+            __builtin_prefetch(ahead);
+            __builtin_prefetch(ahead + 64);
+            __builtin_prefetch(ahead + 128);
+        }
+        const uint8_t *block = slab_at(&e->slab, table_slot_ref(s->slots[i]));
+        uint64_t header = e->directory ? block_header(block) : 0;
+        if (block_is_cold(e, block)) status = add_place(s, header);
+        else status = visit(context, block_record(e, block), header);
+    }
+    *found += count;
+    return status;
+}
+
+/* Check and visit a document whose operation was read. at: its offset in the segment. */
+static vel_status visit_op(vel_sweep *s, const vel_segment *segment, uint64_t at, const uint8_t *op,
+                           size_t got, uint64_t header, sweep_visit visit, void *context) {
+    size_t size = got >= OP_HEADER_SIZE ? load_u32(op) : 0;
+    vel_status status = location_check(segment, at, op, size, size && size <= got, s->error);
+    return status ? status : visit(context, op + OP_HEADER_SIZE, header);
+}
+
+/* Visit the first places, as many as one piece of the file has. Returns how many. */
+static size_t visit_piece(vel_sweep *s, vel_segment *segment, const radix_item *places,
+                          size_t count, sweep_visit visit, void *context, vel_status *status) {
+    uint64_t start = places[0].key, end = 0;
+    size_t got = 0, n = 0;
+    while (n < count && log_segment(&s->e->log, places[n].key) == segment) {
+        uint64_t at = (places[n].key - start) * 8, size = block_bytes(places[n].value);
+        if (n && (at > end + GAP_MAX || at + size > PIECE_MAX)) break;
+        end = at + size;
+        n++;
+    }
+    uint64_t from = (start - segment->first) * 8;
+    *status = buffer_reserve(&s->piece, end);
+    if (!*status) *status = segment_read(segment, from, s->piece.data, end, &got, s->error);
+    for (size_t i = 0; i < n && !*status; i++) {
+        uint64_t at = (places[i].key - start) * 8;
+        *status = visit_op(s, segment, from + at, s->piece.data + at, got > at ? got - at : 0,
+                           places[i].value, visit, context);
+    }
+    return n;
+}
+
+/* Bytes to read of a SEGMENT_SPARSE: up to the last of the places that follow closely. It goes by
+ * their addresses, which count the holes, too. */
+static size_t sparse_size(const radix_item *places, size_t count) {
+    uint64_t size = block_bytes(places[0].value);
+    for (size_t n = 1; n < count; n++) {
+        uint64_t at = (places[n].key - places[0].key) * 8, end = at + block_bytes(places[n].value);
+        if (at > size + PACKED_BLOCK || end > PIECE_SPARSE) break;
+        size = end;
+    }
+    return size;
+}
+
+/* The same as visit_piece in a SEGMENT_SPARSE, where operations are found by walking. */
+static size_t visit_sparse(vel_sweep *s, vel_segment *segment, const radix_item *places,
+                           size_t count, sweep_visit visit, void *context, vel_status *status) {
+    uint64_t from, at = 0, address = places[0].key;
+    size_t got, n = 0, size = sparse_size(places, count);
+    *status = buffer_reserve(&s->piece, size);
+    if (!*status)
+        *status = segment_read_op(segment, address, s->piece.data, size, &got, &from, s->error);
+    while (!*status && n < count && at + OP_HEADER_SIZE <= got) {
+        segment_op op;
+        const uint8_t *p = s->piece.data + at;
+        op_view(p, &op);
+        if (n) address += op.gap;
+        if (n && (op.size < OP_SIZE_MIN || op.size > got - at)) break;
+        if (address == places[n].key) {
+            *status = visit_op(s, segment, from + at, p, got - at, places[n].value, visit, context);
+            n++;
+        }
+        address += op_extent(&op);
+        at += op.size;
+    }
+    if (!n && !*status) *status = location_check(segment, from, s->piece.data, 0, false, s->error);
+    return n;
+}
+
+static vel_status sort_places(vel_sweep *s) {
+    size_t count = s->places.size / sizeof(radix_item);
+    vel_status status = buffer_reserve(&s->places, s->places.size);
+    if (status) return status;
+    radix_item *places = (radix_item *)(void *)s->places.data;
+    radix_sort(places, places + count, count);
+    s->at = 0;
+    return VEL_OK;
+}
+
+bool sweep_ended(const vel_sweep *s) { return s->at == s->places.size / sizeof(radix_item); }
+
+vel_status sweep_piece(vel_sweep *s, sweep_visit visit, void *context) {
+    const radix_item *places = (const radix_item *)(const void *)s->places.data + s->at;
+    size_t count = s->places.size / sizeof(radix_item) - s->at;
+    vel_segment *segment = log_segment(&s->e->log, places->key);
+    vel_status status = VEL_OK;
+    s->piece.size = 0;
+    s->at += (segment->kind == SEGMENT_SPARSE ? visit_sparse : visit_piece)(
+        s, segment, places, count, visit, context, &status);
+    /* Its files may be gone then. */
+    if (status == VEL_E_CORRUPT && atomic_get_acquire(&s->c->dropped)) return VEL_NOT_FOUND;
+    return status;
+}
+
+static vel_status visit_nothing(void *context, const uint8_t *record, uint64_t header) {
+    return VEL_OK;
+}
+
+vel_status sweep_note(vel_sweep *s, size_t count) {
+    vel_status status = hold_next(s, count);
+    s->places.size = 0;
+    while (holds_more(s) && !status && s->places.size < count * sizeof(radix_item)) {
+        size_t found = 0;
+        epoch_slot *slot = epoch_pin_take();
+        status = engine_readable(s->e, s->c);
+        if (!status) status = visit_memory(s, &found, visit_nothing, NULL);
+        epoch_pin_give(slot);
+    }
+    return status ? status : sort_places(s);
+}
+
+vel_status sweep_next(vel_sweep *s, size_t count, sweep_visit visit, void *context) {
+    vel_status status = s->locked ? VEL_OK : hold_next(s, count);
+    epoch_slot *slot = s->locked ? NULL : epoch_pin_take();
+    if (!status && slot) status = engine_readable(s->e, s->c);
+    s->places.size = 0;
+    for (size_t found = 0; found < count && holds_more(s) && !status;)
+        status = visit_memory(s, &found, visit, context);
+    if (!status) status = sort_places(s);
+    while (!status && !sweep_ended(s)) status = sweep_piece(s, visit, context);
+    if (slot) epoch_pin_give(slot);
+    return status;
+}
