@@ -13,7 +13,7 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
-from velocity.py.cluster.raft.entries import Entry  # noqa: E402
+from velocity.py.cluster.raft.entries import CallBatch  # noqa: E402
 from velocity.py.cluster.raft.members import Members  # noqa: E402
 from velocity.py.cluster.state.replica import Failure, Replica  # noqa: E402
 from velocity.py.values.clock import fixed_time  # noqa: E402
@@ -80,7 +80,7 @@ def test_each_call_of_an_entry_has_its_own_time(tmp_path):
     create = encoded(
         {"method": "_create_collection", "args": ["c", None], "kwargs": {"consistency": "strong"}}
     )
-    replica.apply(2, 1, Entry(1, 1, 1, 100, [create]), members)
+    replica.apply(2, 1, CallBatch(1, 1, 1, 100, [create]), members)
     named = ["c", replica.db["c"]._number]
     calls = [
         encoded({"method": method, "collection": named, "args": [id, fields]})
@@ -93,7 +93,7 @@ def test_each_call_of_an_entry_has_its_own_time(tmp_path):
             ("put", "d", {"n": 1}),
         )
     ]
-    replica.apply(3, 1, Entry(1, 2, 2, 1000, calls), members)
+    replica.apply(3, 1, CallBatch(1, 2, 2, 1000, calls), members)
     assert {each.id: each._stamp for each in replica.db["c"].scan()} == {
         "a": 1001,
         "b": 1002,
@@ -134,7 +134,7 @@ def applied(path, entries):
             ]
             if index == 2:
                 messages[0] = encoded(calls[0])
-            replica.apply(index, 1, Entry(1, index, index, time, messages), members)
+            replica.apply(index, 1, CallBatch(1, index, index, time, messages), members)
         with fixed_time(2000):
             found = {
                 each.id: (each.version, each._times, each.fields) for each in replica.db["c"].scan()
@@ -186,4 +186,4 @@ def test_eventual_documents_reach_other_nodes_as_they_are(tmp_path):
                     logs.put(id, fields, ttl=3600 if id == "a" else None)
                 eventually(lambda: "logs" in other and state(other) == state(one))
         assert logs["a"].version > 20
-        eventually(lambda: not other._node.state.merger.batches)
+        eventually(lambda: not other._node.state.merger.merged_sequences)

@@ -12,7 +12,7 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from velocity import BatchOperation  # noqa: E402
-from velocity.py.cluster.raft.entries import Entry  # noqa: E402
+from velocity.py.cluster.raft.entries import CallBatch  # noqa: E402
 from velocity.py.cluster.raft.members import Members  # noqa: E402
 from velocity.py.cluster.state.replica import Failure, Replica  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
@@ -45,12 +45,12 @@ def applied(path, index, logged, read_first):
     with closing(
         Replica(str(path), {}, members, 1, lambda entry, given: replies.extend(given))
     ) as replica:
-        replica.apply(2, 1, Entry(1, 1, 1, time, setup), members)
+        replica.apply(2, 1, CallBatch(1, 1, 1, time, setup), members)
         assert not any(isinstance(reply, Failure) for reply in replies)
         if read_first:  # caches plans on this node only
             for sort in None, "-priority":
                 replica.db["jobs"].find_one(WAITING, sort)
-        replica.apply(3, 1, Entry(1, 2, 2, time, [logged]), members)
+        replica.apply(3, 1, CallBatch(1, 2, 2, time, [logged]), members)
         assert not isinstance(replies[-1], Failure), replies[-1]
         return getattr(replies[-1], "id", replies[-1]), {
             job.id: (job.version, job.fields) for job in replica.db["jobs"].scan()

@@ -19,7 +19,7 @@ from velocity.py.cluster.node import node  # noqa: E402
 from velocity.py.cluster.node.sender import Sender  # noqa: E402
 from velocity.py.cluster.raft import entries
 from velocity.py.cluster.raft.members import Members  # noqa: E402
-from velocity.py.cluster.state.machine import State  # noqa: E402
+from velocity.py.cluster.state.machine import DocumentStateMachine  # noqa: E402
 from velocity.py.cluster.state.outbox import Outbox  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
 
@@ -74,7 +74,7 @@ def test_the_newest_write_stays_on_all_nodes(cluster):
         client["logs"].clear()
         assert len(client["logs"]) == 0
     converged(cluster, {})
-    notes = [db._node.state.eventual.notes("logs") for db in cluster.nodes.values()]
+    notes = [db._node.state.eventual.clock_records("logs") for db in cluster.nodes.values()]
     eventually(lambda: not any(map(len, notes)))  # nothing is kept of what is gone
 
 
@@ -112,7 +112,7 @@ def test_a_node_that_writes_more_than_the_feed_keeps_sends_on(tmp_path):
 
 
 def test_a_node_that_was_away_long(tmp_path, monkeypatch):
-    monkeypatch.setattr(node, "KEPT", 5)
+    monkeypatch.setattr(node, "RETAINED_ENTRIES", 5)
     with Cluster(tmp_path) as cluster:
         one = cluster.nodes["n1"]
         logs = one.create_collection("logs", consistency="eventual")
@@ -293,11 +293,14 @@ def test_sync_writes_holds(tmp_path):
 def test_own_writes_come_back_when_their_collection_was_made_anew(tmp_path):
     """A node that goes through the log again drops what came later, and makes it again."""
     members = Members(("n1", "n2"))
-    state = State(str(tmp_path), {}, "n1", members, 1, lambda entry, replies: None)
+    state = DocumentStateMachine(str(tmp_path), {}, "n1", members, 1, lambda entry, replies: None)
 
     def apply(index, call):
         state.apply(
-            index, 1, entries.pack(entries.Entry(1, index, index, time.time_ns(), [call])), members
+            index,
+            1,
+            entries.pack(entries.CallBatch(1, index, index, time.time_ns(), [call])),
+            members,
         )
 
     def create(name):
@@ -311,7 +314,7 @@ def test_own_writes_come_back_when_their_collection_was_made_anew(tmp_path):
 
     apply(2, create("logs"))
     state.eventual["logs"].put("a", {})
-    call = state.own_call(Outbox(state.merger).pack)
+    call = state.pack_local_writes(Outbox(state.merger).pack)
     state.eventual.arrange({})
     apply(3, create("other"))
     apply(4, call)

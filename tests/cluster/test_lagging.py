@@ -13,13 +13,13 @@ import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
 from velocity.py.cli.web.routes import answer  # noqa: E402
-from velocity.py.cluster.node import peers as roster  # noqa: E402
+from velocity.py.cluster.node import peers  # noqa: E402
 from velocity.py.monitoring import alarms  # noqa: E402
 
 
 def test_a_member_that_is_gone(tmp_path, monkeypatch):
     monkeypatch.setattr(alarms, "LAG", 1.0)
-    monkeypatch.setattr(roster, "DEAD", 1.0)
+    monkeypatch.setattr(peers, "DEAD_AFTER", 1.0)
     with Cluster(tmp_path) as cluster:
         leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
         jobs = cluster.nodes[leader].create_collection("jobs", consistency="strong")
@@ -55,7 +55,7 @@ def test_what_a_follower_knows(tmp_path, monkeypatch):
             lambda: follower.cluster.lags().get(name, 9) < 1 and 0 < follower.stats().lag < 1
         )
         ahead = eventually(
-            lambda: (said := follower._node.roster.clocks()) and len(said) == 2 and said
+            lambda: (said := follower._node.peers.clock_offsets()) and len(said) == 2 and said
         )
         assert all(-1 < by <= 0 for by in ahead.values())
         assert follower.health().checks["clock"] == "ok"

@@ -145,12 +145,12 @@ def test_a_node_that_was_added_is_not_told_otherwise(tmp_path):
     with Cluster(tmp_path, 2) as cluster:
         leader = eventually(cluster.nodes["n1"].cluster.leader)
         asked = next(db for name, db in cluster.nodes.items() if name != leader)
-        agree = asked._node.agree
+        agree = asked._node.change_membership
 
         def agree_and_lose(*what):
             agree(*what)
             cluster.stop(leader)
 
-        asked._node.agree = agree_and_lose
+        asked._node.change_membership = agree_and_lose
         asked.cluster.add_node("n3", f"127.0.0.1:{free_ports(1)[0]}")
         assert "n3" in roles(asked)

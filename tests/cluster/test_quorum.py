@@ -26,8 +26,8 @@ def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):
             one.create_collection(level, consistency=level).put("a", {"n": 1})
         one["quorum"].put("gone", {})
         one["quorum"].delete("gone")
-        monkeypatch.setattr(Timing, "patience", 1000.0)  # nobody stands for election any more
-        monkeypatch.setattr(Timing, "patience_max", 1001.0)
+        monkeypatch.setattr(Timing, "election_timeout", 1000.0)  # no further elections
+        monkeypatch.setattr(Timing, "election_timeout_max", 1001.0)
         leader = eventually(one.cluster.leader)
         others = [db for name, db in cluster.nodes.items() if name != leader]
         for db in others:
@@ -42,7 +42,7 @@ def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):
         with pytest.raises(velocity.UnavailableError):
             others[0]["strong"].get("a")
         assert others[1]["quorum"].get("b") is None
-        monkeypatch.setattr(Timing, "gone", 0.1)  # seconds after which a silent leader is none
+        monkeypatch.setattr(Timing, "failure_timeout", 0.1)  # a silent leader no longer counts
         assert others[0].cluster.leader() is None
         served = ["--connect", others[0].config.cluster.listen]
         assert main(["status", *served]) == 1
@@ -115,5 +115,5 @@ def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
         with pytest.raises(
             velocity.UnavailableError, match="not the 3 nodes that quorum_size asks for"
         ) as error:
-            cluster.nodes[leader]._node.await_copies(3, 0.1)
+            cluster.nodes[leader]._node.await_acks(3, 0.1)
         assert error.value.outcome == "unknown"

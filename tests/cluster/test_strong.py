@@ -132,7 +132,7 @@ def test_claims_are_given_out_once(cluster):
 
 
 def test_a_node_that_was_away_gets_a_snapshot(tmp_path, monkeypatch):
-    monkeypatch.setattr(node, "KEPT", 20)
+    monkeypatch.setattr(node, "RETAINED_ENTRIES", 20)
     with Cluster(tmp_path) as cluster:
         away = next(name for name, db in cluster.nodes.items() if db.cluster.leader() != name)
         cluster.stop(away)
@@ -287,7 +287,7 @@ def test_handles_outlast_a_snapshot(tmp_path):
         eventually(
             lambda: jobs["a"].version and jobs._here is not None
         )  # which is read under a lease
-        with one._node._driving:
+        with one._node._drive_lock:
             one._node.replica.db.backup(tmp_path / "snapshot")
             one._node.replica.install(str(tmp_path / "snapshot"))
         assert jobs.put("a", {}) == jobs["a"].version == 2

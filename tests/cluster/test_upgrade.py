@@ -22,8 +22,8 @@ NEWER = 1, 2
 
 def log_of(nodes, name):
     """The entries in a node's journal, and whether each is of version 2."""
-    with velocity.open(nodes.directory / name / "data" / "journal", read_only=True) as journal:
-        entries = [each["data"] for each in journal["log"].scan(start="e")]
+    with velocity.open(nodes.directory / name / "data" / "journal", read_only=True) as log:
+        entries = [each["data"] for each in log["log"].scan(start="e")]
     return entries, [entry[1:].startswith(MARK) for entry in entries]
 
 

@@ -9,7 +9,7 @@ from contextlib import closing
 import velocity
 from support.serving import MailCaller
 from velocity._core.engine import WAITING, Answers, Merge, RemoteNames
-from velocity.py.cluster.raft.entries import Entry
+from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Replica
 from velocity.py.wire.frames import Channel, FrameError
@@ -83,7 +83,7 @@ def call(data):
         tempfile.TemporaryDirectory() as directory,
         closing(Replica(directory, {}, members, 1, lambda *_: None)) as node,
     ):
-        node.apply(2, 1, Entry(1, 1, 1, 100, [*before, data]), members)
+        node.apply(2, 1, CallBatch(1, 1, 1, 100, [*before, data]), members)
         assert node.db["c"]["a"].version == 2 and node.db["c"]["a"].fields.items() >= fields.items()
 
 

@@ -19,36 +19,36 @@ def stage():
     return stage
 
 
-def behind(stage, name="n2"):
-    return stage.sites[name].node.behind.seconds()
+def lag(stage, name="n2"):
+    return stage.sites[name].node.lag.seconds()
 
 
 def test_a_node_that_has_everything(stage):
-    assert behind(stage, "n1") == 0
+    assert lag(stage, "n1") == 0
     for number in range(1, 51):
         stage.sites["n1"].node.propose(REQUEST.pack(1, number, 0, 1))
         stage.go(0.02)
-        assert 0 <= behind(stage) < 0.2
+        assert 0 <= lag(stage) < 0.2
 
 
 def test_a_node_that_is_cut_off_and_comes_back(stage):
     stage.severed = {("n1", "n2"), ("n3", "n2")}
     stage.go(5)
-    assert 5 <= behind(stage) < 5.2
+    assert 5 <= lag(stage) < 5.2
     stage.severed = set()
     stage.go(1)
-    assert behind(stage) < 0.2
+    assert lag(stage) < 0.2
 
 
 def test_messages_that_wait_tell_of_the_past(stage):
     """As where a node reads them more slowly than they come."""
     stage.held = {("n1", "n2")}
     stage.go(5)
-    stage.held, waiting = set(), stage.mail
-    first = [letter for letter in waiting if letter[:2] == ("n1", "n2")][:20]
-    for letter in first:
-        waiting.remove(letter)
-        stage.sites["n2"].do(stage.sites["n2"].node.receive, "n1", dict(letter[2]))
-    assert 3 < behind(stage) < 5.2
+    stage.held, waiting = set(), stage.in_flight
+    first = [packet for packet in waiting if packet[:2] == ("n1", "n2")][:20]
+    for packet in first:
+        waiting.remove(packet)
+        stage.sites["n2"].do(stage.sites["n2"].node.receive, "n1", dict(packet[2]))
+    assert 3 < lag(stage) < 5.2
     stage.go(0.1)
-    assert behind(stage) < 0.2
+    assert lag(stage) < 0.2

@@ -9,19 +9,24 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from velocity.py.cluster.raft.log import Journal  # noqa: E402
+from velocity.py.cluster.raft.log import RaftLog  # noqa: E402
 from velocity.py.cluster.raft.members import Members  # noqa: E402
-from velocity.py.simulation.disks import LogDisk, StateDisk  # noqa: E402
-from velocity.py.simulation.site import Quick  # noqa: E402
+from velocity.py.simulation.disks import SimulatedLogStore, SimulatedStateMachine  # noqa: E402
+from velocity.py.simulation.site import SimulatedConsensus  # noqa: E402
 
 
 def test_a_node_that_is_no_member_yet_never_leads():
     """Time goes on between any two looks at the clock."""
     clock = itertools.count(0, 0.01).__next__
-    state = StateDisk(Members(), 0, lambda: None, lambda *entry: None)
-    node = Quick(
-        "n1", Journal(LogDisk(Members(), 0)), state, lambda *letter: None, clock, random.Random(1)
+    state = SimulatedStateMachine(Members(), 0, lambda: None, lambda *entry: None)
+    node = SimulatedConsensus(
+        "n1",
+        RaftLog(SimulatedLogStore(Members(), 0)),
+        state,
+        lambda *letter: None,
+        clock,
+        random.Random(1),
     )
     for _ in range(1000):
         node.tick()
-        assert not node.leads
+        assert not node.is_leader

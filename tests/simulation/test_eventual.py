@@ -9,10 +9,16 @@ pytest.importorskip("pysyncobj")
 from velocity._core.engine import hold_clock  # noqa: E402
 from velocity.py.cluster.raft.log import Members  # noqa: E402
 from velocity.py.cluster.state import outbox  # noqa: E402
-from velocity.py.cluster.state.chunks import arguments_of  # noqa: E402
+from velocity.py.cluster.state.chunks import merge_arguments  # noqa: E402
 from velocity.py.cluster.state.last_write_wins import Merger  # noqa: E402
-from velocity.py.simulation.disks import BrokenPromise  # noqa: E402
-from velocity.py.simulation.eventual import LAYOUT, NAME, Documents, EventualWorld, Merging  # noqa: E402
+from velocity.py.simulation.disks import InvariantViolation  # noqa: E402
+from velocity.py.simulation.eventual import (  # noqa: E402
+    LAYOUT,
+    NAME,
+    EventualStateMachine,
+    EventualWorld,
+    SimulatedMerger,
+)
 from velocity.py.wire.values import encoded  # noqa: E402
 
 
@@ -23,19 +29,19 @@ def test_random_schedules(nodes):
 
 
 def test_random_schedules_with_little_room(monkeypatch):
-    monkeypatch.setattr(outbox, "COUNT", 1)
-    monkeypatch.setattr(outbox, "AHEAD", 2)
+    monkeypatch.setattr(outbox, "BATCH_COUNT", 1)
+    monkeypatch.setattr(outbox, "READ_AHEAD", 2)
     for seed in range(3):
         EventualWorld(3, seed).run(800)
 
 
 def notes_dropped_early(monkeypatch):
     def forget(self, members):
-        self.sent, kept = dict.fromkeys(members, 1 << 62), self.sent
-        Merger.forget(self, members)
-        self.sent = kept
+        self.watermarks, kept = dict.fromkeys(members, 1 << 62), self.watermarks
+        Merger.collect_garbage(self, members)
+        self.watermarks = kept
 
-    monkeypatch.setattr(Merging, "forget", forget)
+    monkeypatch.setattr(SimulatedMerger, "collect_garbage", forget)
 
 
 def older_write_wins(monkeypatch):
@@ -47,7 +53,7 @@ def older_write_wins(monkeypatch):
 @pytest.mark.parametrize("fault", [notes_dropped_early, older_write_wins])
 def test_planted_faults_are_seen(fault, monkeypatch):
     fault(monkeypatch)
-    with pytest.raises(BrokenPromise):
+    with pytest.raises(InvariantViolation):
         for seed in range(15, 300):
             EventualWorld(3, seed).run(800)
 
@@ -58,19 +64,21 @@ class Pair:
     def __init__(self, names=("a", "b")):
         self.second, self.index = 1_800_000_000, 1
         members = Members(names)
-        self.nodes = [Documents(members, 1, lambda: None, lambda *entry: None) for _ in members.all]
+        self.nodes = [
+            EventualStateMachine(members, 1, lambda: None, lambda *entry: None) for _ in members.all
+        ]
         for name, node in zip(members.all, self.nodes):
             node.begin(name, lambda: self.second * 10**9)
 
     def send(self, sender, to):
-        parcel = sender.outbox.pack()
-        if parcel is not None:
+        payload = sender.outbox.pack()
+        if payload is not None:
             self.index += 1
             for node in to:
-                node.merger.merge(*arguments_of(encoded({"args": [sender.name, *parcel]})))
+                node.merger.merge(*merge_arguments(encoded({"args": [sender.name, *payload]})))
                 node.merger.applied = self.index, 1
                 node.merger.store()
-            sender.outbox.sent()
+            sender.outbox.mark_sent()
 
 
 @pytest.fixture
@@ -87,22 +95,24 @@ def test_a_promise_outlasts_a_power_cut_and_a_clock_that_goes_back(pair):
     one, two = pair.nodes
     one.write("x", 1)
     pair.send(one, [one, two])
-    promised = two.merger.sent["a"]
+    promised = two.merger.watermarks["a"]
     pair.second -= 3600
     one.crash(lost=True)
     one.write("x", 2)
-    assert one.made[-1][1] > promised
+    assert one.local_writes[-1][1] > promised
     pair.send(one, [one, two])
     assert two.values() == {"x": (2, 2)}
 
 
 def test_what_was_written_over_is_not_sent(pair, monkeypatch):
-    monkeypatch.setattr(outbox, "COUNT", 2)
+    monkeypatch.setattr(outbox, "BATCH_COUNT", 2)
     one, two = pair.nodes
     for n in range(2000):
         one.write("wxyz"[n % 4], n)
     pair.send(one, [one, two])
-    assert two.merger.sent["a"] < one.made[0][1], "nothing is promised while older writes are left"
+    assert two.merger.watermarks["a"] < one.local_writes[0][1], (
+        "nothing is promised while older writes are left"
+    )
     pair.send(one, [one, two])
     assert two.values() == one.values()
 
@@ -114,14 +124,14 @@ def test_a_snapshot_takes_what_was_deleted_and_leaves_what_was_not_sent(pair):
     pair.send(one, [one, two])
     two.write("old", None)
     pair.send(two, [two])  # the first node is away, and nothing waits for it
-    two.merger.sent = dict.fromkeys("ab", 1 << 62)
-    two.merger.forget("ab")
-    assert len(two.db.notes(NAME)) == 0
-    two.merger.sent = {"a": one.merger.sent["a"]}
+    two.merger.watermarks = dict.fromkeys("ab", 1 << 62)
+    two.merger.collect_garbage("ab")
+    assert len(two.db.clock_records(NAME)) == 0
+    two.merger.watermarks = {"a": one.merger.watermarks["a"]}
     one.write("late", 1)
-    pieces = one.inbox()
-    pieces.extend(two.snapshot(0))
-    one.install(pieces)
+    chunks = one.snapshot_sink()
+    chunks.extend(two.snapshot(0))
+    one.install_snapshot(chunks)
     assert set(one.values()) == {"kept", "late"}
     pair.send(one, [one, two])
     assert one.values() == two.values()
@@ -132,8 +142,8 @@ def test_a_second_snapshot_leaves_what_the_first_one_had_before_the_log():
     one, two, three = world.nodes
     try:
         one.write("x", 1)
-        two.install(one.snapshot(0))
-        two.install(three.snapshot(0))
+        two.install_snapshot(one.snapshot(0))
+        two.install_snapshot(three.snapshot(0))
         world.send(one, world.nodes)
         assert two.values() == three.values() == {"x": (1, 1)}
     finally:

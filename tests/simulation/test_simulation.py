@@ -10,7 +10,7 @@ from support.cluster.planted import world_with  # noqa: E402
 from support.cluster.scenes import SCENES, play  # noqa: E402
 from velocity import CorruptionError  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
-from velocity.py.simulation.disks import BrokenPromise  # noqa: E402
+from velocity.py.simulation.disks import InvariantViolation  # noqa: E402
 from velocity.py.simulation.world import World  # noqa: E402
 
 
@@ -53,7 +53,7 @@ OFTEN = {
 
 @pytest.mark.parametrize("name", OFTEN)
 def test_common_faults_are_caught_by_random_schedules(name):
-    with pytest.raises((BrokenPromise, CorruptionError, IndexError)):
+    with pytest.raises((InvariantViolation, CorruptionError, IndexError)):
         for seed in range(OFTEN[name], OFTEN[name] + 400):
             world_with(name)(3, seed).run(1500)
 

@@ -93,7 +93,7 @@ class Shared(SharedDatabase):
 def opened(collection):
     """The collection where its database is open, for what only the core can tell."""
     if isinstance(collection, ReplicatedCollection):
-        collection._node.barrier(60)
+        collection._node.read_barrier(60)
         return handle_of(collection._node.replica.db, collection.name, collection._number)
     if isinstance(collection, RemoteCollection):
         return opened(collection._db._opened[collection.name])

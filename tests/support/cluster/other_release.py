@@ -15,7 +15,7 @@ MARK = b"\xff" * 8  # begins entries; no session is like that
 _unpack = entries.unpack
 
 
-def pack_entry(entry):
+def pack_batch(entry):
     return MARK + zlib.compress(entries.pack(entry))
 
 
@@ -26,16 +26,16 @@ def unpack_entry(data):
 def speak(oldest, newest):
     """Before anything else of the cluster is imported, since others take `unpack` by its name."""
     entries.unpack = unpack_entry
-    from velocity.py.cluster.raft.versions import SPOKEN, Words
+    from velocity.py.cluster.raft.versions import CODECS, Codec
 
-    squeezed = Words(
+    squeezed = Codec(
         lambda message: zlib.compress(messages.pack(message)),
         lambda data: messages.unpack(zlib.decompress(data)),
-        pack_entry,
+        pack_batch,
     )
-    first = SPOKEN.copy()
-    SPOKEN.clear()
-    SPOKEN.update({version: first.get(version, squeezed) for version in range(oldest, newest + 1)})
+    first = CODECS.copy()
+    CODECS.clear()
+    CODECS.update({version: first.get(version, squeezed) for version in range(oldest, newest + 1)})
 
 
 if __name__ == "__main__":

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from velocity.py.cluster.raft.consensus import Consensus
-from velocity.py.cluster.raft.install_snapshot import Transfers
-from velocity.py.cluster.raft.log import Journal
+from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer
+from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.membership import Membership
-from velocity.py.cluster.raft.pre_vote import Elections
-from velocity.py.cluster.raft.read_index import Barriers
+from velocity.py.cluster.raft.pre_vote import Election
+from velocity.py.cluster.raft.read_index import ReadIndex
 from velocity.py.cluster.raft.syncobj import Peer
-from velocity.py.simulation.disks import StateDisk
-from velocity.py.simulation.site import Quick, Site
+from velocity.py.simulation.disks import SimulatedStateMachine
+from velocity.py.simulation.site import SimulatedConsensus, SimulatedNode
 from velocity.py.simulation.world import World
 
 
@@ -19,24 +19,29 @@ class Parts:
 
     def __init__(self):
         parts = {
-            "Elections": Elections,
-            "Barriers": Barriers,
-            "Transfers": Transfers,
+            "Election": Election,
+            "ReadIndex": ReadIndex,
+            "SnapshotTransfer": SnapshotTransfer,
             "Membership": Membership,
         }
-        self.elections, self.barriers, self.transfers, self.membership = (
+        self.election, self.read_index, self.snapshots, self.membership = (
             type(name, (kind,), {}) for name, kind in parts.items()
         )
-        self.consensus = type("Consensus", (Quick,), {})
-        self.journal = type("Journal", (Journal,), {})
-        self.machine = type("Machine", (StateDisk,), {})
+        self.consensus = type("Consensus", (SimulatedConsensus,), {})
+        self.log = type("RaftLog", (RaftLog,), {})
+        self.machine = type("Machine", (SimulatedStateMachine,), {})
         site = type(
             "Site",
-            (Site,),
-            {"consensus": self.consensus, "journal": self.journal, "machine_type": self.machine},
+            (SimulatedNode,),
+            {"consensus": self.consensus, "log_type": self.log, "machine_type": self.machine},
         )
         self.world = type("World", (World,), {"site": site})
-        self.consensus.parts = self.elections, self.barriers, self.transfers, self.membership
+        self.consensus.component_types = (
+            self.election,
+            self.read_index,
+            self.snapshots,
+            self.membership,
+        )
 
 
 def world_with(fault):
@@ -47,190 +52,190 @@ def world_with(fault):
 
 def ack_before_disk(parts):
     def send(self, peer, message):
-        self.journal.clean = True
-        Consensus._send(self, peer, message)
+        self.log.synced = True
+        Consensus._on_outgoing(self, peer, message)
 
-    parts.consensus._send = send
+    parts.consensus._on_outgoing = send
 
 
 def leader_counts_before_disk(parts):
     def write(self):
-        if not self.leads:
-            Consensus.write(self)
+        if not self.is_leader:
+            Consensus.persist(self)
 
-    parts.consensus.write = write
+    parts.consensus.persist = write
 
 
 def vote_not_written(parts):
     def keep(self, term, vote):
         self.term, self.vote = term, vote
 
-    parts.journal.setCurrentTerm = keep
+    parts.log.setCurrentTerm = keep
 
 
 def vote_counted_twice(parts):
     def vote(self, peer, m):
         self.votes = set()
-        Elections.on_vote(self, peer, m)
+        Election.on_vote_granted(self, peer, m)
 
-    parts.elections.on_vote = vote
+    parts.election.on_vote_granted = vote
 
 
 def local_reads(parts):
-    parts.barriers.read = lambda self, done, mode="index", document=None: done()
+    parts.read_index.read = lambda self, done, mode="index", document=None: done()
 
 
 def lease_from_receipt(parts):
-    parts.barriers.heard = lambda self, peer, echo: Barriers.heard(
+    parts.read_index.on_ack = lambda self, peer, echo: ReadIndex.on_ack(
         self, peer, (echo[0], self.c.clock())
     )
 
 
 def no_loyalty(parts):
-    parts.elections.is_loyal = lambda self: False
+    parts.election.refuses_votes = lambda self: False
 
 
 def no_silence_after_start(parts):
     def start(self, consensus):
-        Elections.__init__(self, consensus)
-        self.contact = -1e9
+        Election.__init__(self, consensus)
+        self.last_contact = -1e9
 
-    parts.elections.__init__ = start
+    parts.election.__init__ = start
 
 
 def reads_without_lease(parts):
-    parts.barriers.has_all = lambda self: (
-        self.c.leads and self.c.raftLastApplied >= self.c.raftCommitIndex
+    parts.read_index.can_read_locally = lambda self: (
+        self.c.is_leader and self.c.raftLastApplied >= self.c.raftCommitIndex
     )
 
 
 def lease_after_hand_over(parts):
-    parts.barriers.end_lease = lambda self: None
+    parts.read_index.revoke_lease = lambda self: None
 
 
 def cut_without_conflict(parts):
-    parts.consensus._fit = lambda self, m: None  # the library's own behaviour
+    parts.consensus._trim_known_entries = lambda self, m: None  # the library's own behaviour
 
     def cut(self, position):
-        self.commit = -1
-        Journal.deleteEntriesFrom(self, position)
+        self.commit_index = -1
+        RaftLog.deleteEntriesFrom(self, position)
 
-    parts.journal.deleteEntriesFrom = cut
+    parts.log.deleteEntriesFrom = cut
 
 
 def commit_with_snapshot(parts):
     def piece(self, peer, m):  # the library's own behaviour
         if m["term"] >= self.c.raftCurrentTerm:
             heartbeat = {"type": "append_entries", "term": m["term"], "commit_index": m["at"][0]}
-            self.c.gate._onMessageReceived(Peer(peer), heartbeat)
-        Transfers.on_piece(self, peer, m)
+            self.c.adapter._onMessageReceived(Peer(peer), heartbeat)
+        SnapshotTransfer.on_chunk(self, peer, m)
 
-    parts.transfers.on_piece = piece
+    parts.snapshots.on_chunk = piece
 
 
 def old_term_acks(parts):
     def answer(self, peer, m):
-        Consensus._on_next(self, peer, dict(m, term=self.raftCurrentTerm))
+        Consensus._on_append_response(self, peer, dict(m, term=self.raftCurrentTerm))
 
     parts.consensus.HANDLERS = dict(Consensus.HANDLERS, next_node_idx=answer)
 
 
 def ids_start_again(parts):
     def start(self, consensus):
-        Barriers.__init__(self, consensus)
+        ReadIndex.__init__(self, consensus)
         self.number = 0
 
-    parts.barriers.__init__ = start
+    parts.read_index.__init__ = start
 
 
 def waits_for_lost_tail(parts):
     def count(self, read):
-        Barriers._count(self, read)
-        if read.need and read.mode == "quorum":
-            read.need = 0, max(end["last"][1] for end in read.ends.values())
+        ReadIndex._check_quorum(self, read)
+        if read.target and read.mode == "quorum":
+            read.target = 0, max(end["last"][1] for end in read.log_ends.values())
 
-    parts.barriers._count = count
+    parts.read_index._check_quorum = count
 
 
 def own_list_only(parts):
     def count(self, read):
-        if read.need is None and self.c.majority(read.ends):
-            read.need = max(tuple(end["last"]) for end in read.ends.values())
+        if read.target is None and self.c.is_majority(read.log_ends):
+            read.target = max(tuple(end["last"]) for end in read.log_ends.values())
 
-    parts.barriers._count = count
+    parts.read_index._check_quorum = count
 
 
 def vote_after_lost_disk(parts):
-    parts.elections.knows = lambda self: True
+    parts.election.has_log = lambda self: True
 
 
 def no_poll(parts):
-    parts.elections._may_stand = lambda self: self.c.name in self.c.voters
+    parts.election._may_campaign = lambda self: self.c.name in self.c.voters
 
 
 def reads_before_settled(parts):
-    parts.consensus.settled = lambda self: True
+    parts.consensus.has_committed_in_term = lambda self: True
 
 
 def change_before_settled(parts):
     def change(self, members):
-        self.c.settled = lambda: True
-        done = Membership._list(self, members)
-        del self.c.settled
+        self.c.has_committed_in_term = lambda: True
+        done = Membership._append_members(self, members)
+        del self.c.has_committed_in_term
         return done
 
-    parts.membership._list = change
+    parts.membership._append_members = change
 
 
 def two_changes_at_once(parts):
     def change(self, members):
-        lists = self.c.journal.lists
-        newest, lists[-1] = lists[-1], (0, lists[-1][1])
-        place = len(lists) - 1
-        done = Membership._list(self, members)
-        lists[place] = newest
+        configurations = self.c.log.configurations
+        newest, configurations[-1] = configurations[-1], (0, configurations[-1][1])
+        place = len(configurations) - 1
+        done = Membership._append_members(self, members)
+        configurations[place] = newest
         return done
 
-    parts.membership._list = change
+    parts.membership._append_members = change
 
 
 def seat_stays_empty(parts):
-    parts.membership._seat = lambda self, members: None
+    parts.membership._balance_voters = lambda self, members: None
 
 
 def leader_removes_itself(parts):
     def wish(self, peer, m):
         if m["act"] == "remove" and m["name"] == self.c.name:
-            self._list(self.c.journal.members()[1].after_leaving(self.c.name))
+            self._append_members(self.c.log.latest_members()[1].with_removed(self.c.name))
         else:
-            Membership.on_wish(self, peer, m)
+            Membership.on_change_request(self, peer, m)
 
-    parts.membership.on_wish = wish
+    parts.membership.on_change_request = wish
 
 
 def seat_changes_hands_at_once(parts):
     def seat(self, members):
-        silent = [name for name in members.voters if name != self.c.name and self._is_gone(name)]
+        silent = [name for name in members.voters if name != self.c.name and self._has_failed(name)]
         if silent and members.learners:
             goes, comes = silent[0], members.learners[0]
             voters = tuple(comes if name == goes else name for name in members.voters)
             learners = tuple(goes if name == comes else name for name in members.learners)
-            self._list(members._replace(voters=voters, learners=learners))
+            self._append_members(members._replace(voters=voters, learners=learners))
         else:
-            Membership._seat(self, members)
+            Membership._balance_voters(self, members)
 
-    parts.membership._seat = seat
+    parts.membership._balance_voters = seat
 
 
 def name_given_again(parts):
     def change(self, members):
-        return Membership._list(self, members._replace(left=()))
+        return Membership._append_members(self, members._replace(left=()))
 
-    parts.membership._list = change
+    parts.membership._append_members = change
 
 
 def removal_takes_the_majority(parts):
-    parts.membership._can_spare = lambda self, name, members: True
+    parts.membership._can_remove = lambda self, name, members: True
 
 
 def log_cut_before_state(parts):
@@ -239,19 +244,19 @@ def log_cut_before_state(parts):
 
 def index_apart_from_data(parts):
     def settle(self, count):
-        ahead = self.fresh[count : count + 1]  # the index was written, its data not
-        StateDisk.settle(self, count)
+        ahead = self.unsynced[count : count + 1]  # the index was written, its data not
+        SimulatedStateMachine.persist_first(self, count)
         for index, term, _, _ in ahead:
             self.disk.applied = index, term
 
-    parts.machine.settle = settle
+    parts.machine.persist_first = settle
 
 
 def session_forgotten(parts):
     def snapshot(self, first):
-        pieces = StateDisk.snapshot(self, first)
-        pieces[0].sessions = {}
-        return pieces
+        chunks = SimulatedStateMachine.snapshot(self, first)
+        chunks[0].sessions = {}
+        return chunks
 
     parts.machine.snapshot = snapshot
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from support.cluster.planted import world_with
 from velocity.py.cluster.raft.members import Members
-from velocity.py.simulation.disks import REQUEST, BrokenPromise
-from velocity.py.simulation.site import Site
+from velocity.py.simulation.disks import REQUEST, InvariantViolation
+from velocity.py.simulation.site import SimulatedNode
 from velocity.py.simulation.world import World
 
 
@@ -17,7 +17,7 @@ class Stuck(Exception):
 
 
 class Prompt(World.timing):
-    soon = 0
+    commit_delay = 0
 
 
 class Stage(World):
@@ -31,21 +31,21 @@ class Stage(World):
         for site in self.sites.values():
             site.speed = 1
 
-    def post(self, sender, to, message):
+    def send(self, sender, to, message):
         if to in self.sites and (sender, to) not in self.severed:
-            self.mail.append((sender, to, message))
+            self.in_flight.append((sender, to, message))
 
     def go(self, seconds=0.0, until=None):
         end = self.now + seconds
         while True:
             for name, site in list(self.sites.items()):
                 if site.node and name not in self.still:
-                    site.node.membership.looked = site.clock()  # it changes no member by itself
+                    site.node.membership.last_check = site.clock()  # it changes no member by itself
                     site.do(site.node.tick)
-            for letter in self.mail[:]:
-                sender, to, message = letter
+            for packet in self.in_flight[:]:
+                sender, to, message = packet
                 if (sender, to) not in self.held and to not in self.still:
-                    self.mail.remove(letter)
+                    self.in_flight.remove(packet)
                     if self.sites[to].node:
                         self.sites[to].do(self.sites[to].node.receive, sender, dict(message))
                         self.sites[to].do(self.sites[to].node.tick)
@@ -62,7 +62,7 @@ class Stage(World):
         """Make this node the leader, by its own time running out first."""
         site = self.sites[name]
         for _ in range(60):
-            if site.node.leads and site.node.settled():
+            if site.node.is_leader and site.node.has_committed_in_term():
                 return site
             for other in self.sites.values():
                 if other.node:
@@ -79,7 +79,7 @@ class Stage(World):
     def stand(self, *sites):
         """Have nodes stand for election. They have been told that they would win."""
         for site in sites:
-            site.node.elections.ayes = set(self.sites)
+            site.node.election.pre_votes = set(self.sites)
             site.node._SyncObj__raftElectionDeadline = 0
             site.do(site.node.tick)
 
@@ -88,7 +88,7 @@ class Stage(World):
         before = self.count["acknowledged writes"]
         number = self.clients[1][0] + 1
         self.clients[1] = number, b""
-        self.open[1, number] = self.sites[name].node, self.done
+        self.pending[1, number] = self.sites[name].node, self.completed_index
         self.sites[name].do(self.sites[name].node.propose, REQUEST.pack(1, number, 1, 1))
         for _ in range(8):
             self.go()
@@ -117,9 +117,9 @@ def no_loyalty(world):
     world.go(0.1)
     world.held = {("n3", "n1")}  # which would tell the old leader
     world.sites["n2"].node._SyncObj__raftElectionDeadline = 0
-    world.go(0.05, lambda: world.sites["n2"].node.leads)
+    world.go(0.05, lambda: world.sites["n2"].node.is_leader)
     world.still = {"n1"}
-    if world.sites["n2"].node.leads:
+    if world.sites["n2"].node.is_leader:
         world.put("n2")
         world.read_by_lease(old)
 
@@ -134,7 +134,7 @@ def no_silence_after_start(world):
     world.sites["n3"].start()
     world.sites["n2"].node._SyncObj__raftElectionDeadline = 0
     world.go(0.03)
-    if world.sites["n2"].node.leads:
+    if world.sites["n2"].node.is_leader:
         world.put("n2")
         world.read_by_lease(old)
 
@@ -143,7 +143,7 @@ def lease_after_hand_over(world):
     """The old leader hears nothing of the new one yet."""
     old = world.lead("n1")
     world.go(0.1)
-    old.do(old.node.membership.hand_over, "n2")
+    old.do(old.node.membership.transfer_leadership, "n2")
     world.still = {"n1"}
     world.go(0.05)
     world.put("n2")
@@ -161,11 +161,11 @@ def ids_start_again(world):
     asker.do(asker.node.compact)  # its state is on disk
     asker.crash()
     asker.start()
-    letters = [letter for letter in world.mail if letter[2]["type"] == "granted"]
-    world.mail, world.held = [], {("n1", "n3")}
+    packets = [packet for packet in world.in_flight if packet[2]["type"] == "granted"]
+    world.in_flight, world.held = [], {("n1", "n3")}
     world.put("n1")
     world._read(asker, "index")
-    world.mail, world.held = letters, set()
+    world.in_flight, world.held = packets, set()
     world.still = {"n1", "n2"}
     world.go()
     world.go()
@@ -196,9 +196,11 @@ def vote_counted_twice(world):
     world.go(0.3)
     world.stand(one, two)
     world.severed = world.links(["n1", "n3"], ["n2", "n4", "n5"])
-    world.mail = [letter for letter in world.mail if letter[:2] not in world.severed]
+    world.in_flight = [packet for packet in world.in_flight if packet[:2] not in world.severed]
     for _ in range(3):
-        world.mail += [letter for letter in world.mail if letter[2]["type"] == "response_vote"]
+        world.in_flight += [
+            packet for packet in world.in_flight if packet[2]["type"] == "response_vote"
+        ]
         world.go()
 
 
@@ -210,7 +212,7 @@ def vote_not_written(world):
     world.go(0.3)
     world.held = {("n2", "n3"), ("n1", "n2"), ("n2", "n1")}
     world.stand(one, two)
-    world.go(0.05, lambda: one.node.leads)
+    world.go(0.05, lambda: one.node.is_leader)
     world.held |= {("n1", "n3")}
     third.crash()
     third.start()
@@ -228,15 +230,15 @@ def old_term_acks(world):
     for _ in range(9):
         first.do(first.node.propose, REQUEST.pack(2, 1, 1, 1))
     world.go(0.02)
-    late = [letter for letter in world.mail if letter[:2] == ("n2", "n1")]
-    world.mail, world.held = [], set()
+    late = [packet for packet in world.in_flight if packet[:2] == ("n2", "n1")]
+    world.in_flight, world.held = [], set()
     world.lead("n3")
     world.severed = set()
     world.go(0.3)
     world.sites["n3"].crash()
     world.lead("n1")
     world.severed = world.links(["n1", "n5"], ["n2", "n4"])
-    world.mail += late
+    world.in_flight += late
     try:
         world.put("n1")  # must not be answered: two of five have it
     except Stuck:
@@ -275,12 +277,12 @@ def change_before_settled(world):
     world.go(0.05)
     second = world.sites["n2"]
     for _ in range(60):  # n2 leads; n4 gives its vote, but no entry reaches it
-        if second.node.leads:
+        if second.node.is_leader:
             break
         second.node._SyncObj__raftElectionDeadline = 0
-        world.go(0.05, lambda: second.node.leads)
+        world.go(0.05, lambda: second.node.is_leader)
     world.severed |= {("n2", "n4")}
-    world.mail = [letter for letter in world.mail if letter[:2] != ("n2", "n4")]
+    world.in_flight = [packet for packet in world.in_flight if packet[:2] != ("n2", "n4")]
     second.do(second.node.membership.change, "remove", "n1")
     world.go(0.05)
     world.still, world.severed = {"n2", "n3"}, set()
@@ -312,7 +314,7 @@ def name_given_again(world):
     """A node has come and gone; then the request to let it in arrives once more."""
     leader = world.lead("n1")
     join(world, leader, "n4")
-    leader.do(leader.node.membership.ask, "remove", "n4", {})
+    leader.do(leader.node.membership.request_change, "remove", "n4", {})
     world.go(0.1)
     leader.do(leader.node.receive, "n2", {"type": "wish", "act": "add", "name": "n4", "about": {}})
     world.go(0.1)
@@ -323,12 +325,12 @@ def removal_takes_the_majority(world):
     leader = world.lead("n1")
     world.sites["n2"].crash()
     world.go(0.5)
-    leader.do(leader.node.membership.ask, "remove", "n3", {})
+    leader.do(leader.node.membership.request_change, "remove", "n3", {})
     world.go(0.1)
     try:
         world.put("n1")
     except Stuck:
-        raise BrokenPromise("a removal took the majority") from None
+        raise InvariantViolation("a removal took the majority") from None
 
 
 def vote_after_lost_disk(world):
@@ -353,7 +355,7 @@ def no_poll(world):
     world.severed = set()
     world.go(0.1)
     if leader.node.raftCurrentTerm != term:
-        raise BrokenPromise("a node that came back ended a leadership")
+        raise InvariantViolation("a node that came back ended a leadership")
 
 
 def waits_for_lost_tail(world):
@@ -365,7 +367,7 @@ def waits_for_lost_tail(world):
     world._read(world.sites["n3"], "quorum")
     world.go(0.1)
     if world.count["quorum reads"] == before:
-        raise BrokenPromise("a quorum read waits for entries that will never count")
+        raise InvariantViolation("a quorum read waits for entries that will never count")
 
 
 NODES = {"vote_counted_twice": 5, "old_term_acks": 5, "change_before_settled": 4}
@@ -380,12 +382,12 @@ SCENES = {
 
 def play(name, planted):
     """Why the scene breaks a promise; None: it keeps them all."""
-    site = world_with(name).site if planted else Site
+    site = world_with(name).site if planted else SimulatedNode
     world = type("Stage", (Stage,), {"site": site})(NODES.get(name, 3), 1)
     world.begin()
     try:
         SCENES[name](world)
-    except BrokenPromise as error:
+    except InvariantViolation as error:
         return str(error)
     except Stuck:
         return None

@@ -12,7 +12,7 @@ from velocity.py.config.cluster import Member
 
 logger = logging.getLogger("velocity")
 
-LOOK = 0.1  # seconds between two looks at the members
+POLL_INTERVAL = 0.1  # seconds between two looks at the members
 
 
 class Cluster:
@@ -55,18 +55,20 @@ class Cluster:
         has another state, role, address or metadata."""
         known = {member.node_id: member for member in self.members()}
         arguments = self.members, known, callback
-        threading.Thread(target=_tell, args=arguments, name="velocity-members", daemon=True).start()
+        threading.Thread(
+            target=_poll_members, args=arguments, name="velocity-members", daemon=True
+        ).start()
 
 
-def _tell(
-    look: Callable[[], list[Member]],
+def _poll_members(
+    get_members: Callable[[], list[Member]],
     known: dict[str, Member],
     callback: Callable[[Member], object],
 ) -> None:
-    rest = threading.Event()
-    while not rest.wait(LOOK):
+    timer = threading.Event()
+    while not timer.wait(POLL_INTERVAL):
         try:
-            members = look()
+            members = get_members()
         except UnavailableError:
             continue
         except DatabaseClosedError:

@@ -7,15 +7,15 @@ from typing import Any
 
 from velocity._core.errors import ConfigError, NotFoundError, QueryError
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.node.transport import Refusal
+from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.config.cluster import checked_name
 from velocity.py.wire.addresses import address_of
 
 
-class Operations:
+class ClusterAdmin:
     def __init__(self, node: Node, timeout: float) -> None:
         self._node, self._timeout = node, timeout
-        self._known: dict[str, Callable[..., Any]] = {
+        self._operations: dict[str, Callable[..., Any]] = {
             "members": self.members,
             "leader": lambda: node.leader,
             "lags": node.lags,
@@ -25,29 +25,29 @@ class Operations:
             "number": lambda: node.replica.members.cluster,  # which tells it from other clusters
         }
 
-    def __call__(self, what: str, *args: Any) -> Any:
-        if what not in self._known:
-            raise QueryError(f"this node knows no {what[:80]!r} of a cluster")
-        return self._known[what](*args)
+    def __call__(self, operation: str, *args: Any) -> Any:
+        if operation not in self._operations:
+            raise QueryError(f"this node knows no {operation[:80]!r} of a cluster")
+        return self._operations[operation](*args)
 
     def members(self) -> list[dict[str, Any]]:
         node = self._node
-        found = node.roster.describe(node.members, node.leader, node.links.trouble)
+        found = node.peers.describe(node.members, node.leader, node.transport.error_for)
         return [vars(member) for member in found]
 
-    def add(self, name: str, about: dict[str, Any]) -> dict[str, Any]:
+    def add(self, name: str, info: dict[str, Any]) -> dict[str, Any]:
         """Returns where the members are."""
-        address = about["address"]
+        address = info["address"]
         address_of(address)
-        if "speaks" in about:  # else it is not there yet
+        if "speaks" in info:  # else it is not there yet
             try:
-                self._node.roster.version_with(name, about)
-            except Refusal as refusal:
-                raise ConfigError(str(refusal)) from None
+                self._node.peers.negotiate_version(name, info)
+            except PeerRejectedError as rejection:
+                raise ConfigError(str(rejection)) from None
         checked_name(name)
-        self._node.barrier(self._timeout)
+        self._node.read_barrier(self._timeout)
         self._check(name, address)
-        self._node.agree("add", name, about, self._timeout)
+        self._node.change_membership("add", name, info, self._timeout)
         self._check(name, address)  # somebody else may have been quicker
         return {member["node_id"]: member["address"] for member in self.members()}
 
@@ -64,7 +64,7 @@ class Operations:
                 )
 
     def remove(self, name: str) -> None:
-        self._node.barrier(self._timeout)
+        self._node.read_barrier(self._timeout)
         members = self._node.replica.members
         if name in members.left:
             return
@@ -72,7 +72,7 @@ class Operations:
             raise NotFoundError(f"there is no node {name!r}; there are {', '.join(members.all)}")
         if members.voters == (name,):
             raise ConfigError(f"node {name!r} is the only one that votes: it has to stay")
-        self._node.agree("remove", name, {}, self._timeout)
+        self._node.change_membership("remove", name, {}, self._timeout)
 
     def leave(self) -> None:
         self.remove(self._node.name)

@@ -17,19 +17,19 @@ from velocity._core.engine import CollectionBase, Engine
 from velocity._core.errors import BackupError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import BackupReport, backup, open_backup
-from velocity.py.cluster.raft.members import is_own
+from velocity.py.cluster.raft.members import is_internal
 from velocity.py.config.settings import Config, path_setting
 from velocity.py.embedded.collection import Collection
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.files import retry_interrupted
 
-PREFIX = ".backup-"  # begins the names of directories that are there while one is made
+TEMPORARY_PREFIX = ".backup-"  # begins the names of directories that are there while one is made
 
 
 @contextmanager
-def together(engines: Iterable[Engine], directory: str) -> Iterator[Engine]:
+def merged_engine(engines: Iterable[Engine], directory: str) -> Iterator[Engine]:
     """One database of what these have. It takes room for two more copies in the directory."""
-    with tempfile.TemporaryDirectory(prefix=PREFIX, dir=directory) as work:
+    with tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, dir=directory) as work:
         settings = Config(os.path.join(work, "all"), storage_mode=StorageMode.PERSISTENT)
         with VelocityDB(settings) as db:
             for engine in engines:
@@ -37,13 +37,13 @@ def together(engines: Iterable[Engine], directory: str) -> Iterator[Engine]:
             yield db._engine
 
 
-def tidy(directory: str) -> None:
+def remove_temporary(directory: str) -> None:
     """Remove what a process has left there that was killed."""
-    for left in glob(f"{glob_escape(directory)}/{PREFIX}*"):
-        shutil.rmtree(left, ignore_errors=True)
+    for path in glob(f"{glob_escape(directory)}/{TEMPORARY_PREFIX}*"):
+        shutil.rmtree(path, ignore_errors=True)
 
 
-def refuse_since(since: object) -> None:
+def reject_incremental(since: object) -> None:
     if since is not None:
         raise BackupError("since: the backup of a cluster's node is always whole: leave it out")
 
@@ -55,9 +55,9 @@ def backup_node(
     progress: Callable[[int], object] | None,
 ) -> BackupReport:
     """VelocityDB.backup."""
-    refuse_since(since)
+    reject_incremental(since)
     path = os.path.abspath(path_setting("file", file))
-    with together(engines, os.path.dirname(path)) as engine:
+    with merged_engine(engines, os.path.dirname(path)) as engine:
         return backup(engine, path, None, progress)
 
 
@@ -66,7 +66,7 @@ def _add(db: VelocityDB, engine: Engine, part: str) -> None:
     with open_backup(part) as reader:
         collections: dict[int, CollectionBase] = {}
         for number, name, level, metadata in reader.collections():
-            if not is_own(name):
+            if not is_internal(name):
                 db._engine.create_collection(name, level, metadata)
                 collections[number] = Collection(db._engine, name)
         reader.load(db._engine, collections)

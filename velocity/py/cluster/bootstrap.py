@@ -13,18 +13,20 @@ from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import backup
 from velocity.py.backup.restore import restore
-from velocity.py.cluster.raft.members import OWN, Members
-from velocity.py.cluster.state.replica import AT, MEMBERS
+from velocity.py.cluster.raft.members import REPLICA_META, Members
+from velocity.py.cluster.state.replica import APPLIED, MEMBERS
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
 from velocity.py.embedded.search.index import drop_index
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
 
-BEGIN = 2  # the log begins behind this entry, so that no empty node seems to have what came before
+START_INDEX = (
+    2  # the log begins behind this entry, so that no empty node seems to have what came before
+)
 
 
-def take_over(db: VelocityDB, names: list[str], cluster: ClusterConfig) -> None:
+def bootstrap(db: VelocityDB, names: list[str], cluster: ClusterConfig) -> None:
     """Move the replicated ones of these collections to where a node has them. Raises ConfigError
     when this node cannot be the first one."""
     directory = str(db.config.data_dir)
@@ -34,7 +36,7 @@ def take_over(db: VelocityDB, names: list[str], cluster: ClusterConfig) -> None:
         return
     target = os.path.join(directory, "replicated")
     if not os.path.exists(target):
-        _refuse(directory, moved, cluster)
+        _check_first_node(directory, moved, cluster)
         for name in moved:
             unique = [index.name for index in handles[name].indexes if index.unique]
             if unique and handles[name].consistency is Consistency.EVENTUAL:
@@ -50,31 +52,33 @@ def take_over(db: VelocityDB, names: list[str], cluster: ClusterConfig) -> None:
     db._engine.flush()
 
 
-def _refuse(directory: str, moved: list[str], cluster: ClusterConfig) -> None:
-    has = f"{directory}: has replicated collections of its own ({', '.join(moved)})"
+def _check_first_node(directory: str, moved: list[str], cluster: ClusterConfig) -> None:
+    prefix = f"{directory}: has replicated collections of its own ({', '.join(moved)})"
     if cluster.join is not None:
-        raise ConfigError(f"{has}: a node that joins gets the cluster's: use a new directory")
+        raise ConfigError(f"{prefix}: a node that joins gets the cluster's: use a new directory")
     if cluster.peers:
-        raise ConfigError(f"{has}: begin with this node alone, without peers, and let others join")
+        raise ConfigError(
+            f"{prefix}: begin with this node alone, without peers, and let others join"
+        )
 
 
 def _copy(db: VelocityDB, target: str, local: list[str], members: Members) -> None:
     """Make the replicated engine: a copy of everything, without what is local."""
-    begun, copy = f"{target}.begun", f"{target}.copy"
-    shutil.rmtree(begun, ignore_errors=True)
+    staging, copy = f"{target}.begun", f"{target}.copy"
+    shutil.rmtree(staging, ignore_errors=True)
     try:
         backup(db._engine, copy)
-        restore(copy, begun)
+        restore(copy, staging)
     finally:
         if os.path.exists(copy):
             retry_interrupted(os.unlink, copy)
-    with VelocityDB(Config(begun, storage_mode=db.config.storage_mode)) as made:
+    with VelocityDB(Config(staging, storage_mode=db.config.storage_mode)) as replica:
         for name in local:
-            made.drop_collection(name)
-        own = made.create_collection(OWN)
-        own.put(MEMBERS, members.plain())
-        clock = own[MEMBERS]._stamp  # above those of all documents
-        own.put(AT, {"index": BEGIN, "term": 0, "clock": clock, "calls": 0})
-        made.flush()
-    retry_interrupted(os.rename, begun, target)
+            replica.drop_collection(name)
+        meta = replica.create_collection(REPLICA_META)
+        meta.put(MEMBERS, members.to_dict())
+        clock = meta[MEMBERS]._stamp  # above those of all documents
+        meta.put(APPLIED, {"index": START_INDEX, "term": 0, "clock": clock, "calls": 0})
+        replica.flush()
+    retry_interrupted(os.rename, staging, target)
     sync_directory(os.path.dirname(target))

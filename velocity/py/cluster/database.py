@@ -23,20 +23,25 @@ from velocity.py.api.methods import DATABASE_CALLS
 from velocity.py.api.transaction import Transaction
 from velocity.py.backup.create import BackupReport
 from velocity.py.client.pool import Line
-from velocity.py.cluster.admin import Operations
-from velocity.py.cluster.backup import backup_node, refuse_since, tidy, together
-from velocity.py.cluster.bootstrap import take_over
-from velocity.py.cluster.node.batching import Gathering
-from velocity.py.cluster.node.join import join, refuse_another
+from velocity.py.cluster.admin import ClusterAdmin
+from velocity.py.cluster.backup import (
+    backup_node,
+    merged_engine,
+    reject_incremental,
+    remove_temporary,
+)
+from velocity.py.cluster.bootstrap import bootstrap
+from velocity.py.cluster.node.batching import RequestBatcher
+from velocity.py.cluster.node.join import check_same_cluster, join
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.node.transport import serve_peer
-from velocity.py.cluster.raft.members import OWN
+from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.replicated import ReplicatedDatabase, collections_of
 from velocity.py.cluster.spanning import Spanning
 from velocity.py.cluster.state.collections import LocalCollection
 from velocity.py.cluster.state.eventual import EventualCollection, refuse_unique
-from velocity.py.cluster.status import checks_of, counters_of
+from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.cluster.transaction import EitherTransaction
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config, consistency_setting
@@ -82,8 +87,8 @@ class ClusterDatabase(VelocityDB):
         super().__init__(config)
         self._directory = os.path.abspath(config.data_dir)  # the program may call chdir
         try:
-            tidy(self._directory)
-            take_over(self, super().list_collections(), cluster)
+            remove_temporary(self._directory)
+            bootstrap(self, super().list_collections(), cluster)
             settings = {
                 "storage_mode": config.storage_mode,
                 "cache_size": config.cache_size,
@@ -106,26 +111,26 @@ class ClusterDatabase(VelocityDB):
         self._eventual.know(shadow=self._replicated._handle)
         self._sender = Sender(self._node)
         try:
-            gathering = Gathering(
-                self._node, config.timeout, self._is_in_log, self._replicated.wants_copies
+            batcher = RequestBatcher(
+                self._node, config.timeout, self._is_in_log, self._replicated.needs_extra_acks
             )
             self._server = ThreadServer(
-                self, listener.socket, cluster.tls, peers=self._serve_peer, gathering=gathering
+                self, listener.socket, cluster.tls, peers=self._serve_peer, batcher=batcher
             )
             self._servers.append(self._server)
             self._node.on_failure = self._server.close  # its clients go to other nodes
             if self._node.failure:  # just before
                 self._server.close()
-            if not self._node.taken_in:
+            if not self._node.joined:
                 join(self._node, cluster, config.timeout)
             elif cluster.join is not None:
-                refuse_another(self._node, cluster, config.timeout)
+                check_same_cluster(self._node, cluster, config.timeout)
         except BaseException:
             self.close()
             raise
 
     def _serve_peer(self, channel: Channel, hello: bytes) -> None:
-        serve_peer(channel, hello, self._node.greet, self._node.receive)
+        serve_peer(channel, hello, self._node.accept_peer, self._node.receive)
 
     def _is_in_log(self, name: str) -> bool:
         return self._side_of(name) is self._replicated
@@ -173,7 +178,7 @@ class ClusterDatabase(VelocityDB):
         *,
         progress: Callable[[int], object] | None = None,
     ) -> BackupReport:
-        self._node.barrier(self.config.timeout)
+        self._node.read_barrier(self.config.timeout)
         return backup_node(self._all_engines(), file, since, progress)
 
     def _all_engines(self) -> Iterable[Any]:
@@ -181,11 +186,11 @@ class ClusterDatabase(VelocityDB):
 
     def _begin_backup(self, session: Session, before: object) -> None:
         """Begin what a client writes to a file of its own."""
-        refuse_since(before)
-        self._node.barrier(self.config.timeout)
+        reject_incremental(before)
+        self._node.read_barrier(self.config.timeout)
         if session.backup is not None:
             session.backup.close()
-        source = together(self._all_engines(), self._directory)
+        source = merged_engine(self._all_engines(), self._directory)
         session.backup = BackupStream(source, None)
 
     def flush(self) -> None:
@@ -196,26 +201,26 @@ class ClusterDatabase(VelocityDB):
         return sum(engine.compact() for engine in self._all_engines())
 
     def stats(self) -> Stats:
-        counters = counters_of(self._engine, self._node.state.engines)
+        counters = merged_stats(self._engine, self._node.state.engines)
         return self._stats({**counters, "lag": self._node.lag(), "term": self._node.term})
 
     def _checks(self) -> dict[str, str]:
         if leader := self._node.leader:
-            found = f"ok: {leader} leads{self._node.links.troubles()}"
+            found = f"ok: {leader} leads{self._node.transport.describe_errors()}"
         else:
             found = str(self._node.unavailable("not-applied"))
-        return checks_of(self._engine, self._node.state.engines, {"cluster": found})
+        return merged_checks(self._engine, self._node.state.engines, {"cluster": found})
 
     def _alarms(self, checks: Mapping[str, str]) -> dict[str, str | None]:
         alarms = super()._alarms(checks)
-        alarms["clock"] = alarms["clock"] or clocks_alarm(self._node.roster.clocks())
+        alarms["clock"] = alarms["clock"] or clocks_alarm(self._node.peers.clock_offsets())
         members = self.cluster.members()
         dead = {each.node_id: each.trouble for each in members if each.state == "dead"}
         return {**alarms, "cluster": members_alarm(self._node.lags(), dead)}
 
     @property
     def cluster(self) -> Cluster:
-        return Cluster(Operations(self._node, self.config.timeout))
+        return Cluster(ClusterAdmin(self._node, self.config.timeout))
 
     @property
     def spanning(self) -> Spanning:
@@ -231,12 +236,12 @@ class ClusterDatabase(VelocityDB):
         if name in self._eventual.numbers:
             return self._eventual
         try:
-            known = None if name == OWN else self._node.replica.db.collection(name)
+            known = None if name == REPLICA_META else self._node.replica.db.collection(name)
         except NotFoundError:
             known = None
         if known is None or known.level != Consistency.EVENTUAL.level:
             return None if known is None else self._replicated
-        self._node.barrier(self.config.timeout)  # the log has just brought it, or is about to
+        self._node.read_barrier(self.config.timeout)  # the log has just brought it, or is about to
         return self._eventual if name in self._eventual.numbers else None
 
     def _newest_side_of(self, name: str) -> VelocityDB | None:
@@ -244,7 +249,7 @@ class ClusterDatabase(VelocityDB):
         side = self._side_of(name)
         known = not isinstance(name, str) or name in self._handles or super().__contains__(name)
         if side is None and not known:
-            self._node.barrier(self.config.timeout)
+            self._node.read_barrier(self.config.timeout)
             return self._side_of(name)
         return side
 
@@ -268,7 +273,7 @@ class ClusterDatabase(VelocityDB):
         try:
             local = cast(LocalCollection, super()._handle(name))
         except NotFoundError:
-            self._node.barrier(self.config.timeout)  # it may have been made elsewhere just now
+            self._node.read_barrier(self.config.timeout)  # it may have been made elsewhere just now
             if side := self._side_of(name):
                 return side._handle(name)
             raise
@@ -303,8 +308,8 @@ class ClusterDatabase(VelocityDB):
             super().drop_collection(name)
 
     def list_collections(self) -> list[str]:
-        self._node.barrier(self.config.timeout)
-        here = [name for name in self._node.replica.db.list_collections() if name != OWN]
+        self._node.read_barrier(self.config.timeout)
+        here = [name for name in self._node.replica.db.list_collections() if name != REPLICA_META]
         return sorted([*super().list_collections(), *here])
 
     def __contains__(self, name: object) -> bool:

@@ -16,8 +16,8 @@ from velocity._core.errors import ReadOnlyError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import BackupReport
 from velocity.py.cluster.backup import backup_node
-from velocity.py.cluster.raft.members import OWN
-from velocity.py.cluster.status import checks_of, counters_of
+from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
 from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.evolve import make_ready
@@ -86,16 +86,16 @@ class OfflineNode(VelocityDB):
         return (self._engine, *self._engines())
 
     def stats(self) -> Stats:
-        counters = counters_of(self._engine, self._engines())
+        counters = merged_stats(self._engine, self._engines())
         counters["lag"] = max(map(following_lag, (self._engine, *self._engines())))
         return self._stats(counters)
 
     def _checks(self) -> dict[str, str]:
-        return checks_of(self._engine, self._engines(), {})
+        return merged_checks(self._engine, self._engines(), {})
 
     def _handle(self, name: str) -> Collection:
         engine = self._engine
-        if name != OWN and name in self._replicated:
+        if name != REPLICA_META and name in self._replicated:
             level = self._replicated._handle(name).consistency
             part = self._eventual if level is Consistency.EVENTUAL else self._replicated
             engine = part._engine
@@ -104,7 +104,7 @@ class OfflineNode(VelocityDB):
         return handle
 
     def list_collections(self) -> list[str]:
-        there = [name for name in self._replicated.list_collections() if name != OWN]
+        there = [name for name in self._replicated.list_collections() if name != REPLICA_META]
         return sorted([*super().list_collections(), *there])
 
     def __contains__(self, name: object) -> bool:

@@ -73,7 +73,7 @@ class _Documents:
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         args, kwargs = as_method(verb, args, kwargs)
-        if verb not in WRITES or self._db.wants_copies(self._collection._name):
+        if verb not in WRITES or self._db.needs_extra_acks(self._collection._name):
             return self._collection._call(verb, *args, **kwargs)
         return self._db._write_message(self._encoders[verb](args, kwargs))
 
@@ -82,7 +82,7 @@ class _Documents:
     ) -> Any:
         """The same of a write, for which no thread waits."""
         db, loop = self._db, runner.loop()
-        if db.wants_copies(self._collection._name):
+        if db.needs_extra_acks(self._collection._name):
             return await runner.wait(self.ask, verb, args, kwargs)
         args, kwargs = as_method(verb, args, kwargs)
         message = self._encoders[verb](args, kwargs)
@@ -102,7 +102,7 @@ class ReplicatedCollection(RemoteCollection):
         super().__init__(db, name, number)
         self._replicated = db
         self._documents = cast(Documents, _Documents(self))
-        self._node, self._has_all = db._node, db._node.has_all
+        self._node, self._has_all = db._node, db._node.can_read_locally
         self._here: Collection | None = None
 
     def get(
@@ -114,8 +114,8 @@ class ReplicatedCollection(RemoteCollection):
         return self._find_here().get(id, default)
 
     def __getitem__(self, id: str) -> Document:
-        here, has_all = self._here, self._has_all
-        if here is not None and has_all():
+        here, can_read_locally = self._here, self._has_all
+        if here is not None and can_read_locally():
             try:
                 return here[id]
             except DatabaseClosedError:  # a snapshot has taken the place of that replica
@@ -134,7 +134,7 @@ class ReplicatedCollection(RemoteCollection):
         filter: Mapping[str, Any] | None = None,
         since: int | ChangeEvent | None = None,
     ) -> Watch:
-        self._node.barrier(self._replicated.config.timeout)
+        self._node.read_barrier(self._replicated.config.timeout)
         return Watch(self._find_here(), filter, since)
 
 
@@ -182,7 +182,7 @@ class ReplicatedDatabase(RemoteDatabase):
             lag = self._node.lag() if weak else 0.0
             if not weak and method != "_collection":
                 document = self._one_document(method, collection, args)
-                self._node.barrier(self.config.timeout, document)
+                self._node.read_barrier(self.config.timeout, document)
             session = cast(Session, line) if line else Session()
             call = {**head, "kwargs": kwargs, "args": list(args)}
             found = execute(self._node.replica.db, call, session)
@@ -198,7 +198,7 @@ class ReplicatedDatabase(RemoteDatabase):
         """What a read of a quorum collection is about, if that is one document."""
         if method not in BY_ID or not args:
             return None
-        return self._node.replica.one_document(collection.name, args[0])
+        return self._node.replica.quorum_read_key(collection.name, args[0])
 
     def _chosen(
         self, method: str, collection: Any, args: Sequence[Any], kwargs: Mapping[str, Any]
@@ -240,11 +240,13 @@ class ReplicatedDatabase(RemoteDatabase):
         refuse_unknown(head["method"], head.get("collection"))
         end = steady_clock() + self._config.timeout
         reply = self._write_message(self._encoder(head)((*args,), kwargs))
-        if self._config.quorum_size and any(map(self.wants_copies, _named_in(head, args, kwargs))):
-            self._node.await_copies(self._config.quorum_size, max(0.0, end - steady_clock()))
+        if self._config.quorum_size and any(
+            map(self.needs_extra_acks, _named_in(head, args, kwargs))
+        ):
+            self._node.await_acks(self._config.quorum_size, max(0.0, end - steady_clock()))
         return reply
 
-    def wants_copies(self, name: str) -> bool:
+    def needs_extra_acks(self, name: str) -> bool:
         """Whether a collection's writes wait for more nodes than a majority."""
         size = self._config.quorum_size
         if size is None or size <= len(self._node.members.voters) // 2 + 1:

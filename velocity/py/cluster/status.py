@@ -6,11 +6,11 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from velocity._core.engine import Engine
-from velocity.py.cluster.raft.members import is_own
+from velocity.py.cluster.raft.members import is_internal
 from velocity.py.embedded.collection import Collection
 from velocity.py.records.results import Level, level_of
 
-ADDED = (
+SUMMED = (
     "cache_hits", "cache_memory", "cache_misses", "column_memory", "compacted_bytes",
     "compactions", "disk_usage", "documents", "expired", "garbage_bytes", "index_memory",
     "indexes_building", "live_bytes", "memory_beside_cache", "memory_usage", "name_memory",
@@ -18,30 +18,30 @@ ADDED = (
 )  # fmt: skip
 
 
-def counters_of(local: Engine, replicated: Iterable[Engine]) -> dict[str, Any]:
+def merged_stats(local: Engine, replicated: Iterable[Engine]) -> dict[str, Any]:
     """As Engine.stats. What a node notes for itself is no document of the user."""
     counters, names = dict(local.stats()), set()
     for engine in replicated:
-        more = engine.stats()
-        for name in ADDED:
-            counters[name] = counters.get(name, 0) + more.get(name, 0)
-        counters["index_progress"] = min(counters["index_progress"], more["index_progress"])
-        own = [name for name in engine.list_collections() if is_own(name)]
-        counters["documents"] -= sum(len(Collection(engine, name)) for name in own)
-        names |= {name for name in engine.list_collections() if not is_own(name)}
+        extra = engine.stats()
+        for name in SUMMED:
+            counters[name] = counters.get(name, 0) + extra.get(name, 0)
+        counters["index_progress"] = min(counters["index_progress"], extra["index_progress"])
+        internal = [name for name in engine.list_collections() if is_internal(name)]
+        counters["documents"] -= sum(len(Collection(engine, name)) for name in internal)
+        names |= {name for name in engine.list_collections() if not is_internal(name)}
     counters["collections"] += len(names)
     written = counters["garbage_bytes"] + counters["live_bytes"]
     counters["garbage_ratio"] = counters["garbage_bytes"] / written if written else 0.0
     return counters
 
 
-def checks_of(
-    local: Engine, replicated: Iterable[Engine], more: Mapping[str, str]
+def merged_checks(
+    local: Engine, replicated: Iterable[Engine], extra: Mapping[str, str]
 ) -> dict[str, str]:
     """A check that several have is as bad as the worst one."""
     checks = dict(local.health())
     for name, text in (check for engine in replicated for check in engine.health().items()):
         if level_of(text) is not Level.OK or name not in checks:
             checks[name] = text
-    checks.update(more)
+    checks.update(extra)
     return checks

@@ -53,13 +53,13 @@ def join_soon(threads: Iterable[threading.Thread | BackgroundThread]) -> None:
         thread.join(max(0, end - time.monotonic()))
 
 
-class Gathering(Protocol):
+class RequestBatcher(Protocol):
     """Takes calls of all connections together."""
 
     def begin(self, payload: bytes, place: Served, request: int) -> bool:
         """Take a call, which is answered later. False: it is not one of these."""
 
-    def go(self) -> None:
+    def flush(self) -> None:
         """No more calls come for now."""
 
 
@@ -73,13 +73,13 @@ class ThreadServer:
         tls: TLSConfig | None = None,
         patience: float = PATIENCE,
         peers: Callable[[Channel, bytes], None] | None = None,
-        gathering: Gathering | None = None,
+        batcher: RequestBatcher | None = None,
     ) -> None:
         """listener: listens already; it is closed with the server. peers: takes connections of
         other nodes of a cluster, with their first message."""
         self._db = db
         self._answers = Answers(db._engine)
-        self._peers, self._gathering = peers, gathering
+        self._peers, self._batcher = peers, batcher
         self._listener = listener
         listener.settimeout(ACCEPT_WAIT)
         self._tls = None if tls is None else tls.for_server()
@@ -189,7 +189,7 @@ class ThreadServer:
             if kind != HELLO:
                 raise FrameError("a connection begins with HELLO")
             check_hello(payload)
-            gathers = self._gathering is not None and channel.plain
+            gathers = self._batcher is not None and channel.plain
             about = welcome(self._db, gathers=gathers, gathers_reads=gathers)
             channel.send(request, WELCOME, about)
             channel.greeted = True
@@ -207,18 +207,18 @@ class ThreadServer:
             channel.send(request, ERROR, encoded(error_data(error)))
 
     def _answer(self, channel: Served, request: int, payload: bytes, session: Session) -> None:
-        gathering = self._gathering
+        batcher = self._batcher
         if request == MULTIPLEX and channel.plain and not channel.shared:
             channel.shared = True
             with self._lock:
                 self._shared.add(channel)
         closed = self._closed
-        if gathering is not None:
-            gathered = not closed and gathering.begin(payload, channel, request)
-            if not (gathered and channel.has_next()):
+        if batcher is not None:
+            batched = not closed and batcher.begin(payload, channel, request)
+            if not (batched and channel.has_next()):
                 channel.send_held()
-                gathering.go()
-            if gathered:
+                batcher.flush()
+            if batched:
                 return
         reply = (ERROR, STOP_NOTICE) if closed else answer(self._db, payload, session)
         channel.send(request, *reply)

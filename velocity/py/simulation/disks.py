@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from velocity.py.cluster.raft.consensus import DATA
-from velocity.py.cluster.raft.log import Kept, Row
+from velocity.py.cluster.raft.log import LogEntry, PersistentState
 from velocity.py.cluster.raft.members import Members
 
 REQUEST = struct.Struct("<IIBi")  # client, its request's number, key, amount to add
@@ -18,57 +18,59 @@ REQUEST = struct.Struct("<IIBi")  # client, its request's number, key, amount to
 Step = Callable[[], None]
 
 
-class BrokenPromise(Exception):
+class InvariantViolation(Exception):
     """The cluster did what it must never do."""
 
 
-class LogDisk:
+class SimulatedLogStore:
     """Where a journal's steps go."""
 
     def __init__(self, members: Members, start: int) -> None:
-        self.image = Kept(0, None, [Row(b"", start, 0)], members)
-        self.fresh: list[Callable[[Kept], Kept]] = []
+        self.image = PersistentState(0, None, [LogEntry(b"", start, 0)], members)
+        self.unsynced: list[Callable[[PersistentState], PersistentState]] = []
         self.step: Step = lambda: None
 
-    def _write(self, change: Callable[[Kept], Kept]) -> None:
+    def _write(self, change: Callable[[PersistentState], PersistentState]) -> None:
         self.step()
-        self.fresh.append(change)
+        self.unsynced.append(change)
 
-    def add(self, row: Row) -> None:
-        self._write(lambda image: image._replace(rows=[*image.rows, row]))
+    def append(self, entry: LogEntry) -> None:
+        self._write(lambda image: image._replace(entries=[*image.entries, entry]))
 
-    def promise(self, term: int, vote: str | None) -> None:
+    def save_vote(self, term: int, vote: str | None) -> None:
         self._write(lambda image: image._replace(term=term, vote=vote))
 
-    def cut(self, index: int) -> None:
+    def truncate_from(self, index: int) -> None:
         self._write(
-            lambda image: image._replace(rows=[row for row in image.rows if row.at < index])
+            lambda image: image._replace(
+                entries=[entry for entry in image.entries if entry.log_index < index]
+            )
         )
 
-    def drop(self, row: Row, members: Members) -> None:
-        def change(image: Kept) -> Kept:
-            rest = [each for each in image.rows if each.at > row.at]
-            return image._replace(rows=[row, *rest], members=members)
+    def compact(self, entry: LogEntry, members: Members) -> None:
+        def change(image: PersistentState) -> PersistentState:
+            rest = [each for each in image.entries if each.log_index > entry.log_index]
+            return image._replace(entries=[entry, *rest], members=members)
 
         self._write(change)
 
-    def reset(self, row: Row, members: Members) -> None:
-        self._write(lambda image: image._replace(rows=[row], members=members))
+    def reset(self, entry: LogEntry, members: Members) -> None:
+        self._write(lambda image: image._replace(entries=[entry], members=members))
 
     def sync(self) -> None:
-        if self.fresh:
+        if self.unsynced:
             self.step()
-            self.settle(len(self.fresh))
+            self.persist_first(len(self.unsynced))
             self.step()
 
-    def settle(self, count: int) -> None:
+    def persist_first(self, count: int) -> None:
         """The first steps reach the disk, the others are gone."""
-        for change in self.fresh[:count]:
+        for change in self.unsynced[:count]:
             self.image = change(self.image)
-        self.fresh = []
+        self.unsynced = []
 
-    def load(self) -> Kept:
-        return self.image._replace(rows=list(self.image.rows))
+    def load(self) -> PersistentState:
+        return self.image._replace(entries=list(self.image.entries))
 
 
 class State:
@@ -81,12 +83,12 @@ class State:
         self.stamps: dict[int, tuple[int, int]] = {}  # by key: term and index of its last change
 
     def copy(self) -> State:
-        twin = type(self)(self.members)
-        vars(twin).update(
+        clone = type(self)(self.members)
+        vars(clone).update(
             (name, dict(value) if isinstance(value, dict) else value)
             for name, value in vars(self).items()
         )
-        return twin
+        return clone
 
     def step(self, index: int, term: int, data: bytes | None, members: Members) -> Any:
         """Apply an entry; the result that its client gets."""
@@ -104,7 +106,7 @@ class State:
         return result
 
 
-class Pieces(list[State]):
+class SnapshotChunks(list[State]):
     """A snapshot."""
 
     @property
@@ -112,7 +114,7 @@ class Pieces(list[State]):
         return self[0].applied
 
 
-class StateDisk:
+class SimulatedStateMachine:
     """A state in memory, and what of it is on disk: the machine of a simulated node.
 
     applied: hears of each entry and its result.
@@ -123,11 +125,11 @@ class StateDisk:
     def __init__(
         self, members: Members, start: int, step: Step, applied: Callable[..., None]
     ) -> None:
-        self.step, self.hears = step, applied
+        self.step, self.on_applied = step, applied
         self.disk = self.state(members)
         self.disk.applied = start, 0
         self.live = self.disk.copy()
-        self.fresh: list[tuple[int, int, bytes | None, Members]] = []
+        self.unsynced: list[tuple[int, int, bytes | None, Members]] = []
         self.installed = 0
 
     @property
@@ -140,44 +142,44 @@ class StateDisk:
 
     def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
         if index != self.applied[0] + 1:
-            raise BrokenPromise(f"entry {index} is applied after {self.applied[0]}")
+            raise InvariantViolation(f"entry {index} is applied after {self.applied[0]}")
         self.step()
-        self.fresh.append((index, term, data, members))
+        self.unsynced.append((index, term, data, members))
         result = self.live.step(index, term, data, members)
-        self.hears(index, term, data, members, result)
+        self.on_applied(index, term, data, members, result)
 
-    def touched(self, document: Any, rows: Sequence[Row]) -> tuple[int, int] | None:
+    def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
         found = [
-            (row.term, row.at)
-            for row in rows
-            if row.command[:1] == DATA and REQUEST.unpack(row.command[1:])[2] == document
+            (entry.term, entry.log_index)
+            for entry in entries
+            if entry.command[:1] == DATA and REQUEST.unpack(entry.command[1:])[2] == document
         ]
         return found[-1] if found else None
 
-    def state_of(self, document: Any) -> int:
+    def stamp_of(self, document: Any) -> int:
         return self.live.stamps.get(document, (0, 0))[1]
 
     def flush(self) -> None:
         self.step()
-        self.settle(len(self.fresh))
+        self.persist_first(len(self.unsynced))
 
-    def settle(self, count: int) -> None:
-        for entry in self.fresh[:count]:
+    def persist_first(self, count: int) -> None:
+        for entry in self.unsynced[:count]:
             self.disk.step(*entry)
-        self.fresh = []
+        self.unsynced = []
 
-    def snapshot(self, first: int) -> Pieces:
+    def snapshot(self, first: int) -> SnapshotChunks:
         """Two pieces, each with all of it."""
-        return Pieces([self.live.copy()] * 2)
+        return SnapshotChunks([self.live.copy()] * 2)
 
-    def release(self) -> None:
+    def release_snapshot(self) -> None:
         pass
 
-    def inbox(self) -> list[Any]:
+    def snapshot_sink(self) -> list[Any]:
         return []
 
-    def install(self, pieces: Any) -> None:
+    def install_snapshot(self, pieces: Any) -> None:
         self.step()
-        self.disk, self.live, self.fresh = pieces[0].copy(), pieces[0].copy(), []
+        self.disk, self.live, self.unsynced = pieces[0].copy(), pieces[0].copy(), []
         self.installed += 1
         self.step()

@@ -11,15 +11,15 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from velocity._core.engine import Engine, hold_clock
-from velocity.py.cluster.raft.log import Row
+from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.state.chunks import arguments_of
+from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, clock_of
-from velocity.py.cluster.state.last_write_wins import Merger, made
-from velocity.py.cluster.state.outbox import MARK, Outbox, Parcel
+from velocity.py.cluster.state.last_write_wins import Merger, write_row
+from velocity.py.cluster.state.outbox import WATERMARK, Outbox, Payload
 from velocity.py.records.enums import StorageMode
-from velocity.py.simulation.disks import BrokenPromise, Step
-from velocity.py.simulation.site import Site
+from velocity.py.simulation.disks import InvariantViolation, Step
+from velocity.py.simulation.site import SimulatedNode
 from velocity.py.simulation.world import World
 from velocity.py.wire.values import encoded, unspelled
 
@@ -32,16 +32,16 @@ class Image(NamedTuple):
     """All that an engine holds, with its stamps."""
 
     rows: list[tuple[int, str, str, Any]]  # stamp, collection, id, and what `made` gives
-    made: int  # how many writes the node had made
+    local_writes: int  # how many writes the node had made
 
 
-class Merging(Merger):
+class SimulatedMerger(Merger):
     """With the clock of a simulated node."""
 
     now: Callable[[], int]
 
     @contextmanager
-    def above(self, clock: int) -> Iterator[None]:
+    def stamps_after(self, clock: int) -> Iterator[None]:
         hold_clock(max(self.now(), clock + 1))
         try:
             yield
@@ -49,19 +49,21 @@ class Merging(Merger):
             hold_clock(self.now())
 
 
-class Documents:
+class EventualStateMachine:
     """The machine of a simulated node."""
 
     def __init__(self, members: Members, start: int, step: Step, applied: Callable[..., None]):
-        self.beginning, self.step, self.hears = (members, start), step, applied
+        self.initial, self.step, self.on_applied = (members, start), step, applied
         self.installed = 0
-        self.made: list[tuple[str, int, Any]] = []  # id, clock, value: what users wrote here
+        self.local_writes: list[
+            tuple[str, int, Any]
+        ] = []  # id, clock, value: what users wrote here
         self.now: Callable[[], int]
 
     def begin(self, name: str, now: Callable[[], int]) -> None:
         self.name, self.now = name, now
         self._open(Image([], 0))
-        self.merger.members, start = self.beginning
+        self.merger.members, start = self.initial
         self.merger.applied = start, 0
         self.merger.store()
         self.sync()
@@ -70,24 +72,24 @@ class Documents:
         """Have an engine with what the image says."""
         self.db = database(self.name, image)
         vars(self.db)["flush"] = self.sync
-        self.made = self.made[: image.made]
+        self.local_writes = self.local_writes[: image.local_writes]
         hold_clock(self.now())
         self.restart()
 
     def restart(self) -> None:
         """The process begins anew, and all that was written is there."""
-        self.merger = Merging(self.db, self.name)
+        self.merger = SimulatedMerger(self.db, self.name)
         self.merger.now = self.now
         self.outbox = Outbox(self.merger, lambda: self.now() / 1e9)
 
     def image(self) -> Image:
         engine = self.db._engine
         rows = [
-            (each._stamp, name, each.id, tuple(made(each, 0, "")[3:]))
+            (each._stamp, name, each.id, tuple(write_row(each, 0, "")[3:]))
             for name in engine.list_collections()
             for each in self.db.collection(name).scan()
         ]
-        return Image(sorted(rows, key=lambda row: row[:3]), len(self.made))
+        return Image(sorted(rows, key=lambda row: row[:3]), len(self.local_writes))
 
     # --- what users do ---
 
@@ -98,10 +100,10 @@ class Documents:
             documents.delete(id)
         else:
             documents.put(id, {"value": value})
-        found, note = documents.get(id), self.db.notes(NAME).get(id)
+        found, record = documents.get(id), self.db.clock_records(NAME).get(id)
         if (None if found is None else found["value"]) != value:
-            raise BrokenPromise("a node does not see its own newest write")
-        self.made.append((id, clock_of(found, note, self.name)[0], value))
+            raise InvariantViolation("a node does not see its own newest write")
+        self.local_writes.append((id, clock_of(found, record, self.name)[0], value))
 
     def values(self) -> dict[str, tuple[int, Any]]:
         """Versions and values of what is there."""
@@ -132,46 +134,46 @@ class Documents:
 
     def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
         if index != self.applied[0] + 1:
-            raise BrokenPromise(f"entry {index} is applied after {self.applied[0]}")
+            raise InvariantViolation(f"entry {index} is applied after {self.applied[0]}")
         self.step()
-        node, parcel = unpacked(data)
+        node, payload = unpacked(data)
         if node in members.all:
-            self.merger.merge(node, *parcel)
+            self.merger.merge(node, *payload)
         self.merger.applied, self.merger.members = (index, term), members
         if node in members.all:
             self.merger.store()
-        self.hears(index, term, data, members, None)
+        self.on_applied(index, term, data, members, None)
 
-    def touched(self, document: Any, rows: Sequence[Row]) -> None:
+    def last_entry_for(self, document: Any, rows: Sequence[LogEntry]) -> None:
         """Reads at this level are local: nobody asks."""
 
     def flush(self) -> None:
         self.merger.store()
         self.sync()
 
-    def snapshot(self, first: int) -> Pieces:
+    def snapshot(self, first: int) -> SnapshotChunks:
         self.flush()
-        return Pieces(self.applied, self.name, self.image())
+        return SnapshotChunks(self.applied, self.name, self.image())
 
-    def release(self) -> None:
+    def release_snapshot(self) -> None:
         """Pieces are in memory."""
 
-    def inbox(self) -> list[Any]:
+    def snapshot_sink(self) -> list[Any]:
         return []
 
-    def install(self, pieces: list[Any]) -> None:
+    def install_snapshot(self, chunks: list[Any]) -> None:
         self.step()
-        _, name, image = pieces
-        self.merger.adopt(Merger(database(name, image), name))
+        _, name, image = chunks
+        self.merger.install(Merger(database(name, image), name))
         hold_clock(self.now())
         self.sync()
         self.installed += 1
 
 
-class Pieces(tuple[Any, ...]):
+class SnapshotChunks(tuple[Any, ...]):
     """A snapshot."""
 
-    def __new__(cls, *parts: Any) -> Pieces:
+    def __new__(cls, *parts: Any) -> SnapshotChunks:
         return super().__new__(cls, parts)
 
     @property
@@ -186,27 +188,27 @@ def database(name: str, image: Image) -> EventualDatabase:
     db.arrange(LAYOUT)
     for stamp, collection, id, (version, created, expiry, fields) in image.rows:
         hold_clock(stamp)
-        fields = {"places": {}} if id == MARK else fields  # sequences begin anew
+        fields = {"places": {}} if id == WATERMARK else fields  # sequences begin anew
         about: Any = version, created, expiry
         Engine.apply(db._engine, [("merge", db.collection(collection), id, fields, about, None)])
     return db
 
 
-def unpacked(data: bytes | None) -> tuple[str, Parcel]:
+def unpacked(data: bytes | None) -> tuple[str, Payload]:
     if data is None:
         return "", (0, [])
-    node, promise, groups = arguments_of(data)
-    return node, (promise, groups)
+    node, watermark, groups = merge_arguments(data)
+    return node, (watermark, groups)
 
 
-class EventualSite(Site):
-    machine_type: Any = Documents
+class EventualNode(SimulatedNode):
+    machine_type: Any = EventualStateMachine
     machine: Any
 
     def __init__(self, world: Any, name: str, members: Members, start: int) -> None:
         super().__init__(world, name, members, start)
         self.skew = world.random.choice([0, 0, -3, 3])  # seconds, of its wall clock
-        self.waiting: bytes | None = None  # proposed, and not applied here yet
+        self.proposed: bytes | None = None  # proposed, and not applied here yet
         self.machine.begin(name, self.wall)
 
     def wall(self) -> int:
@@ -221,91 +223,97 @@ class EventualSite(Site):
 
     def crash(self) -> None:
         choose = self.world.random.randrange
-        self.node, self.fuse = None, 0
+        self.node, self.crash_countdown = None, 0
         lost = choose(2) == 0
-        self.log.settle(choose(len(self.log.fresh) + 1))
-        self.waiting = None
+        self.log_store.persist_first(choose(len(self.log_store.unsynced) + 1))
+        self.proposed = None
         self.machine.crash(lost)
         self.world.count["crashes"] += 1
 
-    def send(self) -> bool:
+    def send_outbox(self) -> bool:
         """What the product's sender does; whether there is something."""
-        if self.waiting is None:
-            parcel = self.machine.outbox.pack()
-            if parcel is None:
+        if self.proposed is None:
+            payload = self.machine.outbox.pack()
+            if payload is None:
                 return False
-            self.waiting = encoded({"args": [self.name, *parcel]})
+            self.proposed = encoded({"args": [self.name, *payload]})
         if self.node is not None:
-            self.node.propose(self.waiting)
+            self.node.propose(self.proposed)
         return True
 
-    def forget(self) -> None:
-        self.machine.merger.forget(self.machine.members.all)
+    def collect_garbage(self) -> None:
+        self.machine.merger.collect_garbage(self.machine.members.all)
 
 
 class EventualWorld(World):
-    site: Any = EventualSite
+    site: Any = EventualNode
 
     def __init__(self, *values: Any) -> None:
         self.newest: dict[str, tuple[int, str, Any]] = {}  # by id, of what the log has
         super().__init__(*values)
 
     def applied(
-        self, site: Site, index: int, term: int, data: bytes | None, members: Members, result: Any
+        self,
+        site: SimulatedNode,
+        index: int,
+        term: int,
+        data: bytes | None,
+        members: Members,
+        result: Any,
     ) -> None:
-        assert isinstance(site, EventualSite)
-        if data is not None and data == site.waiting:
-            site.waiting = None
-            site.machine.outbox.sent()
+        assert isinstance(site, EventualNode)
+        if data is not None and data == site.proposed:
+            site.proposed = None
+            site.machine.outbox.mark_sent()
         if index in self.chosen:
             if self.chosen[index] != (term, data, members):
-                raise BrokenPromise(f"two values at {index}")
+                raise InvariantViolation(f"two values at {index}")
             return
         self.chosen[index] = term, data, members
-        self._list(members)
+        self._record_members(members)
         node, (_, groups) = unpacked(data)
         for *_, rows in groups if node in members.all else ():
             for id, clock, by, _, _, _, fields in map(unspelled, rows):
                 value = None if fields is None else fields["value"]
                 self.newest[id] = max((clock, by, value), self.newest.get(id, (0, "", None)))
 
-    def _write(self, site: Site) -> None:
-        assert isinstance(site, EventualSite)
-        luck = self.random.random()
-        if luck < 0.3:
-            site.do(site.send)
-        elif luck < 0.33:
-            site.do(site.forget)
-        elif luck < 0.35:
+    def _write(self, site: SimulatedNode) -> None:
+        assert isinstance(site, EventualNode)
+        roll = self.random.random()
+        if roll < 0.3:
+            site.do(site.send_outbox)
+        elif roll < 0.33:
+            site.do(site.collect_garbage)
+        elif roll < 0.35:
             site.skew = self.random.uniform(-3, 3)
             self.count["wall clock jumps"] += 1
         elif site.name in site.machine.members.all:  # only then its clock is above what was deleted
-            value = None if luck < 0.6 else self.random.randrange(1000)
+            value = None if roll < 0.6 else self.random.randrange(1000)
             site.do(site.machine.write, f"d{self.random.randrange(IDS)}", value)
             self.count["local writes"] += 1
 
-    def _read(self, site: Site, mode: str) -> None:
+    def _read(self, site: SimulatedNode, mode: str) -> None:
         """Reads at this level are local: see Documents.write."""
 
-    def _agreed(self) -> bool:
+    def _converged(self) -> bool:
         waiting = 0
         for name in self.members.all:
             site: Any = self.sites[name]
-            waiting += site.node is None or bool(site.do(site.send))
-        return not waiting and super()._agreed()
+            waiting += site.node is None or bool(site.do(site.send_outbox))
+        return not waiting and super()._converged()
 
-    def agree(self, sites: dict[str, Site]) -> None:
+    def check_convergence(self, sites: dict[str, SimulatedNode]) -> None:
         newest = dict(self.newest)
         machines: dict[str, Any] = {name: sites[name].machine for name in self.members.all}
         for name, machine in machines.items():
-            for id, clock, value in machine.made:
+            for id, clock, value in machine.local_writes:
                 newest[id] = max((clock, name, value), newest.get(id, (0, "", None)))
-        want = {id: value for id, (_, _, value) in newest.items() if value is not None}
+        expected = {id: value for id, (_, _, value) in newest.items() if value is not None}
         states = {name: machine.values() for name, machine in machines.items()}
         for name, state in states.items():
-            have = {id: value for id, (_, value) in state.items()}
-            wrong = sorted(set(have.items()) ^ set(want.items()))
+            actual = {id: value for id, (_, value) in state.items()}
+            wrong = sorted(set(actual.items()) ^ set(expected.items()))
             if wrong:
-                raise BrokenPromise(f"{name} has not the newest writes: {wrong[:3]}")
+                raise InvariantViolation(f"{name} has not the newest writes: {wrong[:3]}")
             if state != next(iter(states.values())):
-                raise BrokenPromise(f"{name} has other versions")
+                raise InvariantViolation(f"{name} has other versions")

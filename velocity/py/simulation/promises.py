@@ -12,11 +12,11 @@ from collections.abc import Callable
 from typing import Any
 
 from velocity.py.cluster.raft.members import Members
-from velocity.py.simulation.disks import REQUEST, BrokenPromise
-from velocity.py.simulation.site import Site
+from velocity.py.simulation.disks import REQUEST, InvariantViolation
+from velocity.py.simulation.site import SimulatedNode
 
 
-class Promises:
+class Invariants:
     """The history of a cluster, and the checks of it."""
 
     def __init__(self, members: Members) -> None:
@@ -25,103 +25,112 @@ class Promises:
         self.left: set[str] = set()
         self.removed: list[str] = []  # of them, those that must still be stopped
         self.chosen: dict[int, Any] = {}  # by index: term, data, members, result
-        self.fixed: dict[int, tuple[int, int]] = {}  # its term, and that of who committed it
+        self.committed: dict[int, tuple[int, int]] = {}  # its term, and that of who committed it
         self.commit = 1
         self.leaders: dict[int, str] = {}  # by term
-        self.done = 1  # highest place in the order that a finished operation has shown
-        self.shown: Counter[int] = Counter()  # the same for each key: its last change
+        self.completed_index = 1  # highest place in the order that a finished operation has shown
+        self.completed_by_key: Counter[int] = Counter()  # the same for each key: its last change
         # Requests that wait: the node that was asked, and `done` at that time.
-        self.open: dict[tuple[int, int], tuple[Any, int]] = {}
-        self.places: dict[tuple[int, int], int] = {}  # where requests took effect
+        self.pending: dict[tuple[int, int], tuple[Any, int]] = {}
+        self.applied_at: dict[tuple[int, int], int] = {}  # where requests took effect
 
     def applied(
-        self, site: Site, index: int, term: int, data: bytes | None, members: Members, result: Any
+        self,
+        site: SimulatedNode,
+        index: int,
+        term: int,
+        data: bytes | None,
+        members: Members,
+        result: Any,
     ) -> None:
         entry = term, data, members, result
         if index not in self.chosen:
             self.chosen[index] = entry
-            self._list(members)
+            self._record_members(members)
         elif self.chosen[index] != entry:
-            raise BrokenPromise(f"two values at {index}: {self.chosen[index]} and {entry}")
+            raise InvariantViolation(f"two values at {index}: {self.chosen[index]} and {entry}")
         if data is not None and result != "too old":
             self._acknowledge(site, index, data)
 
-    def _acknowledge(self, site: Site, index: int, data: bytes) -> None:
+    def _acknowledge(self, site: SimulatedNode, index: int, data: bytes) -> None:
         client, number, key, _ = REQUEST.unpack(data)
         request = client, number
-        place = self.places.setdefault(request, index)
-        asked = self.open.get(request)
-        if asked and asked[0] is site.node:
-            del self.open[request]
-            if place <= asked[1]:
-                raise BrokenPromise("a write took a place before it was asked for")
-            self.done, self.shown[key] = max(self.done, place), max(self.shown[key], place)
+        position = self.applied_at.setdefault(request, index)
+        pending = self.pending.get(request)
+        if pending and pending[0] is site.node:
+            del self.pending[request]
+            if position <= pending[1]:
+                raise InvariantViolation("a write took a place before it was asked for")
+            self.completed_index, self.completed_by_key[key] = (
+                max(self.completed_index, position),
+                max(self.completed_by_key[key], position),
+            )
             self.count["acknowledged writes"] += 1
 
-    def _list(self, members: Members) -> None:
+    def _record_members(self, members: Members) -> None:
         if members == self.members:
             return
         if len(set(members.voters) ^ set(self.members.voters)) > 1:
-            raise BrokenPromise(f"two voters changed at once: {self.members}, {members}")
+            raise InvariantViolation(f"two voters changed at once: {self.members}, {members}")
         if set(members.all) & self.left:
-            raise BrokenPromise(f"a node that had left is a member again: {members}")
-        gone = set(self.members.all) - set(members.all)
-        self.left |= gone
-        self.removed += sorted(gone)
+            raise InvariantViolation(f"a node that had left is a member again: {members}")
+        removed = set(self.members.all) - set(members.all)
+        self.left |= removed
+        self.removed += sorted(removed)
         self.members = members
         self.count["member changes"] += 1
 
-    def reading(self, site: Site, mode: str, key: int | None) -> Callable[[], None]:
+    def begin_read(self, site: SimulatedNode, mode: str, key: int | None) -> Callable[[], None]:
         """A read begins; call what comes back when it is answered."""
-        before = self.done if key is None else self.shown[key]
+        before = self.completed_index if key is None else self.completed_by_key[key]
 
         def done() -> None:
             stamps = {key: index for key, (_, index) in site.machine.live.stamps.items()}
             seen = site.machine.applied[0] if key is None else stamps.get(key, 0)
             if seen < before:
-                raise BrokenPromise(f"stale {mode} read on {site.name}: {seen} < {before}")
+                raise InvariantViolation(f"stale {mode} read on {site.name}: {seen} < {before}")
             if key is None:
-                self.done = max(self.done, seen)
-                self.shown |= Counter(stamps)
+                self.completed_index = max(self.completed_index, seen)
+                self.completed_by_key |= Counter(stamps)
             else:
-                self.shown[key] = max(self.shown[key], seen)
+                self.completed_by_key[key] = max(self.completed_by_key[key], seen)
             self.count[f"{mode} reads"] += 1
 
         return done
 
-    def watch(self, site: Site) -> None:
+    def check_leader(self, site: SimulatedNode) -> None:
         """After each step of a node: one leader a term, who has all that was committed."""
         node = site.node
-        if node is None or not node.leads:
+        if node is None or not node.is_leader:
             return
-        term, log = node.raftCurrentTerm, node.journal
+        term, log = node.raftCurrentTerm, node.log
         if self.leaders.setdefault(term, site.name) != site.name:
-            raise BrokenPromise(f"two leaders in term {term}")
+            raise InvariantViolation(f"two leaders in term {term}")
         if site.name not in node.voters:
-            raise BrokenPromise("a leader that is no voter")
+            raise InvariantViolation("a leader that is no voter")
         if self.count["newest term"] < term:
             self.count["newest term"] = term
             self.count["leaders"] += 1
-        for index in range(log.first + 1, self.commit + 1):
-            wrote, by = self.fixed[index]
-            if by < term and (index > log.last or log.term_at(index) != wrote):
-                raise BrokenPromise(f"the leader of term {term} lacks entry {index}")
+        for index in range(log.first_index + 1, self.commit + 1):
+            entry_term, commit_term = self.committed[index]
+            if commit_term < term and (index > log.last_index or log.term_at(index) != entry_term):
+                raise InvariantViolation(f"the leader of term {term} lacks entry {index}")
         for index in range(self.commit + 1, node.raftCommitIndex + 1):
-            wrote = log.term_at(index) if index >= log.first else self.chosen[index][0]
-            self.fixed[index] = wrote, term
+            entry_term = log.term_at(index) if index >= log.first_index else self.chosen[index][0]
+            self.committed[index] = entry_term, term
             self.commit = index
 
-    def agree(self, sites: dict[str, Site]) -> None:
+    def check_convergence(self, sites: dict[str, SimulatedNode]) -> None:
         """At the end all nodes have the state that the log gives, applied once."""
-        truth = next(iter(sites.values())).machine_type.state(Members())
+        expected = next(iter(sites.values())).machine_type.state(Members())
         for index in range(2, self.commit + 1):
             term, data, members, result = self.chosen[index]
-            if truth.step(index, term, data, members) != result:
-                raise BrokenPromise(f"another result at {index}")
+            if expected.step(index, term, data, members) != result:
+                raise InvariantViolation(f"another result at {index}")
         for name in self.members.all:
-            if vars(sites[name].machine.live) != vars(truth):
-                raise BrokenPromise(f"another state on {name}")
+            if vars(sites[name].machine.live) != vars(expected):
+                raise InvariantViolation(f"another state on {name}")
 
 
-def pick(choose: random.Random, sites: list[Site]) -> Site | None:
+def pick(choose: random.Random, sites: list[SimulatedNode]) -> SimulatedNode | None:
     return choose.choice(sites) if sites else None

@@ -7,73 +7,73 @@ from collections.abc import Callable
 from typing import Any
 
 from velocity.py.cluster.raft.consensus import Consensus
-from velocity.py.cluster.raft.log import Journal
+from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
-from velocity.py.simulation.disks import LogDisk, StateDisk
+from velocity.py.simulation.disks import SimulatedLogStore, SimulatedStateMachine
 
 
-class Died(Exception):
+class Crashed(Exception):
     """The node's process ended here."""
 
 
-class Quick(Consensus):
+class SimulatedConsensus(Consensus):
     def __dir__(self) -> list[str]:
         return []  # at each start the library looks for replicated methods
 
 
-class Site:
-    consensus: type[Consensus] = Quick
-    journal = Journal
-    machine_type = StateDisk
+class SimulatedNode:
+    consensus: type[Consensus] = SimulatedConsensus
+    log_type = RaftLog
+    machine_type = SimulatedStateMachine
 
     def __init__(self, world: Any, name: str, members: Members, start: int) -> None:
         self.world, self.name = world, name
-        self.log = LogDisk(members, start)
-        self.log.step = self.step
+        self.log_store = SimulatedLogStore(members, start)
+        self.log_store.step = self.step
         self.machine = self.machine_type(members, start, self.step, self._applied)
         self.node: Consensus | None = None
-        self.fuse = 0  # it dies after so many more steps; 0: not
+        self.crash_countdown = 0  # it dies after so many more steps; 0: not
         self.speed = world.random.uniform(0.96, 1.04)  # of its clock
         self.offset = world.random.uniform(0, 1000)
-        self.asleep = 0.0  # until when
+        self.paused_until = 0.0  # until when
         self.held: list[Any] = []  # what came in the meantime
-        self.gone = False  # removed and stopped for good
+        self.stopped = False  # removed and stopped for good
 
     def clock(self) -> float:
         return float(self.offset + self.world.now * self.speed)
 
     def step(self) -> None:
-        if self.fuse:
-            self.fuse -= 1
-            if not self.fuse:
-                raise Died
+        if self.crash_countdown:
+            self.crash_countdown -= 1
+            if not self.crash_countdown:
+                raise Crashed
 
     def start(self) -> None:
         rng = random.Random(self.world.random.random())
-        journal = self.journal(self.log)
+        log = self.log_type(self.log_store)
         self.node = self.consensus(
             self.name,
-            journal,
+            log,
             self.machine,
-            self._post,
+            self._send,
             self.clock,
             rng,
             self.world.timing,
             self.world.size,
         )
 
-    def _post(self, to: str, message: dict[str, Any]) -> None:
+    def _send(self, to: str, message: dict[str, Any]) -> None:
         self.step()
-        self.world.post(self.name, to, message)
+        self.world.send(self.name, to, message)
 
     def _applied(self, *entry: Any) -> None:
         self.world.applied(self, *entry)
 
     def crash(self) -> None:
         choose = self.world.random.randrange
-        self.node, self.fuse = None, 0
-        self.log.settle(choose(len(self.log.fresh) + 1))
-        self.machine.settle(choose(len(self.machine.fresh) + 1))
+        self.node, self.crash_countdown = None, 0
+        self.log_store.persist_first(choose(len(self.log_store.unsynced) + 1))
+        self.machine.persist_first(choose(len(self.machine.unsynced) + 1))
         self.machine.live = self.machine.disk.copy()
         self.world.count["crashes"] += 1
 
@@ -81,8 +81,8 @@ class Site:
         """Run something on this node, which may die in it."""
         try:
             result = call(*values)
-        except Died:
+        except Crashed:
             self.crash()
             return None
-        self.world.watch(self)
+        self.world.check_leader(self)
         return result

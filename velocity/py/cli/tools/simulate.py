@@ -25,7 +25,7 @@ def add_commands(commands: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    from velocity.py.simulation.disks import BrokenPromise
+    from velocity.py.simulation.disks import InvariantViolation
     from velocity.py.simulation.eventual import EventualWorld
     from velocity.py.simulation.world import World
 
@@ -40,7 +40,7 @@ def run(options: argparse.Namespace) -> int:
         world = kind(options.nodes, seed)
         try:
             world.run(options.steps)
-        except BrokenPromise as error:
+        except InvariantViolation as error:
             broken += 1
             say(f"seed {seed}: broken promise: {error}")
         total += world.count

@@ -8,8 +8,10 @@ from velocity.py.client.connect import connect
 from velocity.py.cluster.node.node import Node
 from velocity.py.config.cluster import ClusterConfig
 
-SOON = 0.5  # seconds
-STILL = 60.0  # seconds without a step, after which a node gives up: a snapshot takes time to begin
+PROBE_TIMEOUT = 0.5  # seconds
+STALL_TIMEOUT = (
+    60.0  # seconds without a step, after which a node gives up: a snapshot takes time to begin
+)
 
 
 def join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
@@ -19,21 +21,23 @@ def join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
         with connect(
             address, tls=cluster.tls, timeout=timeout, insecure=cluster.insecure
         ) as member:
-            node.learn(member.cluster._ask("add", node.name, node.roster.about))
+            node.add_addresses(member.cluster._ask("add", node.name, node.peers.info))
     except UnavailableError as error:
-        node.taken_in = error.outcome == "unknown"
+        node.joined = error.outcome == "unknown"
         raise
-    node.taken_in = True
-    _get_all(node, timeout)
+    node.joined = True
+    _catch_up(node, timeout)
 
 
-def refuse_another(node: Node, cluster: ClusterConfig, timeout: float) -> None:
+def check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> None:
     """Raise ConfigError when a node that has joined before names a member of another cluster now.
     One that does not answer soon says nothing: all may be starting."""
     address, own = str(cluster.join), node.replica.members.cluster
-    soon = min(timeout, SOON)
+    probe_timeout = min(timeout, PROBE_TIMEOUT)
     try:
-        with connect(address, tls=cluster.tls, timeout=soon, insecure=cluster.insecure) as member:
+        with connect(
+            address, tls=cluster.tls, timeout=probe_timeout, insecure=cluster.insecure
+        ) as member:
             theirs = member.cluster._ask("number")
     except (UnavailableError, QueryError):  # an older release does not know the question
         return
@@ -44,25 +48,25 @@ def refuse_another(node: Node, cluster: ClusterConfig, timeout: float) -> None:
         )
 
 
-def _get_all(node: Node, timeout: float) -> None:
-    had, moved = None, clock()
+def _catch_up(node: Node, timeout: float) -> None:
+    last_progress, progressed_at = None, clock()
     while True:
         try:
-            node.barrier(min(timeout, 1.0))
+            node.read_barrier(min(timeout, 1.0))
             return
         except UnavailableError as error:
             if node.failure:
                 raise
-            has, now = node.progress(), clock()
-            if has != had:
-                had, moved = has, now
-            talks = node.roster.hears_any() and node.links.reach_any()
-            if not talks and now - moved > timeout:
+            progress, now = node.progress(), clock()
+            if progress != last_progress:
+                last_progress, progressed_at = progress, now
+            connected = node.peers.any_alive() and node.transport.any_connected()
+            if not connected and now - progressed_at > timeout:
                 raise UnavailableError(
                     f"node {node.name!r} is in the cluster, but does not get what the others have: "
-                    f"they must reach it at {node.roster.about['address']}, and it them"
-                    f"{node.links.troubles()}",
+                    f"they must reach it at {node.peers.info['address']}, and it them"
+                    f"{node.transport.describe_errors()}",
                     error.outcome,
                 ) from None
-            if now - moved > STILL:
+            if now - progressed_at > STALL_TIMEOUT:
                 raise

@@ -7,19 +7,19 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from velocity.py.cluster.node.transport import Refusal
+from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.raft.versions import common, named, speaks
+from velocity.py.cluster.raft.versions import common_version, describe_range, supported_versions
 from velocity.py.config.cluster import ClusterConfig, Member
 
 Message = dict[str, Any]
 
-SUSPECT, DEAD = 1.5, 4.0  # seconds without a word
-LOST = 15.0  # the same, while its machine still confirms what is sent
-CLOCKS = 20  # times that a node has said last, one each half second
+SUSPECT_AFTER, DEAD_AFTER = 1.5, 4.0  # seconds without a word
+DEAD_AFTER_CONNECTED = 15.0  # the same, while its machine still confirms what is sent
+CLOCK_SAMPLES = 20  # times that a node has said last, one each half second
 
 
-class Roster:
+class Peers:
     """Any thread may ask. committed: the newest list of members that is sure to stay."""
 
     def __init__(
@@ -30,16 +30,16 @@ class Roster:
         clock: Callable[[], float],
     ) -> None:
         self.name = cluster.node_id
-        self.about: Message = {
+        self.info: Message = {
             "address": cluster.listen,
             "metadata": dict(cluster.metadata),
             "directory": directory,
-            "speaks": speaks(),
+            "speaks": supported_versions(),
         }
         self._committed, self._clock = committed, clock
-        self._began = clock()
-        self._heard: dict[str, float] = {}  # when, by name
-        self._clocks: dict[str, deque[int]] = {}  # ns that they were ahead
+        self._started = clock()
+        self._last_heard: dict[str, float] = {}  # when, by name
+        self._clock_samples: dict[str, deque[int]] = {}  # ns that they were ahead
         self._directories: dict[str, int | None] = {}  # their numbers, before the list has them
         self._addresses = dict(cluster.peers)  # where nodes are, whatever the list says
 
@@ -47,79 +47,84 @@ class Roster:
         """What this node says of itself when it connects to another."""
         members = self._committed()
         return {
-            "about": self.about,
+            "about": self.info,
             "cluster": members.cluster,
             "names": [] if members.cluster else sorted(members.all),
         }
 
-    def version_with(self, name: str, about: Message) -> int:
+    def negotiate_version(self, name: str, info: Message) -> int:
         """What this node speaks with another one. Raises Refusal when they have no version in
         common."""
-        if not _is_range(about.get("speaks")):
-            raise Refusal("a node says which versions it speaks")
+        if not _is_range(info.get("speaks")):
+            raise PeerRejectedError("a node says which versions it speaks")
         members = self._committed()
-        written = members.version if members.all else None
-        found = common(about, written)
+        log_version = members.version if members.all else None
+        found = common_version(info, log_version)
         if found is None:
-            oldest, newest = [written] * 2 if written else speaks()
-            older = f"node {name!r}" if about["speaks"][1] < oldest else "the others first"
-            raise Refusal(
-                f"node {name!r} speaks {named(*about['speaks'])} of what nodes say to each other, "
-                f"and the cluster of node {self.name!r} {named(oldest, newest)}: upgrade {older}"
+            oldest, newest = [log_version] * 2 if log_version else supported_versions()
+            older = f"node {name!r}" if info["speaks"][1] < oldest else "the others first"
+            raise PeerRejectedError(
+                f"node {name!r} speaks {describe_range(*info['speaks'])} of what nodes say to "
+                f"each other, and the cluster of node {self.name!r} "
+                f"{describe_range(oldest, newest)}: upgrade {older}"
             )
         return found
 
-    def greet(self, newest: Members, hello: Message) -> int:
+    def accept_peer(self, newest: Members, hello: Message) -> int:
         """The version to speak with another node. Raises Refusal when this one does not listen to
         it."""
         members, name = self._committed(), str(hello.get("from"))
         if hello.get("to") != self.name:
-            raise Refusal(f"this is node {self.name!r}, not {hello.get('to')!r}")
-        about = hello.get("about")
-        if not isinstance(about, dict) or not isinstance(about.get("address"), str):
-            raise Refusal("a node says where it is")
-        version = self.version_with(name, about)
+            raise PeerRejectedError(f"this is node {self.name!r}, not {hello.get('to')!r}")
+        info = hello.get("about")
+        if not isinstance(info, dict) or not isinstance(info.get("address"), str):
+            raise PeerRejectedError("a node says where it is")
+        version = self.negotiate_version(name, info)
         if not newest.all:  # this node is about to join
             return version
         if members.cluster and hello.get("cluster") not in (0, members.cluster):
-            raise Refusal(f"node {self.name!r} is of another cluster")
+            raise PeerRejectedError(f"node {self.name!r} is of another cluster")
         if name in members.left:
-            raise Refusal(f"node {name!r} has left the cluster", left=True)
-        knows = name in newest.all + members.all
-        if not knows and (not members.cluster or hello.get("cluster") != members.cluster):
-            raise Refusal(f"{name!r} is no node of this cluster: it has to join")
+            raise PeerRejectedError(f"node {name!r} has left the cluster", left=True)
+        is_member = name in newest.all + members.all
+        if not is_member and (not members.cluster or hello.get("cluster") != members.cluster):
+            raise PeerRejectedError(f"{name!r} is no node of this cluster: it has to join")
         names = sorted(members.all)
         if not members.cluster and hello.get("names") and hello["names"] != names:
-            raise Refusal(
+            raise PeerRejectedError(
                 f"node {self.name!r} names the nodes {', '.join(names)}: in a cluster that begins "
                 "all must name the same"
             )
-        known = {each.about.get(name, {}).get("directory") for each in (members, newest)}
-        known |= {self._directories.get(name), None, about.get("directory")}
+        known = {each.info.get(name, {}).get("directory") for each in (members, newest)}
+        known |= {self._directories.get(name), None, info.get("directory")}
         if len(known) > 2:
-            raise Refusal(
+            raise PeerRejectedError(
                 f"node {name!r} has lost the directory that it confirmed writes with: remove it "
                 "from the cluster, and let it join under another name"
             )
-        self._addresses[name] = about["address"]
-        self._directories[name] = about.get("directory")
+        self._addresses[name] = info["address"]
+        self._directories[name] = info.get("directory")
         return version
 
-    def hear(self, name: str, clock: int | None = None) -> None:
+    def record_message(self, name: str, clock: int | None = None) -> None:
         """A message came. clock: the time of day that the node has said there."""
-        self._heard[name] = self._clock()
+        self._last_heard[name] = self._clock()
         if clock is not None:
-            said = self._clocks.setdefault(name, deque(maxlen=CLOCKS))
-            said.append(clock - time.time_ns())
+            samples = self._clock_samples.setdefault(name, deque(maxlen=CLOCK_SAMPLES))
+            samples.append(clock - time.time_ns())
 
-    def clocks(self) -> dict[str, float]:
+    def clock_offsets(self) -> dict[str, float]:
         """Seconds that the clocks of the nodes that are there are ahead of the one here, by the
         message that came quickest."""
-        now, said = self._clock(), list(self._clocks.items())
-        return {name: max(a.copy()) / 1e9 for name, a in said if now - self._heard[name] < DEAD}
+        now, samples = self._clock(), list(self._clock_samples.items())
+        return {
+            name: max(a.copy()) / 1e9
+            for name, a in samples
+            if now - self._last_heard[name] < DEAD_AFTER
+        }
 
-    def hears_any(self) -> bool:
-        return any(self._clock() - heard < DEAD for heard in list(self._heard.values()))
+    def any_alive(self) -> bool:
+        return any(self._clock() - heard < DEAD_AFTER for heard in list(self._last_heard.values()))
 
     def addresses(self, members: Members) -> dict[str, str]:
         """Where the other nodes are. The list may be old: who has come since is known by its
@@ -129,36 +134,36 @@ class Roster:
         return {name: address for name, address in found.items() if address}
 
     def address(self, name: str, members: Members) -> str:
-        listed = members.about.get(name, {}).get("address", "")
+        listed = members.info.get(name, {}).get("address", "")
         return str(self._addresses.get(name) or listed)
 
-    def learn(self, addresses: Message) -> None:
+    def add_addresses(self, addresses: Message) -> None:
         self._addresses.update(addresses)
 
     def describe(
-        self, members: Members, leader: str | None, trouble_with: Callable[[str], str | None]
+        self, members: Members, leader: str | None, error_for: Callable[[str], str | None]
     ) -> list[Member]:
         """The members, as this node sees them."""
 
         def member(name: str) -> Member:
-            about = self.about if name == self.name else members.about.get(name, {})
+            info = self.info if name == self.name else members.info.get(name, {})
             role = "leader" if name == leader else "voter" if name in members.voters else "learner"
-            address = str(about.get("address") or self.address(name, members))
-            trouble = None if name == self.name else trouble_with(name)
-            state = self._state_of(name, trouble is None)
-            return Member(
-                name, address, state, role, dict(about.get("metadata", {})), trouble or ""
-            )
+            address = str(info.get("address") or self.address(name, members))
+            error = None if name == self.name else error_for(name)
+            state = self._state_of(name, error is None)
+            return Member(name, address, state, role, dict(info.get("metadata", {})), error or "")
 
-        gone = [Member(name, "", "left", "learner", {}) for name in members.left]
-        return sorted([*map(member, members.all), *gone], key=lambda each: each.node_id)
+        removed = [Member(name, "", "left", "learner", {}) for name in members.left]
+        return sorted([*map(member, members.all), *removed], key=lambda each: each.node_id)
 
     def _state_of(self, name: str, connected: bool) -> str:
-        silent = self._clock() - self._heard.get(name, self._began - SUSPECT)
-        if name == self.name or silent < SUSPECT:
+        silence = self._clock() - self._last_heard.get(name, self._started - SUSPECT_AFTER)
+        if name == self.name or silence < SUSPECT_AFTER:
             return "alive"
-        return "suspect" if silent < (LOST if connected else DEAD) else "dead"
+        return (
+            "suspect" if silence < (DEAD_AFTER_CONNECTED if connected else DEAD_AFTER) else "dead"
+        )
 
 
-def _is_range(said: Any) -> bool:
-    return isinstance(said, list) and [type(each) for each in said] == [int, int]
+def _is_range(samples: Any) -> bool:
+    return isinstance(samples, list) and [type(each) for each in samples] == [int, int]

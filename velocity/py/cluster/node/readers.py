@@ -27,60 +27,62 @@ class ServedRead(Call):
     read: Callable[[], Reply]
 
 
-class Readers:
-    def __init__(self, ready: Callable[[], None], loss: Callable[[str], VelocityError]) -> None:
+class ReadQueue:
+    def __init__(self, wake: Callable[[], None], error_for: Callable[[str], VelocityError]) -> None:
         """ready: has a thread call `serve`. loss: the error of a call with that outcome."""
-        self._tell_ready, self._loss = ready, loss
+        self._wake, self._error_for = wake, error_for
         self.waiting: deque[Call] = deque()
-        self._taking = threading.Lock()  # held to take calls out of these
-        self._asked: dict[int, list[Call]] = {}  # by the numbers of their barriers
+        self._lock = threading.Lock()  # held to take calls out of these
+        self._requested: dict[int, list[Call]] = {}  # by the numbers of their barriers
         self._ready: deque[list[ServedRead]] = deque()
         self._replies = Replies(int)
         self.line = self._replies.line
 
     @property
     def busy(self) -> bool:
-        return bool(self.waiting or self._asked)
+        return bool(self.waiting or self._requested)
 
     def calls(self) -> list[Call]:
         """All that may have no reply yet. Any thread."""
-        with self._taking:
-            asked = [call for calls in self._asked.values() for call in calls]
-            return [*self.waiting.copy(), *asked]
+        with self._lock:
+            requested = [call for calls in self._requested.values() for call in calls]
+            return [*self.waiting.copy(), *requested]
 
-    def lose(self, calls: Sequence[Call]) -> None:
+    def fail(self, calls: Sequence[Call]) -> None:
         """Their reply is an error. Any thread."""
         for call in calls:
-            with self._taking, contextlib.suppress(ValueError):  # it has a barrier
+            with self._lock, contextlib.suppress(ValueError):  # it has a barrier
                 self.waiting.remove(call)
-        self._replies.give(calls, [Failure(self._loss("not-applied")) for _ in calls])
+        self._replies.deliver(calls, [Failure(self._error_for("not-applied")) for _ in calls])
 
-    def ask(self, consensus: Consensus) -> None:
+    def request_barriers(self, consensus: Consensus) -> None:
         """The driver: have barriers for those that have come, and none for who is answered."""
-        if not self.waiting and not self._asked:
+        if not self.waiting and not self._requested:
             return
-        leads, barriers = consensus.leads, consensus.barriers
-        about: defaultdict[Any, list[Call]] = defaultdict(list)
-        with self._taking:
-            for number, calls in list(self._asked.items()):
+        is_leader, read_index = consensus.is_leader, consensus.read_index
+        by_key: defaultdict[Any, list[Call]] = defaultdict(list)
+        with self._lock:
+            for number, calls in list(self._requested.items()):
                 if all(call.answered for call in calls):
-                    del self._asked[number]
-                    barriers.forget(number)
+                    del self._requested[number]
+                    read_index.cancel(number)
             for _ in range(len(self.waiting)):
                 call = self.waiting.popleft()
-                about[None if leads and type(call.what) is not int else call.what].append(call)
-            for what, calls in about.items():
-                mode = "lease" if what is None else "copies" if type(what) is int else "quorum"
-                self._asked[barriers.read(partial(self._pass, calls), mode, what)] = calls
+                by_key[None if is_leader and type(call.what) is not int else call.what].append(call)
+            for key, calls in by_key.items():
+                mode = "lease" if key is None else "copies" if type(key) is int else "quorum"
+                self._requested[read_index.read(partial(self._on_barrier, calls), mode, key)] = (
+                    calls
+                )
 
-    def _pass(self, calls: list[Call]) -> None:
-        self._replies.give([call for call in calls if type(call) is Call], repeat(None))
+    def _on_barrier(self, calls: list[Call]) -> None:
+        self._replies.deliver([call for call in calls if type(call) is Call], repeat(None))
         if served := [call for call in calls if isinstance(call, ServedRead)]:
             self._ready.append(served)
-            self._tell_ready()
+            self._wake()
 
     def serve(self) -> None:
         """Read for clients. One thread, and not the driver: it may take the disk."""
         for _ in range(len(self._ready)):
             calls = self._ready.popleft()
-            self._replies.give(calls, [call.read() for call in calls])
+            self._replies.deliver(calls, [call.read() for call in calls])

@@ -14,26 +14,26 @@ from velocity.py.server.dispatch import reply_of
 class Replies:
     """Gives each call one reply, the first. Any thread."""
 
-    def __init__(self, awake: Callable[[], object]) -> None:
+    def __init__(self, on_all_awake: Callable[[], object]) -> None:
         """awake: called when all threads that got theirs run."""
-        self.line = Line(awake)
+        self.line = Line(on_all_awake)
         self._lock = threading.Lock()  # of `answered`
 
-    def give(self, calls: Iterable[Call], replies: Iterable[Reply]) -> None:
+    def deliver(self, calls: Iterable[Call], replies: Iterable[Reply]) -> None:
         """Those of one place go together."""
         with self._lock:
             places = answer_calls(calls, replies)
-        for place, there in places.items():
+        for place, answered in places.items():
             if place is None:
-                self.line.wake([call.request for call in there])
+                self.line.wake([call.request for call in answered])
             elif isinstance(place, Served):
-                for call in there:
-                    place.owe(call.request, *answer_of(call.reply))
+                for call in answered:
+                    place.owe(call.request, *encode_reply(call.reply))
                 place.flush()
             else:
-                wake_tasks(place, [call.request for call in there])
+                wake_tasks(place, [call.request for call in answered])
 
 
-def answer_of(reply: Reply) -> tuple[int, bytes]:
+def encode_reply(reply: Reply) -> tuple[int, bytes]:
     """The kind of the frame that tells it to a client, and its payload."""
     return reply_of(reply.error, failed=True) if type(reply) is Failure else reply_of(reply)

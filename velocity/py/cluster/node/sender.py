@@ -13,22 +13,22 @@ from velocity._core.errors import (
     UnavailableError,
 )
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.state.chunks import cut
+from velocity.py.cluster.state.chunks import split_call
 from velocity.py.cluster.state.outbox import Outbox
 
 logger = logging.getLogger("velocity")
 
 PERIOD = 0.02  # seconds between two looks for new writes, at least
 PERIOD_MAX = 0.25  # the same while nothing is written
-PATIENCE = 5.0  # seconds until the same is proposed again
-TIDY = 1.0  # seconds between two looks for notes that can go
+PROPOSAL_TIMEOUT = 5.0  # seconds until the same is proposed again
+GC_INTERVAL = 1.0  # seconds between two looks for notes that can go
 
 
 class Sender:
     def __init__(self, node: Node) -> None:
         self._node, self._outbox = node, Outbox(node.state.merger)
         self._stopping = threading.Event()
-        self._tidied = 0.0
+        self._last_gc = 0.0
         self._thread = threading.Thread(target=self._run, name="velocity-sender", daemon=True)
         self._thread.start()
 
@@ -44,7 +44,7 @@ class Sender:
         try:
             while not self._stopping.wait(PERIOD):
                 try:
-                    self._look()
+                    self._poll()
                 except (NotFoundError, HistoryLostError):  # dropped or compacted away meanwhile
                     self._outbox = Outbox(self._node.state.merger)
         except DatabaseClosedError:
@@ -52,26 +52,26 @@ class Sender:
         except Exception:
             logger.exception("node %s: eventual writes stay here", self._node.name)
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         self._outbox.wait(PERIOD_MAX)
         if self._node.leader is not None:
             self._send()
             while self._outbox.has_more() and not self._stopping.is_set():
                 self._send()
-        if time.monotonic() > self._tidied + TIDY:
-            self._node.state.merger.forget(self._node.state.members.all)
-            self._tidied = time.monotonic()
+        if time.monotonic() > self._last_gc + GC_INTERVAL:
+            self._node.state.merger.collect_garbage(self._node.state.members.all)
+            self._last_gc = time.monotonic()
 
     def _send(self) -> None:
-        call = self._node.state.own_call(self._outbox.pack)
-        if call is not None and all(map(self._write, cut(call, self._node.name))):
-            self._outbox.sent()
+        call = self._node.state.pack_local_writes(self._outbox.pack)
+        if call is not None and all(map(self._write, split_call(call, self._node.name))):
+            self._outbox.mark_sent()
 
     def _write(self, call: bytes) -> bool:
         """False: the node stops."""
         while not self._stopping.is_set():
             try:
-                self._node.write(call, PATIENCE)
+                self._node.write(call, PROPOSAL_TIMEOUT)
                 return True
             except DatabaseClosedError:
                 raise

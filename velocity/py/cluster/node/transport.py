@@ -15,7 +15,7 @@ from typing import Any
 
 from velocity.py.client.connection import connected_to
 from velocity.py.cluster.raft.messages import Message
-from velocity.py.cluster.raft.versions import SPOKEN, speaks
+from velocity.py.cluster.raft.versions import CODECS, supported_versions
 from velocity.py.config.tls import TLSConfig
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import PEER, PIECE, Channel, FrameError, framed
@@ -24,204 +24,209 @@ from velocity.py.wire.values import decoded, encoded
 logger = logging.getLogger("velocity")
 
 QUEUED_MAX = 1000  # messages that wait for a connection; the oldest go
-PAUSE = 0.1  # seconds after a connection that failed
-SILENCE = 0.5  # seconds until a node says again that it is there, and its time
-PATIENCE = 5.0  # seconds that a node may stand still in the middle of a message
-UNHEARD = 3000  # milliseconds until what nobody confirms ends a connection
+RECONNECT_DELAY = 0.1  # seconds after a connection that failed
+KEEPALIVE_INTERVAL = 0.5  # seconds until a node says again that it is there, and its time
+IO_TIMEOUT = 5.0  # seconds that a node may stand still in the middle of a message
+TCP_TIMEOUT_MS = 3000  # milliseconds until what nobody confirms ends a connection
 
 Receive = Callable[[str, Message], None]
 
 
-class Refusal(FrameError):
+class PeerRejectedError(FrameError):
     """A node does not talk to another. left: because that one has left the cluster."""
 
-    def __init__(self, why: str, left: bool = False) -> None:
-        super().__init__(why)
+    def __init__(self, reason: str, left: bool = False) -> None:
+        super().__init__(reason)
         self.left = left
 
 
-class Links:
+class Transport:
     def __init__(
         self,
         name: str,
         tls: TLSConfig | None,
         hello: Callable[[], Message],
-        agree: Callable[[str, Message], int],
-        left: Callable[[], None],
+        negotiate: Callable[[str, Message], int],
+        on_removed: Callable[[], None],
     ) -> None:
         """hello: what this node says of itself. agree: gives the version to speak with another, or
         raises a Refusal. left: called when the others have removed this node."""
-        self._name, self._hello, self._agree, self._left = name, hello, agree, left
+        self._name, self._hello, self._negotiate, self._on_removed = (
+            name,
+            hello,
+            negotiate,
+            on_removed,
+        )
         self._tls = None if tls is None else tls.for_client()
-        self._links: dict[str, _Link] = {}
+        self._connections: dict[str, _PeerConnection] = {}
 
-    def meet(self, addresses: Mapping[str, str]) -> None:
+    def set_peers(self, addresses: Mapping[str, str]) -> None:
         """Have connections to these nodes and to no others."""
-        for peer, link in list(self._links.items()):
-            if addresses.get(peer) != link.address.text:
-                self._links.pop(peer).end()
+        for peer, connection in list(self._connections.items()):
+            if addresses.get(peer) != connection.address.text:
+                self._connections.pop(peer).stop()
         for peer, address in addresses.items():
-            if peer not in self._links:
-                self._links[peer] = _Link(self, peer, address)
+            if peer not in self._connections:
+                self._connections[peer] = _PeerConnection(self, peer, address)
 
-    def post(self, to: str, message: Message) -> None:
-        link = self._links.get(to)
-        if link is not None:
-            link.post(message)
+    def send(self, to: str, message: Message) -> None:
+        connection = self._connections.get(to)
+        if connection is not None:
+            connection.send(message)
 
-    def trouble(self, peer: str) -> str | None:
+    def error_for(self, peer: str) -> str | None:
         """Why there is no connection to a node; None: there is one."""
-        link = self._links.get(peer)
-        return "its address is not known" if link is None else link.trouble
+        connection = self._connections.get(peer)
+        return "its address is not known" if connection is None else connection.error
 
-    def troubles(self) -> str:
+    def describe_errors(self) -> str:
         """Of all nodes that cannot be reached, for an error's text."""
-        troubles = {peer: link.trouble for peer, link in list(self._links.items())}
-        found = [f"{peer}: {trouble}" for peer, trouble in sorted(troubles.items()) if trouble]
+        errors = {peer: connection.error for peer, connection in list(self._connections.items())}
+        found = [f"{peer}: {error}" for peer, error in sorted(errors.items()) if error]
         return f" ({'; '.join(found)})" if found else ""
 
-    def reach_any(self) -> bool:
-        return any(link.trouble is None for link in list(self._links.values()))
+    def any_connected(self) -> bool:
+        return any(connection.error is None for connection in list(self._connections.values()))
 
     def close(self) -> None:
-        links = list(self._links.values())
-        for link in links:
-            link.end()
-        for link in links:
-            link.thread.join()
+        connections = list(self._connections.values())
+        for connection in connections:
+            connection.stop()
+        for connection in connections:
+            connection.thread.join()
 
-    def connect(self, link: _Link) -> tuple[Channel, int]:
+    def connect(self, connection: _PeerConnection) -> tuple[Channel, int]:
         """A connection, and the version that is spoken there. Raises OSError or FrameError."""
-        connected = connected_to(link.address, PATIENCE)
-        if hasattr(socket, "TCP_USER_TIMEOUT") and link.address.path is None:
-            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNHEARD)
+        connected = connected_to(connection.address, IO_TIMEOUT)
+        if hasattr(socket, "TCP_USER_TIMEOUT") and connection.address.path is None:
+            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_MS)
         if self._tls is not None:
-            connected = self._tls.wrap_socket(connected, server_hostname=link.address.host)
+            connected = self._tls.wrap_socket(connected, server_hostname=connection.address.host)
         channel = Channel(connected)
-        _check_certificate(channel, link.peer)
-        channel.send(0, PEER, encoded({**self._hello(), "from": self._name, "to": link.peer}))
+        _check_certificate(channel, connection.peer)
+        channel.send(0, PEER, encoded({**self._hello(), "from": self._name, "to": connection.peer}))
         answer = decoded(channel.receive().payload)
         if answer.get("refused"):
             if answer["left"]:
-                self._left()
+                self._on_removed()
             raise FrameError(answer["refused"])
-        return channel, self._agree(link.peer, answer)
+        return channel, self._negotiate(connection.peer, answer)
 
 
-class _Link:
+class _PeerConnection:
     """Sends to one node: at once if that needs no waiting, else from a thread of its own."""
 
-    def __init__(self, links: Links, peer: str, address: str) -> None:
-        self._links, self.peer, self.address = links, peer, address_of(address)
-        self.trouble: str | None = "it has not answered yet"
+    def __init__(self, transport: Transport, peer: str, address: str) -> None:
+        self._transport, self.peer, self.address = transport, peer, address_of(address)
+        self.error: str | None = "it has not answered yet"
         self._queue: deque[Message] = deque(maxlen=QUEUED_MAX)
-        self._sending = threading.Lock()  # guards what follows
+        self._send_lock = threading.Lock()  # guards what follows
         self._channel: Channel | None = None
         self._version = 0  # that is spoken there
-        self._rest = b""  # of a message that went in part
-        self._bell = threading.Event()
-        self._ended = False
+        self._unsent = b""  # of a message that went in part
+        self._wakeup = threading.Event()
+        self._stopped = False
         self.thread = threading.Thread(target=self._run, name=f"velocity-to-{peer}", daemon=True)
         self.thread.start()
 
-    def post(self, message: Message) -> None:
-        if self._sending.acquire(blocking=False):
+    def send(self, message: Message) -> None:
+        if self._send_lock.acquire(blocking=False):
             try:
                 if not self._queue and self._send_now(message):
                     return
                 self._queue.append(message)
             finally:
-                self._sending.release()
+                self._send_lock.release()
         else:
             self._queue.append(message)
-        self._bell.set()
+        self._wakeup.set()
 
-    def end(self) -> None:
-        self._ended = True
-        self._bell.set()
+    def stop(self) -> None:
+        self._stopped = True
+        self._wakeup.set()
 
     def _send_now(self, message: Message) -> bool:
         """False: it has to wait for something."""
-        if self._channel is None or not self._channel.plain or self._rest or self._ended:
+        if self._channel is None or not self._channel.plain or self._unsent or self._stopped:
             return False
-        payload = SPOKEN[self._version].pack(message)
+        payload = CODECS[self._version].pack(message)
         if len(payload) > PIECE:
             return False
         try:
-            self._rest = self._channel.write_now(framed(0, PEER, payload))
+            self._unsent = self._channel.write_now(framed(0, PEER, payload))
         except OSError as error:
-            self._break(error)
+            self._disconnect(error)
             return False
-        if self._rest:
-            self._bell.set()
+        if self._unsent:
+            self._wakeup.set()
         return True
 
     def _run(self) -> None:
-        told = 0.0
-        while not self._ended:
-            self._bell.wait(SILENCE)
-            self._bell.clear()
-            if time.monotonic() - told >= SILENCE:
+        last_keepalive = 0.0
+        while not self._stopped:
+            self._wakeup.wait(KEEPALIVE_INTERVAL)
+            self._wakeup.clear()
+            if time.monotonic() - last_keepalive >= KEEPALIVE_INTERVAL:
                 self._queue.append({"type": "alive", "time": time.time_ns()})
-                told = time.monotonic()
-            with self._sending:
-                whole = self._send_all()
-            if not whole:
-                self._bell.wait(PAUSE)
-        with self._sending:
+                last_keepalive = time.monotonic()
+            with self._send_lock:
+                sent = self._send_all()
+            if not sent:
+                self._wakeup.wait(RECONNECT_DELAY)
+        with self._send_lock:
             if self._channel is not None:
                 self._channel.close()
                 self._channel = None
 
     def _send_all(self) -> bool:
         """False: it did not go, and is lost."""
-        while (self._queue or self._rest) and not self._ended:
+        while (self._queue or self._unsent) and not self._stopped:
             try:
                 if self._channel is None:
-                    self._channel, self._version = self._links.connect(self)
-                self.trouble = None
-                if self._rest:
-                    self._channel.socket.sendall(self._rest)
-                    self._rest = b""
+                    self._channel, self._version = self._transport.connect(self)
+                self.error = None
+                if self._unsent:
+                    self._channel.socket.sendall(self._unsent)
+                    self._unsent = b""
                 else:
-                    payload = SPOKEN[self._version].pack(self._queue.popleft())
+                    payload = CODECS[self._version].pack(self._queue.popleft())
                     self._channel.send(0, PEER, payload)
             except (OSError, EOFError, FrameError, ValueError) as error:
-                self._break(error)
+                self._disconnect(error)
                 self._queue.clear()
                 return False
         return True
 
-    def _break(self, error: Exception) -> None:
-        self.trouble = getattr(error, "strerror", None) or str(error)
+    def _disconnect(self, error: Exception) -> None:
+        self.error = getattr(error, "strerror", None) or str(error)
         if self._channel is not None:
             self._channel.close()
-        self._channel, self._rest = None, b""
+        self._channel, self._unsent = None, b""
 
 
 def serve_peer(
     channel: Channel,
     hello: bytes,
-    greet: Callable[[Message], int],
+    accept: Callable[[Message], int],
     receive: Receive,
 ) -> None:
     """Take what another node sends, until it ends. hello: its first message. greet: gives the
     version to speak, or raises a Refusal. Raises FrameError for what is no node."""
-    about: dict[str, Any] = decoded(hello)
-    peer = str(about.get("from"))
+    info: dict[str, Any] = decoded(hello)
+    peer = str(info.get("from"))
     try:
         _check_certificate(channel, peer)
-        version = greet(about)
-    except Refusal as refusal:
-        channel.send(0, PEER, encoded({"refused": str(refusal), "left": refusal.left}))
-        raise FrameError(f"node {peer!r}: {refusal}") from None
-    channel.send(0, PEER, encoded({"refused": "", "speaks": speaks()}))
+        version = accept(info)
+    except PeerRejectedError as rejection:
+        channel.send(0, PEER, encoded({"refused": str(rejection), "left": rejection.left}))
+        raise FrameError(f"node {peer!r}: {rejection}") from None
+    channel.send(0, PEER, encoded({"refused": "", "speaks": supported_versions()}))
     while True:
         _, kind, payload = channel.receive()
         if kind != PEER:
             raise FrameError(f"a node sends no frame of kind {kind}")
         try:
-            receive(peer, SPOKEN[version].unpack(payload))
+            receive(peer, CODECS[version].unpack(payload))
         except ValueError as error:
             raise FrameError(str(error)) from None
 
@@ -232,4 +237,4 @@ def _check_certificate(channel: Channel, peer: str) -> None:
     subject = [pair for part in certificate.get("subject", ()) for pair in part]
     names = [value for key, value in subject if key == "commonName"]
     if names and peer not in names:
-        raise Refusal(f"the certificate of {names[0]!r} does not speak for node {peer!r}")
+        raise PeerRejectedError(f"the certificate of {names[0]!r} does not speak for node {peer!r}")

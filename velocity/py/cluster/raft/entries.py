@@ -17,7 +17,7 @@ from velocity._core.errors import CorruptionError
 _HEAD = struct.Struct("<QQQq")
 
 
-class Entry(NamedTuple):
+class CallBatch(NamedTuple):
     session: int
     number: int
     floor: int
@@ -25,15 +25,15 @@ class Entry(NamedTuple):
     calls: Sequence[bytes]
 
 
-def pack(entry: Entry) -> bytes:
+def pack(entry: CallBatch) -> bytes:
     return sized_join(_HEAD.pack(*entry[:-1]), entry.calls)
 
 
-def unpack(data: bytes) -> Entry:
+def unpack(data: bytes) -> CallBatch:
     """Raises CorruptionError for what is none."""
     if data[7:8] >= b"\x80":
         raise CorruptionError("a newer release wrote the replicated log: upgrade this node")
     calls = sized_split(data, _HEAD.size)
     if calls is None:
         raise CorruptionError("an entry of the replicated log is not whole")
-    return Entry._make((*_HEAD.unpack_from(data), calls))
+    return CallBatch._make((*_HEAD.unpack_from(data), calls))

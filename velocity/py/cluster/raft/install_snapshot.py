@@ -16,98 +16,103 @@ Message = dict[str, Any]
 
 
 @dataclass
-class _Feed:
+class _Outgoing:
     """A snapshot on its way to a node."""
 
-    pieces: Sequence[Any]
+    chunks: Sequence[Any]
     at: tuple[int, int]  # index and term of its last entry
     number: int
-    progress: float  # when the node took a piece last
-    taken: int = 0
+    last_progress: float  # when the node took a piece last
+    acked: int = 0
 
 
-class Transfers:
+class SnapshotTransfer:
     def __init__(self, consensus: Any) -> None:
         self.c = consensus
         self.number = consensus.rng.getrandbits(40) << 20
         # Number and pieces of the one that comes.
-        self.coming: tuple[int | None, Any] = (None, None)
+        self.incoming: tuple[int | None, Any] = (None, None)
 
-    def turned(self) -> None:
-        self.feeds: dict[str, _Feed] = {}
+    def on_role_change(self) -> None:
+        self.outgoing: dict[str, _Outgoing] = {}
 
-    def needed(self) -> list[int]:
+    def retained_indexes(self) -> list[int]:
         """Entries that must stay for nodes that are getting a snapshot."""
-        self.feeds = {name: feed for name, feed in self.feeds.items() if self._is_taken(feed)}
-        return [feed.at[0] for feed in self.feeds.values()]
+        self.outgoing = {
+            name: transfer for name, transfer in self.outgoing.items() if self._is_active(transfer)
+        }
+        return [transfer.at[0] for transfer in self.outgoing.values()]
 
-    def done(self, peer: str) -> None:
-        if self.feeds.pop(peer, None) and not self.feeds:
-            self.c.machine.release()
+    def finish(self, peer: str) -> None:
+        if self.outgoing.pop(peer, None) and not self.outgoing:
+            self.c.machine.release_snapshot()
 
-    def _is_taken(self, feed: _Feed) -> bool:
-        return bool(self.c.clock() - feed.progress < 4 * self.c.timing.lonely)
+    def _is_active(self, transfer: _Outgoing) -> bool:
+        return bool(self.c.clock() - transfer.last_progress < 4 * self.c.timing.quorum_timeout)
 
-    def feed(self, peer: str) -> None:
-        c, feed = self.c, self.feeds.get(peer)
-        if feed is None or not self._is_taken(feed):
-            pieces = c.machine.snapshot(c.journal.first)
-            if pieces is None:  # it is being made; the follower's next answer asks again
+    def send_chunk(self, peer: str) -> None:
+        c, transfer = self.c, self.outgoing.get(peer)
+        if transfer is None or not self._is_active(transfer):
+            chunks = c.machine.snapshot(c.log.first_index)
+            if chunks is None:  # it is being made; the follower's next answer asks again
                 return
             self.number += 1
-            feed = _Feed(pieces, pieces.at, self.number, c.clock())
-            self.feeds[peer] = feed
+            transfer = _Outgoing(chunks, chunks.at, self.number, c.clock())
+            self.outgoing[peer] = transfer
         c.sequence += 1
-        part = min(feed.taken, len(feed.pieces) - 1)
-        c.post(
+        part = min(transfer.acked, len(transfer.chunks) - 1)
+        c.send(
             peer,
             {
                 "type": "piece",
                 "term": c.raftCurrentTerm,
                 "echo": (c.sequence, c.clock()),
-                "number": feed.number,
+                "number": transfer.number,
                 "part": part,
-                "parts": len(feed.pieces),
-                "data": feed.pieces[part],
-                "at": feed.at,
+                "parts": len(transfer.chunks),
+                "data": transfer.chunks[part],
+                "at": transfer.at,
             },
         )
 
-    def on_piece(self, peer: str, m: Message) -> None:
+    def on_chunk(self, peer: str, m: Message) -> None:
         c = self.c
-        if c.elections.is_behind(peer, m):
+        if c.election.reject_stale_term(peer, m):
             return
-        c.heard_leader(m)
+        c.on_leader_contact(m)
         leader = {"type": "append_entries", "term": m["term"], "commit_index": 0}
         # A heartbeat that says nothing about the log.
-        c.gate._onMessageReceived(Peer(peer), dict(leader))
-        if self.coming[0] != m["number"]:
-            self.coming = m["number"], c.machine.inbox()
-        pieces = self.coming[1]
-        if m["part"] == len(pieces):
-            pieces.append(m["data"])
-        if len(pieces) < m["parts"]:
-            more = {"type": "more", "term": m["term"], "number": m["number"], "part": len(pieces)}
-            c.post(peer, more)
+        c.adapter._onMessageReceived(Peer(peer), dict(leader))
+        if self.incoming[0] != m["number"]:
+            self.incoming = m["number"], c.machine.snapshot_sink()
+        chunks = self.incoming[1]
+        if m["part"] == len(chunks):
+            chunks.append(m["data"])
+        if len(chunks) < m["parts"]:
+            ack = {"type": "more", "term": m["term"], "number": m["number"], "part": len(chunks)}
+            c.send(peer, ack)
             return
         index, term = m["at"]
         if index > c.raftCommitIndex:
             # It is on disk at once. After a crash from here on `meet` puts the log right.
-            c.machine.install(pieces)
-            c.journal.meet(index, term, c.machine.members)
+            c.machine.install_snapshot(chunks)
+            c.log.align_with_state(index, term, c.machine.members)
             c._SyncObj__raftLastApplied = index
-        self.coming = None, None
+        self.incoming = None, None
         # The library takes the commit index from this, and answers.
         leader.update(
             commit_index=index, prevLogIdx=index, prevLogTerm=term, entries=[], echo=m["echo"]
         )
-        c.on_append(peer, leader)
+        c.on_append_entries(peer, leader)
 
-    def on_more(self, peer: str, m: Message) -> None:
-        feed = self.feeds.get(peer)
-        current = self.c.leads and m["term"] == self.c.raftCurrentTerm
-        if feed and current and m["number"] == feed.number:
-            forward, feed.taken = m["part"] > feed.taken, m["part"]  # back: the peer begins again
-            if forward:
-                feed.progress = self.c.clock()
-                self.feed(peer)
+    def on_chunk_ack(self, peer: str, m: Message) -> None:
+        transfer = self.outgoing.get(peer)
+        current = self.c.is_leader and m["term"] == self.c.raftCurrentTerm
+        if transfer and current and m["number"] == transfer.number:
+            advanced, transfer.acked = (
+                m["part"] > transfer.acked,
+                m["part"],
+            )  # back: the peer begins again
+            if advanced:
+                transfer.last_progress = self.c.clock()
+                self.send_chunk(peer)

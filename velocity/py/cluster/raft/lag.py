@@ -12,33 +12,37 @@ from typing import Any
 DRIFT = 1e-3  # two clocks that nobody sets differ by less in their speed
 
 
-class Behind:
+class LagEstimator:
     def __init__(self, consensus: Any) -> None:
         self.c = consensus
-        self.whole = consensus.clock()  # when this node had all that was committed
-        self.mark = self.whole, 0  # when so much was committed
+        self.caught_up_at = consensus.clock()  # when this node had all that was committed
+        self.target = self.caught_up_at, 0  # when so much was committed
         self.term = 0
-        self.heard = self.shift = 0.0  # when, and how far the clock here is before the leader's
+        self.last_heard = self.offset = (
+            0.0  # when, and how far the clock here is before the leader's
+        )
 
-    def hear(self, m: dict[str, Any]) -> None:
+    def on_append_entries(self, m: dict[str, Any]) -> None:
         """Of the leader, before the entries in the message are taken."""
-        now, said = self.c.clock(), m["echo"][1]
-        shift = now - said
+        now, sent = self.c.clock(), m["echo"][1]
+        offset = now - sent
         if m["term"] == self.term:
-            shift = min(shift, self.shift + DRIFT * (now - self.heard))
-        self.term, self.heard, self.shift = m["term"], now, shift
-        at, committed = self.mark
-        if said + shift > at and self.c.raftLastApplied >= committed:  # else it is never reached
-            self.whole, self.mark = at, (said + shift, m["commit_index"])
+            offset = min(offset, self.offset + DRIFT * (now - self.last_heard))
+        self.term, self.last_heard, self.offset = m["term"], now, offset
+        at, committed = self.target
+        if sent + offset > at and self.c.raftLastApplied >= committed:  # else it is never reached
+            self.caught_up_at, self.target = at, (sent + offset, m["commit_index"])
 
-    def lead(self) -> None:
+    def on_leader_tick(self) -> None:
         """This node leads: what is committed is what it has."""
-        self.whole = self.c.clock()
-        self.mark = self.whole, self.c.raftCommitIndex
+        self.caught_up_at = self.c.clock()
+        self.target = self.caught_up_at, self.c.raftCommitIndex
 
     def seconds(self) -> float:
         """Since this node had all that was committed. Any thread."""
-        if self.c.leads:
+        if self.c.is_leader:
             return 0.0
-        at, committed = self.mark
-        return float(self.c.clock() - (at if self.c.raftLastApplied >= committed else self.whole))
+        at, committed = self.target
+        return float(
+            self.c.clock() - (at if self.c.raftLastApplied >= committed else self.caught_up_at)
+        )

@@ -13,150 +13,153 @@ from velocity._core.errors import CorruptionError
 from velocity.py.cluster.raft.members import MEMBERS, Members, unpack_members
 
 
-class Row(NamedTuple):
+class LogEntry(NamedTuple):
     """One entry of the log."""
 
     command: bytes
-    at: int  # its index
+    log_index: int  # its index
     term: int
 
 
-class Kept(NamedTuple):
+class PersistentState(NamedTuple):
     """What a disk holds. rows[0] stands for the last entry that was dropped, and all before it;
     members are those as of it."""
 
     term: int
     vote: str | None
-    rows: list[Row]
+    entries: list[LogEntry]
     members: Members
 
 
-class Disk(Protocol):
+class LogStore(Protocol):
     """Where the steps of a journal go. Each is whole on disk or not at all."""
 
-    def load(self) -> Kept: ...
-    def add(self, row: Row) -> None: ...
-    def promise(self, term: int, vote: str | None) -> None: ...
-    def cut(self, index: int) -> None:
+    def load(self) -> PersistentState: ...
+    def append(self, entry: LogEntry) -> None: ...
+    def save_vote(self, term: int, vote: str | None) -> None: ...
+    def truncate_from(self, index: int) -> None:
         """The entry and all behind it go."""
 
-    def drop(self, row: Row, members: Members) -> None:
+    def compact(self, entry: LogEntry, members: Members) -> None:
         """The entries up to this one go."""
 
-    def reset(self, row: Row, members: Members) -> None:
+    def reset(self, entry: LogEntry, members: Members) -> None:
         """All entries go; the log begins behind this one."""
 
     def sync(self) -> None: ...
 
 
-def _size_of(rows: list[Row]) -> int:
-    return sum(len(row.command) for row in rows)
+def _size_of(entries: list[LogEntry]) -> int:
+    return sum(len(entry.command) for entry in entries)
 
 
-class Journal:
+class RaftLog:
     """The log, and the term and vote that a node has promised."""
 
-    def __init__(self, disk: Disk) -> None:
-        self.disk = disk
-        self.clean = True  # all steps are on disk
-        self.term, self.vote, self.rows, members = disk.load()
-        self.commit = self.first
-        self.size = _size_of(self.rows)  # bytes
+    def __init__(self, store: LogStore) -> None:
+        self.store = store
+        self.synced = True  # all steps are on disk
+        self.term, self.vote, self.entries, members = store.load()
+        self.commit_index = self.first_index
+        self.size = _size_of(self.entries)  # bytes
         # Lists of members by the index that brought them, the newest last.
-        self.lists = [(self.first, members)]
-        for row in self.rows[1:]:
-            self._note(row)
+        self.configurations = [(self.first_index, members)]
+        for entry in self.entries[1:]:
+            self._track_members(entry)
 
-    def _note(self, row: Row) -> None:
-        if row.command[:1] == MEMBERS:
-            self.lists.append((row.at, unpack_members(row.command)))
-
-    @property
-    def first(self) -> int:
-        return self.rows[0].at
+    def _track_members(self, entry: LogEntry) -> None:
+        if entry.command[:1] == MEMBERS:
+            self.configurations.append((entry.log_index, unpack_members(entry.command)))
 
     @property
-    def last(self) -> int:
-        return self.rows[-1].at
+    def first_index(self) -> int:
+        return self.entries[0].log_index
 
     @property
-    def end(self) -> tuple[int, int]:
+    def last_index(self) -> int:
+        return self.entries[-1].log_index
+
+    @property
+    def last_position(self) -> tuple[int, int]:
         """Of two logs the one with the later end is newer."""
-        return self.rows[-1].term, self.rows[-1].at
+        return self.entries[-1].term, self.entries[-1].log_index
 
     def term_at(self, index: int) -> int:
-        return self.rows[index - self.first].term
+        return self.entries[index - self.first_index].term
 
-    def members(self) -> tuple[int, Members]:
+    def latest_members(self) -> tuple[int, Members]:
         """The newest list and the entry that brought it, committed or not."""
-        return self.lists[-1]
+        return self.configurations[-1]
 
     def members_at(self, index: int) -> Members:
-        found: Members = next(each for each in reversed(self.lists) if each[0] <= index)[1]
+        found: Members = next(each for each in reversed(self.configurations) if each[0] <= index)[1]
         return found
 
-    def since(self, index: int) -> list[Row]:
-        return self.rows[index - self.first :]
+    def entries_from(self, index: int) -> list[LogEntry]:
+        return self.entries[index - self.first_index :]
 
     def count_within(self, size: int) -> int:
         """How many of the newest entries have so many bytes at most."""
-        sizes = accumulate(len(row.command) for row in reversed(self.rows))
+        sizes = accumulate(len(entry.command) for entry in reversed(self.entries))
         return sum(1 for _ in takewhile(size.__ge__, sizes))
 
     def sync(self) -> None:
-        self.disk.sync()
-        self.clean = True
+        self.store.sync()
+        self.synced = True
 
-    def drop(self, index: int) -> None:
+    def compact(self, index: int) -> None:
         """Forget the entries up to `index`. Requires: the state on disk holds them."""
-        if index > self.first:
-            row = Row(b"", index, self.term_at(index))
+        if index > self.first_index:
+            entry = LogEntry(b"", index, self.term_at(index))
             members = self.members_at(index)
-            self.clean = False
-            self.disk.drop(row, members)
-            self.rows = [row, *self.since(index + 1)]
-            self.size = _size_of(self.rows)
-            self.lists = [(index, members), *(each for each in self.lists if each[0] > index)]
+            self.synced = False
+            self.store.compact(entry, members)
+            self.entries = [entry, *self.entries_from(index + 1)]
+            self.size = _size_of(self.entries)
+            self.configurations = [
+                (index, members),
+                *(each for each in self.configurations if each[0] > index),
+            ]
 
-    def meet(self, index: int, term: int, members: Members) -> None:
+    def align_with_state(self, index: int, term: int, members: Members) -> None:
         """Begin where the state stands, if it is ahead of the log, or on another branch than the
         log's end."""
-        if index < self.first:
+        if index < self.first_index:
             raise CorruptionError(
-                f"the replicated log begins behind entry {self.first}, but the documents stand at "
-                f"{index}: remove this node from the cluster and let it join anew"
+                f"the replicated log begins behind entry {self.first_index}, but the documents "
+                f"stand at {index}: remove this node from the cluster and let it join anew"
             )
-        if index > self.last or self.term_at(index) != term:
-            row = Row(b"", index, term)
-            self.clean = False
-            self.disk.reset(row, members)
-            self.rows, self.lists, self.size = [row], [(index, members)], 0
-        self.commit = max(self.commit, index)
+        if index > self.last_index or self.term_at(index) != term:
+            entry = LogEntry(b"", index, term)
+            self.synced = False
+            self.store.reset(entry, members)
+            self.entries, self.configurations, self.size = [entry], [(index, members)], 0
+        self.commit_index = max(self.commit_index, index)
 
     # What the library calls; the names are its own.
 
     def add(self, command: bytes, index: int, term: int) -> None:
-        row = Row(command, index, term)
-        self.clean = False
-        self.disk.add(row)
-        self.rows.append(row)
+        entry = LogEntry(command, index, term)
+        self.synced = False
+        self.store.append(entry)
+        self.entries.append(entry)
         self.size += len(command)
-        self._note(row)
+        self._track_members(entry)
 
     def deleteEntriesFrom(self, position: int) -> None:
-        index = self.first + position
-        if index <= self.commit:
+        index = self.first_index + position
+        if index <= self.commit_index:
             raise CorruptionError(f"entry {index} of the replicated log is committed and must stay")
-        self.clean = False
-        self.disk.cut(index)
-        self.size -= _size_of(self.rows[position:])
-        del self.rows[position:]
-        while self.lists[-1][0] >= index:
-            self.lists.pop()
+        self.synced = False
+        self.store.truncate_from(index)
+        self.size -= _size_of(self.entries[position:])
+        del self.entries[position:]
+        while self.configurations[-1][0] >= index:
+            self.configurations.pop()
 
     def setCurrentTerm(self, term: int, vote: str | None) -> None:
-        self.clean = False
-        self.disk.promise(term, vote)
+        self.synced = False
+        self.store.save_vote(term, vote)
         self.term, self.vote = term, vote
 
     def getCurrentTerm(self) -> int:
@@ -166,16 +169,16 @@ class Journal:
         return self.vote
 
     def setRaftCommitIndex(self, index: int) -> None:
-        self.commit = index
+        self.commit_index = index
 
     def getRaftCommitIndex(self) -> int:
-        return self.commit
+        return self.commit_index
 
     def __getitem__(self, position: Any) -> Any:
-        return self.rows[position]
+        return self.entries[position]
 
     def __len__(self) -> int:
-        return len(self.rows)
+        return len(self.entries)
 
     def onOneSecondTimer(self) -> None:
         pass

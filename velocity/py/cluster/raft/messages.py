@@ -9,7 +9,7 @@ from velocity.py.wire.values import decoded, encoded_plain
 Message = dict[str, Any]
 
 _NUMBERS = int, float
-_FORMS: dict[str, dict[str, Any]] = {
+_SCHEMAS: dict[str, dict[str, Any]] = {
     "append_entries": {
         "term": int,
         "commit_index": int,
@@ -57,19 +57,19 @@ pack = encoded_plain
 def unpack(payload: bytes) -> Message:
     """Raises ValueError for what no node sends."""
     message = decoded(payload)
-    form = _FORMS.get(str(message.get("type")))
-    if form is None:
+    schema = _SCHEMAS.get(str(message.get("type")))
+    if schema is None:
         raise ValueError(f"a message of unknown type {message.get('type')!r:.80}")
-    for name, kind in form.items():
+    for name, kind in schema.items():
         if type(message.get(name)) is not kind:
             raise ValueError(f"{message['type']}: {name} is no {kind.__name__}")
     if not isinstance(message.get("time", 0), int):  # older releases say none
         raise ValueError(f"{message['type']}: time is no int")
     for name in ("echo", "last", "at"):
-        if name in form and not _is_pair(message[name]):
+        if name in schema and not _is_pair(message[name]):
             raise ValueError(f"{message['type']}: {name} is no pair of numbers")
     if message["type"] == "append_entries":
-        message["entries"] = [*map(_entry, message["entries"])]
+        message["entries"] = [*map(_checked_entry, message["entries"])]
     if message["type"] == "ends":
         end = message["end"]
         names = end.get("voters")
@@ -87,8 +87,8 @@ def _is_pair(value: Any) -> bool:
     )
 
 
-def _entry(row: Any) -> tuple[bytes, int, int]:
-    if not isinstance(row, list) or [*map(type, row)] != [bytes, int, int]:
+def _checked_entry(entry: Any) -> tuple[bytes, int, int]:
+    if not isinstance(entry, list) or [*map(type, entry)] != [bytes, int, int]:
         raise ValueError("append_entries: wants rows of bytes, an index and a term")
-    command, index, term = row
+    command, index, term = entry
     return command, index, term

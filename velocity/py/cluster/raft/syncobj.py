@@ -20,7 +20,9 @@ from velocity._core.errors import ConfigError
 from velocity.py.runtime.extras import missing_extra
 
 VERSION = "0.3.17"
-SOURCE = "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"  # SHA-256 of syncobj.py
+SOURCE_SHA256 = (
+    "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"  # SHA-256 of syncobj.py
+)
 
 
 def _private_copy() -> Any:
@@ -31,7 +33,7 @@ def _private_copy() -> Any:
     if found is None or found.origin is None:
         raise ConfigError(missing_extra("a cluster", "pysyncobj", "cluster"))
     with open(found.origin, "rb") as source:
-        if hashlib.sha256(source.read()).hexdigest() != SOURCE:
+        if hashlib.sha256(source.read()).hexdigest() != SOURCE_SHA256:
             raise ConfigError(
                 f"a cluster works with pysyncobj {VERSION} only, which it was proved with: "
                 f"pip install pysyncobj=={VERSION}"
@@ -45,19 +47,19 @@ def _private_copy() -> Any:
     return module
 
 
-class _Turn(threading.local):
+class _ThreadClock(threading.local):
     """Whose clock the library reads."""
 
     clock: Callable[[], float] = staticmethod(time.monotonic)
 
 
-turn = _Turn()
-library: Any = _private_copy()
-library.monotonicTime = lambda: turn.clock()
-library.createJournal = lambda journal: journal  # the setting `journalFile` carries our object
+syncobj_time = _ThreadClock()
+syncobj: Any = _private_copy()
+syncobj.monotonicTime = lambda: syncobj_time.clock()
+syncobj.createJournal = lambda log: log  # the setting `journalFile` carries our object
 
 
-class _Peer(library.Node, int):  # type: ignore[misc]
+class _Peer(syncobj.Node, int):  # type: ignore[misc]
     """A node's name as the library wants it. It is also the number that is its hash: that gives the
     same order in every run, and costs no call of Python."""
 
@@ -70,7 +72,7 @@ class _Peer(library.Node, int):  # type: ignore[misc]
 Peer = functools.cache(_Peer)
 
 
-class NoDump:
+class NoSerializer:
     """Takes the place of the library's own snapshots, which are switched off."""
 
     def checkSerializing(self) -> tuple[int, None]:
@@ -88,13 +90,13 @@ class NoPoller:
         pass
 
 
-class Gate(library.Transport):  # type: ignore[misc]
+class TransportAdapter(syncobj.Transport):  # type: ignore[misc]
     """Everything that the library sends passes here."""
 
     def __init__(self, send: Callable[[str, dict[str, Any]], None]) -> None:
-        library.Transport.__init__(self, None, None, [])
-        self._pass = send
+        syncobj.Transport.__init__(self, None, None, [])
+        self._send = send
 
     def send(self, node: Any, message: dict[str, Any]) -> bool:
-        self._pass(node.id, message)
+        self._send(node.id, message)
         return True

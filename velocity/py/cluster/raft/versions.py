@@ -17,44 +17,45 @@ from velocity._core.errors import ConfigError
 from velocity.py.cluster.raft import entries, messages
 
 
-class Words(NamedTuple):
+class Codec(NamedTuple):
     """How one version writes. `entries.unpack` reads the entries of all."""
 
     pack: Callable[[messages.Message], bytes]
     unpack: Callable[[bytes], messages.Message]
-    pack_entry: Callable[[entries.Entry], bytes]
+    pack_batch: Callable[[entries.CallBatch], bytes]
 
 
-SPOKEN = {1: Words(messages.pack, messages.unpack, entries.pack)}
+CODECS = {1: Codec(messages.pack, messages.unpack, entries.pack)}
 
 
-def speaks() -> list[int]:
+def supported_versions() -> list[int]:
     """The oldest and the newest version of this release, as nodes say it of themselves."""
-    return [min(SPOKEN), max(SPOKEN)]
+    return [min(CODECS), max(CODECS)]
 
 
-def newest_of(about: Mapping[str, Any]) -> int:
+def max_version_of(info: Mapping[str, Any]) -> int:
     """Of what a node says of itself; the first version until it has said something."""
-    return int(about.get("speaks", [1, 1])[1])
+    return int(info.get("speaks", [1, 1])[1])
 
 
-def common(about: Mapping[str, Any], written: int | None) -> int | None:
+def common_version(info: Mapping[str, Any], log_version: int | None) -> int | None:
     """The newest version that this release and another node speak. None: there is none, or one of
     them lacks the version in which the cluster's entries are written."""
-    oldest = max(min(SPOKEN), about["speaks"][0])
-    newest = min(max(SPOKEN), about["speaks"][1])
-    return newest if oldest <= (written or oldest) <= newest else None
+    oldest = max(min(CODECS), info["speaks"][0])
+    newest = min(max(CODECS), info["speaks"][1])
+    return newest if oldest <= (log_version or oldest) <= newest else None
 
 
-def named(oldest: int, newest: int) -> str:
+def describe_range(oldest: int, newest: int) -> str:
     """For an error's text."""
     return f"version {newest}" if oldest == newest else f"versions {oldest} to {newest}"
 
 
-def refuse_other(version: int) -> None:
+def check_version(version: int) -> None:
     """A release that does not write the entries of the cluster as the others do."""
-    if version not in SPOKEN:
+    if version not in CODECS:
         raise ConfigError(
             f"the nodes of this cluster speak version {version} to each other, and this release "
-            f"{named(*speaks())}: start the node with the release that the others have"
+            f"{describe_range(*supported_versions())}: start the node with the release that the "
+            "others have"
         )

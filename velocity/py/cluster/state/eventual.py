@@ -20,7 +20,7 @@ from velocity._core.engine import Engine, set_schema
 from velocity._core.errors import ConsistencyError, NotFoundError, SchemaError
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import Transaction
-from velocity.py.cluster.raft.members import NODE, NOTES
+from velocity.py.cluster.raft.members import CLOCKS_PREFIX, EVENTUAL_META
 from velocity.py.config.settings import Config
 from velocity.py.embedded import indexes
 from velocity.py.embedded.collection import Collection
@@ -40,10 +40,10 @@ Clock = tuple[int, str]  # a stamp, and the node that gave it
 NEVER: Clock = (0, "")
 
 
-def clock_of(document: Document | None, note: Document | None, name: str) -> Clock:
+def clock_of(document: Document | None, record: Document | None, name: str) -> Clock:
     """When a document was written or removed last. name: of this node."""
-    if note is not None and (document is None or note._stamp > document._stamp):
-        return note.get("clock", note._stamp), note["node"]
+    if record is not None and (document is None or record._stamp > document._stamp):
+        return record.get("clock", record._stamp), record["node"]
     return NEVER if document is None else (document._stamp, name)
 
 
@@ -54,11 +54,11 @@ class EventualConfig(Config):
         return {**super().engine_settings(), "steady": True}
 
 
-class NotingEngine(Engine):
+class TombstoneEngine(Engine):
     """Who deletes a document leaves a note in the same batch."""
 
     name: str  # of this node
-    notes: dict[str, Collection]  # by the names of the collections that they are about
+    clock_records: dict[str, Collection]  # by the names of the collections that they are about
     numbers: dict[str, int]  # of those collections, the same on all nodes
     alone = False  # whether there is no other node
     shadow: Callable[[str], Collection]  # the handle by which the log changes a collection
@@ -71,8 +71,10 @@ class NotingEngine(Engine):
             nonlocal count
             for op in ops:
                 count += 1
-                if op[0].startswith("delete") and op[1].name in self.notes:  # else it was dropped
-                    gone.append(("put", self.notes[op[1].name], op[2], about, None, None))
+                if (
+                    op[0].startswith("delete") and op[1].name in self.clock_records
+                ):  # else it was dropped
+                    gone.append(("put", self.clock_records[op[1].name], op[2], about, None, None))
                 yield op
             yield from gone
 
@@ -90,7 +92,7 @@ class EventualCollection(Collection):
     """A collection that all nodes have, and each writes by itself."""
 
     __slots__ = ()
-    _engine: NotingEngine
+    _engine: TombstoneEngine
 
     @property
     def _common_number(self) -> int:
@@ -200,28 +202,32 @@ for _name in (
 class EventualDatabase(VelocityDB):
     """The eventual collections of one node."""
 
-    _engine: NotingEngine
+    _engine: TombstoneEngine
     _collection_type = EventualCollection
 
     def __init__(self, config: Config, name: str) -> None:
         super().__init__(config)
-        plain, self._engine = self._engine, NotingEngine(of=self._engine.root)
+        plain, self._engine = self._engine, TombstoneEngine(of=self._engine.root)
         plain.close()
         self._engine.default = config.default
-        self.own = super().create_collection(NODE, if_not_exists=True)
+        self.own = super().create_collection(EVENTUAL_META, if_not_exists=True)
         there = set(self._engine.list_collections())
         stored: Mapping[str, int] = self.own.get(NUMBERS) or {}
         numbers = {name: stored[name] for name in stored if name in there}
-        notes = {name: self._notes(number) for name, number in numbers.items()}
-        self._engine.name, self._engine.notes, self._engine.numbers = name, notes, numbers
+        clock_records = {name: self._open_clock_records(number) for name, number in numbers.items()}
+        self._engine.name, self._engine.clock_records, self._engine.numbers = (
+            name,
+            clock_records,
+            numbers,
+        )
 
-    def _notes(self, number: int) -> Collection:
-        self._engine.create_collection(f"{NOTES}{number}", Consistency.LOCAL.level)
-        return Collection(self._engine, f"{NOTES}{number}")
+    def _open_clock_records(self, number: int) -> Collection:
+        self._engine.create_collection(f"{CLOCKS_PREFIX}{number}", Consistency.LOCAL.level)
+        return Collection(self._engine, f"{CLOCKS_PREFIX}{number}")
 
-    def notes(self, name: str) -> Collection:
+    def clock_records(self, name: str) -> Collection:
         """The notes about a collection."""
-        return self._engine.notes[name]
+        return self._engine.clock_records[name]
 
     def know(self, **about: Any) -> None:
         """Tell the engine what it needs to know of the cluster: alone, shadow."""
@@ -261,13 +267,13 @@ class EventualDatabase(VelocityDB):
         for name, number in before.items():
             if layout.get(name, (0, b""))[0] != number:
                 self.drop_collection(name)
-                self._engine.drop_collection(self._engine.notes.pop(name).name)
+                self._engine.drop_collection(self._engine.clock_records.pop(name).name)
                 del numbers[name]
         for name, (number, metadata) in layout.items():
             if name not in numbers:
                 self._engine.drop_collection(name)  # of one that a crash has left
                 self._engine.create_collection(name, Consistency.EVENTUAL.level, metadata)
-                self._engine.notes[name] = self._notes(number)
+                self._engine.clock_records[name] = self._open_clock_records(number)
                 numbers[name] = number
             self._describe(self.collection(name), unpack(metadata))
         if numbers != before:

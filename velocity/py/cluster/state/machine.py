@@ -18,24 +18,24 @@ from typing import Any
 
 from velocity._core.engine import Engine
 from velocity.py.backup.restore import restore
-from velocity.py.cluster.raft.entries import Entry, unpack
-from velocity.py.cluster.raft.log import Row
-from velocity.py.cluster.raft.members import NODE, OWN, Members
-from velocity.py.cluster.state.chunks import arguments_of
+from velocity.py.cluster.raft.entries import CallBatch, unpack
+from velocity.py.cluster.raft.log import LogEntry
+from velocity.py.cluster.raft.members import EVENTUAL_META, REPLICA_META, Members
+from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, Layout
-from velocity.py.cluster.state.last_write_wins import TOGETHER, Merger, made
-from velocity.py.cluster.state.outbox import Parcel
-from velocity.py.cluster.state.replica import AT, MERGE, Replica, Reply, is_merge
-from velocity.py.cluster.state.snapshots import Inbox, Snapshot
+from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_row
+from velocity.py.cluster.state.outbox import Payload
+from velocity.py.cluster.state.replica import APPLIED, MERGE, Replica, Reply, is_merge
+from velocity.py.cluster.state.snapshots import Snapshot, SnapshotSink
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted
 from velocity.py.wire.values import encoded
 
 _MERGE = MERGE.encode()
-NOTED = 1000  # entries after which it is stored that they held no eventual writes
+STORE_INTERVAL = 1000  # entries after which it is stored that they held no eventual writes
 
 
-class State:
+class DocumentStateMachine:
     def __init__(
         self,
         data_dir: str,
@@ -43,17 +43,23 @@ class State:
         name: str,
         members: Members,
         start: int,
-        applied: Callable[[Entry, list[Reply]], None],
+        applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
         """As for Replica. name: of this node."""
-        self._hears, self._settings, self.name = applied, settings, name
+        self._on_applied, self._settings, self.name = applied, settings, name
         self._directory = os.path.join(data_dir, "eventual")
         self._snapshot: Snapshot | None = None
-        self._changes = 0  # how often the log has changed which eventual collections there are
-        self._own: tuple[int, bytes, list[Any]] = 0, b"", []  # that count, a call, what it says
-        self.release()
+        self._catalog_version = (
+            0  # how often the log has changed which eventual collections there are
+        )
+        self._last_sent: tuple[int, bytes, list[Any]] = (
+            0,
+            b"",
+            [],
+        )  # that count, a call, what it says
+        self.release_snapshot()
         self.replica = Replica(
-            os.path.join(data_dir, "replicated"), settings, members, start, self._applied
+            os.path.join(data_dir, "replicated"), settings, members, start, self._on_batch_applied
         )
         try:
             self.eventual = self._open(self._directory, name)
@@ -64,24 +70,26 @@ class State:
         if self.merger.applied[0] <= self.replica.applied[0]:  # else a snapshot was not taken whole
             self.eventual.arrange(self._layout())
         if not self.merger.applied[0]:
-            self._take_over()
+            self._import_existing()
         self.eventual.know(alone=len(self.members.all) == 1)
 
     def _open(self, directory: str, name: str) -> EventualDatabase:
         return EventualDatabase(EventualConfig(directory, **self._settings), name)
 
-    def _take_over(self) -> None:
+    def _import_existing(self) -> None:
         """Eventual documents of a time before the cluster lie in the replica. All that join later
         get them with a snapshot."""
         clock = 0
         for name in self.eventual.numbers:
-            there = self.replica.db.collection(name)
-            documents = there.scan()
-            while chunk := list(islice(documents, TOGETHER)):
+            collection = self.replica.db.collection(name)
+            documents = collection.scan()
+            while chunk := list(islice(documents, BATCH_SIZE)):
                 clock = max(clock, *(each._stamp for each in chunk))
-                self.merger.take(name, [made(each, each._stamp, self.name) for each in chunk])
-        self.merger.sent[self.name] = clock
-        self._reach(self.replica.applied, self.replica.members)
+                self.merger.merge_rows(
+                    name, [write_row(each, each._stamp, self.name) for each in chunk]
+                )
+        self.merger.watermarks[self.name] = clock
+        self._advance(self.replica.applied, self.replica.members)
         self.eventual.flush()
         self.replica.clear(self.eventual.numbers)
 
@@ -96,21 +104,25 @@ class State:
         """Of all replicated collections."""
         return self.replica.db._engine, self.eventual._engine
 
-    def own_call(self, pack: Callable[[], Parcel | None]) -> bytes | None:
+    def pack_local_writes(self, pack: Callable[[], Payload | None]) -> bytes | None:
         """What this node sends of its own writes, as a call of an entry. It has them, so it need
         not read them when the log brings the call, unless their collections were made anew."""
-        changes, parcel = self._changes, pack()
-        if parcel is None:
+        catalog_version, payload = self._catalog_version, pack()
+        if payload is None:
             return None
-        promise, groups = parcel
-        call = encoded({"method": MERGE, "args": [self.name, promise, groups]})
+        watermark, groups = payload
+        call = encoded({"method": MERGE, "args": [self.name, watermark, groups]})
         emptied: list[Any] = [[name, number, []] for name, number, _ in groups]
-        self._own = changes, call, [self.name, promise, emptied]
+        self._last_sent = catalog_version, call, [self.name, watermark, emptied]
         return call
 
     def _arguments(self, call: bytes) -> list[Any]:
-        changes, own, arguments = self._own
-        return arguments if (changes, own) == (self._changes, call) else arguments_of(call)
+        catalog_version, sent_call, arguments = self._last_sent
+        return (
+            arguments
+            if (catalog_version, sent_call) == (self._catalog_version, call)
+            else merge_arguments(call)
+        )
 
     # --- what the consensus asks ---
 
@@ -124,44 +136,48 @@ class State:
         return self.merger.members if ahead else self.replica.members
 
     def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
-        entry = None if data is None else unpack(data)
+        batch = None if data is None else unpack(data)
         if index > self.merger.applied[0]:
             same = self.merger.applied == self.replica.applied
-            again = same and entry is not None and self.replica.knows(entry.session, entry.number)
+            duplicate = (
+                same
+                and batch is not None
+                and self.replica.is_duplicate(batch.session, batch.number)
+            )
             has_merges = data is not None and data.find(_MERGE) >= 0  # few have, and it is quick
-            calls = entry.calls if entry is not None and has_merges and not again else ()
+            calls = batch.calls if batch is not None and has_merges and not duplicate else ()
             self._merge(index, term, calls, members)
         if index > self.replica.applied[0]:
-            self.replica.apply(index, term, entry, members)
+            self.replica.apply(index, term, batch, members)
             self.eventual.know(alone=len(members.all) == 1)
 
     def _merge(self, index: int, term: int, calls: Sequence[bytes], members: Members) -> None:
         merges = [self._arguments(call) for call in calls if is_merge(call)]
-        for node, *sent in merges:
+        for node, *arguments in merges:
             if node in members.all:  # what a removed node still sends could bring back the deleted
-                self._take(node, sent)
-        self._reach((index, term), members, bool(merges) or index % NOTED == 0)
+                self._merge_call(node, arguments)
+        self._advance((index, term), members, bool(merges) or index % STORE_INTERVAL == 0)
 
-    def _take(self, node: str, sent: list[Any]) -> None:
+    def _merge_call(self, node: str, arguments: list[Any]) -> None:
         """sent: a promise and groups, or a piece of such a call (state/chunks.py)."""
-        if len(sent) == 2:
-            self.merger.merge(node, *sent)
-        elif whole := self.merger.pieces.take(node, *sent):
-            self.merger.merge(*whole)
-            self.merger.pieces.drop(node)
+        if len(arguments) == 2:
+            self.merger.merge(node, *arguments)
+        elif complete := self.merger.chunks.add(node, *arguments):
+            self.merger.merge(*complete)
+            self.merger.chunks.drop(node)
 
-    def _reach(self, applied: tuple[int, int], members: Members, store: bool = True) -> None:
+    def _advance(self, applied: tuple[int, int], members: Members, store: bool = True) -> None:
         self.merger.applied, self.merger.members = applied, members
         if store:
             self.merger.store()
 
-    def _applied(self, entry: Entry, replies: list[Reply]) -> None:
+    def _on_batch_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         """The replica has executed an entry."""
-        if self.replica.rearranged:
-            self.replica.rearranged = False
+        if self.replica.catalog_changed:
+            self.replica.catalog_changed = False
             self.eventual.arrange(self._layout())
-            self._changes += 1
-        self._hears(entry, replies)
+            self._catalog_version += 1
+        self._on_applied(batch, replies)
 
     def _layout(self) -> Layout:
         """The replica has an empty collection in place of each eventual one: so all nodes agree on
@@ -174,11 +190,11 @@ class State:
             if each.consistency is Consistency.EVENTUAL
         }
 
-    def touched(self, document: Any, rows: Sequence[Row]) -> tuple[int, int] | None:
-        return self.replica.touched(document, rows)
+    def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
+        return self.replica.last_entry_for(document, entries)
 
-    def state_of(self, document: Any) -> int:
-        return self.replica.state_of(document)
+    def stamp_of(self, document: Any) -> int:
+        return self.replica.stamp_of(document)
 
     def flush(self) -> None:
         self.merger.store()
@@ -187,38 +203,45 @@ class State:
 
     def snapshot(self, first: int) -> Snapshot | None:
         """The state as backups, once a thread has made them; None: ask again."""
-        made = self._snapshot
-        if made is None or made.failed or (made.at is not None and made.at[0] < first):
-            parts = [(self.replica.db, OWN, AT), (self.eventual, NODE, AT)]
+        snapshot = self._snapshot
+        if (
+            snapshot is None
+            or snapshot.failed
+            or (snapshot.at is not None and snapshot.at[0] < first)
+        ):
+            parts = [
+                (self.replica.db, REPLICA_META, APPLIED),
+                (self.eventual, EVENTUAL_META, APPLIED),
+            ]
             self._snapshot = Snapshot(parts, f"{self._directory}.snapshot")
             return None
-        return made if made.at is not None else None
+        return snapshot if snapshot.at is not None else None
 
-    def release(self) -> None:
+    def release_snapshot(self) -> None:
         """Nobody needs the pieces of a snapshot any more."""
-        made, self._snapshot = self._snapshot, None
-        if made is not None and made.at is None and not made.failed:
-            self._snapshot = made  # it is being made, for the next one
+        snapshot, self._snapshot = self._snapshot, None
+        if snapshot is not None and snapshot.at is None and not snapshot.failed:
+            self._snapshot = snapshot  # it is being made, for the next one
             return
         for path in glob(f"{glob_escape(self._directory)}.[sc]*"):
             retry_interrupted(os.unlink, path)
 
-    def inbox(self) -> Inbox:
-        return Inbox(f"{self._directory}.coming")
+    def snapshot_sink(self) -> SnapshotSink:
+        return SnapshotSink(f"{self._directory}.coming")
 
-    def install(self, pieces: Inbox) -> None:
+    def install_snapshot(self, sink: SnapshotSink) -> None:
         """Take over what another node has, but for what this one has written and not sent."""
-        ours, theirs = pieces.parts()
-        fresh = f"{self._directory}.new"
-        shutil.rmtree(fresh, ignore_errors=True)
-        restore(theirs, fresh)
-        source = self._open(fresh, "")
+        replicated, eventual = sink.parts()
+        staging = f"{self._directory}.new"
+        shutil.rmtree(staging, ignore_errors=True)
+        restore(eventual, staging)
+        source = self._open(staging, "")
         try:
-            self.merger.adopt(Merger(source, source.own[AT]["node"]))
+            self.merger.install(Merger(source, source.own[APPLIED]["node"]))
         finally:
             source.close()
-        shutil.rmtree(fresh)
-        self._changes += 1
-        self.replica.install(ours)
+        shutil.rmtree(staging)
+        self._catalog_version += 1
+        self.replica.install(replicated)
         self.eventual.flush()
-        self.release()
+        self.release_snapshot()

@@ -25,9 +25,9 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import COLLECTION_CALLS
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.consensus import DATA
-from velocity.py.cluster.raft.entries import Entry, unpack
-from velocity.py.cluster.raft.log import Row
-from velocity.py.cluster.raft.members import OWN, Members
+from velocity.py.cluster.raft.entries import CallBatch, unpack
+from velocity.py.cluster.raft.log import LogEntry
+from velocity.py.cluster.raft.members import REPLICA_META, Members
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
@@ -37,10 +37,10 @@ from velocity.py.server.session import Session
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
 
-AT = "at"  # the document in OWN that says how far the log is applied
+APPLIED = "at"  # the document in OWN that says how far the log is applied
 MEMBERS = "members"  # the document with the cluster's members as of there
 MERGE = "_merge"  # the method of calls that are about eventual collections
-ARRANGING = {"_create_collection", "create_index", "drop_collection", "drop_index", "evolve"}
+CATALOG_CALLS = {"_create_collection", "create_index", "drop_collection", "drop_index", "evolve"}
 BY_ID = {"compare_and_swap", "delete", "insert", "put", "replace", "update"}
 SESSIONS_MAX = 1000  # lives of nodes that are remembered, the newest
 
@@ -65,7 +65,7 @@ def may_change(call: dict[str, Any], name: str, id: str) -> bool:
     return bool(named and (call["method"] not in BY_ID or call["args"][:1] in ([id], [])))
 
 
-class _Life(NamedTuple):
+class _SessionState(NamedTuple):
     """What is known of a session: the numbers of its entries from floor on."""
 
     floor: int
@@ -88,7 +88,7 @@ def is_merge(call: bytes) -> bool:
     return call.find(MERGE.encode(), 0, 16) >= 0  # where each call has its method
 
 
-def _read(call: bytes) -> Any:
+def _decode_call(call: bytes) -> Any:
     """A call, but without the thousands of writes that a merge has."""
     return {"method": MERGE} if is_merge(call) else decoded(call)
 
@@ -102,15 +102,15 @@ class Replica:
         settings: dict[str, Any],
         members: Members,
         start: int,
-        applied: Callable[[Entry, list[Reply]], None],
+        applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
         """settings: of Config. members, start: of a cluster that begins now. applied: gets each
         entry that took effect, and the replies to its calls."""
-        self._directory, self._settings, self._hears = directory, settings, applied
+        self._directory, self._settings, self._on_applied = directory, settings, applied
         self._session = Session()
-        self.rearranged = False  # collections, schemas or indexes have changed
+        self.catalog_changed = False  # collections, schemas or indexes have changed
         self._open()
-        if AT not in self._own:
+        if APPLIED not in self._meta:
             self._store((start, 0), members)
         self._load()
 
@@ -120,24 +120,26 @@ class Replica:
             retry_interrupted(os.rename, f"{self._directory}.old", self._directory)
         with fixed_time(1):  # what a crash left to be done is done
             self.db = ReplicaDatabase(ReplicaConfig(self._directory, **self._settings))
-            self._own = self.db.create_collection(OWN, if_not_exists=True)
-        self._marker = Marker(self._own, AT)
+            self._meta = self.db.create_collection(REPLICA_META, if_not_exists=True)
+        self._marker = Marker(self._meta, APPLIED)
         methods = {name: COLLECTION_CALLS[name] for name in BY_ID}
-        self._quick = QuickApply(self._marker, methods, self.db._handles, _read, _failed)
+        self._fast_apply = QuickApply(
+            self._marker, methods, self.db._handles, _decode_call, _failed
+        )
 
     def close(self) -> None:
         self._session.close()
         self.db.close()
 
     def _load(self) -> None:
-        at = self._own[AT].fields
+        at = self._meta[APPLIED].fields
         self.applied = at["index"], at["term"]
-        self.members = Members.of(self._own[MEMBERS].fields)
+        self.members = Members.from_dict(self._meta[MEMBERS].fields)
         self._clock: int = at["clock"]  # the time of the newest call
-        self._begun: int = at["calls"]  # how many calls of the next entry have taken effect
+        self._calls_done: int = at["calls"]  # how many calls of the next entry have taken effect
         self._sessions = {
-            int(each.id[1:], 16): _Life(each["floor"], set(each["seen"]), each["clock"])
-            for each in self._own.scan(prefix="s")
+            int(each.id[1:], 16): _SessionState(each["floor"], set(each["seen"]), each["clock"])
+            for each in self._meta.scan(prefix="s")
         }
 
     def _state(self, calls: int = 0) -> dict[str, Any]:
@@ -147,8 +149,8 @@ class Replica:
     def _store(self, applied: tuple[int, int], members: Members, clock: int = 1) -> None:
         self.applied, self.members, self._clock = applied, members, clock
         with fixed_time(clock):
-            self._own.put(MEMBERS, members.plain())
-            self._own.put(AT, self._state())
+            self._meta.put(MEMBERS, members.to_dict())
+            self._meta.put(APPLIED, self._state())
 
     def clear(self, names: Iterable[str]) -> None:
         """Remove the documents that collections had before the cluster, as the only node."""
@@ -158,61 +160,61 @@ class Replica:
 
     # --- applying ---
 
-    def apply(self, index: int, term: int, entry: Entry | None, members: Members) -> None:
-        fresh = entry is not None and (self._begun > 0 or not self.knows(*entry[:2]))
-        replies = self._execute(entry) if entry is not None and fresh else []
-        self.applied, self._begun = (index, term), 0
-        writes: list[tuple[Any, ...]] = [("put", self._own, AT, self._state(), None, None)]
+    def apply(self, index: int, term: int, batch: CallBatch | None, members: Members) -> None:
+        is_new = batch is not None and (self._calls_done > 0 or not self.is_duplicate(*batch[:2]))
+        replies = self._execute(batch) if batch is not None and is_new else []
+        self.applied, self._calls_done = (index, term), 0
+        writes: list[tuple[Any, ...]] = [("put", self._meta, APPLIED, self._state(), None, None)]
         if members != self.members:
             self.members = members
-            writes.append(("put", self._own, MEMBERS, members.plain(), None, None))
-        if entry is not None and fresh:
-            writes += self._remember(entry)
+            writes.append(("put", self._meta, MEMBERS, members.to_dict(), None, None))
+        if batch is not None and is_new:
+            writes += self._record_batch(batch)
         with fixed_time(self._clock):
             self.db._engine.apply(writes)
-        if entry is not None and fresh:
-            self._hears(entry, replies)
+        if batch is not None and is_new:
+            self._on_applied(batch, replies)
 
-    def knows(self, session: int, number: int) -> bool:
+    def is_duplicate(self, session: int, number: int) -> bool:
         """Whether that entry was applied before: a node sends it again when it is not sure."""
-        life = self._sessions.get(session)
-        return life is not None and (number < life.floor or number in life.seen)
+        state = self._sessions.get(session)
+        return state is not None and (number < state.floor or number in state.seen)
 
-    def _remember(self, entry: Entry) -> list[tuple[Any, ...]]:
+    def _record_batch(self, batch: CallBatch) -> list[tuple[Any, ...]]:
         """The writes that store that the entry is known."""
-        life = self._sessions.get(entry.session) or _Life(0, set(), 0)
-        seen = {number for number in (*life.seen, entry.number) if number >= entry.floor}
-        self._sessions[entry.session] = _Life(entry.floor, seen, self._clock)
-        stored = {"floor": entry.floor, "seen": sorted(seen), "clock": self._clock}
+        state = self._sessions.get(batch.session) or _SessionState(0, set(), 0)
+        seen = {number for number in (*state.seen, batch.number) if number >= batch.floor}
+        self._sessions[batch.session] = _SessionState(batch.floor, seen, self._clock)
+        stored = {"floor": batch.floor, "seen": sorted(seen), "clock": self._clock}
         writes: list[tuple[Any, ...]] = [
-            ("put", self._own, f"s{entry.session:016x}", stored, None, None)
+            ("put", self._meta, f"s{batch.session:016x}", stored, None, None)
         ]
         if len(self._sessions) > SESSIONS_MAX:
             oldest = min(self._sessions, key=lambda each: (self._sessions[each].clock, each))
             del self._sessions[oldest]
-            writes.append(("delete", self._own, f"s{oldest:016x}", None, None, None))
+            writes.append(("delete", self._meta, f"s{oldest:016x}", None, None, None))
         return writes
 
-    def _execute(self, entry: Entry) -> list[Reply]:
+    def _execute(self, batch: CallBatch) -> list[Reply]:
         """Execute the calls that have not taken effect yet."""
-        replies: list[Reply] = [None] * self._begun
-        self._clock = max(entry.time, self._clock)
+        replies: list[Reply] = [None] * self._calls_done
+        self._clock = max(batch.time, self._clock)
         while True:
             state = self._state(len(replies))
-            self._quick.run(entry.calls, state, replies)
+            self._fast_apply.run(batch.calls, state, replies)
             self._clock = state["clock"]
-            if len(replies) == len(entry.calls):
+            if len(replies) == len(batch.calls):
                 return replies
-            call = _read(entry.calls[len(replies)])
+            call = _decode_call(batch.calls[len(replies)])
             self._clock += 1
             self._marker.set(self._state(len(replies) + 1))
             try:
                 with fixed_time(self._clock):
-                    replies.append(self._answer(call))
+                    replies.append(self._execute_call(call))
             finally:
                 self._marker.set(None)
 
-    def _answer(self, call: dict[str, Any]) -> Reply:
+    def _execute_call(self, call: dict[str, Any]) -> Reply:
         if call["method"] == MERGE:
             return None
         try:
@@ -221,7 +223,7 @@ class Replica:
             raise CorruptionError(
                 f"a newer release wrote {call['method']!r} into the log: upgrade this node"
             ) from None
-        self.rearranged = self.rearranged or call["method"] in ARRANGING
+        self.catalog_changed = self.catalog_changed or call["method"] in CATALOG_CALLS
         try:
             return execute(self.db, call, self._session)
         except Exception as error:
@@ -229,16 +231,16 @@ class Replica:
 
     # --- what else the consensus asks ---
 
-    def touched(self, document: Any, rows: Sequence[Row]) -> tuple[int, int] | None:
+    def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
         """document: a collection's name and an id."""
-        for row in reversed(rows):
-            if row.command[:1] == DATA:
-                calls = map(decoded, unpack(row.command[1:]).calls)
+        for entry in reversed(entries):
+            if entry.command[:1] == DATA:
+                calls = map(decoded, unpack(entry.command[1:]).calls)
                 if any(may_change(call, *document) for call in calls):
-                    return row.term, row.at
+                    return entry.term, entry.log_index
         return None
 
-    def one_document(self, name: str, id: Any) -> tuple[str, str] | None:
+    def quorum_read_key(self, name: str, id: Any) -> tuple[str, str] | None:
         """What a read by id is about, if its collection is a quorum one."""
         try:
             collection = self.db.collection(name)
@@ -248,10 +250,10 @@ class Replica:
             return None
         # What is no id must raise here, not on all nodes. The document itself is left alone, or the
         # cache would take it for one that is read often.
-        self._own.get(id)
+        self._meta.get(id)
         return name, id
 
-    def state_of(self, document: Any) -> int:
+    def stamp_of(self, document: Any) -> int:
         name, id = document
         found = self.db[name].get(id) if name in self.db else None
         return 0 if found is None else found._stamp
@@ -264,13 +266,13 @@ class Replica:
 
     def install(self, backup: str) -> None:
         """Have the state of a backup instead. A crash leaves the old state or the new one."""
-        fresh = f"{self._directory}.new"
-        shutil.rmtree(fresh, ignore_errors=True)
-        restore(backup, fresh)
+        staging = f"{self._directory}.new"
+        shutil.rmtree(staging, ignore_errors=True)
+        restore(backup, staging)
         self.close()
         old = f"{self._directory}.old"
         retry_interrupted(os.rename, self._directory, old)
-        retry_interrupted(os.rename, fresh, self._directory)
+        retry_interrupted(os.rename, staging, self._directory)
         sync_directory(os.path.dirname(self._directory))
         retry_interrupted(shutil.rmtree, old)
         self._session = Session()

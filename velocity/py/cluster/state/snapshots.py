@@ -17,15 +17,15 @@ from velocity.py.runtime.files import retry_interrupted
 
 logger = logging.getLogger("velocity")
 
-PIECE = 1 << 20  # bytes
+CHUNK_SIZE = 1 << 20  # bytes
 _SIZE = struct.Struct("<Q")  # of a part, before it
 
 
-def _read_at(path: str, own: str, document: str) -> tuple[int, int]:
+def _read_applied(path: str, meta: str, document: str) -> tuple[int, int]:
     """How far a backup has the log."""
     with open_backup(path) as reader, VelocityDB() as memory:
-        found = memory.create_collection(own)
-        numbers = [number for number, name, *_ in reader.collections() if name == own]
+        found = memory.create_collection(meta)
+        numbers = [number for number, name, *_ in reader.collections() if name == meta]
         reader.load(memory._engine, {numbers[0]: found})
         at = found[document]
         return at["index"], at["term"]
@@ -40,9 +40,9 @@ class Snapshot(Sequence[bytes]):
         self.at: tuple[int, int] | None = None  # index and term; None: it is being made
         self.failed = False
         self._size = 0
-        threading.Thread(target=self._make, name="velocity-snapshot", daemon=True).start()
+        threading.Thread(target=self._run, name="velocity-snapshot", daemon=True).start()
 
-    def _make(self) -> None:
+    def _run(self) -> None:
         try:
             self._write()
         except Exception as error:  # a full disk, or the database was closed
@@ -50,30 +50,30 @@ class Snapshot(Sequence[bytes]):
             logger.warning("%s: a snapshot for another node failed: %s", self._path, error)
 
     def _write(self) -> None:
-        places = []
+        positions = []
         part = f"{self._path}.part"
         with open(self._path, "wb") as file:
-            for db, own, document in self._parts:
+            for db, meta, document in self._parts:
                 db.backup(part)
                 db.flush()  # what another node has of this one's writes must not be lost here
-                places.append(_read_at(part, own, document))
+                positions.append(_read_applied(part, meta, document))
                 file.write(_SIZE.pack(os.path.getsize(part)))
                 with open(part, "rb") as backup:
                     shutil.copyfileobj(backup, file)
                 retry_interrupted(os.unlink, part)
             self._size = file.tell()
-        self.at = min(places)  # what a part has beyond it is not applied again
+        self.at = min(positions)  # what a part has beyond it is not applied again
 
     def __len__(self) -> int:
-        return max(1, -(-self._size // PIECE))
+        return max(1, -(-self._size // CHUNK_SIZE))
 
     def __getitem__(self, part: Any) -> Any:
         with open(self._path, "rb") as file:
-            file.seek(part * PIECE)
-            return file.read(PIECE)
+            file.seek(part * CHUNK_SIZE)
+            return file.read(CHUNK_SIZE)
 
 
-class Inbox:
+class SnapshotSink:
     """The pieces of a snapshot that comes."""
 
     def __init__(self, path: str) -> None:
@@ -91,13 +91,13 @@ class Inbox:
         with open(self.path, "rb") as file:
             while head := file.read(_SIZE.size):
                 paths.append(f"{self.path}.{len(paths)}")
-                (left,) = _SIZE.unpack(head)
+                (remaining,) = _SIZE.unpack(head)
                 with open(paths[-1], "wb") as part:
-                    while left:
-                        left -= part.write(file.read(min(left, PIECE)))
+                    while remaining:
+                        remaining -= part.write(file.read(min(remaining, CHUNK_SIZE)))
         return paths
 
-    def append(self, piece: bytes) -> None:
+    def append(self, chunk: bytes) -> None:
         with open(self.path, "ab") as file:
-            file.write(piece)
+            file.write(chunk)
         self._count += 1
