@@ -96,6 +96,7 @@ from velocity.py.server.serve import serve
 
 if TYPE_CHECKING:
     from velocity import aio as aio
+    from velocity import colonyos as colonyos
 
 __version__ = "0.1.0"
 
@@ -157,8 +158,8 @@ __all__ = [
 
 
 def __getattr__(name: str) -> Any:
-    if name == "aio":  # imported when first used: asyncio is slow to load
+    if name in ("aio", "colonyos"):  # imported on first use, because they are slow to load
         import importlib
 
-        return importlib.import_module("velocity.aio")
+        return importlib.import_module(f"velocity.{name}")
     raise AttributeError(f"module 'velocity' has no attribute {name!r}")

@@ -18,7 +18,7 @@ import pytest
 
 from velocity.py.cli import main
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.formats import Wanted, read
+from velocity.py.cli.formats import ReadOptions, read
 from velocity.py.cli.formats.compressions import compressed
 from velocity.py.cli.formats.streams import buffered
 
@@ -48,7 +48,7 @@ def documents(data, name, piece=1 << 16):
     pipe = buffered(data[at : at + piece] for at in range(0, len(data), piece))
     with ExitStack() as opened:
         try:
-            values = [value for _, value in read(pipe, name, Wanted(), opened).values]
+            values = [value for _, value in read(pipe, name, ReadOptions(), opened).values]
         except InputError:
             return None
     return None if any(isinstance(each, InputError) for each in values) else values

@@ -12,7 +12,7 @@ pytest.importorskip("prometheus_client")
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
-from velocity.py.cli.web.routes import answer  # noqa: E402
+from velocity.py.cli.web.routes import respond  # noqa: E402
 from velocity.py.cluster.node import peers  # noqa: E402
 from velocity.py.monitoring import alarms  # noqa: E402
 
@@ -34,7 +34,7 @@ def test_a_member_that_is_gone(tmp_path, monkeypatch):
         eventually(lambda: " and lacks the last" in texts())  # on the leader
         assert all(db.health().ok for db in cluster.nodes.values())
         leads = next(db for name, db in cluster.nodes.items() if name not in db.cluster.lags())
-        shown = {each["node_id"]: each for each in json.loads(answer(leads, "/cluster", {}).body)}
+        shown = {each["node_id"]: each for each in json.loads(respond(leads, "/cluster", {}).body)}
         assert set(shown) == {"n1", "n2", "n3"} and shown[away]["lag"] > 1
         assert [each["role"] for each in shown.values()].count("leader") == 1
         cluster.start(away)

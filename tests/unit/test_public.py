@@ -120,6 +120,16 @@ def test_aio_is_importable_and_not_loaded_before():
     assert all(hasattr(velocity.aio, name) for name in velocity.aio.__all__)
 
 
+def test_colonyos_is_imported_on_first_use_and_has_the_objects_of_the_older_path():
+    code = "import sys, velocity; assert 'velocity.py.colonyos' not in sys.modules; velocity.colonyos.ColonyOSAdapter"
+    subprocess.run([sys.executable, "-c", code], check=True, cwd=PACKAGE.parent, timeout=DEADLINE)
+    from velocity import colonyos
+    from velocity.py import colonyos as older
+
+    assert colonyos.__all__ == older.__all__
+    assert all(getattr(colonyos, name) is getattr(older, name) for name in older.__all__)
+
+
 def parameters(callable_):
     """Names of the parameters after self, with '*' before the keyword-only ones."""
     names, keyword = [], False

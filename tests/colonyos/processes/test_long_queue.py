@@ -10,7 +10,7 @@ from velocity import Config
 from velocity.py.colonyos import WAITING, ColonyOSAdapter, Process
 from velocity.py.colonyos.processes.candidates import QUEUE_ORDER, candidates
 from velocity.py.colonyos.processes.documents import new_process
-from velocity.py.colonyos.processes.finders import FIRST, listing
+from velocity.py.colonyos.processes.finders import FIRST, state_filter
 from velocity.py.colonyos.storage.store import now
 
 WAITING_COUNT, CHUNK = 1_000_000, 10_000
@@ -74,7 +74,9 @@ def test_the_queue_is_an_index(long, names, location, memory):
     [({"executor_type": TYPE}, "listing"), ({"label": "l1"}, "listing_label")],
 )
 def test_its_lists_are_indexes(long, by, index):
-    where = listing(WAITING, COLONY, **{"executor_type": "", "label": "", "initiator": "", **by})
+    where = state_filter(
+        WAITING, COLONY, **{"executor_type": "", "label": "", "initiator": "", **by}
+    )
     plan = long._data.processes.explain(where, FIRST, 10)
     assert (plan["plan"], plan["index"], plan["order"]) == ("index", [index], "index"), plan
     assert plan["documents_examined"] <= 11, plan

@@ -24,7 +24,7 @@ from velocity.py.colonyos.processes.candidates import (
     RESOURCE_MAX,
     candidates,
 )
-from velocity.py.colonyos.processes.finders import FIRST, listing, order_of
+from velocity.py.colonyos.processes.finders import FIRST, order_of, state_filter
 from velocity.py.colonyos.storage.collections import MAY_WAIT_FOR_A_TIME
 from velocity.py.colonyos.storage.store import now
 
@@ -305,7 +305,7 @@ def test_claims_and_candidates_by_index_in_order(filled):
 )
 @pytest.mark.parametrize("state", FINDERS)
 def test_finders_by_index_in_order(filled, state, by, index):
-    where = listing(state, "c", **{"executor_type": "", "label": "", "initiator": "", **by})
+    where = state_filter(state, "c", **{"executor_type": "", "label": "", "initiator": "", **by})
     plan = filled._data.processes.explain(where, order_of(state), 10)
     assert plan["plan"] == "index" and plan["documents_examined"] <= 11, plan
     if state == WAITING:  # of the others some are empty, which any index knows

@@ -24,7 +24,7 @@ from velocity.py.colonyos.identity.users import Users
 from velocity.py.colonyos.processes.attributes import Attributes
 from velocity.py.colonyos.processes.counts import ProcessCounts
 from velocity.py.colonyos.processes.finders import ProcessFinders
-from velocity.py.colonyos.processes.lifecycle import ProcessLife
+from velocity.py.colonyos.processes.lifecycle import ProcessLifecycle
 from velocity.py.colonyos.processes.removal import ProcessRemoval
 from velocity.py.colonyos.scheduling.assignment import Assignment
 from velocity.py.colonyos.scheduling.pauses import Pauses
@@ -56,7 +56,7 @@ class ColonyOSAdapter(
     BlueprintHistories,
     Retention,
     ProcessFinders,
-    ProcessLife,
+    ProcessLifecycle,
     ProcessRemoval,
     ProcessCounts,
     Assignment,

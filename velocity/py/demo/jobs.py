@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import gzip
+import io
 import random
 import zlib
 from collections.abc import Callable, Iterator
-from typing import IO, Any, cast
+from typing import Any
 
 SEED = 20_051_120
 GZIP_MAGIC = b"\x1f\x8b"
@@ -81,10 +82,10 @@ def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Job]:
         raise TraceError(f"{path}: {getattr(error, 'strerror', None) or error}") from None
 
 
-def _open(path: str) -> IO[bytes]:
+def _open(path: str) -> io.BufferedIOBase:
     with open(path, "rb") as file:
         packed = file.read(len(GZIP_MAGIC)) == GZIP_MAGIC
-    return cast(IO[bytes], gzip.open(path)) if packed else open(path, "rb")
+    return gzip.open(path) if packed else open(path, "rb")
 
 
 def _parse(line: bytes) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""status, stats, compact, verify: the state of a data directory."""
+"""The commands status, stats, compact and verify."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 from velocity._core.engine import directory_owner
 from velocity.py.backup.verify import verify
-from velocity.py.cli.common.database import check_there, open_database
+from velocity.py.cli.common.database import check_exists, open_database
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
 
@@ -57,8 +57,8 @@ def run_stats(options: argparse.Namespace) -> int:
         return 0
     width = max(map(len, counters))
     for name, value in counters.items():
-        shown = f"{value:,.3f}" if isinstance(value, float) else f"{value:,}"
-        print(f"{name:{width}}  {shown:>18}")
+        formatted = f"{value:,.3f}" if isinstance(value, float) else f"{value:,}"
+        print(f"{name:{width}}  {formatted:>18}")
     return 0
 
 
@@ -71,7 +71,7 @@ def run_compact(options: argparse.Namespace) -> int:
 
 def run_verify(options: argparse.Namespace) -> int:
     path = data_dir(options)
-    check_there(path, "")
+    check_exists(path, "")
     report = verify(path)
     found = f"{'ok' if report.ok else 'problems found'}: {report.records:,} records read"
     print_result(options, vars(report), *report.errors, found)
@@ -79,7 +79,7 @@ def run_verify(options: argparse.Namespace) -> int:
 
 
 def human_size(size: float) -> str:
-    """Bytes in the unit that leaves a short number."""
+    """Format a number of bytes with a binary unit, such as "1.5 MiB"."""
     units = ["B", "KiB", "MiB", "GiB", "TiB"]
     while abs(size) >= 1024 and len(units) > 1:
         size /= 1024

@@ -18,7 +18,7 @@ def standard_input() -> TextIO:
 
 
 def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
-    """Open a file, or standard input or output for "-". named: another name for error texts."""
+    """Open a file, or standard input or output for "-". `named` replaces the path in errors."""
     if path == "-":
         stream = standard_input() if "r" in mode else sys.stdout
         return os.fdopen(os.dup(stream.fileno()), mode)
@@ -29,13 +29,12 @@ def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
 
 
 def say(text: str) -> None:
-    """Print a line on stderr, above the progress that is shown there."""
+    """Print a line on stderr, above the progress bar."""
     tqdm.write(text, file=sys.stderr)
 
 
 class Progress:
-    """One line on stderr that counts, when stderr is a terminal. It goes when an error ends the
-    work."""
+    """A progress bar on stderr, if that is a terminal. It is erased if the command fails."""
 
     def __init__(self, what: str, total: int | None = None) -> None:
         tqdm.monitor_interval = 0  # no thread of its own

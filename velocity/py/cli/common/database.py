@@ -20,14 +20,16 @@ from velocity.py.embedded.collection import Collection
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import address_of
 
-MANIFEST = "MANIFEST"  # what makes a directory a data directory
+MANIFEST = "MANIFEST"  # the file that marks a data directory
 NAMES_SHOWN = 10
-PATIENCE = 10.0  # seconds that an owner has to answer
+TIMEOUT = 10.0  # seconds to wait for the owner of a directory
 
 
-def check_there(path: str, file: str = MANIFEST) -> None:
-    """Raise InputError if there is no database, or one that may not be read. file: "" for one that
-    may be damaged, or a backup."""
+def check_exists(path: str, file: str = MANIFEST) -> None:
+    """Raise InputError if the database does not exist or is not accessible.
+
+    Pass "" as `file` for a backup, or for a database that may be corrupt.
+    """
     try:
         os.stat(os.path.join(path, file) if file else path)
     except (FileNotFoundError, NotADirectoryError):
@@ -39,14 +41,16 @@ def check_there(path: str, file: str = MANIFEST) -> None:
 def open_database(
     options: argparse.Namespace, make: bool = False, reads: bool = False
 ) -> VelocityDB:
-    """Open the directory of the arguments, or use it through an owner that shares it. `make`:
-    create a database if there is none. `reads`: write no file, so that nobody else's database gets
-    files of ours. With --connect: connect."""
+    """Open the data directory, use it through an owner that shares it, or follow --connect.
+
+    With `make`, create the database if it does not exist. With `reads`, open it read-only, so that
+    another user's directory gets no files that belong to this user.
+    """
     if options.connect is not None:
         return connect_to(options)
     path = data_dir(options)
     if not make:
-        check_there(path)
+        check_exists(path)
     try:
         return VelocityDB(Settings(options).config(storage_mode=DEFAULT_MODE, read_only=reads))
     except DatabaseLockedError:
@@ -59,13 +63,13 @@ def open_database(
 
 
 def through_owner(path: str) -> VelocityDB | None:
-    """The database of a directory through the process that owns it; None: that serves nobody."""
+    """Connect to the process that owns a directory. Return None if it accepts no connections."""
     address = address_of(f"unix:{os.path.join(path, SOCKET)}")
     try:
-        connected_to(address, PATIENCE).close()
+        connected_to(address, TIMEOUT).close()
     except OSError:
         return None
-    return connect(address.text, timeout=PATIENCE)
+    return connect(address.text, timeout=TIMEOUT)
 
 
 def connect_to(options: argparse.Namespace) -> VelocityDB:
@@ -77,9 +81,9 @@ def connect_to(options: argparse.Namespace) -> VelocityDB:
 
 
 def collection_of(db: VelocityDB, name: str) -> Collection:
-    """The collection. Raises NotFoundError, which lists the collections that exist."""
+    """Return the collection. Raises NotFoundError, which lists the collections that exist."""
     if name not in db:
         names = db.list_collections()
-        there = ", ".join(names[:NAMES_SHOWN]) + (", ..." if len(names) > NAMES_SHOWN else "")
-        raise NotFoundError(f"there is no collection {name!r}; there is {there or 'none'}")
+        available = ", ".join(names[:NAMES_SHOWN]) + (", ..." if len(names) > NAMES_SHOWN else "")
+        raise NotFoundError(f"there is no collection {name!r}; there is {available or 'none'}")
     return db.collection(name)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 
 class InputError(Exception):
-    """Bad input: one line that says what."""
+    """Invalid input. The message is one line."""
 
 
 class DamageError(InputError):
-    """The same, and nothing behind it can be read."""
+    """Invalid input after which the rest of the file cannot be read."""

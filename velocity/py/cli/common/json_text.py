@@ -1,8 +1,8 @@
-"""Values as JSON and back, without loss.
+"""Lossless conversion between field values and JSON.
 
-JSON has no bytes, times, NaN or infinities: they become objects of one field, {"$bytes": base64},
-{"$time": RFC 3339}, {"$float": "NaN"}. An object that would be mistaken for one of these is wrapped
-as {"$object": ...}.
+JSON has no bytes, datetimes, NaN or infinities. They are wrapped in objects with one field:
+{"$bytes": base64}, {"$time": RFC 3339}, {"$float": "NaN"}. An object that would be mistaken for a
+wrapper is itself wrapped as {"$object": ...}.
 """
 
 from __future__ import annotations
@@ -28,8 +28,11 @@ _NOT_ZERO = re.compile("[^eE]*[1-9]")  # a digit before the exponent
 
 
 def to_plain(value: Any, binary: bool = False, taken: Container[str] | None = None) -> Any:
-    """The value in JSON's types; `binary` (msgpack) keeps bytes and all floats. taken: names that
-    the reader takes for wrappers, if more than ours."""
+    """Convert a value to JSON's types.
+
+    With `binary` (msgpack), bytes and all floats are kept. `taken` lists the names that the reader
+    treats as wrappers, if there are more than WRAPPERS.
+    """
     if isinstance(value, datetime):
         return {"$time": value.isoformat()}
     if isinstance(value, bytes) and not binary:
@@ -45,21 +48,23 @@ def to_plain(value: Any, binary: bool = False, taken: Container[str] | None = No
 
 
 def parse_time(text: str) -> datetime:
-    """ISO 8601 with an offset from UTC, on every Python alike; what is finer than a microsecond is
-    cut. Raises ValueError, also when the offset is missing."""
+    """Parse ISO 8601 with a UTC offset, identically on all Python versions.
+
+    Truncates to microseconds. Raises ValueError, also if the offset is missing.
+    """
     parts = _TIME.fullmatch(text)
     if parts is None:
         raise ValueError("no time with an offset from UTC")
-    *day, second, fraction, sign, hours, minutes, seconds, finer = parts.groups()
+    *day, second, fraction, sign, hours, minutes, seconds, offset_fraction = parts.groups()
     zone = timezone.utc
     if sign:
-        east = timedelta(
+        offset = timedelta(
             hours=int(hours),
             minutes=int(minutes or 0),
             seconds=int(seconds or 0),
-            microseconds=_microseconds(finer),
+            microseconds=_microseconds(offset_fraction),
         )
-        zone = timezone(-east if sign == "-" else east) if east else timezone.utc
+        zone = timezone(-offset if sign == "-" else offset) if offset else timezone.utc
     return datetime(*map(int, day), int(second or 0), _microseconds(fraction), zone)  # type: ignore
 
 
@@ -72,7 +77,7 @@ def _bytes(inner: Any) -> bytes:
 
 
 def float_of(inner: Any) -> float:
-    """A float, also one that JSON does not have. Raises InputError for one beyond floats."""
+    """Convert to float, including NaN and infinities. Raises InputError if out of range."""
     has_digits = isinstance(inner, str) and any(map(str.isdigit, inner))
     return _finite(inner) if has_digits else float(inner)
 
@@ -86,7 +91,7 @@ WRAPPERS: Wrappers = {"$bytes": _bytes, "$time": parse_time, "$float": float_of,
 
 
 def from_plain(value: Any, wrappers: Wrappers = WRAPPERS) -> Any:
-    """The reverse of to_plain. Raises InputError for what to_plain never makes."""
+    """Reverse to_plain(). Raises InputError for a malformed wrapper."""
     if isinstance(value, list):
         return [from_plain(item, wrappers) for item in value]
     if not isinstance(value, dict):
@@ -102,39 +107,39 @@ def from_plain(value: Any, wrappers: Wrappers = WRAPPERS) -> Any:
 
 
 def _wrapper(value: Mapping[str, Any], wrappers: Container[str]) -> str | None:
-    if len(value) != 1 and value.keys() != {"$binary", "$type"}:  # as older tools of MongoDB write
+    if len(value) != 1 and value.keys() != {"$binary", "$type"}:  # legacy Extended JSON
         return None
     name = min(value)
     return name if name in wrappers else None
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """An object. Raises InputError if it names a field twice, since one value would be lost."""
+def _unique_fields(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Build a dict. Raises InputError for a duplicate field, because one value would be lost."""
     fields = dict(pairs)
     if len(fields) != len(pairs):
         names = [name for name, _ in pairs]
-        twice = next(name for name in names if names.count(name) > 1)
-        raise InputError(f"the field {twice!r} is there twice")
+        duplicate = next(name for name in names if names.count(name) > 1)
+        raise InputError(f"the field {duplicate!r} is there twice")
     return fields
 
 
-def is_beyond_floats(text: str, number: float) -> bool:
-    """Whether digits have become an infinity or a zero, as those of 1e999 and 1e-999 do."""
+def is_out_of_float_range(text: str, number: float) -> bool:
+    """Return whether a literal overflowed to infinity (1e999) or underflowed to zero (1e-999)."""
     return (not number or math.isinf(number)) and _NOT_ZERO.match(text) is not None
 
 
 def _finite(text: str) -> float:
     number = float(text)
-    if is_beyond_floats(text, number):
+    if is_out_of_float_range(text, number):
         raise InputError(f"{text} is too {'large' if number else 'small'} for a float")
     return number
 
 
-DECODER = json.JSONDecoder(object_pairs_hook=_unique, parse_float=_finite)
+DECODER = json.JSONDecoder(object_pairs_hook=_unique_fields, parse_float=_finite)
 
 
 def print_result(options: argparse.Namespace, facts: Mapping[str, Any], *lines: object) -> None:
-    """Print what a command found: the facts with --json, else the lines."""
+    """Print a command's result: `facts` with --json, else `lines`."""
     for line in [dump_json(facts)] if options.json else lines:
         print(line, flush=True)
 
@@ -145,7 +150,7 @@ def dump_json(value: Any, indent: int | None = None, taken: Container[str] | Non
 
 
 def load_json(text: str) -> Any:
-    """Raises InputError."""
+    """Parse JSON and unwrap its values. Raises InputError."""
     try:
         return from_plain(DECODER.decode(text))
     except ValueError as error:

@@ -29,7 +29,7 @@ def add_database(parser: argparse.ArgumentParser) -> None:
         "-d",
         "--data-dir",
         metavar="DIR",
-        default=argparse.SUPPRESS,  # it may stand before the command, too
+        default=argparse.SUPPRESS,  # it may also precede the command
         help="the data directory (default: $VELOCITY_DATA_DIR)",
     )
     add_mode(parser, "--storage-mode")
@@ -42,7 +42,7 @@ def add_served(parser: Any) -> None:
 
 
 def add_tls(parser: Any, ca: str, cert: str, key: str) -> None:
-    """Options for the files of a TLSConfig, each with its help."""
+    """Add the options for the files of a TLSConfig. The arguments are their help texts."""
     for name, help in (("ca", ca), ("cert", cert), ("key", key)):
         parser.add_argument(f"--tls-{name}", metavar="FILE", help=help)
 

@@ -43,21 +43,22 @@ def _fitted(text: str, width: int) -> str:
     return text + " " * (width - width_of(text))
 
 
-def _widths(names: Sequence[str], rows: Sequence[Sequence[str]], room: int) -> list[int]:
+def _widths(names: Sequence[str], rows: Sequence[Sequence[str]], capacity: int) -> list[int]:
     """A width for each column that fits; the widest give way first."""
     widths = [
         min(CELL_MAX, max(width_of(row[at]) for row in (names, *rows))) for at in range(len(names))
     ]
-    while len(widths) > 1 and sum(min(w, NARROWEST) + len(GAP) for w in widths) > room + len(GAP):
+    while len(widths) > 1 and sum(min(w, NARROWEST) + len(GAP) for w in widths) > capacity + len(
+        GAP
+    ):
         widths.pop()
-    while sum(widths) + len(GAP) * (len(widths) - 1) > room and max(widths) > NARROWEST:
+    while sum(widths) + len(GAP) * (len(widths) - 1) > capacity and max(widths) > NARROWEST:
         widths[widths.index(max(widths))] -= 1
     return widths
 
 
 def print_table(names: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    """A row of names and a line for each row, as wide as the terminal at most. Columns that have no
-    room are named below."""
+    """Print a header and the rows within the terminal's width, then list the omitted columns."""
     names = [one_line(name) for name in names]
     rows = [[one_line(cell) for cell in row] for row in rows]
     widths = _widths(names, rows, shutil.get_terminal_size().columns)

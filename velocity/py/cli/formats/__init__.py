@@ -6,7 +6,7 @@ import io
 import json
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
-from typing import IO, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from velocity.py.cli.common.errors import DamageError, InputError
 from velocity.py.cli.common.json_text import Wrappers
@@ -23,17 +23,17 @@ from velocity.py.cli.formats.cells import Choices
 from velocity.py.cli.formats.compressions import decompressed
 from velocity.py.cli.formats.extended_json import EXTENDED
 from velocity.py.cli.formats.extensions import format_of
-from velocity.py.cli.formats.nested_lists import listed
+from velocity.py.cli.formats.nested_lists import unwrap_lists
 from velocity.py.cli.formats.streams import (
     START,
     Text,
     buffered,
     chunks_of,
-    copied,
     seekable,
-    unfenced,
+    strip_code_fence,
+    temporary_copy,
 )
-from velocity.py.cli.formats.unsupported import refuse_foreign
+from velocity.py.cli.formats.unsupported import reject_unsupported
 
 FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
 
@@ -49,8 +49,8 @@ _CONTAINERS = ("parquet", "arrow", "sqlite", "xlsx")  # never empty, even withou
 _NAMED = ("yaml", "csv", "tsv", "bson")  # formats that a name tells better than the first bytes
 
 
-class Wanted(NamedTuple):
-    """What the user says of a file; None: the file must tell."""
+class ReadOptions(NamedTuple):
+    """How to read a file. None means that the value is detected."""
 
     format: str | None = None
     encoding: str | None = None
@@ -70,37 +70,37 @@ class Source(NamedTuple):
     notes: list[str] = []
 
 
-def read(file: io.BufferedReader, path: str, wanted: Wanted, opened: ExitStack) -> Source:
+def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitStack) -> Source:
     """path: its name, "-" for standard input. opened: closes what is opened on the way."""
     content = decompressed(file if file.seekable() else buffered(chunks_of(file)), path)
-    content = unfenced(content, content.peek(START)[:START])
+    content = strip_code_fence(content, content.peek(START)[:START])
     start = content.peek(START)[:START]
-    refuse_foreign(start, not wanted.format and not wanted.encoding)
-    format = wanted.format or _format(start, path)
-    if format == "json" and not wanted.format and wanted.separator:  # only tables have one
+    reject_unsupported(start, not options.format and not options.encoding)
+    format = options.format or _format(start, path)
+    if format == "json" and not options.format and options.separator:  # only tables have one
         format = "csv"
     if format == "json":
-        text = Text(content, start, wanted.encoding)
-        return Source(listed(json_values.values(text), wanted.table))
+        text = Text(content, start, options.encoding)
+        return Source(unwrap_lists(json_values.values(text), options.table))
     if format == "msgpack":
-        return Source(listed(_until_damage(json_values.packed(content)), wanted.table))
+        return Source(unwrap_lists(_until_damage(json_values.packed(content)), options.table))
     if format in ("csv", "tsv"):
-        if format == "tsv" and wanted.separator is None and (wanted.format or b"\t" in start):
-            wanted = wanted._replace(separator="\t")
-        return _delimited(seekable(content, opened), start, wanted)
+        if format == "tsv" and options.separator is None and (options.format or b"\t" in start):
+            options = options._replace(separator="\t")
+        return _delimited(seekable(content, opened), start, options)
     if format == "yaml":
-        text = Text(content, start, wanted.encoding)
-        return Source(yaml_files.documents(text, wanted.table), "document", {})
+        text = Text(content, start, options.encoding)
+        return Source(yaml_files.documents(text, options.table), "document", {})
     if format == "bson":
         return Source(_until_damage(bson_files.documents(content)), "document", {})
     if format == "sqlite":
         if path == "-" or content is not file:
-            path = copied(content, opened).name
-        return Source(sqlite.rows(path, wanted.table), "row", {})
+            path = temporary_copy(content, opened).name
+        return Source(sqlite.rows(path, options.table), "row", {})
     whole = seekable(content, opened)
     notes: list[str] = []
     if format == "xlsx":
-        rows = excel.rows(whole, wanted.table, wanted.header, notes)
+        rows = excel.rows(whole, options.table, options.header, notes)
         return Source(_until_damage(rows), "row", {}, notes)
     return Source(columnar.rows(whole, format, notes), "row", {}, notes)
 
@@ -115,14 +115,14 @@ def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]
         yield number + 1, error
 
 
-def _delimited(whole: IO[bytes], start: bytes, wanted: Wanted) -> Source:
+def _delimited(whole: io.BufferedReader, start: bytes, options: ReadOptions) -> Source:
     begin = whole.tell()
 
     def text() -> Text:
         whole.seek(begin)
-        return Text(whole, start, wanted.encoding)
+        return Text(whole, start, options.encoding)
 
-    table = delimited.Delimited(text, wanted.separator, wanted.header, wanted.choices)
+    table = delimited.Delimited(text, options.separator, options.header, options.choices)
     return Source(table.values(), wrappers={}, notes=table.notes)
 
 

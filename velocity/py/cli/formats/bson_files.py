@@ -1,4 +1,4 @@
-"""What mongodump writes: BSON, through the package of MongoDB's driver."""
+"""BSON as mongodump writes it, through the bson package of pymongo."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from collections.abc import Iterator, Mapping
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import DamageError, InputError
-from velocity.py.cli.formats.conversion import stored
-from velocity.py.cli.formats.streams import needs
+from velocity.py.cli.formats.conversion import to_field_value
+from velocity.py.cli.formats.streams import missing_library
 
 
 def documents(file: IO[bytes]) -> Iterator[tuple[int, Any]]:
     try:
         import bson
     except ImportError:
-        raise needs("--format bson", "pymongo") from None
+        raise missing_library("--format bson", "pymongo") from None
     options: bson.CodecOptions[dict[str, Any]] = bson.CodecOptions(
         tz_aware=True,
         tzinfo=dt.timezone.utc,
@@ -26,7 +26,7 @@ def documents(file: IO[bytes]) -> Iterator[tuple[int, Any]]:
         for document in bson.decode_file_iter(file, options):
             number += 1
             try:
-                yield number, stored(_plain(document))
+                yield number, to_field_value(_to_builtin(document))
             except InputError as error:
                 yield number, error
             except RecursionError:
@@ -35,8 +35,8 @@ def documents(file: IO[bytes]) -> Iterator[tuple[int, Any]]:
         yield number + 1, DamageError(f"not BSON: {error}")
 
 
-def _plain(value: Any) -> Any:
-    """The driver's own types as Python's."""
+def _to_builtin(value: Any) -> Any:
+    """Convert the driver's types to standard Python types."""
     import bson
 
     if isinstance(value, bson.ObjectId):
@@ -46,9 +46,9 @@ def _plain(value: Any) -> Any:
     if isinstance(value, bson.Timestamp):
         return value.as_datetime()
     if isinstance(value, bson.DBRef):
-        return _plain(value.as_doc())
+        return _to_builtin(value.as_doc())
     if isinstance(value, Mapping):
-        return {name: _plain(item) for name, item in value.items()}
+        return {name: _to_builtin(item) for name, item in value.items()}
     if isinstance(value, list):
-        return [_plain(item) for item in value]
+        return [_to_builtin(item) for item in value]
     return value

@@ -12,7 +12,7 @@ from datetime import date, timedelta
 from typing import Any, NamedTuple
 
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import is_beyond_floats, parse_time
+from velocity.py.cli.common.json_text import is_out_of_float_range, parse_time
 
 DATE_ORDERS = ("dmy", "mdy")
 
@@ -86,7 +86,7 @@ def unguarded(text: str) -> str:
 
 
 class Column:
-    """What the cells of a column are, gathered one by one."""
+    """Infers the type of a column from its cells, one at a time."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -235,7 +235,7 @@ def _checked(kind: str, text: str) -> str:
         if kind == "whole" and len(text) > 18 and not -(1 << 63) <= int(text) < 1 << 63:
             return "text"
         mark = {"point": ".", "comma": ","}.get(kind)
-        if mark and is_beyond_floats(text, _float(text, mark)):
+        if mark and is_out_of_float_range(text, _float(text, mark)):
             return "text"
         if kind == "time":
             parse_time(text)

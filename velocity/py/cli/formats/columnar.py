@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import DamageError, InputError
-from velocity.py.cli.formats.conversion import stored
-from velocity.py.cli.formats.streams import needs
+from velocity.py.cli.formats.conversion import to_field_value
+from velocity.py.cli.formats.streams import missing_library
 
 BATCH = 10_000  # rows that are in memory at once
 
@@ -20,7 +20,7 @@ def rows(file: IO[bytes], format: str, notes: list[str]) -> Iterator[tuple[int, 
     try:
         import pyarrow
     except ImportError:
-        raise needs(f"--format {format}", "pyarrow") from None
+        raise missing_library(f"--format {format}", "pyarrow") from None
     number = 0
     try:
         for batch in _batches(file, format):
@@ -57,7 +57,7 @@ def _readable(field: Any, column: Any, notes: list[str]) -> Any:
 def _documents(batch: Any) -> list[Any]:
     """Each row as a document, or as the error that it is none."""
     try:
-        return [stored(row) for row in batch.to_pylist(maps_as_pydicts="strict")]
+        return [to_field_value(row) for row in batch.to_pylist(maps_as_pydicts="strict")]
     except (InputError, ArithmeticError, LookupError, ValueError) as error:
         if batch.num_rows > 1:
             half = batch.num_rows // 2

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import DamageError
-from velocity.py.cli.formats.streams import CHUNK, START, buffered, chunks_of, needs
+from velocity.py.cli.formats.streams import CHUNK, START, buffered, chunks_of, missing_library
 
 _ZSTD_SKIPPABLE = (bytes([first]) + b"*M\x18" for first in range(0x50, 0x60))  # pzstd starts so
 _MAGIC = {
@@ -119,7 +119,7 @@ def _zstandard() -> Any:
     try:
         import zstandard
     except ImportError:
-        raise needs("a file compressed with zstd", "zstandard") from None
+        raise missing_library("a file compressed with zstd", "zstandard") from None
     return zstandard
 
 

@@ -1,4 +1,4 @@
-"""Values of libraries that read typed files, as values that documents hold."""
+"""Converts the values that file libraries return to the types that documents store."""
 
 from __future__ import annotations
 
@@ -12,9 +12,12 @@ from uuid import UUID
 from velocity.py.cli.common.errors import InputError
 
 
-def stored(value: Any) -> Any:
-    """Times without a zone, dates and times of day become text as in ISO 8601: which moment they
-    mean is not in the file. Raises InputError for what has no counterpart."""
+def to_field_value(value: Any) -> Any:
+    """Convert a value recursively. Raises InputError for a type that has no equivalent.
+
+    Naive datetimes, dates and times of day become ISO 8601 strings, because the file does not
+    specify their time zone.
+    """
     if value is None or isinstance(value, (bool, int, float, str, bytes)):
         return value
     if isinstance(value, dt.datetime):
@@ -28,9 +31,9 @@ def stored(value: Any) -> Any:
     if isinstance(value, UUID):
         return str(value)
     if isinstance(value, Mapping):
-        return {_name(name): stored(item) for name, item in value.items()}
+        return {_name(name): to_field_value(item) for name, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [stored(item) for item in value]
+        return [to_field_value(item) for item in value]
     raise InputError(f"{type(value).__name__} {value!r} is no value of a document")
 
 
@@ -43,12 +46,12 @@ def _name(name: Any) -> str:
 
 
 def number(value: Decimal) -> int | float:
-    """Raises InputError if digits would be lost."""
+    """Convert to int or float. Raises InputError if digits would be lost."""
     if value.is_finite() and value == value.to_integral_value() and abs(value) < 1 << 63:
         return int(value)
-    near = float(value)
-    if value.is_finite() and math.isinf(near):
+    nearest = float(value)
+    if value.is_finite() and math.isinf(nearest):
         raise InputError(f"{value} is too large for a float")
-    if value.is_finite() and Decimal(repr(near)) != value:
+    if value.is_finite() and Decimal(repr(nearest)) != value:
         raise InputError(f"{value} has more digits than a float keeps: make it a text first")
-    return near
+    return nearest

@@ -95,13 +95,13 @@ class Delimited:
                 if isinstance(cells, InputError):
                     continue
                 if held:
-                    _gather(columns, totals, held)
+                    _accumulate(columns, totals, held)
                 held = line, cells
         if held and totals.is_last(held[1]):
             self._totals_line = held[0]
             self.notes.append(totals.note("line", held[0]))
         elif held:
-            _gather(columns, totals, held)
+            _accumulate(columns, totals, held)
         mark = decimal_mark(columns, choices, self._separator)
         converts = [column.convert(mark, choices.dates) for column in columns]
         doubts = [column.doubt(each is not None) for column, each in zip(columns, converts)]
@@ -151,7 +151,7 @@ class Delimited:
         return f" (it goes on to line {last})" if last > line else ""
 
 
-def _gather(columns: list[Column], totals: Totals, row: Row) -> None:
+def _accumulate(columns: list[Column], totals: Totals, row: Row) -> None:
     line, cells = row
     totals.add(cells)
     for column, cell in zip(columns, cells):

@@ -1,4 +1,4 @@
-"""Excel's workbooks, through openpyxl."""
+"""Reads Excel workbooks, through openpyxl."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from zipfile import BadZipFile
 
 from velocity.py.cli.common.errors import DamageError, InputError
 from velocity.py.cli.formats.cells import Column
-from velocity.py.cli.formats.conversion import stored
+from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.header import (
     SAMPLE_ROWS,
     Names,
@@ -20,16 +20,16 @@ from velocity.py.cli.formats.header import (
     filled,
     header_row,
 )
-from velocity.py.cli.formats.streams import needs
+from velocity.py.cli.formats.streams import missing_library
 
 
 def rows(
     file: IO[bytes], table: str | None, header: list[str] | None, notes: list[str]
 ) -> Iterator[tuple[int, Any]]:
-    """The rows of a sheet as documents, each with its number in the sheet. Raises DamageError."""
+    """Yield the rows of a sheet as documents, each with its row number. Raises DamageError."""
     try:
         yield from _rows(file, table, header, notes)
-    except (BadZipFile, EOFError, zlib.error, SyntaxError) as error:  # SyntaxError: of XML parsers
+    except (BadZipFile, EOFError, zlib.error, SyntaxError) as error:  # XML parsers: SyntaxError
         raise DamageError(f"the xlsx file is damaged: {error}") from None
 
 
@@ -39,65 +39,68 @@ def _rows(
     try:
         import openpyxl
     except ImportError:
-        raise needs("an Excel file", "openpyxl") from None
+        raise missing_library("an Excel file", "openpyxl") from None
     try:
         book = openpyxl.load_workbook(file, read_only=True, data_only=True)
-    except Exception as error:  # of zipfile, of the XML parser, KeyError
+    except Exception as error:  # zipfile and XML errors, or KeyError
         raise InputError(f"no Excel workbook: {error}") from None
     sheet = _sheet(book, table)
-    sheet.reset_dimensions()  # programs write wrong ones
+    sheet.reset_dimensions()  # some programs write wrong dimensions
     first = list(islice(sheet.iter_rows(values_only=True), SAMPLE_ROWS))
-    last = -1  # row before the data
+    last = -1  # the last row before the data
     names = Names(header or [])
     if header is None:
         at, last = header_row(first, notes)
         names = column_names(first[at] if first else (), at + 1)
     totals = Totals(len(names))
     texts = [Column(name) for name in names]
-    held: tuple[int, list[Any]] | None = None  # the last row may sum up the others
-    blank = False  # a cell is in the file without a value, as a formula may be
+    previous: tuple[int, list[Any]] | None = None  # held back, since it may be a totals row
+    blank = False  # whether a stored cell has no value, like an uncalculated formula
     for number, row in enumerate(sheet.iter_rows(min_row=last + 2), last + 2):
         blank = blank or any(map(_is_blank, row))
         cells = [_value(cell) for cell in row]
         if not filled(cells):
             continue
-        if held:
-            totals.add(held[1])
-            yield held[0], _document(names, held[1])
-        held = number, cells
+        if previous:
+            totals.add(previous[1])
+            yield previous[0], _document(names, previous[1])
+        previous = number, cells
         for column, cell in zip(texts, cells):
             if isinstance(cell, str):
                 column.add(number, cell)
-    if held and totals.is_last(held[1]):
-        notes.append(totals.note("row", held[0]))
-    elif held:
-        yield held[0], _document(names, held[1])
+    if previous and totals.is_last(previous[1]):
+        notes.append(totals.note("row", previous[0]))
+    elif previous:
+        yield previous[0], _document(names, previous[1])
     notes += filter(None, (column.looks("row") for column in texts))
-    if blank and (place := _uncalculated(sheet, openpyxl.load_workbook(file, read_only=True))):
+    if blank and (coordinate := _uncalculated(sheet, openpyxl.load_workbook(file, read_only=True))):
         notes.append(
-            f"formulas that were never calculated are null, as the one in {place}: open the file "
-            "in a spreadsheet and save it"
+            f"formulas that were never calculated are null, as the one in {coordinate}: open the "
+            "file in a spreadsheet and save it"
         )
 
 
 def _is_blank(cell: Any) -> bool:
-    """Cells that the file does not have know no place."""
+    """Return whether a cell is stored without a value. Absent cells have no coordinate."""
     return cell.value is None and cell.data_type == "n" and hasattr(cell, "coordinate")
 
 
 def _uncalculated(sheet: Any, formulas: Any) -> str | None:
-    """The first cell with a formula and no value. formulas: the workbook, read for these."""
-    same = formulas[sheet.title]
-    same.reset_dimensions()
-    for row, written in zip(sheet.iter_rows(), same.iter_rows()):
-        for cell, source in zip(row, written):
+    """Return the coordinate of the first formula without a value, or None.
+
+    `formulas` is the same workbook, loaded with formulas instead of values.
+    """
+    formula_sheet = formulas[sheet.title]
+    formula_sheet.reset_dimensions()
+    for row, formula_row in zip(sheet.iter_rows(), formula_sheet.iter_rows()):
+        for cell, source in zip(row, formula_row):
             if source.data_type == "f" and _is_blank(cell):
                 return str(cell.coordinate)
     return None
 
 
 def _value(cell: Any) -> Any:
-    """A date is one that is shown without a time of day."""
+    """Return a cell's value. A datetime that is formatted without a time becomes a date."""
     value = cell.value
     if isinstance(value, datetime) and value.time() == time() and "h" not in cell.number_format:
         return value.date()
@@ -109,7 +112,7 @@ def _document(names: Names, cells: list[Any]) -> dict[str, Any] | InputError:
         if filled(cells[len(names) :]):
             raise InputError(f"{len(cells)} cells, but {len(names)} columns have names")
         cells += [None] * (len(names) - len(cells))
-        return names.document(map(stored, cells))
+        return names.document(map(to_field_value, cells))
     except InputError as error:
         return error
 
@@ -122,8 +125,8 @@ def _sheet(book: Any, table: str | None) -> Any:
         return book[table]
     used = [sheet for sheet in book.worksheets if _has_rows(sheet)]
     if len(used) > 1:
-        there = ", ".join(repr(sheet.title) for sheet in used)
-        raise InputError(f"several sheets have rows ({there}): say which with --table")
+        titles = ", ".join(repr(sheet.title) for sheet in used)
+        raise InputError(f"several sheets have rows ({titles}): say which with --table")
     return used[0] if used else book.worksheets[0]
 
 

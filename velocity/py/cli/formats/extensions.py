@@ -1,4 +1,4 @@
-"""What the name of a file says of its format."""
+"""Detects a file's format from its extension."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _FORMATS = {
 
 
 def format_of(path: str) -> str | None:
-    """The format that a name ends with, but for a compression; None if it says nothing."""
+    """Return the format of the extension, ignoring compression suffixes; None if it is unknown."""
     parts = path.lower().split(".")
     while len(parts) > 1 and parts[-1] in ENDINGS:
         parts.pop()

@@ -13,7 +13,7 @@ from typing import Any
 
 from velocity.py.cli.common.errors import DamageError, InputError
 from velocity.py.cli.common.json_text import DECODER
-from velocity.py.cli.formats.streams import Text, chunks_of, needs
+from velocity.py.cli.formats.streams import Text, chunks_of, missing_library
 
 VALUE_MAX = 1 << 28  # characters of one value: a document of 16 MiB, however it is written
 
@@ -155,7 +155,7 @@ def msgpack() -> Any:
     try:
         import msgpack
     except ImportError:
-        raise needs("--format msgpack", "msgpack") from None
+        raise missing_library("--format msgpack", "msgpack") from None
     return msgpack
 
 

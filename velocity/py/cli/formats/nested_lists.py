@@ -1,4 +1,4 @@
-"""Documents that stand in a list inside an object, as in the answers of services and in GeoJSON."""
+"""Documents in a list that is nested in an object, as in API responses and GeoJSON."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from velocity.py.cli.common.errors import InputError
 
 
 def lists_in(fields: dict[Any, Any]) -> list[Any]:
-    """The names of the fields that look like lists of documents."""
+    """Return the names of the fields that look like lists of documents."""
     return [
         name
         for name, value in fields.items()
@@ -18,17 +18,19 @@ def lists_in(fields: dict[Any, Any]) -> list[Any]:
 
 
 def items_of(value: Any, table: str | None) -> list[Any]:
-    """The items of an object's list, or the error that there is none. Without a name the value is
-    its only item."""
+    """Return the items of the list `table` in `value`, or one InputError if it has no such list.
+
+    If `table` is None, `value` is the only item.
+    """
     if table is None or isinstance(value, InputError):
         return [value]
     fields = value if isinstance(value, dict) else {}
     if isinstance(items := fields.get(table), list):
         return items
-    there = ", ".join(map(repr, lists_in(fields))) or "none"
-    return [InputError(f"there is no list {table!r}, but {there}")]
+    available = ", ".join(map(repr, lists_in(fields))) or "none"
+    return [InputError(f"there is no list {table!r}, but {available}")]
 
 
-def listed(values: Iterable[tuple[int, Any]], table: str | None) -> Iterator[tuple[int, Any]]:
-    """Each item with the place of the object that it stands in."""
-    return ((place, item) for place, value in values for item in items_of(value, table))
+def unwrap_lists(values: Iterable[tuple[int, Any]], table: str | None) -> Iterator[tuple[int, Any]]:
+    """Yield each item with the line number of the object that contains it."""
+    return ((line, item) for line, value in values for item in items_of(value, table))

@@ -1,4 +1,4 @@
-"""Opens a file for import, as text where it is text."""
+"""The binary and text streams from which import reads."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack
-from typing import IO, Any, cast
+from typing import Any
 
 from velocity.py.cli.common.errors import DamageError, InputError
 from velocity.py.runtime.extras import missing_extra
 
 CHUNK = 1 << 16  # bytes read at a time
 START = 4096  # bytes that identify a format
-FENCED_MAX = 1 << 26  # bytes of what is copied from a chat
+CODE_FENCE_MAX = 1 << 26  # bytes of a file that begins with a code fence
 
 
-def needs(option: str, package: str, extra: str = "files") -> InputError:
-    """What to say where a library is not installed."""
+def missing_library(option: str, package: str, extra: str = "files") -> InputError:
+    """Return the error for an optional library that is not installed."""
     return InputError(missing_extra(option, package, extra))
 
 
@@ -30,7 +30,7 @@ def chunks_of(file: io.BufferedIOBase) -> Iterator[bytes]:
 
 
 def buffered(chunks: Iterator[bytes]) -> io.BufferedReader:
-    """A file of the chunks. Its first peek() returns START bytes, however small the chunks are."""
+    """Wrap chunks in a file. Its first peek() returns START bytes, however small the chunks are."""
     return io.BufferedReader(_Chunks(chunks))
 
 
@@ -39,7 +39,7 @@ class _Chunks(io.RawIOBase):
 
     def __init__(self, chunks: Iterator[bytes]) -> None:
         self._chunks = chunks
-        self._held = bytearray()
+        self._buffer = bytearray()
         self._minimum = START
         self._damage: DamageError | None = None
 
@@ -48,70 +48,71 @@ class _Chunks(io.RawIOBase):
 
     def readinto(self, buffer: Any) -> int:
         try:
-            while len(self._held) < self._minimum:
-                self._held += next(self._chunks)
+            while len(self._buffer) < self._minimum:
+                self._buffer += next(self._chunks)
         except StopIteration:
             pass
         except DamageError as error:
             self._damage = error
-        if self._damage and not self._held:
+        if self._damage and not self._buffer:
             raise self._damage
         self._minimum = 1
-        size = min(len(buffer), len(self._held))
-        buffer[:size] = self._held[:size]
-        del self._held[:size]
+        size = min(len(buffer), len(self._buffer))
+        buffer[:size] = self._buffer[:size]
+        del self._buffer[:size]
         return size
 
 
-def unfenced(file: io.BufferedReader, start: bytes) -> io.BufferedReader:
-    """The same without a code fence, in which text stands that was copied from a chat or a README.
-    Its lines become empty. start: the first bytes."""
+def strip_code_fence(file: io.BufferedReader, start: bytes) -> io.BufferedReader:
+    """Remove a Markdown code fence around the content, as copied from a chat or a README.
+
+    Line numbers are preserved. `start` is the first bytes of the file.
+    """
     if not start.lstrip(b"\xef\xbb\xbf\r\n ").startswith(b"```"):
         return file
-    whole = file.read(FENCED_MAX + 1)
-    if len(whole) > FENCED_MAX:
-        raise InputError(f"a code fence around more than {FENCED_MAX >> 20} MiB")
+    whole = file.read(CODE_FENCE_MAX + 1)
+    if len(whole) > CODE_FENCE_MAX:
+        raise InputError(f"a code fence around more than {CODE_FENCE_MAX >> 20} MiB")
     rest = whole.partition(b"```")[2].partition(b"\n")[2]
     inside, closing, _ = rest.rpartition(b"\n```")
     lines = b"\n" * (whole.count(b"\n") - rest.count(b"\n"))
-    return io.BufferedReader(cast(io.RawIOBase, io.BytesIO(lines + (inside if closing else rest))))
+    return buffered(iter([lines + (inside if closing else rest)]))
 
 
-def seekable(file: io.BufferedReader, opened: ExitStack) -> IO[bytes]:
-    """The same content in a file that can be read from any place, as some formats need. opened:
-    closes it."""
-    if type(file) is io.BufferedReader and file.seekable() and file.raw.__class__ is io.FileIO:
+def seekable(file: io.BufferedReader, opened: ExitStack) -> io.BufferedReader:
+    """Return the file if it is seekable, else a temporary copy, which `opened` closes."""
+    if type(file) is io.BufferedReader and file.seekable() and type(file.raw) is io.FileIO:
         return file
-    return copied(file, opened)
+    return temporary_copy(file, opened)
 
 
-def copied(file: io.BufferedReader, opened: ExitStack) -> IO[bytes]:
-    """The same content in a file of its own, which has a name. opened: closes and removes it."""
+def temporary_copy(file: io.BufferedReader, opened: ExitStack) -> io.BufferedReader:
+    """Copy the rest of the file to a named temporary file, which `opened` closes and removes."""
     copy = opened.enter_context(tempfile.NamedTemporaryFile())
     shutil.copyfileobj(file, copy, 1 << 20)
-    copy.seek(0)
-    return copy
+    copy.flush()
+    return opened.enter_context(open(copy.name, "rb"))
 
 
 class Text:
-    """Decodes a file piece by piece, with any line ends, which all become a newline."""
+    """Decodes a file in chunks, and translates all line ends to a newline."""
 
-    def __init__(self, file: IO[bytes], start: bytes, encoding: str | None = None) -> None:
-        """start: the first bytes of the file, which show how it was saved."""
-        self.broken = ""  # why the text ends before the file does
+    def __init__(self, file: io.BufferedReader, start: bytes, encoding: str | None = None) -> None:
+        """`start` is the first bytes of the file, from which the encoding is detected."""
+        self.broken = ""  # the error that ended the text early
         self._file = file
         self._more = True
-        self._is_told = encoding is not None
+        self._has_explicit_encoding = encoding is not None
         self._name = encoding or json.detect_encoding(start)
         decoder = codecs.getincrementaldecoder(self._name)()
         self._decoder = io.IncrementalNewlineDecoder(decoder, translate=True)
 
     def read(self) -> str | None:
-        """The next piece, which may be empty; None at the end."""
+        """Return the next chunk, which may be empty, or None at the end."""
         if not self._more:
             return None
         try:
-            data = cast(io.BufferedReader, self._file).read1(CHUNK)
+            data = self._file.read1(CHUNK)
             self._more = bool(data)
             return self._decoder.decode(data, final=not data)
         except UnicodeDecodeError as error:
@@ -122,7 +123,11 @@ class Text:
                 "say what it is with --encoding (Excel in Europe and America saves CSV as "
                 "windows-1252: --encoding windows-1252)"
             )
-            if not self._is_told and error.encoding == "utf-8" and b"\0" in error.object:
+            if (
+                not self._has_explicit_encoding
+                and error.encoding == "utf-8"
+                and b"\0" in error.object
+            ):
                 self.broken = "the file is not text, nor of a kind that import reads"
             return bytes(error.object[: error.start]).decode(error.encoding)
         except DamageError as error:

@@ -1,4 +1,4 @@
-"""Files that people take for data, and that import cannot read: it says what they are."""
+"""Recognizes common files that import cannot read, to report what they are."""
 
 from __future__ import annotations
 
@@ -10,16 +10,18 @@ _MAGIC = {
     b"\x89PNG": "a picture",
     b"%PDF": "a PDF: export the data themselves from where it comes",
 }
-_PAGES = (b"<!doctype html", b"<html", b"<table")
+_HTML = (b"<!doctype html", b"<html", b"<table")
 
 
-def refuse_foreign(start: bytes, guessed: bool) -> None:
-    """Raises InputError. start: the first bytes; guessed: the user names neither format nor
-    encoding."""
+def reject_unsupported(start: bytes, guessed: bool) -> None:
+    """Raise InputError if `start`, the first bytes, belong to an unsupported file type.
+
+    HTML is rejected only if `guessed`: the user specified neither format nor encoding.
+    """
     for magic, what in _MAGIC.items():
         if start.startswith(magic):
             raise InputError(f"the file is {what}")
-    if guessed and start.lstrip(b"\xef\xbb\xbf \t\r\n").lower().startswith(_PAGES):
+    if guessed and start.lstrip(b"\xef\xbb\xbf \t\r\n").lower().startswith(_HTML):
         raise InputError(
             "the file is a web page (HTML), not the data: download them again, or open the page in "
             "a spreadsheet and save it as CSV"

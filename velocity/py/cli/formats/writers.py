@@ -1,7 +1,7 @@
-"""Files that other programs read: the documents of collections, each with its id in a field.
+"""Writes collections in the formats of other programs, with each document's ID in a field.
 
-Tables have a column for each field that any document has. What a format does not have becomes text:
-lists and objects as JSON, times as ISO 8601.
+Tables have a column for every field that occurs in any document. Values that a format lacks become
+strings: lists and objects as JSON, datetimes as ISO 8601.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ from velocity.py.cli.formats.csv_rows import writer
 from velocity.py.cli.formats.extended_json import EXTENDED
 from velocity.py.cli.formats.json_values import msgpack
 from velocity.py.cli.formats.sqlite import quoted
-from velocity.py.cli.formats.streams import needs
+from velocity.py.cli.formats.streams import missing_library
 from velocity.py.cli.formats.yaml_files import write_list
 from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.columns import array_of
 
-ONE_EACH = ("csv", "tsv", "parquet", "arrow", "bson", "yaml")  # files that hold one collection
+SINGLE_COLLECTION = ("csv", "tsv", "parquet", "arrow", "bson", "yaml")  # one collection per file
 
-CELL_MAX = 32_767  # characters in a cell of Excel
-ROWS_MAX = 1 << 20  # in a sheet of Excel, with the names
-EXACT_MAX = 1 << 53  # Excel keeps all numbers as floats
+CELL_MAX = 32_767  # characters per Excel cell
+ROWS_MAX = 1 << 20  # rows per Excel sheet, including the header
+EXACT_MAX = 1 << 53  # Excel stores all numbers as floats
 
 
 def write(file: IO[bytes], format: str, collections: Sequence[Collection], id_field: str) -> None:
@@ -52,24 +52,26 @@ def write(file: IO[bytes], format: str, collections: Sequence[Collection], id_fi
     elif format == "xlsx":
         _workbook(file, collections, id_field)
     elif format == "sqlite":
-        _tables(file, collections, id_field)
+        _sqlite(file, collections, id_field)
     else:
         _columnar(file, collections[0], id_field, format)
 
 
 def _documents(collection: Collection, id_field: str) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Each id and its fields, with the id in front, unless the field holds it already."""
+    """Yield each ID and its fields. The ID field comes first unless the document has it."""
     for document in collection.scan():
-        fields, id = document.fields, _written_id(collection, document, id_field)
+        fields, id = document.fields, _exported_id(collection, document, id_field)
         rest = fields if id_field in fields else {id_field: id, **fields}
         yield document.id, {**rest, id_field: id}
 
 
-def _written_id(collection: Collection, document: Document, id_field: str) -> Any:
-    """What stands in the field for the document's id: a text, or the number that it was made of.
-    Raises InputError if the document has something else there."""
+def _exported_id(collection: Collection, document: Document, id_field: str) -> Any:
+    """Return the value of the ID field: the ID, or the number from which it was derived.
+
+    Raises InputError if the document has a different value in that field.
+    """
     own = document.fields.get(id_field, document.id)
-    if isinstance(own, float) and own.is_integer():  # as text it would be another id
+    if isinstance(own, float) and own.is_integer():  # "1.0" would be a different ID
         own = int(own)
     if str(own) != document.id:
         raise InputError(
@@ -88,12 +90,12 @@ def _packer(format: str) -> Any:
     try:
         import bson
     except ImportError:
-        raise needs("--format bson", "pymongo") from None
+        raise missing_library("--format bson", "pymongo") from None
     rounded = False
 
     def encode(document: dict[str, Any]) -> bytes:
         nonlocal rounded
-        if not rounded and _is_finer(document):
+        if not rounded and _has_submilliseconds(document):
             rounded = True
             say("velocity export: BSON keeps milliseconds: what is finer in times is cut off")
         return bson.encode(document)
@@ -101,22 +103,22 @@ def _packer(format: str) -> Any:
     return encode
 
 
-def _is_finer(value: Any) -> bool:
-    """Whether there is a time in it that is no whole number of milliseconds."""
+def _has_submilliseconds(value: Any) -> bool:
+    """Return whether the value contains a datetime with a fraction of a millisecond."""
     if isinstance(value, (dict, list)):
-        return any(map(_is_finer, value.values() if isinstance(value, dict) else value))
+        return any(map(_has_submilliseconds, value.values() if isinstance(value, dict) else value))
     return isinstance(value, datetime) and value.microsecond % 1000 > 0
 
 
-def _names(collection: Collection, id_field: str) -> list[str]:
+def _column_names(collection: Collection, id_field: str) -> list[str]:
     names: dict[str, None] = {id_field: None}
     for _, document in _documents(collection, id_field):
         names.update(dict.fromkeys(document))
     return list(names)
 
 
-def _text(value: Any) -> Any:
-    """What a cell holds: a number, a text, or None."""
+def _scalar(value: Any) -> Any:
+    """Convert a value to a number, a string or None."""
     if isinstance(value, datetime):
         return value.isoformat()
     if value is None or isinstance(value, (int, float, str)):
@@ -125,8 +127,8 @@ def _text(value: Any) -> Any:
 
 
 def _delimited(file: IO[bytes], collection: Collection, id_field: str, separator: str) -> None:
-    """In UTF-8 with a byte-order mark, without which Excel takes it for a code page."""
-    names = _names(collection, id_field)
+    """Write CSV or TSV in UTF-8 with a byte-order mark. Without it Excel assumes a code page."""
+    names = _column_names(collection, id_field)
     text = io.TextIOWrapper(file, "utf-8-sig", newline="")
     rows = writer(text, delimiter=separator)
     rows.writerow(map(guarded, names))
@@ -138,9 +140,9 @@ def _delimited(file: IO[bytes], collection: Collection, id_field: str, separator
 def _cell(value: Any) -> Any:
     if isinstance(value, bool):
         return str(value).lower()
-    text = _text(value)
+    text = _scalar(value)
     if isinstance(text, float) and "." not in (short := repr(text)):
-        return short.replace("e", ".0e")  # 1e+300 alone may be the name of something
+        return short.replace("e", ".0e")  # 1e+300 could be read as an identifier
     return guarded(text) if isinstance(text, str) else text
 
 
@@ -150,30 +152,30 @@ def _workbook(file: IO[bytes], collections: Sequence[Collection], id_field: str)
         from openpyxl.cell import WriteOnlyCell
         from openpyxl.utils.exceptions import IllegalCharacterError
     except ImportError:
-        raise needs("--format xlsx", "openpyxl") from None
+        raise missing_library("--format xlsx", "openpyxl") from None
     book = openpyxl.Workbook(write_only=True)
 
     def cell(sheet: Any, id: str, value: Any) -> Any:
-        value = _text(value)
-        if isinstance(value, (int, float)) and not _is_in_excel(value):
+        value = _scalar(value)
+        if isinstance(value, (int, float)) and not _fits_excel(value):
             value = str(value)
         if not isinstance(value, str):
             return value
         if len(value) > CELL_MAX:
             raise InputError(f"document {id!r}: a cell of Excel holds {CELL_MAX} characters")
         try:
-            made = WriteOnlyCell(sheet, value)
+            text_cell = WriteOnlyCell(sheet, value)
         except IllegalCharacterError:
             raise InputError(f"document {id!r}: Excel has no place for {value!r}") from None
-        made.data_type = "s"  # never a formula
-        return made
+        text_cell.data_type = "s"  # never a formula
+        return text_cell
 
     try:
         for collection in collections:
             if len(collection) >= ROWS_MAX:
                 raise InputError(f"{collection.name!r} has more rows than a sheet of Excel")
             sheet = book.create_sheet(re.sub(r"[\\/*?:\[\]]", " ", collection.name)[:31])
-            names = _names(collection, id_field)
+            names = _column_names(collection, id_field)
             sheet.append([cell(sheet, "", name) for name in names])
             for id, document in _documents(collection, id_field):
                 sheet.append([cell(sheet, id, document.get(name)) for name in names])
@@ -184,38 +186,38 @@ def _workbook(file: IO[bytes], collections: Sequence[Collection], id_field: str)
     book.save(file)
 
 
-def _is_in_excel(number: float) -> bool:
+def _fits_excel(number: float) -> bool:
     return math.isfinite(number) if isinstance(number, float) else abs(number) <= EXACT_MAX
 
 
-def _tables(file: IO[bytes], collections: Sequence[Collection], id_field: str) -> None:
-    with tempfile.NamedTemporaryFile() as made:
-        base = sqlite3.connect(made.name)
+def _sqlite(file: IO[bytes], collections: Sequence[Collection], id_field: str) -> None:
+    with tempfile.NamedTemporaryFile() as temporary:
+        connection = sqlite3.connect(temporary.name)
         try:
             for collection in collections:
-                names = _names(collection, id_field)
+                names = _column_names(collection, id_field)
                 table, *columns = map(quoted, (collection.name, *names))
-                base.execute(
+                connection.execute(
                     f"CREATE TABLE {table} ({', '.join(columns)}, PRIMARY KEY ({columns[0]}))"
                 )
                 marks = ", ".join("?" * len(names))
-                base.executemany(
+                connection.executemany(
                     f"INSERT INTO {table} VALUES ({marks})",
                     (
-                        [_stored(document.get(name)) for name in names]
+                        [_sqlite_value(document.get(name)) for name in names]
                         for _, document in _documents(collection, id_field)
                     ),
                 )
-                base.commit()
+                connection.commit()
         except sqlite3.Error as error:
             raise InputError(f"SQLite: {error}") from None
         finally:
-            base.close()
-        shutil.copyfileobj(made, file)
+            connection.close()
+        shutil.copyfileobj(temporary, file)
 
 
-def _stored(value: Any) -> Any:
-    return value if isinstance(value, bytes) else _text(value)
+def _sqlite_value(value: Any) -> Any:
+    return value if isinstance(value, bytes) else _scalar(value)
 
 
 def _columnar(file: IO[bytes], collection: Collection, id_field: str, format: str) -> None:
@@ -224,18 +226,18 @@ def _columnar(file: IO[bytes], collection: Collection, id_field: str, format: st
         import pyarrow.feather
         import pyarrow.parquet
     except ImportError:
-        raise needs(f"--format {format}", "pyarrow") from None
-    holding = 0  # how many documents have the field
+        raise missing_library(f"--format {format}", "pyarrow") from None
+    with_id_field = 0
     for document in collection.scan():
-        _written_id(collection, document, id_field)
-        holding += id_field in document.fields
+        _exported_id(collection, document, id_field)
+        with_id_field += id_field in document.fields
     try:
         table = collection.to_arrow()
-        fits = all(_has_place(format, kind) for kind in table.schema.types)
-    except QueryError:  # for one of its columns
+        fits = all(_supports_type(format, kind) for kind in table.schema.types)
+    except QueryError:  # a column has no Arrow type
         fits = False
-    if not fits or 0 < holding < table.num_rows:  # the other ids go into the same column
-        table = _with_texts(collection, id_field, format)
+    if not fits or 0 < with_id_field < table.num_rows:  # the other IDs share that column
+        table = _table_with_string_fallback(collection, id_field, format)
     else:
         ids, *others = table.column_names
         if id_field in others:
@@ -248,34 +250,34 @@ def _columnar(file: IO[bytes], collection: Collection, id_field: str, format: st
         pyarrow.feather.write_feather(table, file)
 
 
-def _has_place(format: str, kind: Any) -> bool:
-    """Whether a file has the type: Parquet has no objects without fields."""
+def _supports_type(format: str, kind: Any) -> bool:
+    """Return whether the format supports an Arrow type. Parquet has no empty structs."""
     from pyarrow import types
 
     if format != "parquet":
         return True
     if types.is_struct(kind):
         inner = [kind.field(number).type for number in range(kind.num_fields)]
-        return bool(inner) and all(_has_place(format, each) for each in inner)
-    return not types.is_list(kind) or _has_place(format, kind.value_type)
+        return bool(inner) and all(_supports_type(format, each) for each in inner)
+    return not types.is_list(kind) or _supports_type(format, kind.value_type)
 
 
-def _with_texts(collection: Collection, id_field: str, format: str) -> Any:
-    """The table, with texts in columns whose values the format has no common type for."""
+def _table_with_string_fallback(collection: Collection, id_field: str, format: str) -> Any:
+    """Build the table, using strings for columns that have no common type in the format."""
     import pyarrow
 
     documents = [document for _, document in _documents(collection, id_field)]
     columns = {}
-    for name in _names(collection, id_field):
+    for name in _column_names(collection, id_field):
         values = [document.get(name) for document in documents]
         with suppress(QueryError):
             columns[name] = array_of(pyarrow, name, values)
-        if name not in columns or not _has_place(format, columns[name].type):
-            columns[name] = pyarrow.array([None if v is None else _as_text(v) for v in values])
+        if name not in columns or not _supports_type(format, columns[name].type):
+            columns[name] = pyarrow.array([None if v is None else _as_string(v) for v in values])
             say(f"velocity export: column {name!r} is text: {format} has no type for its values")
     return pyarrow.table(columns)
 
 
-def _as_text(value: Any) -> str:
-    text = _text(value)
+def _as_string(value: Any) -> str:
+    text = _scalar(value)
     return text if isinstance(text, str) else dump_json(text)

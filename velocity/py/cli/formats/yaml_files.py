@@ -1,4 +1,4 @@
-"""YAML 1.2, through ruamel.yaml: `yes`, `on` and `no` are texts there, as people mean them."""
+"""YAML 1.2, through ruamel.yaml. In this version `yes`, `on` and `no` are strings."""
 
 from __future__ import annotations
 
@@ -7,44 +7,44 @@ from decimal import Decimal
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import DamageError, InputError
-from velocity.py.cli.common.json_text import is_beyond_floats
-from velocity.py.cli.formats.conversion import stored
+from velocity.py.cli.common.json_text import is_out_of_float_range
+from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.nested_lists import items_of
-from velocity.py.cli.formats.streams import Text, needs
+from velocity.py.cli.formats.streams import Text, missing_library
 
-TEXT_MAX = 1 << 26  # characters of a file: it is in memory whole
-NODES_MAX = 10_000_000  # values of a file, with each alias written out
+TEXT_MAX = 1 << 26  # characters per file, which is read into memory
+NODES_MAX = 10_000_000  # values per file, with aliases expanded
 
 
 def documents(text: Text, table: str | None) -> Iterator[tuple[int, Any]]:
-    """The documents of a file, or the items where one is a list, or has one of this name."""
+    """Yield the file's documents. A top-level list, or the list `table`, yields its items."""
     try:
         from ruamel.yaml import YAML
         from ruamel.yaml.constructor import SafeConstructor
         from ruamel.yaml.error import MarkedYAMLError, YAMLError
     except ImportError:
-        raise needs("--format yaml", "ruamel.yaml") from None
+        raise missing_library("--format yaml", "ruamel.yaml") from None
 
     class Constructor(SafeConstructor):
-        """Keeps a number that is beyond floats, so that its item alone is refused."""
+        """Reads an out-of-range float as a Decimal, so that only its item is rejected."""
 
         def construct_yaml_float(self, node: Any) -> Any:
             value = super().construct_yaml_float(node)
-            written = self.construct_scalar(node)
-            return Decimal(written) if is_beyond_floats(written, value) else value
+            literal = self.construct_scalar(node)
+            return Decimal(literal) if is_out_of_float_range(literal, value) else value
 
     Constructor.add_constructor("tag:yaml.org,2002:float", Constructor.construct_yaml_float)
     yaml = YAML(typ="safe")
     yaml.Constructor = Constructor
     number = 0
     try:
-        for document in yaml.load_all(_whole(text)):
+        for document in yaml.load_all(_read_all(text)):
             _count(document, {})
             bare = isinstance(document, list) and table is None
             for item in document if bare else items_of(document, table):
                 number += 1
                 try:
-                    yield number, item if isinstance(item, InputError) else stored(item)
+                    yield number, item if isinstance(item, InputError) else to_field_value(item)
                 except InputError as error:
                     yield number, error
     except MarkedYAMLError as error:
@@ -59,21 +59,21 @@ def documents(text: Text, table: str | None) -> Iterator[tuple[int, Any]]:
 
 
 def write_list(file: IO[bytes], items: Iterable[Any]) -> None:
-    """One list, an item at a time."""
+    """Write the items as one YAML list, without holding them all in memory."""
     try:
         from ruamel.yaml import YAML
         from ruamel.yaml.representer import SafeRepresenter
     except ImportError:
-        raise needs("--format yaml", "ruamel.yaml") from None
+        raise missing_library("--format yaml", "ruamel.yaml") from None
 
     class Representer(SafeRepresenter):
-        """Writes no aliases, whose names would come again in the next item."""
+        """Writes no aliases, because the next item would reuse their names."""
 
         def ignore_aliases(self, data: Any) -> bool:
             return True
 
         def represent_str(self, data: Any) -> Any:
-            """Only double quotes keep every kind of line end."""
+            """Use double quotes for unprintable characters: no other style keeps all line ends."""
             style = None if data.isprintable() else '"'
             return self.represent_scalar("tag:yaml.org,2002:str", data, style)
 
@@ -86,7 +86,7 @@ def write_list(file: IO[bytes], items: Iterable[Any]) -> None:
         yaml.dump([item], file)
 
 
-def _whole(text: Text) -> str:
+def _read_all(text: Text) -> str:
     parts: list[str] = []
     size = 0
     while (piece := text.read()) is not None:
@@ -100,7 +100,7 @@ def _whole(text: Text) -> str:
 
 
 def _count(value: Any, counted: dict[int, int]) -> int:
-    """How many values there are. An alias can stand for a million others, or for itself."""
+    """Count the values with aliases expanded. Raises InputError for a cycle or too many."""
     if not isinstance(value, (list, dict)):
         return 1
     known = counted.get(id(value))

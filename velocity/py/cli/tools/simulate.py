@@ -1,4 +1,4 @@
-"""simulate: the cluster's consensus under made-up faults, so that its promises can be judged."""
+"""simulate: runs the cluster's consensus under injected faults and validates its guarantees."""
 
 from __future__ import annotations
 

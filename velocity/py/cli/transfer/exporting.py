@@ -23,7 +23,7 @@ from velocity.py.cli.formats import FORMATS
 from velocity.py.cli.formats.compressions import compressed
 from velocity.py.cli.formats.extensions import format_of
 from velocity.py.cli.formats.json_values import msgpack
-from velocity.py.cli.formats.writers import ONE_EACH, write
+from velocity.py.cli.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.cli.transfer.schema_lines import schema_line
 from velocity.py.embedded.collection import Collection
 from velocity.py.language.id_field import ID
@@ -50,7 +50,7 @@ def run(options: argparse.Namespace) -> int:
             return 0
         if options.schemas:
             raise InputError("--schemas goes with exported lines, not with documents themselves")
-        if format in ONE_EACH and len(collections) != 1:
+        if format in SINGLE_COLLECTION and len(collections) != 1:
             there = ", ".join(names) or "none"
             raise InputError(f"--format {format} holds one collection: name it ({there})")
         with _output(options.output) as whole, compressed(whole, options.output) as file:

@@ -1,8 +1,8 @@
-"""Ids for documents that are imported without one.
+"""Generates IDs for documents that are imported without one.
 
-Repeating an import that was ended half way must not store documents twice. So the ids of a file are
-made from a number that is kept in the data directory until all of them are in: the second time, the
-same documents get the same ids.
+Repeating an interrupted import must not store documents twice. The IDs of a file are therefore
+derived from a seed, which stays in the data directory until the import is complete. A second
+attempt gives the same documents the same IDs.
 """
 
 from __future__ import annotations
@@ -20,46 +20,51 @@ from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_fi
 from velocity.py.values.ids import encode
 
 _RANDOM_BITS = 80
-_STEP_BITS = 32  # between two ids, so that one does not tell the next
+_STEP_BITS = 32  # a random gap between IDs, so that one does not predict the next
 
 
-class MadeIds:
-    """The ids of one file's documents, by their number in it; they rise."""
+class IdGenerator:
+    """Derives ascending IDs from the positions of the documents in one file."""
 
     def __init__(self, directory: str, collection: str, file: IO[bytes]) -> None:
-        self._first = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
-        self._kept = ""
-        found = os.fstat(file.fileno())
-        if stat.S_ISREG(found.st_mode):  # what comes through a pipe cannot be known again
-            about = (collection, found.st_dev, found.st_ino, found.st_size, found.st_mtime_ns)
-            name = blake2b(repr(about).encode(), digest_size=8).hexdigest()
-            self._kept = os.path.join(directory, f"import-{name}")
-            self._keep(directory)
-        self._key = self._first.to_bytes(16, "big")
+        self._seed = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
+        self._seed_path = ""
+        status = os.fstat(file.fileno())
+        if stat.S_ISREG(status.st_mode):  # a pipe's content cannot be identified later
+            identity = (
+                collection,
+                status.st_dev,
+                status.st_ino,
+                status.st_size,
+                status.st_mtime_ns,
+            )
+            name = blake2b(repr(identity).encode(), digest_size=8).hexdigest()
+            self._seed_path = os.path.join(directory, f"import-{name}")
+            self._load_or_save_seed(directory)
+        self._key = self._seed.to_bytes(16, "big")
 
     def id(self, number: int) -> str:
         step = blake2b(number.to_bytes(8, "big"), digest_size=_STEP_BITS // 8, key=self._key)
-        return encode(self._first + (number << _STEP_BITS) + int.from_bytes(step.digest(), "big"))
+        return encode(self._seed + (number << _STEP_BITS) + int.from_bytes(step.digest(), "big"))
 
     def done(self) -> None:
-        """Forget the number: all documents are on disk. Importing the file again stores them
-        again."""
-        if self._kept:
+        """Remove the seed once all documents are on disk. Another import then stores new copies."""
+        if self._seed_path:
             with suppress(FileNotFoundError):
-                retry_interrupted(os.unlink, self._kept)
+                retry_interrupted(os.unlink, self._seed_path)
 
-    def _keep(self, directory: str) -> None:
-        """Take the number that is there, or keep this one, on disk before the first document."""
-        with suppress(FileNotFoundError), open(self._kept, encoding="ascii") as file:
+    def _load_or_save_seed(self, directory: str) -> None:
+        """Load the stored seed, or else store ours durably before the first document is written."""
+        with suppress(FileNotFoundError), open(self._seed_path, encoding="ascii") as file:
             text = file.read()
-            if re.fullmatch("[0-9a-f]{32}\n", text):  # else the power failed before a document came
-                self._first = int(text, 16)
+            if re.fullmatch("[0-9a-f]{32}\n", text):  # else the power failed before the first write
+                self._seed = int(text, 16)
                 return
-        with open(self._kept, "w", encoding="ascii") as file:
-            file.write(f"{self._first:032x}\n")
+        with open(self._seed_path, "w", encoding="ascii") as file:
+            file.write(f"{self._seed:032x}\n")
             file.flush()
-            sync_file(file.fileno(), self._kept)
+            sync_file(file.fileno(), self._seed_path)
         owner = retry_interrupted(os.stat, directory)
-        with suppress(PermissionError):  # who repeats the import may be another user
-            retry_interrupted(os.chown, self._kept, owner.st_uid, owner.st_gid)
+        with suppress(PermissionError):  # another user may repeat the import
+            retry_interrupted(os.chown, self._seed_path, owner.st_uid, owner.st_gid)
         sync_directory(directory)

@@ -27,13 +27,13 @@ from velocity.py.cli.common.json_text import (
     print_result,
 )
 from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
-from velocity.py.cli.formats import FORMATS, Source, Wanted, read
+from velocity.py.cli.formats import FORMATS, ReadOptions, Source, read
 from velocity.py.cli.formats.cells import DATE_ORDERS, Choices
 from velocity.py.cli.formats.nested_lists import lists_in
-from velocity.py.cli.transfer.generated_ids import MadeIds
-from velocity.py.cli.transfer.lookalikes import Spelling
+from velocity.py.cli.transfer.generated_ids import IdGenerator
+from velocity.py.cli.transfer.lookalikes import Normalizer
 from velocity.py.cli.transfer.schema_lines import create_collection, is_schema_line
-from velocity.py.cli.transfer.summary import FAULTS_SHOWN, Incoming, Place, Tally
+from velocity.py.cli.transfer.summary import ERRORS_SHOWN, InputDocument, Position, Summary
 from velocity.py.config.settings import Config
 
 BATCH = 1000  # documents that are stored together
@@ -95,12 +95,12 @@ def _names(text: str) -> list[str]:
 def run(options: argparse.Namespace) -> int:
     importer = _Importer(options)
     choices = Choices(options.decimal, options.dates, frozenset(options.null))
-    wanted = Wanted(
+    read_options = ReadOptions(
         options.format, options.encoding, options.separator, options.header, options.table, choices
     )
     with ExitStack() as opened:
         file = cast(io.BufferedReader, opened.enter_context(open_stream(options.file, "rb")))
-        source = read(file, options.file, wanted, opened)
+        source = read(file, options.file, read_options, opened)
         if options.dry_run:
             there = opened.enter_context(_there(options))
             return importer.run(opened.enter_context(_rehearsal(there)), file, source, there)
@@ -123,8 +123,8 @@ class _Importer:
         self._collection: str | None = None  # that the lines name
         self._id_kind: type | None = None  # a number among texts has lost its zeros, or is damage
         self._read = options.skip  # documents of the file that are dealt with
-        self._tally = Tally()
-        self._spelling = Spelling(options.clean)
+        self._summary = Summary()
+        self._normalizer = Normalizer(options.clean)
 
     def run(
         self,
@@ -136,10 +136,10 @@ class _Importer:
         """there: the database that is meant, if db is for a rehearsal."""
         self._there = there
         self._progress = Progress("import")
-        self._tally.unit = source.unit
+        self._summary.unit = source.unit
         self._ids = None
         if self._options.auto_id and not self._options.dry_run:
-            self._ids = MadeIds(data_dir(self._options), self._options.collection, file)
+            self._ids = IdGenerator(data_dir(self._options), self._options.collection, file)
         try:
             self._import(db, source)
         except InputError:
@@ -150,72 +150,72 @@ class _Importer:
         if self._ids:
             db.flush()
             self._ids.done()
-        self._progress.end(self._tally.documents)
-        counted = self._tally.notes(self._options.insert_only)
-        notes = [*source.notes, *self._spelling.notes(), *counted]
+        self._progress.end(self._summary.documents)
+        counted = self._summary.notes(self._options.insert_only)
+        notes = [*source.notes, *self._normalizer.notes(), *counted]
         for note in notes:
             say(f"velocity import: {note}")
         would = "would be " if self._options.dry_run else ""
-        documents = self._tally.documents
+        documents = self._summary.documents
         print_result(
             self._options,
             {"documents": documents, "dry_run": self._options.dry_run, "notes": notes},
             f"{documents} documents {would}imported",
         )
-        return int(self._tally.faults > 0)
+        return int(self._summary.errors > 0)
 
     def _import(self, db: VelocityDB, source: Source) -> None:
-        batch: list[Incoming] = []
+        batch: list[InputDocument] = []
         last, nth = 0, 0
         for number, (line, value) in enumerate(source.values, 1):
             nth = nth + 1 if line == last else 1
             last = line
             if number <= self._options.skip and not isinstance(value, DamageError):
                 continue
-            place = Place(number, source.unit, line, nth)
+            position = Position(number, source.unit, line, nth)
             try:
                 if not self._plain and is_schema_line(value):
                     create_collection(db, self._target(value["collection"]), value)
                     continue
-                batch.append(self._document(place, value, source.wrappers))
+                batch.append(self._document(position, value, source.wrappers))
             except (InputError, VelocityError, RecursionError) as error:
                 self._store(db, batch)
                 batch.clear()
                 deep = isinstance(error, RecursionError)
-                self._refuse(place, InputError("nested too deeply") if deep else error)
+                self._refuse(position, InputError("nested too deeply") if deep else error)
             if len(batch) == BATCH:
                 self._store(db, batch)
                 batch.clear()
-                self._progress.show(self._tally.documents)
+                self._progress.show(self._summary.documents)
         self._store(db, batch)
 
-    def _refuse(self, place: Place, error: Exception) -> None:
+    def _refuse(self, position: Position, error: Exception) -> None:
         """Stop at a document that cannot be taken, or leave it out, as the user wants."""
         if self._options.on_error == "stop":
-            raise InputError(f"{place}: {error} {self._where_to_go_on()}") from None
-        self._tally.faults += 1
+            raise InputError(f"{position}: {error} {self._where_to_go_on()}") from None
+        self._summary.errors += 1
         if isinstance(error, DamageError):
-            self._tally.damaged = str(place)
-        if self._tally.faults <= FAULTS_SHOWN:
-            say(f"velocity import: {place}: {error}")
+            self._summary.damaged = str(position)
+        if self._summary.errors <= ERRORS_SHOWN:
+            say(f"velocity import: {position}: {error}")
 
     def _where_to_go_on(self) -> str:
-        done = f"({self._tally.documents} documents imported)"
+        done = f"({self._summary.documents} documents imported)"
         return f"{done}; go on with --skip {self._read}" if self._read else done
 
-    def _document(self, place: Place, value: Any, wrappers: Wrappers) -> Incoming:
+    def _document(self, position: Position, value: Any, wrappers: Wrappers) -> InputDocument:
         if isinstance(value, InputError):
             raise value
         if not isinstance(value, dict):
             raise InputError(f"an object is wanted, not {type(value).__name__}")
         if self._plain:
-            fields = self._spelling.checked(place, _fields(value, wrappers))
+            fields = self._normalizer.checked(position, _fields(value, wrappers))
             if self._options.auto_id:
-                made = self._ids.id(place.number) if self._ids else str(place.number)
-                self._tally.hidden_ids |= "_id" in fields
+                made = self._ids.id(position.number) if self._ids else str(position.number)
+                self._summary.hidden_ids |= "_id" in fields
             else:
                 made = self._id(value, fields)
-            return Incoming(place, self._options.collection, made, fields, 0)
+            return InputDocument(position, self._options.collection, made, fields, 0)
         id, plain = value.get("id"), value.get("fields")
         if not isinstance(id, str) or not isinstance(plain, dict):
             there = ", ".join(map(repr, list(value)[:10]))
@@ -230,24 +230,24 @@ class _Importer:
             )
         collection = self._target(value.get("collection"))
         expiry = _expiry(value.get("expires"))
-        return Incoming(place, collection, id, _fields(plain, WRAPPERS), expiry)
+        return InputDocument(position, collection, id, _fields(plain, WRAPPERS), expiry)
 
     def _target(self, named: Any) -> str:
         """The collection of a line, which may name one or not."""
         if named is not None and not isinstance(named, str):
             raise InputError(f"collection: a text is wanted, not {named!r}")
-        wanted: str | None = self._options.collection
-        if wanted is None:
+        requested: str | None = self._options.collection
+        if requested is None:
             if named is None:
                 raise InputError("names no collection: use --collection")
             return named
         self._collection = self._collection or named
         if named and named != self._collection:
             raise InputError(
-                f"--collection {wanted} would mix documents of {self._collection!r} and {named!r}: "
-                "export them one by one, or import without --collection"
+                f"--collection {requested} would mix documents of {self._collection!r} and "
+                f"{named!r}: export them one by one, or import without --collection"
             )
-        return wanted
+        return requested
 
     def _id(self, plain: dict[str, Any], fields: dict[str, Any]) -> str:
         name = self._options.id_field
@@ -273,13 +273,13 @@ class _Importer:
                 )
         return str(id)
 
-    def _store(self, db: VelocityDB, batch: list[Incoming]) -> None:
+    def _store(self, db: VelocityDB, batch: list[InputDocument]) -> None:
         """Store a batch. If one document cannot be stored, those before it are."""
         now = (datetime.now(timezone.utc) - _EPOCH) // timedelta(microseconds=1) * 1000
         live = [each for each in batch if not each.expiry or each.expiry > now]
         try:
             self._apply(db, live)
-            self._tally.expired += len(batch) - len(live)
+            self._summary.expired += len(batch) - len(live)
         except StorageError:
             raise
         except VelocityError as error:
@@ -287,11 +287,11 @@ class _Importer:
                 for each in batch:  # to find the one that it is about
                     self._store(db, [each])
                 return
-            self._refuse(batch[0].place, error)
+            self._refuse(batch[0].position, error)
         if batch:
-            self._read = batch[-1].place.number
+            self._read = batch[-1].position.number
 
-    def _apply(self, db: VelocityDB, batch: list[Incoming]) -> None:
+    def _apply(self, db: VelocityDB, batch: list[InputDocument]) -> None:
         names = {each.collection for each in batch}
         handles = {name: db.create_collection(name, if_not_exists=True) for name in names}
         ids = defaultdict(list)
@@ -310,16 +310,16 @@ class _Importer:
         if self._there:
             there = {**stamps(self._there), **there}
         if self._options.insert_only:
-            batch = self._tally.new(batch, there)
+            batch = self._summary.new(batch, there)
             there = {}
         db._engine.apply(
             ("restore", handles[each.collection], each.id, each.fields, each.expiry, None)
             for each in batch
         )
-        self._tally.count(batch, there)
-        if not self._tally.began:
+        self._summary.count(batch, there)
+        if not self._summary.first_stamp:
             stored = {(each.collection, each.id) for each in batch}
-            self._tally.began = min(
+            self._summary.first_stamp = min(
                 (stamp for key, stamp in stamps(db).items() if key in stored), default=0
             )
 
@@ -339,8 +339,8 @@ def _rehearsal(there: VelocityDB | None) -> Iterator[VelocityDB]:
     """A database with the collections of the one that is meant, without their documents. It is gone
     afterwards, and on disk meanwhile, for a file may be larger than memory."""
     with (
-        TemporaryDirectory() as place,
-        VelocityDB(Config(data_dir=place, storage_mode="persistent")) as db,
+        TemporaryDirectory() as directory,
+        VelocityDB(Config(data_dir=directory, storage_mode="persistent")) as db,
     ):
         for like in map(there.collection, there) if there else ():
             db.create_collection(like.name, like.schema, consistency=like.consistency)

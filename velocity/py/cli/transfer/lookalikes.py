@@ -1,40 +1,40 @@
-"""Texts that look like others and are not equal to them, so that no search finds both."""
+"""Strings that look like others but are not equal to them, so that a query misses them."""
 
 from __future__ import annotations
 
 import unicodedata
 from typing import Any
 
-from velocity.py.cli.transfer.summary import Place
+from velocity.py.cli.transfer.summary import Position
 
 _NO_BREAK = "\u00a0\u202f"
-_ENDS = " \t" + _NO_BREAK
+_WHITESPACE = " \t" + _NO_BREAK
 _SPACES = str.maketrans(dict.fromkeys(_NO_BREAK, " "))
 
 
-def usual(text: str) -> str:
-    """As it is typed: no spaces around it, no no-break spaces, accents as part of their letters."""
-    if text[:1] not in _ENDS and text[-1:] not in _ENDS and text.isascii():
+def normalized(text: str) -> str:
+    """Strip surrounding spaces, replace no-break spaces and compose accents (NFC)."""
+    if text[:1] not in _WHITESPACE and text[-1:] not in _WHITESPACE and text.isascii():
         return text
-    return unicodedata.normalize("NFC", text.translate(_SPACES)).strip(_ENDS)
+    return unicodedata.normalize("NFC", text.translate(_SPACES)).strip(_WHITESPACE)
 
 
-class Spelling:
-    """Mends such texts in the documents of a file, or counts them."""
+class Normalizer:
+    """Normalizes the strings of imported documents if enabled, else counts the lookalikes."""
 
-    def __init__(self, mends: bool) -> None:
-        self._mends = mends
+    def __init__(self, enabled: bool) -> None:
+        self._enabled = enabled
         self._count = 0
         self._first = ""
 
-    def checked(self, place: Place, fields: dict[str, Any]) -> dict[str, Any]:
-        """The document, mended where that is wanted."""
-        if self._mends:
-            return {usual(name): _mended(value) for name, value in fields.items()}
+    def checked(self, position: Position, fields: dict[str, Any]) -> dict[str, Any]:
+        """Return the document's fields, normalized if enabled."""
+        if self._enabled:
+            return {normalized(name): _normalized_value(value) for name, value in fields.items()}
         for name, value in fields.items():
-            if odd := _odd(value):
+            if lookalike := _first_lookalike(value):
                 self._count += 1
-                self._first = self._first or f"{place}, field {name!r}: {odd!a}"
+                self._first = self._first or f"{position}, field {name!r}: {lookalike!a}"
         return fields
 
     def notes(self) -> list[str]:
@@ -47,21 +47,21 @@ class Spelling:
         ]
 
 
-def _mended(value: Any) -> Any:
+def _normalized_value(value: Any) -> Any:
     if isinstance(value, str):
-        return usual(value)
+        return normalized(value)
     if isinstance(value, list):
-        return [_mended(item) for item in value]
+        return [_normalized_value(item) for item in value]
     if isinstance(value, dict):
-        return {usual(name): _mended(item) for name, item in value.items()}
+        return {normalized(name): _normalized_value(item) for name, item in value.items()}
     return value
 
 
-def _odd(value: Any) -> str:
-    """The first text in a value that is not as usual, or ""."""
+def _first_lookalike(value: Any) -> str:
+    """Return the first string in a value that normalization would change, or ""."""
     if isinstance(value, str):
-        return value if usual(value) != value else ""
+        return value if normalized(value) != value else ""
     if isinstance(value, (list, dict)):
         items = value.values() if isinstance(value, dict) else value
-        return next(filter(None, map(_odd, items)), "")
+        return next(filter(None, map(_first_lookalike, items)), "")
     return ""

@@ -1,16 +1,19 @@
-"""What an import did to the documents that it read."""
+"""The summary of an import: how many documents were stored, replaced and skipped."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-FAULTS_SHOWN = 20
+ERRORS_SHOWN = 20
 
 
-class Place(NamedTuple):
-    """The place of a document. number: among those of the file; line: its line, or its row or
-    number, as unit says; nth: its position in the line."""
+class Position(NamedTuple):
+    """The position of a document in its file.
+
+    `number` counts the file's documents. `line` is the line, row or document number, according to
+    `unit`. `nth` counts the documents within that line.
+    """
 
     number: int
     unit: str
@@ -21,60 +24,62 @@ class Place(NamedTuple):
         return f"{self.unit} {self.line}" + (f", document {self.nth}" if self.nth > 1 else "")
 
 
-class Incoming(NamedTuple):
+class InputDocument(NamedTuple):
     """A document to store."""
 
-    place: Place
+    position: Position
     collection: str
     id: str
     fields: dict[str, Any]
     expiry: int  # ns since 1970; 0: never
 
 
-class Tally:
-    """Counts what happened to the documents that were read."""
+class Summary:
+    """Counts the outcomes of the documents that were read."""
 
     def __init__(self) -> None:
-        self.began = 0  # stamp of the first document that was stored
-        self.documents = self.repeated = self.replaced = self.kept = self.expired = 0
-        self.faults = 0  # lines that --on-error skip left out
-        self.damaged = ""  # the place behind which nothing could be read
+        self.first_stamp = 0  # commit timestamp of the first document that was stored
+        self.documents = self.repeated = self.replaced = self.skipped_existing = self.expired = 0
+        self.errors = 0  # lines skipped because of --on-error skip
+        self.damaged = ""  # the position after which the file could not be read
         self.hidden_ids = False
         self.unit = "line"
         self._first_repeated = ""
 
-    def count(self, batch: Iterable[Incoming], there: dict[tuple[str, str], int]) -> None:
-        """there: the stamps of those that were there before the batch."""
+    def count(self, batch: Iterable[InputDocument], existing: dict[tuple[str, str], int]) -> None:
+        """Count a stored batch. `existing` has the commit timestamps from before the batch."""
         for each in batch:
             key = each.collection, each.id
-            stamp = there.get(key)
+            stamp = existing.get(key)
             if self._is_repeated(stamp):
                 self._repeat(each)
             else:
                 self.documents += 1
                 self.replaced += stamp is not None
-            there[key] = -1  # by this batch
+            existing[key] = -1  # written by this batch
 
-    def new(self, batch: list[Incoming], there: dict[tuple[str, str], int]) -> list[Incoming]:
-        """Those of a batch whose ids are free, for --insert-only; the others are counted."""
+    def new(
+        self, batch: list[InputDocument], existing: dict[tuple[str, str], int]
+    ) -> list[InputDocument]:
+        """Return the documents whose IDs are free, for --insert-only, and count the others."""
         free = []
         for each in batch:
             key = each.collection, each.id
-            if key not in there:
+            if key not in existing:
                 free.append(each)
-                there[key] = -1
-            elif self._is_repeated(there[key]):
+                existing[key] = -1
+            elif self._is_repeated(existing[key]):
                 self._repeat(each)
             else:
-                self.kept += 1
+                self.skipped_existing += 1
         return free
 
     def _is_repeated(self, stamp: int | None) -> bool:
-        return stamp is not None and (stamp == -1 or 0 < self.began <= stamp)
+        return stamp is not None and (stamp == -1 or 0 < self.first_stamp <= stamp)
 
-    def _repeat(self, each: Incoming) -> None:
+    def _repeat(self, each: InputDocument) -> None:
         self.repeated += 1
-        self._first_repeated = self._first_repeated or f"{each.place}, id {each.id!r}"
+        self._first_repeated = self._first_repeated or f"{each.position}, id {each.id!r}"
 
     def notes(self, insert_only: bool) -> list[str]:
         notes = []
@@ -87,8 +92,10 @@ class Tally:
             )
         if self.replaced:
             notes.append(f"{self.replaced} replaced documents that the database had")
-        if self.kept:
-            notes.append(f"{self.kept} were left out: the database has documents with their ids")
+        if self.skipped_existing:
+            notes.append(
+                f"{self.skipped_existing} were left out: the database has documents with their ids"
+            )
         if self.expired:
             notes.append(f"{self.expired} were left out, since they have expired")
         if self.hidden_ids:
@@ -96,8 +103,8 @@ class Tally:
                 "queries do not reach the field '_id', which means a document's id: "
                 "--id-field _id makes it the id"
             )
-        if self.faults:
-            notes.append(f"{self.faults} could not be taken and were left out")
+        if self.errors:
+            notes.append(f"{self.errors} could not be taken and were left out")
         if self.damaged:
             notes.append(f"nothing behind {self.damaged} could be read: mend it and import again")
         return notes

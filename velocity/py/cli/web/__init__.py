@@ -1,1 +1,1 @@
-"""`velocity serve --http`: health, metrics, counters and a page to look at a database."""
+"""`velocity serve --http`: the web UI, and the endpoints for health, metrics and counters."""

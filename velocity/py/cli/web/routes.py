@@ -1,4 +1,4 @@
-"""What is answered to each path. All of it only reads."""
+"""The HTTP endpoints. All of them are read-only."""
 
 from __future__ import annotations
 
@@ -14,81 +14,81 @@ from velocity.py.cli.common.json_text import dump_json, load_fields
 from velocity.py.cli.data.collections import described as described_collection
 from velocity.py.cli.data.documents import described
 
-DOCUMENTS_MAX = 200  # in one answer
-BYTES_MAX = 4 << 20  # of one answer; the first document is there however large it is
+DOCUMENTS_MAX = 200  # per response
+BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
 JSON = "application/json; charset=utf-8"
 
 
-class Answer(NamedTuple):
-    """An answer of HTTP."""
+class Response(NamedTuple):
+    """An HTTP response."""
 
     status: int
-    kind: str
+    content_type: str
     body: bytes
 
 
-Asked = Mapping[str, str]
+Parameters = Mapping[str, str]
 
 
-def _json(value: Any, status: int = 200) -> Answer:
-    return Answer(status, JSON, (dump_json(value) + "\n").encode())
+def _json(value: Any, status: int = 200) -> Response:
+    return Response(status, JSON, (dump_json(value) + "\n").encode())
 
 
-def _health(db: VelocityDB, asked: Asked) -> Answer:
+def _health(db: VelocityDB, parameters: Parameters) -> Response:
     health = db.health()
     return _json(asdict(health), 200 if health.ok else 503)
 
 
-def _stats(db: VelocityDB, asked: Asked) -> Answer:
+def _stats(db: VelocityDB, parameters: Parameters) -> Response:
     counters = asdict(db.stats())
     counters.update(counters.pop("extra"))
     return _json(counters)
 
 
-def _calls(db: VelocityDB, asked: Asked) -> Answer:
+def _calls(db: VelocityDB, parameters: Parameters) -> Response:
     return _json(db.calls())
 
 
-def _slow_queries(db: VelocityDB, asked: Asked) -> Answer:
+def _slow_queries(db: VelocityDB, parameters: Parameters) -> Response:
     return _json(db.slow_queries())
 
 
-def _cluster(db: VelocityDB, asked: Asked) -> Answer:
-    """The nodes, with the seconds that each lacks, where this is known; none: this is no node."""
+def _cluster(db: VelocityDB, parameters: Parameters) -> Response:
+    """List the nodes with their lag in seconds, where it is known. Empty without a cluster."""
     if db.config.cluster is None:
         return _json([])
     lags = db.cluster.lags()
     return _json([{**vars(each), "lag": lags.get(each.node_id)} for each in db.cluster.members()])
 
 
-def _metrics(db: VelocityDB, asked: Asked) -> Answer:
+def _metrics(db: VelocityDB, parameters: Parameters) -> Response:
     collector = db.metrics()
     from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
 
     registry = CollectorRegistry()
     registry.register(collector)
-    return Answer(200, CONTENT_TYPE_LATEST, generate_latest(registry))
+    return Response(200, CONTENT_TYPE_LATEST, generate_latest(registry))
 
 
-def _collections(db: VelocityDB, asked: Asked) -> Answer:
+def _collections(db: VelocityDB, parameters: Parameters) -> Response:
     return _json([described_collection(db.collection(name)) for name in db.list_collections()])
 
 
-def _count(asked: Asked, name: str, usual: int) -> int:
-    text = asked.get(name, "") or str(usual)
+def _integer(parameters: Parameters, name: str, default: int) -> int:
+    text = parameters.get(name, "") or str(default)
     if not (text.isascii() and text.isdigit() and len(text) < 10):
         raise InputError(f"{name}: {text!r} is no number")
     return int(text)
 
 
-def _documents(db: VelocityDB, asked: Asked) -> Answer:
-    """Documents that a filter describes, and the plan by which they were found."""
-    collection = db.collection(asked.get("collection", ""))
-    filter = load_fields(asked.get("filter", "") or "{}")
-    sort = [name.strip() for name in asked.get("sort", "").split(",") if name.strip()]
+def _documents(db: VelocityDB, parameters: Parameters) -> Response:
+    """List the documents that match a filter, with the query plan."""
+    collection = db.collection(parameters.get("collection", ""))
+    filter = load_fields(parameters.get("filter", "") or "{}")
+    sort = [name.strip() for name in parameters.get("sort", "").split(",") if name.strip()]
     sort = sort or ([] if filter else ["_id"])
-    limit = min(_count(asked, "limit", 50), DOCUMENTS_MAX)
-    found = collection.find(filter, sort, limit, _count(asked, "offset", 0))
+    limit = min(_integer(parameters, "limit", 50), DOCUMENTS_MAX)
+    found = collection.find(filter, sort, limit, _integer(parameters, "offset", 0))
     texts: list[str] = []
     size = 0
     for document in found:
@@ -96,15 +96,15 @@ def _documents(db: VelocityDB, asked: Asked) -> Answer:
         size += len(texts[-1])
         if size > BYTES_MAX:
             break
-    about = {
+    metadata = {
         "more": found.has_more or len(texts) < len(found.documents),
         "plan": collection.explain(filter, sort, limit),
     }
-    body = f'{{"documents": [{", ".join(texts)}], {dump_json(about)[1:]}\n'
-    return Answer(200, JSON, body.encode())
+    body = f'{{"documents": [{", ".join(texts)}], {dump_json(metadata)[1:]}\n'
+    return Response(200, JSON, body.encode())
 
 
-ANSWERS: dict[str, Callable[[VelocityDB, Asked], Answer]] = {
+ROUTES: dict[str, Callable[[VelocityDB, Parameters], Response]] = {
     "/health": _health,
     "/stats": _stats,
     "/metrics": _metrics,
@@ -116,17 +116,17 @@ ANSWERS: dict[str, Callable[[VelocityDB, Asked], Answer]] = {
 }
 
 
-def answer(db: VelocityDB, path: str, asked: Asked) -> Answer:
-    """The answer to a path of ANSWERS; what cannot be answered says why."""
+def respond(db: VelocityDB, path: str, parameters: Parameters) -> Response:
+    """Handle a request for a path in ROUTES, and convert errors to error responses."""
     try:
-        return ANSWERS[path](db, asked)
+        return ROUTES[path](db, parameters)
     except NotFoundError as error:
-        return refusal(404, str(error))
+        return error_response(404, str(error))
     except (InputError, QueryError, SchemaError) as error:
-        return refusal(400, str(error))
+        return error_response(400, str(error))
     except ConfigError as error:
-        return refusal(501, str(error))
+        return error_response(501, str(error))
 
 
-def refusal(status: int, why: str) -> Answer:
-    return Answer(status, JSON, (json.dumps({"error": why}) + "\n").encode())
+def error_response(status: int, message: str) -> Response:
+    return Response(status, JSON, (json.dumps({"error": message}) + "\n").encode())

@@ -21,12 +21,12 @@ from urllib.parse import parse_qsl, urlsplit
 from velocity._core.errors import ConfigError, StorageError, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.web.connections import Connections
-from velocity.py.cli.web.routes import ANSWERS, Answer, answer, refusal
+from velocity.py.cli.web.routes import ROUTES, Response, error_response, respond
 from velocity.py.wire.addresses import Address
 
 logger = logging.getLogger("velocity")
 
-PATIENCE = 20.0  # seconds for a request to come, and for an answer to be taken
+TIMEOUT = 20.0  # seconds to receive a request or to send a response
 FILES = {
     "/": ("page.html", "text/html; charset=utf-8"),
     "/page.css": ("page.css", "text/css; charset=utf-8"),
@@ -136,39 +136,39 @@ class _Server(ThreadingHTTPServer):
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     server_version, sys_version = "velocity", ""
-    timeout = PATIENCE
+    timeout = TIMEOUT
     disable_nagle_algorithm = True  # headers and body are separate writes
     server: _Server
 
     def do_GET(self) -> None:
         with self.server.connections.busy(self.connection):
-            self._send(self._answer(), body=self.command == "GET")
+            self._send(self._response(), body=self.command == "GET")
 
     do_HEAD = do_GET
 
-    def _answer(self) -> Answer:
-        if not self._is_for_us():
-            return refusal(403, "ask by this machine's address, not through another site")
-        asked = urlsplit(self.path)
-        if asked.path in FILES:
-            name, kind = FILES[asked.path]
-            return Answer(200, kind, Path(__file__).with_name(name).read_bytes())
-        if asked.path not in ANSWERS:
-            return refusal(404, f"there is no {asked.path}: there is / {' '.join(ANSWERS)}")
-        if self._is_embedded():
-            return refusal(403, "the data is not for pages of other sites")
+    def _response(self) -> Response:
+        if not self._has_trusted_host():
+            return error_response(403, "ask by this machine's address, not through another site")
+        url = urlsplit(self.path)
+        if url.path in FILES:
+            name, kind = FILES[url.path]
+            return Response(200, kind, Path(__file__).with_name(name).read_bytes())
+        if url.path not in ROUTES:
+            return error_response(404, f"there is no {url.path}: there is / {' '.join(ROUTES)}")
+        if self._is_cross_site():
+            return error_response(403, "the data is not for pages of other sites")
         if not self._may_read():
-            return refusal(401, "send the token: Authorization: Bearer TOKEN")
+            return error_response(401, "send the token: Authorization: Bearer TOKEN")
         try:
-            values = dict(parse_qsl(asked.query, keep_blank_values=True))
-            return answer(self.server.db, asked.path, values)
+            values = dict(parse_qsl(url.query, keep_blank_values=True))
+            return respond(self.server.db, url.path, values)
         except VelocityError as error:
-            return refusal(503, str(error))
+            return error_response(503, str(error))
 
-    def _is_for_us(self) -> bool:
-        """Whether the browser knows whom it asks."""
+    def _has_trusted_host(self) -> bool:
+        """Return whether the Host header rules out DNS rebinding."""
         if self.server.token is not None:
-            return True  # which another site does not know
+            return True  # another site does not have the token
         name = (urlsplit(f"//{self.headers.get('Host', '')}").hostname or "").rstrip(".")
         if name in ("localhost", self.server.host):
             return True
@@ -177,8 +177,8 @@ class _Handler(BaseHTTPRequestHandler):
         except ValueError:
             return False
 
-    def _is_embedded(self) -> bool:
-        """Whether a page of another site asks, and not the person at the browser."""
+    def _is_cross_site(self) -> bool:
+        """Return whether another site's page sent the request, other than by navigation."""
         site = self.headers.get("Sec-Fetch-Site", "none")
         return site not in ("none", "same-origin") and (
             self.headers.get("Sec-Fetch-Mode") != "navigate"
@@ -186,13 +186,17 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _may_read(self) -> bool:
         token = self.server.token
-        shown = self.headers.get("Authorization", "").removeprefix("Bearer ")
-        return token is None or hmac.compare_digest(shown.encode("latin-1"), token.encode())
+        presented = self.headers.get("Authorization", "").removeprefix("Bearer ")
+        return token is None or hmac.compare_digest(presented.encode("latin-1"), token.encode())
 
-    def _send(self, answer: Answer, body: bool) -> None:
-        self.send_response(answer.status)
-        headers = {"Content-Type": answer.kind, "Content-Length": str(len(answer.body)), **HEADERS}
-        if answer.status == 401:
+    def _send(self, response: Response, body: bool) -> None:
+        self.send_response(response.status)
+        headers = {
+            "Content-Type": response.content_type,
+            "Content-Length": str(len(response.body)),
+            **HEADERS,
+        }
+        if response.status == 401:
             headers["WWW-Authenticate"] = "Bearer"
         if self.server.connections.contended:
             headers["Connection"] = "close"
@@ -200,7 +204,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header(name, value)
         self.end_headers()
         if body:
-            self.wfile.write(answer.body)
+            self.wfile.write(response.body)
 
     def log_message(self, format: str, *values: object) -> None:
         logger.debug("the page: " + format, *values)

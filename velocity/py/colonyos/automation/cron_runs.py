@@ -107,7 +107,7 @@ def _start(data: Data, step: Step, cron: Cron, moment: datetime) -> ProcessGraph
 
 
 def _output(step: Step, graph: Document) -> list[Any]:
-    """What the leaves of a graph put out, joined in the order of a walk from its roots.
+    """Concatenate the outputs of a graph's leaves, in the order of a walk from its roots.
 
     Processes may be gone, which retention removes apart from their graph: those are passed over.
     """

@@ -1,6 +1,6 @@
-"""Blueprint definitions: the kinds of blueprints, and what reconciles them.
+"""Blueprint definitions: the kinds of blueprints, and the handlers that reconcile them.
 
-A namespace is the colony's name in the metadata; definitions do not go with a colony.
+The namespace is the colony name in the metadata. Removing a colony keeps its definitions.
 """
 
 from __future__ import annotations
@@ -32,22 +32,24 @@ class BlueprintDefinitions(Store):
     """Definitions, unique by id and by name in their namespace."""
 
     def add_blueprint_definition(self, sd: BlueprintDefinition) -> None:
-        """Add a definition; an empty id becomes a new one.
+        """Add a definition. An empty ID is replaced by a new one.
 
-        Raises SchemaError, and DuplicateKeyError for an id or a name in the namespace that is
-        taken.
+        Raises SchemaError, and DuplicateKeyError if the ID, or the name in the namespace, already
+        exists.
         """
         data = self._data
         checked(sd, BlueprintDefinition, "sd")
         id = id_or_new(sd.blueprintdefinitionid, "sd.blueprintdefinitionid")
         fields = {**_fields(sd), "sequence": data.sequence.next()}
-        what = f"{_named(sd)} or of id {id!r}"
+        what = f"{_description(sd)} or of id {id!r}"
         insert_once(data.blueprintdefinitions, id, fields, what)
         sd.blueprintdefinitionid = id
 
     def update_blueprint_definition(self, sd: BlueprintDefinition) -> None:
-        """Replace the definition of this id. Raises SchemaError, and DuplicateKeyError for a name
-        that is taken."""
+        """Replace the definition with this ID.
+
+        Raises SchemaError, and DuplicateKeyError if the name already exists.
+        """
         data = self._data
         checked(sd, BlueprintDefinition, "sd")
         id = sd.blueprintdefinitionid
@@ -55,36 +57,36 @@ class BlueprintDefinitions(Store):
         try:
             data.blueprintdefinitions.update_where({"_id": id}, _fields(sd))
         except UniqueError:
-            raise DuplicateKeyError(f"{_named(sd)} already exists") from None
+            raise DuplicateKeyError(f"{_description(sd)} already exists") from None
 
     def get_blueprint_definition_by_id(self, id: str) -> BlueprintDefinition | None:
-        """The definition, None when absent."""
+        """Return the definition with this ID, or None."""
         found = by_id(self._data.blueprintdefinitions, id)
         return None if found is None else _definition(found)
 
     def get_blueprint_definition_by_name(
         self, namespace: str, name: str
     ) -> BlueprintDefinition | None:
-        """The definition of that name in the namespace, None when absent."""
+        """Return the definition with this name in the namespace, or None."""
         definitions = self._data.blueprintdefinitions
         found = first_where(definitions, {"namespace": namespace, "name": name})
         return None if found is None else _definition(found)
 
     def get_blueprint_definition_by_kind(self, kind: str) -> BlueprintDefinition | None:
-        """The oldest definition of a kind of blueprints in any namespace, None when absent."""
+        """Return the oldest definition of this kind in any namespace, or None."""
         found = all_where(self._data.blueprintdefinitions, {"kind": kind}, "sequence", 1)
         return _definition(found[0]) if found else None
 
     def get_blueprint_definitions(self) -> list[BlueprintDefinition]:
-        """All definitions, by name."""
+        """Return all definitions, sorted by name."""
         return _definitions(self._data)
 
     def get_blueprint_definitions_by_namespace(self, namespace: str) -> list[BlueprintDefinition]:
-        """The namespace's definitions, by name."""
+        """Return the namespace's definitions, sorted by name."""
         return _definitions(self._data, namespace=namespace)
 
     def get_blueprint_definitions_by_group(self, group: str) -> list[BlueprintDefinition]:
-        """The definitions of a group in any namespace, by name."""
+        """Return the definitions of a group in any namespace, sorted by name."""
         return _definitions(self._data, group=group)
 
     def remove_blueprint_definition_by_id(self, id: str) -> None:
@@ -96,12 +98,12 @@ class BlueprintDefinitions(Store):
         remove_where(self._data.blueprintdefinitions, {"namespace": namespace, "name": name})
 
     def count_blueprint_definitions(self) -> int:
-        """How many definitions there are."""
+        """Return the number of definitions."""
         return len(self._data.blueprintdefinitions)
 
 
-def _definitions(data: Data, **wanted: str) -> list[BlueprintDefinition]:
-    return [_definition(each) for each in all_where(data.blueprintdefinitions, wanted, _ORDER)]
+def _definitions(data: Data, **filter: str) -> list[BlueprintDefinition]:
+    return [_definition(each) for each in all_where(data.blueprintdefinitions, filter, _ORDER)]
 
 
 def _fields(sd: BlueprintDefinition) -> dict[str, Any]:
@@ -122,6 +124,6 @@ def _definition(document: Document) -> BlueprintDefinition:
     return definition
 
 
-def _named(sd: BlueprintDefinition) -> str:
+def _description(sd: BlueprintDefinition) -> str:
     metadata = sd.metadata
     return f"a blueprint definition {metadata.name!r} of namespace {metadata.colonyname!r}"

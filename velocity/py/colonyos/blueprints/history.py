@@ -1,4 +1,4 @@
-"""The history of blueprints: what they were, kept when they change or go."""
+"""The history of blueprints: earlier versions, which outlive updates and removal."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ _NEWEST_FIRST = ["-timestamp", "-sequence"]
 
 
 class BlueprintHistories(Store):
-    """Entries of histories, unique by id."""
+    """History entries, unique by ID."""
 
     def add_blueprint_history(self, history: BlueprintHistory) -> None:
-        """Add an entry; an empty id becomes a new one.
+        """Add an entry. An empty ID is replaced by a new one.
 
-        Raises SchemaError, and DuplicateKeyError for an id that is taken.
+        Raises SchemaError, and DuplicateKeyError if the ID already exists.
         """
         data = self._data
         checked(history, BlueprintHistory, "history")
@@ -39,9 +39,9 @@ class BlueprintHistories(Store):
         history.historyid = id
 
     def get_blueprint_history(self, blueprint_id: str, limit: int) -> list[BlueprintHistory]:
-        """The blueprint's entries, the newest first; of one timestamp the later added first.
+        """Return the blueprint's entries, newest first; for equal timestamps, last added first.
 
-        limit: most entries to give; 0 or less for all.
+        limit is the maximum number of entries; 0 or less returns all.
         """
         history = self._data.blueprinthistory
         most = limit if checked_int(limit, "limit") > 0 else None
@@ -51,7 +51,7 @@ class BlueprintHistories(Store):
     def get_blueprint_history_by_generation(
         self, blueprint_id: str, generation: int
     ) -> BlueprintHistory | None:
-        """The entry of one generation of the blueprint, the first added of several; else None."""
+        """Return the first entry that was added for this generation of the blueprint, or None."""
         data = self._data
         check_text(blueprint_id, "blueprint_id")
         found = data.blueprinthistory.find_one(

@@ -12,7 +12,7 @@ from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.constants import APPROVED, PENDING, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.requeueing import requeue
-from velocity.py.colonyos.storage.heartbeats import last_heard
+from velocity.py.colonyos.storage.heartbeats import last_heartbeat
 from velocity.py.colonyos.storage.store import (
     Data,
     Step,
@@ -47,7 +47,7 @@ class Executors(Store):
         id = id_or_new(executor.executorid, "executor.executorid")
         check_texts(colonyname=executor.colonyname, executorname=executor.executorname)
         named = {"colonyname": executor.colonyname, "executorname": executor.executorname}
-        renewed = {
+        registered = {
             "executorid": id,
             "executortype": executor.executortype,
             "state": PENDING,
@@ -65,9 +65,9 @@ class Executors(Store):
             "sequence": data.sequence.next(),
         }
         removed = {**named, "state": UNREGISTERED}
-        if data.executors.find_one_and_update(removed, renewed) is None:
+        if data.executors.find_one_and_update(removed, registered) is None:
             what = f"executor {executor.executorname!r} of colony {executor.colonyname!r}"
-            insert_once(data.executors, new_id(), {**renewed, **only_new}, what)
+            insert_once(data.executors, new_id(), {**registered, **only_new}, what)
         executor.executorid = id
 
     def set_allocations(
@@ -251,7 +251,7 @@ def _executor(data: Data, document: Document) -> Executor:
         state=document["state"],
         requirefuncreg=document["requirefuncreg"],
         commissiontime=document["commissiontime"],
-        lastheardfromtime=last_heard(data, document),
+        lastheardfromtime=last_heartbeat(data, document),
         locationname=document["locationname"],
         capabilities=Capabilities.from_json(document["capabilities"]),
         allocations=Allocations.from_json(document["allocations"]),

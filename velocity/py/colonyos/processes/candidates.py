@@ -1,4 +1,4 @@
-"""Which processes an executor may have, as a filter that the index `queue` answers in order."""
+"""The filter for the processes that an executor may run. The index `queue` answers it in order."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Any
 from velocity.py.colonyos.storage.collections import CLAIMABLE
 from velocity.py.colonyos.storage.store import check_text, check_texts, checked
 
-RESOURCE_MAX = 2**63 - 1  # of one that is not stated: as much as any process wants
-COUNT_MAX = 127  # of nodes and processes, likewise
+RESOURCE_MAX = 2**63 - 1  # the default for a resource: enough for any process
+COUNT_MAX = 127  # the default for the numbers of nodes and processes
 QUEUE_ORDER = ["prioritytime", "sequence"]
 
 
@@ -25,19 +25,20 @@ def candidates(
     processes: int,
     processes_per_node: int,
 ) -> dict[str, Any]:
-    """The filter of the processes of some pools: None, the general one, and those of names.
+    """Return the filter for the pools in `names`. None stands for the general pool.
 
-    Executors ask again and again, so filters are kept: none may be changed. Raises SchemaError.
+    Executors repeat their requests, so filters are cached and must not be modified. Raises
+    SchemaError.
     """
-    given = (colony_name, executor_type, names, location, cpu, memory, storage, nodes, processes,
-             processes_per_node)  # fmt: skip
+    arguments = (colony_name, executor_type, names, location, cpu, memory, storage, nodes,
+                 processes, processes_per_node)  # fmt: skip
     try:
-        return _kept(*given)
-    except TypeError:  # an argument that has no hash: it is of a wrong type
-        return _made(*given)
+        return _cached_filter(*arguments)
+    except TypeError:  # an unhashable argument, for which _filter raises SchemaError
+        return _filter(*arguments)
 
 
-def _made(
+def _filter(
     colony_name: str,
     executor_type: str,
     names: tuple[str | None, ...],
@@ -63,7 +64,7 @@ def _made(
     }
     for what, size in sizes.items():
         checked(size, int, what)
-    if nodes == processes == processes_per_node:  # as when none is stated: one condition for three
+    if nodes == processes == processes_per_node:  # as with the defaults: one condition, not three
         sizes = {"cpu": cpu, "mem": memory, "storage": storage, "countmax": nodes}
     return {
         "colonyname": colony_name,
@@ -75,4 +76,4 @@ def _made(
     }
 
 
-_kept = lru_cache(1024, typed=True)(_made)
+_cached_filter = lru_cache(1024, typed=True)(_filter)

@@ -1,10 +1,10 @@
-"""A process as it is stored: stored_processes.py reads it back.
+"""Converts a process to its document. lazy.py does the reverse.
 
-What is free-form (input, output) or only read as a whole (gpu, fs) is JSON text in a field of the
-document, "" where it is empty; so are arguments that a document could not hold as they are. Amounts
-of resources are numbers. The fields of the specification that queries use stand beside the
-process's own. The rest is in the objects `spec` and `conditions`. `env` is not stored with it: it
-is what the process's ENV attributes say.
+Free-form values (input, output) and values that are only read as a whole (gpu, fs) are stored as
+JSON strings, or as "" when empty. So are arguments that a document cannot store as they are.
+Resource amounts are numbers. The fields of the specification that queries use are top-level fields,
+and the others are in the objects `spec` and `conditions`. `env` is stored as the process's ENV
+attributes.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Any
 from velocity._core.errors import SchemaError
 from velocity.py.colonyos.constants import ENV, WAITING, ZERO_TIME
 from velocity.py.colonyos.processes.attributes import attribute_document
-from velocity.py.colonyos.processes.transitions import place, wait_deadline
+from velocity.py.colonyos.processes.transitions import sort_key, wait_deadline
 from velocity.py.colonyos.resources import millicores, size_bytes, size_text
 from velocity.py.colonyos.serialization.json_time import unix_nanoseconds, utc
 from velocity.py.colonyos.serialization.json_values import to_hold, write_json
@@ -28,11 +28,11 @@ from velocity.py.colonyos.types.identity import GPU
 from velocity.py.colonyos.types.process import PRIORITY_NANOSECONDS, Attribute, Process
 from velocity.py.colonyos.types.spec import Conditions, Filesystem, FunctionSpec
 
-ANYONE = ["*"]  # names no executor, as [] does
+ANY_EXECUTOR = ["*"]  # equivalent to []
 
 _NO_GPU, _NO_FILES = GPU(), Filesystem()
 
-_EMPTY_LISTS: tuple[list[Any], ...] = ([], [], [], [], [])  # as most processes have them
+_EMPTY_LISTS: tuple[list[Any], ...] = ([], [], [], [], [])  # the common case
 
 _read_conditions = attrgetter(
     "colonyname",
@@ -50,15 +50,15 @@ _read_conditions = attrgetter(
 
 @dataclass
 class NewProcess:
-    """A process that is to be added: its document, and what its object is to say then."""
+    """A process that is about to be inserted, with its document and its attributes."""
 
     id: str
     fields: dict[str, Any]
     attributes: list[Attribute]
     documents: list[tuple[str, dict[str, Any]]]  # of the attributes
 
-    def tell(self, process: Process) -> None:
-        """Set on the object what adding it decided."""
+    def copy_to(self, process: Process) -> None:
+        """Set the fields that the insert determined on the caller's object."""
         process.processid = self.id
         process.submissiontime = self.fields["submissiontime"]
         process.prioritytime = self.fields["prioritytime"]
@@ -67,7 +67,10 @@ class NewProcess:
 
 
 def new_process(data: Data, process: Process, moment: datetime) -> NewProcess:
-    """What adding a process at a moment writes. Raises SchemaError; the object stays as it is."""
+    """Return the documents of a process submitted at `moment`, without modifying it.
+
+    Raises SchemaError.
+    """
     spec = checked(process, Process, "process").spec
     conditions = checked(spec, FunctionSpec, "process.spec").conditions
     checked(conditions, Conditions, "process.spec.conditions")
@@ -76,9 +79,9 @@ def new_process(data: Data, process: Process, moment: datetime) -> NewProcess:
     check_whole("spec.maxwaittime, priority", maxwaittime, priority)
     sequence = data.sequence.next()
     prioritytime = unix_nanoseconds(moment) - priority * PRIORITY_NANOSECONDS
-    fields = _start(conditions).copy()
+    fields = _template(conditions).copy()
     fields["state"] = state
-    fields["order"] = place(state, prioritytime, ZERO_TIME, ZERO_TIME)
+    fields["order"] = sort_key(state, prioritytime, ZERO_TIME, ZERO_TIME)
     fields["isassigned"] = process.isassigned
     fields["waitforparents"] = process.waitforparents
     fields["initiatorname"] = process.initiatorname
@@ -104,7 +107,7 @@ def new_process(data: Data, process: Process, moment: datetime) -> NewProcess:
         fields["conditions"] = {
             **fields["conditions"],
             "dependencies": texts(conditions.dependencies, "conditions.dependencies"),
-            "gpu": _gpu_text(conditions.gpu),
+            "gpu": _gpu_json(conditions.gpu),
         }
     if not process.attributes and not spec.env:
         return NewProcess(id, fields, [], [])
@@ -113,19 +116,19 @@ def new_process(data: Data, process: Process, moment: datetime) -> NewProcess:
     return NewProcess(id, fields, attributes, documents)
 
 
-def _start(conditions: Conditions) -> dict[str, Any]:
-    """The fields of a process that its conditions decide, and those that begin all the same.
+def _template(conditions: Conditions) -> dict[str, Any]:
+    """Return the fields that the conditions determine, and the initial values of the others.
 
-    The same few conditions come again and again, so it is kept: to be copied, not changed.
+    Most processes share a few conditions, so the result is cached. Copy it before modifying it.
     """
     given = _read_conditions(conditions)
     try:
-        return _kept_start(*given)
-    except TypeError:  # a value that has no hash: it is of a wrong type
-        return _made_start(*given)
+        return _cached_template(*given)
+    except TypeError:  # an unhashable value, for which _build_template raises SchemaError
+        return _build_template(*given)
 
 
-def _made_start(
+def _build_template(
     colonyname: str,
     executortype: str,
     locationname: str,
@@ -140,8 +143,8 @@ def _made_start(
     check_texts(colonyname=colonyname, executortype=executortype, locationname=locationname)
     counts = (nodes, processes, processespernode)
     check_whole("conditions.nodes, processes, processespernode, walltime", *counts, walltime)
-    # Fields are looked for from the front: by executors in `spec`, by claims in the fields that
-    # they set, in that order, by indexes at every write.
+    # Field lookup is linear, so the order matters: first `spec`, which executors read, then the
+    # fields that a claim sets, in that order, then those that indexes read at every write.
     return {
         "spec": {},
         "state": WAITING,
@@ -191,7 +194,7 @@ def _made_start(
     }
 
 
-_kept_start = lru_cache(1024, typed=True)(_made_start)
+_cached_template = lru_cache(1024, typed=True)(_build_template)
 
 
 def _lists(
@@ -207,7 +210,7 @@ def _lists(
 
 
 def _spec(spec: FunctionSpec) -> dict[str, Any]:
-    """What of a specification is only read as a whole."""
+    """Return the parts of a specification that no query uses."""
     nodename, funcname = spec.nodename, spec.funcname
     if type(nodename) is not str or type(funcname) is not str:
         check_texts(nodename=nodename, funcname=funcname)
@@ -223,19 +226,18 @@ def _spec(spec: FunctionSpec) -> dict[str, Any]:
         "nodename": nodename,
         "priority": spec.priority,
         "channels": texts(spec.channels, "spec.channels"),
-        "fs": _files_text(spec.fs),
+        "fs": _filesystem_json(spec.fs),
     }
 
 
 def pool(executornames: Any) -> list[str] | None:
-    """The executors that a process is for; None: any, the general pool."""
+    """Return the names of the executors that may run a process, or None for the general pool."""
     names = texts(executornames, "conditions.executornames")
-    return names if names and names != ANYONE else None
+    return names if names and names != ANY_EXECUTOR else None
 
 
 def list_text(value: Any, what: str) -> str:
-    """A list as JSON text, "" for an empty one and None. Raises SchemaError for what JSON cannot
-    hold."""
+    """Encode a list as JSON, and None or [] as "". Raises SchemaError for non-JSON values."""
     if value is None or value == []:
         return ""
     if not isinstance(value, (list, tuple)):
@@ -244,7 +246,7 @@ def list_text(value: Any, what: str) -> str:
 
 
 def texts(value: Any, what: str) -> list[str]:
-    """A list of strings; None is an empty one. Raises SchemaError."""
+    """Validate and copy a list of strings. None counts as empty. Raises SchemaError."""
     if value is None or value == []:
         return []
     if not isinstance(value, (list, tuple)):
@@ -254,16 +256,16 @@ def texts(value: Any, what: str) -> list[str]:
     return list(value)
 
 
-def _files_text(files: Any) -> str:
-    """JSON text, "" for what is as new and None."""
+def _filesystem_json(files: Any) -> str:
+    """Encode a Filesystem as JSON, and None or the default as ""."""
     if files is None or checked(files, Filesystem, "spec.fs") == _NO_FILES:
         return ""
     text: str = files.to_json()
     return text
 
 
-def _gpu_text(gpu: Any) -> str:
-    """The same, with its memory as it is to be read back."""
+def _gpu_json(gpu: Any) -> str:
+    """Encode a GPU as JSON with a normalized memory size, and None or the default as ""."""
     if gpu is None or checked(gpu, GPU, "conditions.gpu") == _NO_GPU:
         return ""
     normalised = copy(gpu)
@@ -274,7 +276,7 @@ def _gpu_text(gpu: Any) -> str:
 
 
 def _attributes(id: str, process: Process, colony_name: str) -> list[Attribute]:
-    """The attributes that the object has, and one for each pair of env, in its place if need be."""
+    """Return the process's attributes and one for each item of env, which takes precedence."""
     env = checked(process.spec.env or {}, dict, "spec.env")
     given = checked(process.attributes or [], list, "attributes")
     for at, each in enumerate(given):

@@ -1,6 +1,6 @@
-"""Getters and finders of processes. Each is answered by an index, in its order.
+"""Getters and finders of processes. An index answers each query in the requested order.
 
-A list is of the processes that matched while it was read; each of them is of one moment.
+Each process is read atomically, but a list is not a snapshot.
 """
 
 from __future__ import annotations
@@ -29,15 +29,15 @@ FIRST, LAST = ["order", "sequence"], ["-order", "-sequence"]
 
 
 class ProcessFinders(Store):
-    """Processes, read by their ids and found by what they are."""
+    """Lookups of processes by ID, and queries by their fields."""
 
     def get_processes(self) -> list[Process]:
-        """All processes of all colonies, newest submissiontime first."""
+        """Return the processes of all colonies, newest submissiontime first."""
         data = self._data
         return processes_of(data, data.processes.find(sort=["-submissiontime", "-sequence"]))
 
     def get_process_by_id(self, process_id: str) -> Process | None:
-        """The process with its attributes."""
+        """Return the process with its attributes, or None."""
         data = self._data
         check_text(process_id, "process_id")
         document = document_by_id(data.processes, process_id)
@@ -46,111 +46,123 @@ class ProcessFinders(Store):
     def find_processes_by_colony_name(
         self, colony_name: str, seconds: int, state: int
     ) -> list[Process]:
-        """A colony's processes in a state, submitted in the last `seconds`, oldest first."""
+        """Return a colony's processes in a state, submitted in the last `seconds`, oldest first."""
         data = self._data
         check_text(colony_name, "colony_name")
-        wanted = {"colonyname": colony_name, **_since(seconds, state)}
-        return processes_of(data, data.processes.find(wanted, ["submissiontime", "sequence"]))
+        filter = {"colonyname": colony_name, **_since(seconds, state)}
+        return processes_of(data, data.processes.find(filter, ["submissiontime", "sequence"]))
 
     def find_processes_by_executor_id(
         self, colony_name: str, executor_id: str, seconds: int, state: int
     ) -> list[Process]:
-        """The same of those assigned to an executor."""
+        """Like find_processes_by_colony_name, for the processes assigned to one executor."""
         data = self._data
         check_texts(colony_name=colony_name, executor_id=executor_id)
-        wanted = {
+        filter = {
             "assignedexecutorid": executor_id,
             "colonyname": colony_name,
             **_since(seconds, state),
         }
-        return processes_of(data, data.processes.find(wanted, ["submissiontime", "sequence"]))
+        return processes_of(data, data.processes.find(filter, ["submissiontime", "sequence"]))
 
     def find_waiting_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """A colony's WAITING processes in queue order, those that wait for parents included.
+        """Return a colony's WAITING processes in queue order, even those that wait for parents.
 
-        Only one filter applies: executor_type if it is not "", else initiator (the
-        initiatorname), else label (spec.label). Raises QueryError for a count below 0.
+        Only one filter applies: executor_type if it is not "", else initiator (the initiatorname),
+        else label (spec.label). Raises QueryError if count is negative.
         """
-        return _listed(self._data, WAITING, colony_name, executor_type, label, initiator, count)
+        return _find_in_state(
+            self._data, WAITING, colony_name, executor_type, label, initiator, count
+        )
 
     def find_running_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """A colony's RUNNING processes, starttime ascending; filters as find_waiting_processes."""
-        return _listed(self._data, RUNNING, colony_name, executor_type, label, initiator, count)
+        """Like find_waiting_processes, for RUNNING processes, by starttime ascending."""
+        return _find_in_state(
+            self._data, RUNNING, colony_name, executor_type, label, initiator, count
+        )
 
     def find_successful_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """A colony's SUCCESS processes, endtime descending; filters as find_waiting_processes."""
-        return _listed(self._data, SUCCESS, colony_name, executor_type, label, initiator, count)
+        """Like find_waiting_processes, for SUCCESS processes, by endtime descending."""
+        return _find_in_state(
+            self._data, SUCCESS, colony_name, executor_type, label, initiator, count
+        )
 
     def find_failed_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """A colony's FAILED processes, endtime descending; filters as find_waiting_processes."""
-        return _listed(self._data, FAILED, colony_name, executor_type, label, initiator, count)
+        """Like find_waiting_processes, for FAILED processes, by endtime descending."""
+        return _find_in_state(
+            self._data, FAILED, colony_name, executor_type, label, initiator, count
+        )
 
     def find_cancelled_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """A colony's CANCELLED processes, endtime descending; filters as find_waiting_processes."""
-        return _listed(self._data, CANCELLED, colony_name, executor_type, label, initiator, count)
+        """Like find_waiting_processes, for CANCELLED processes, by endtime descending."""
+        return _find_in_state(
+            self._data, CANCELLED, colony_name, executor_type, label, initiator, count
+        )
 
     def find_all_running_processes(self) -> list[Process]:
-        """The RUNNING processes of all colonies, starttime ascending."""
+        """Return the RUNNING processes of all colonies, by starttime ascending."""
         data = self._data
         return processes_of(data, data.processes.find({"state": RUNNING}, FIRST))
 
     def find_all_waiting_processes(self) -> list[Process]:
-        """The first thousand WAITING processes of all colonies, in queue order."""
+        """Return the first 1,000 WAITING processes of all colonies, in queue order."""
         data = self._data
-        by = ("colonyname", "executortype")
-        return processes_of(data, _merged(data, {"state": WAITING}, by, FIRST, ALL_WAITING_MAX))
+        group_by = ("colonyname", "executortype")
+        return processes_of(
+            data, _merged(data, {"state": WAITING}, group_by, FIRST, ALL_WAITING_MAX)
+        )
 
 
 def processes_of(data: Data, documents: Any) -> list[Process]:
-    """The processes of these documents, with their attributes."""
+    """Return the processes of these documents, with their attributes."""
     return [process_of(data, each) for each in documents]
 
 
-def listing(
+def state_filter(
     state: int, colony_name: str, executor_type: str, label: str, initiator: str
 ) -> dict[str, Any]:
-    """The filter of find_waiting_processes and its like."""
+    """Return the filter of find_waiting_processes and its siblings."""
     check_texts(
         colony_name=colony_name, executor_type=executor_type, label=label, initiator=initiator
     )
-    wanted: dict[str, Any] = {"state": state, "colonyname": colony_name}
+    filter: dict[str, Any] = {"state": state, "colonyname": colony_name}
     if executor_type:
-        wanted["executortype"] = executor_type
+        filter["executortype"] = executor_type
     elif initiator:
-        wanted["initiatorname"] = initiator
+        filter["initiatorname"] = initiator
     elif label:
-        wanted["label"] = label
-    return wanted
+        filter["label"] = label
+    return filter
 
 
 def checked_limit(count: Any) -> int:
-    """A count of results as a query takes it. Raises QueryError."""
+    """Convert a count to a query limit. Raises QueryError if it is negative."""
     return min(checked_count(count), sys.maxsize - 1)
 
 
 def order_of(state: int) -> list[str]:
-    """The sort of the lists of a state's processes: those that ended last come first."""
+    """Return the sort order for a state. Finished processes are listed latest first."""
     return FIRST if state in (WAITING, RUNNING) else LAST
 
 
-def _listed(
+def _find_in_state(
     data: Data, state: int, colony_name: str, type: str, label: str, initiator: str, count: int
 ) -> list[Process]:
-    wanted, most = listing(state, colony_name, type, label, initiator), checked_limit(count)
-    if not most:
+    filter, limit = state_filter(state, colony_name, type, label, initiator), checked_limit(count)
+    if not limit:
         return []
-    by = () if type or label or initiator else ("executortype",)
-    return processes_of(data, _merged(data, wanted, by, order_of(state), most))
+    group_by = () if type or label or initiator else ("executortype",)
+    return processes_of(data, _merged(data, filter, group_by, order_of(state), limit))
 
 
 def _since(seconds: int, state: int) -> dict[str, Any]:
@@ -160,19 +172,22 @@ def _since(seconds: int, state: int) -> dict[str, Any]:
 
 
 def _merged(
-    data: Data, wanted: dict[str, Any], by: tuple[str, ...], order: list[str], most: int
+    data: Data, filter: dict[str, Any], group_by: tuple[str, ...], order: list[str], limit: int
 ) -> list[Document]:
-    """The first documents in order. The index `listing` has them in order for each value of `by`
-    alone, of which there are few: colonies, types of executors."""
-    if not by:
-        return data.processes.find(wanted, order, most).documents
-    field, found, past = by[0], [], wanted
+    """Return the first `limit` documents in order.
+
+    The index `listing` is sorted only within each value of the `group_by` fields (colony, executor
+    type). There are few such values, so each is queried and the results are merged.
+    """
+    if not group_by:
+        return data.processes.find(filter, order, limit).documents
+    field, found, remaining = group_by[0], [], filter
     while True:
-        next = data.processes.find_one(past, field)
+        next = data.processes.find_one(remaining, field)
         if next is None:
             break
         value = next[field]
-        found += _merged(data, {**wanted, field: value}, by[1:], order, most)
-        past = {**wanted, field: {"$gt": value}}
+        found += _merged(data, {**filter, field: value}, group_by[1:], order, limit)
+        remaining = {**filter, field: {"$gt": value}}
     found.sort(key=lambda each: (each["order"], each["sequence"]), reverse=order is LAST)
-    return found[:most]
+    return found[:limit]

@@ -1,5 +1,8 @@
-"""Processes as they are read back: objects that make their values from a document when they are
-first looked at, so that an executor pays for what it reads of a process, and nothing else."""
+"""Converts documents to processes lazily.
+
+A field is computed from the document on first access, so an executor pays only for the fields that
+it reads.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +22,14 @@ from velocity.py.colonyos.types.spec import Conditions, Filesystem, FunctionSpec
 
 
 def process_of(data: Data, document: Document) -> Process:
-    """The process that a document holds, with its attributes."""
+    """Return the process in a document, with its attributes."""
     if not len(data.attributes):
         return object_of(Process, document)
     return stored_process(document, attributes_of(data, document.id, document))
 
 
 def stored_process(document: Document, attributes: list[Attribute] | None = None) -> Process:
-    """The process that a document holds, with these attributes."""
+    """Return the process in a document, with the given attributes."""
     process = object_of(Process, document)
     if attributes:
         process.attributes = attributes
@@ -38,58 +41,67 @@ def stored_process(document: Document, attributes: list[Attribute] | None = None
 
 
 def _conditions(document: Document) -> Conditions:
-    held = document["conditions"]
+    stored = document["conditions"]
     return Conditions(
         document["colonyname"],
         document["executornames"] or [],
         document["executortype"],
-        held["locationname"],
-        held["dependencies"],
+        stored["locationname"],
+        stored["dependencies"],
         document["nodes"],
         millicores_text(document["cpu"]),
         document["processes"],
         document["processespernode"],
         size_text(document["mem"]),
         size_text(document["storage"]),
-        GPU.from_json(held["gpu"]) if held["gpu"] else GPU(mem=size_text(0)),
-        held["walltime"],
+        GPU.from_json(stored["gpu"]) if stored["gpu"] else GPU(mem=size_text(0)),
+        stored["walltime"],
     )
 
 
 def list_of(text: str) -> list[Any]:
-    """The list that list_text has written."""
+    """Decode the result of list_text()."""
     value: list[Any] = read_own_json(text) if text else []
     return value
 
 
-def _files(text: str) -> Filesystem:
+def _filesystem(text: str) -> Filesystem:
     return Filesystem.from_json(text) if text else Filesystem()
 
 
-def _none(kind: type[Any]) -> Callable[[Document], Any]:
-    """What documents do not hold, for processes that have none."""
+def _empty(kind: type[Any]) -> Callable[[Document], Any]:
+    """Return the getter of a field that documents do not store. Its default is empty."""
     return lambda document: kind()
 
 
-def _come_of_documents(cls: type[Any], **fields: Any) -> None:
-    """Have fields of a dataclass come of documents: by a path, a path and what reads its text, or
-    what makes them of the document, such as a class. Those not named have their own name there."""
+def _install_lazy_fields(cls: type[Any], **fields: Any) -> None:
+    """Install a FromDocument descriptor for each field of a dataclass.
+
+    A field's source is a path in the document, a path and a parser for the string there, or a
+    callable that takes the document, such as a class. The default is the field's name.
+    """
     for name in cls.__dataclass_fields__:
-        given = fields.get(name, name)
-        of = given if isinstance(given, tuple) else (None, given) if callable(given) else (given,)
-        setattr(cls, name, FromDocument(name, *of))
+        source = fields.get(name, name)
+        arguments = (
+            source
+            if isinstance(source, tuple)
+            else (None, source)
+            if callable(source)
+            else (source,)
+        )
+        setattr(cls, name, FromDocument(name, *arguments))
 
 
-_come_of_documents(
+_install_lazy_fields(
     Process,
     processid="_id",
     execdeadline=exec_deadline,
-    attributes=_none(list),
+    attributes=_empty(list),
     spec=FunctionSpec,
     input=("in", list_of),
     output=("out", list_of),
 )
-_come_of_documents(
+_install_lazy_fields(
     FunctionSpec,
     nodename="spec.nodename",
     funcname="spec.funcname",
@@ -97,7 +109,7 @@ _come_of_documents(
     kwargs=("spec.kwargs", read_own_json),
     priority="spec.priority",
     conditions=_conditions,
-    fs=("spec.fs", _files),
-    env=_none(dict),
+    fs=("spec.fs", _filesystem),
+    env=_empty(dict),
     channels="spec.channels",
 )

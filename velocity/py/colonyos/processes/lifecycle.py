@@ -1,7 +1,7 @@
-"""The life of a process: claimed, back in the queue, finished; and what is set on it.
+"""The lifecycle of a process: assignment, requeueing, completion, and its setters.
 
-Each step is one compare-and-swap on the process's document: read, decided, and written if nothing
-came between, else again. Attributes are not touched: their states follow (attributes.py).
+Each transition is a compare-and-swap on the process's document, retried on a conflict. Attribute
+documents are not written, because their state is derived (attributes.py).
 """
 
 from __future__ import annotations
@@ -12,119 +12,129 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
-from velocity.py.colonyos.processes import transitions as steps
+from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, texts
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.store import Data, Store, check_text, checked, document_by_id, now
 from velocity.py.colonyos.types.process import Process
 
-Changes = Callable[[Document], dict[str, Any]]  # {}: nothing is to be written
-Changed = tuple[Document, dict[str, Any]]  # what a document was, and what was written
+Changes = Callable[[Document], dict[str, Any]]  # {} means that there is nothing to write
+Changed = tuple[Document, dict[str, Any]]  # the previous document, and the fields written
 
 
-class ProcessLife(Store):
-    """Steps of one process."""
+class ProcessLifecycle(Store):
+    """State transitions and setters of a single process."""
 
     def assign(self, executor_id: str, process: Process) -> None:
-        """Give the process to an executor: RUNNING from now, stored and on the object.
+        """Assign the process to an executor and make it RUNNING, in the database and the object.
 
-        What is stored decides, not the object: of two callers one succeeds. waitforparents is not
-        asked. Raises NotFoundError, and ProcessStateError when it is assigned already (also when it
-        has finished since) or CANCELLED.
+        The stored state decides, not the object's, so only one of two concurrent callers succeeds.
+        waitforparents is ignored. Raises NotFoundError, and ProcessStateError if the process is
+        CANCELLED or already assigned (even if it has finished since).
         """
         data = self._data
         check_text(executor_id, "executor_id")
         moment, number = now(), data.sequence.next()
-        found = change(
+        found = apply_transition(
             data,
             _id(process),
-            lambda stored: steps.assigned(stored, executor_id, moment, number),
+            lambda stored: transitions.assigned(stored, executor_id, moment, number),
         )
-        stored, written = present(found, process.processid)
-        tell(process, written)
+        stored, written = require_found(found, process.processid)
+        copy_written(process, written)
         if stored["maxexectime"] > 0:
-            process.execdeadline = steps.after(moment, stored["maxexectime"])
+            process.execdeadline = transitions.after(moment, stored["maxexectime"])
 
     def unassign(self, process: Process) -> None:
-        """Put the process back into the queue, at its old place: a retry, stored and on the object.
+        """Requeue the process at its old position as a retry, in the database and the object.
 
-        endtime is now, starttime stays, retries is one more than stored, and waiting may last for
-        another maxwaittime. Whatever state it is in; nothing when there is no such process.
+        Sets endtime to now, keeps starttime, increments the stored retries and restarts
+        maxwaittime. Works in any state. Does nothing if the process does not exist.
         """
         data = self._data
         moment, number = now(), data.sequence.next()
-        found = change(data, _id(process), lambda stored: steps.unassigned(stored, moment, number))
+        found = apply_transition(
+            data, _id(process), lambda stored: transitions.unassigned(stored, moment, number)
+        )
         if found is not None:
-            tell(process, found[1])
+            copy_written(process, found[1])
 
     def reset_process(self, process: Process) -> None:
-        """Put the process back into the queue, at its old place, as if submitted now.
+        """Requeue the process at its old position, as if it had been submitted now.
 
-        retries, errors and output stay. Stored and on the object; whatever state it is in; nothing
-        when there is no such process.
+        Keeps retries, errors and output. Updates the database and the object, in any state. Does
+        nothing if the process does not exist.
         """
         data = self._data
         moment, number = now(), data.sequence.next()
-        found = change(data, _id(process), lambda stored: steps.reset(stored, moment, number))
+        found = apply_transition(
+            data, _id(process), lambda stored: transitions.reset(stored, moment, number)
+        )
         if found is not None:
-            tell(process, found[1])
+            copy_written(process, found[1])
 
     def mark_successful(self, process_id: str) -> tuple[float, float]:
-        """The process has done its work: SUCCESS, ended now. Repeating it sets the end anew.
+        """Set the state to SUCCESS and endtime to now. Repeating the call updates endtime.
 
-        Returns the seconds that it waited and that it took. Raises NotFoundError, and
-        ProcessStateError when it is WAITING, FAILED or CANCELLED.
+        Returns the waiting time and the execution time in seconds. Raises NotFoundError, and
+        ProcessStateError if the process is WAITING, FAILED or CANCELLED.
         """
         data = self._data
         check_text(process_id, "process_id")
         moment, number = now(), data.sequence.next()
-        found = change(data, process_id, lambda stored: steps.succeeded(stored, moment, number))
-        return durations(present(found, process_id)[0], moment)
+        found = apply_transition(
+            data, process_id, lambda stored: transitions.succeeded(stored, moment, number)
+        )
+        return durations(require_found(found, process_id)[0], moment)
 
     def mark_failed(self, process_id: str, errs: list[str]) -> None:
-        """The process has failed, for these reasons: FAILED, ended now.
+        """Set the state to FAILED with these errors, and endtime to now.
 
-        It may have been WAITING. Raises NotFoundError, and ProcessStateError when it is SUCCESS,
+        The process may be WAITING. Raises NotFoundError, and ProcessStateError if it is SUCCESS,
         FAILED or CANCELLED.
         """
         data = self._data
         check_text(process_id, "process_id")
         reasons = texts(checked(errs, list, "errs"), "errs")
         moment, number = now(), data.sequence.next()
-        found = change(
-            data, process_id, lambda stored: steps.failed(stored, reasons, moment, number)
+        found = apply_transition(
+            data, process_id, lambda stored: transitions.failed(stored, reasons, moment, number)
         )
-        present(found, process_id)
+        require_found(found, process_id)
 
     def mark_cancelled(self, process_id: str) -> None:
-        """The process is not wanted any more: CANCELLED, ended now. It may have been WAITING.
+        """Set the state to CANCELLED and endtime to now. The process may be WAITING.
 
-        Raises NotFoundError, and ProcessStateError when it is SUCCESS, FAILED or CANCELLED.
+        Raises NotFoundError, and ProcessStateError if it is SUCCESS, FAILED or CANCELLED.
         """
         data = self._data
         check_text(process_id, "process_id")
         moment, number = now(), data.sequence.next()
-        found = change(data, process_id, lambda stored: steps.cancelled(stored, moment, number))
-        present(found, process_id)
+        found = apply_transition(
+            data, process_id, lambda stored: transitions.cancelled(stored, moment, number)
+        )
+        require_found(found, process_id)
 
     def set_process_state(self, process_id: str, state: int) -> None:
-        """Set the state, and with it the attributes', without any check; no time is set."""
+        """Set the state of the process and its attributes, without checks. No time is changed."""
         data = self._data
         check_text(process_id, "process_id")
         checked(state, int, "state")
         number = data.sequence.next()
-        change(data, process_id, lambda stored: steps.put_in_state(stored, state, number))
+        apply_transition(
+            data, process_id, lambda stored: transitions.put_in_state(stored, state, number)
+        )
 
     def set_input(self, process_id: str, input: list[Any]) -> None:
-        """Set `in`. Raises SchemaError when it is no list that JSON can hold."""
+        """Set `in`. Raises SchemaError unless it is a list of JSON values."""
         _set_list(self._data, process_id, "in", input)
 
     def set_output(self, process_id: str, output: list[Any]) -> None:
-        """Set `out`. Raises SchemaError when it is no list that JSON can hold."""
+        """Set `out`. Raises SchemaError unless it is a list of JSON values."""
         _set_list(self._data, process_id, "out", output)
 
     def set_errors(self, process_id: str, errs: list[str]) -> None:
-        """Set errors, the state as it is."""
+        """Set the errors without changing the state."""
         _set_texts(self._data, process_id, "errors", errs)
 
     def set_parents(self, process_id: str, parents: list[str]) -> None:
@@ -136,30 +146,30 @@ class ProcessLife(Store):
         _set_texts(self._data, process_id, "children", children)
 
     def set_wait_for_parents(self, process_id: str, waiting_for_parent: bool) -> None:
-        """Set whether the process waits for its parents, so that it is no candidate."""
+        """Set whether the process waits for its parents, in which case it is not a candidate."""
         data = self._data
         waits = checked(waiting_for_parent, bool, "waiting_for_parent")
         _set(data, process_id, {"waitforparents": waits})
 
     def set_exec_deadline(self, process: Process, exec_deadline: datetime) -> None:
-        """Set when the execution has to end, stored and on the object; assigning sets it anew."""
+        """Set the execution deadline in the database and the object. Assignment resets it."""
         data = self._data
         moment = utc(exec_deadline, "exec_deadline")
         if _set(data, _id(process), {"execdeadline": moment, "execdeadlineset": True}):
             process.execdeadline = moment
 
     def set_wait_deadline(self, process: Process, wait_deadline: datetime) -> None:
-        """Set when waiting has to end, stored and on the object."""
+        """Set the waiting deadline in the database and the object."""
         data = self._data
         moment = utc(wait_deadline, "wait_deadline")
         if _set(data, _id(process), {"waitdeadline": moment}):
             process.waitdeadline = moment
 
 
-def change(data: Data, process_id: str, changes: Changes) -> Changed | None:
-    """Write what `changes` makes of a process's document, if nothing came between, else again.
+def apply_transition(data: Data, process_id: str, changes: Changes) -> Changed | None:
+    """Write the fields that `changes` computes from the document, retrying on a conflict.
 
-    None when there is no such process.
+    Returns None if the process does not exist.
     """
     processes = data.processes
     while True:
@@ -169,26 +179,26 @@ def change(data: Data, process_id: str, changes: Changes) -> Changed | None:
         fields = changes(document)
         if not fields:
             return document, fields
-        same = {"sequence": document["sequence"]}  # another one may have come under its id
-        if processes.compare_and_swap(process_id, same, fields, document.version).success:
+        expected = {"sequence": document["sequence"]}  # the ID may have been reused
+        if processes.compare_and_swap(process_id, expected, fields, document.version).success:
             return document, fields
 
 
-def present(found: Changed | None, process_id: str) -> Changed:
-    """What change() returned. Raises NotFoundError when that was nothing."""
+def require_found(found: Changed | None, process_id: str) -> Changed:
+    """Return the result of apply_transition(). Raises NotFoundError if it is None."""
     if found is None:
         raise NotFoundError(f"there is no process {process_id!r}")
     return found
 
 
 def durations(process: Document, moment: datetime) -> tuple[float, float]:
-    """Seconds that a process waited, and that it took if it ends at a moment."""
+    """Return the waiting and execution times, in seconds, of a process that ends at `moment`."""
     submitted, started = process["submissiontime"], process["starttime"]
     return (started - submitted).total_seconds(), (moment - started).total_seconds()
 
 
 def _set(data: Data, process_id: str, fields: dict[str, Any]) -> bool:
-    """Set fields of a process; whether there is one."""
+    """Set fields of a process. Return whether it exists."""
     check_text(process_id, "process_id")
     if document_by_id(data.processes, process_id) is None:
         return False
@@ -213,16 +223,16 @@ def _id(process: Process) -> str:
     return id
 
 
-# Fields of a document that an object has, too.
-_TOLD = (
+# The fields that a document and a Process have in common.
+_SHARED_FIELDS = (
     "state", "isassigned", "assignedexecutorid", "submissiontime", "starttime", "endtime",
     "waitdeadline", "execdeadline", "retries", "errors",
 )  # fmt: skip
 
 
-def tell(process: Process, written: dict[str, Any]) -> None:
-    """Set on the object, its attributes included, what was written."""
-    for name in _TOLD:
+def copy_written(process: Process, written: dict[str, Any]) -> None:
+    """Copy the written fields to the caller's object, and the state to its attributes."""
+    for name in _SHARED_FIELDS:
         if name in written:
             setattr(process, name, written[name])
     for attribute in process.attributes:

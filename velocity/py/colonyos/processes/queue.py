@@ -1,15 +1,15 @@
-"""The queue: adding processes, who may have which, and giving them out.
+"""The process queue: submitting processes, finding candidates and claiming them.
 
-A claim finds, decides and writes in one step of the database, so that no two callers get the same
-process and none waits for a lock around it. The index `queue` has the candidates of a colony and
-type by pool and location, each in queue order; a claim merges the few ranges that an executor may
-take from.
+A claim is one atomic find-and-update in the database, so no two callers get the same process and no
+lock is needed around it. The index `queue` holds the candidates of a colony and executor type by
+pool and location, each in queue order. A claim merges the few ranges that its executor may take
+from.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, Protocol
 
 from velocity._core.document import object_of
 from velocity._core.engine import PreparedClaim
@@ -24,7 +24,11 @@ from velocity.py.colonyos.processes.candidates import (
 from velocity.py.colonyos.processes.documents import NewProcess, new_process
 from velocity.py.colonyos.processes.finders import checked_limit, processes_of
 from velocity.py.colonyos.processes.lazy import process_of
-from velocity.py.colonyos.processes.transitions import CLAIMED_AT, STEP, taken_by
+from velocity.py.colonyos.processes.transitions import (
+    CLAIM_TIME_FIELDS,
+    SEQUENCE_FIELD,
+    claim_constants,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     NodeOfCluster,
@@ -38,8 +42,15 @@ from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.records.operation import BatchOperation
 
-CLAIMS_MAX = 1024  # kept prepared
-SIZES_MAX = (*[RESOURCE_MAX] * 3, *[COUNT_MAX] * 3)  # of an executor that states none
+CLAIMS_MAX = 1024  # prepared claims in the cache
+SIZES_MAX = (*[RESOURCE_MAX] * 3, *[COUNT_MAX] * 3)  # the defaults of select_and_assign
+
+
+class Claim(Protocol):
+    """A prepared find-and-update: the core's PreparedClaim, or a ClusterClaim."""
+
+    def take(self, values: tuple[Any, ...]) -> Any:
+        """Return the claimed document, None if there is none, or False if it fails `only`."""
 
 
 class ProcessQueue(Store):
@@ -52,16 +63,16 @@ class ProcessQueue(Store):
         consistency: Mapping[str, Consistency | str] | None = None,
     ) -> None:
         super().__init__(config, consistency=consistency)
-        # By executor and what it asks for: it asks again and again as it did before.
-        self._claims: dict[tuple[Any, ...], PreparedClaim] = {}
+        # By executor and request, because executors repeat their requests.
+        self._claims: dict[tuple[Any, ...], Claim] = {}
 
     def add_process(self, process: Process) -> None:
-        """Add a process, submitted now, in the state that it is in (usually WAITING).
+        """Add a process, submitted now, in its current state (usually WAITING).
 
-        The object gets its submissiontime, prioritytime, waitdeadline, a new processid if it has
-        none, and an ENV attribute for each pair of spec.env; attributes that it has already are
-        added, too. `["*"]` as conditions.executornames is stored as [].
-        Raises SchemaError, and DuplicateKeyError when the id, or an attribute's, is taken.
+        Sets the object's submissiontime, prioritytime and waitdeadline, and a new processid if it
+        has none. Adds its attributes, and an ENV attribute for each item of spec.env. `["*"]` as
+        conditions.executornames is stored as []. Raises SchemaError, and DuplicateKeyError if the
+        ID of the process or of an attribute already exists.
         """
         data = self._data
         new = new_process(data, process, now())
@@ -69,7 +80,7 @@ class ProcessQueue(Store):
             _insert_with_attributes(data, new)
         else:
             insert_once(data.processes, new.id, new.fields, f"process {new.id!r}")
-        new.tell(process)
+        new.copy_to(process)
 
     def find_candidates(
         self,
@@ -84,9 +95,10 @@ class ProcessQueue(Store):
         processes_per_node: int,
         count: int,
     ) -> list[Process]:
-        """The candidates of the general pool for such an executor, in queue order.
+        """Return the general pool's candidates for such an executor, in queue order.
 
-        cpu in millicores, memory and storage in bytes. Raises QueryError for a count below 0.
+        cpu is in millicores, memory and storage are in bytes. Raises QueryError if count is
+        negative.
         """
         data = self._data
         where = candidates(
@@ -117,7 +129,7 @@ class ProcessQueue(Store):
         processes_per_node: int,
         count: int,
     ) -> list[Process]:
-        """The candidates that name this executor, in queue order; as find_candidates."""
+        """Like find_candidates, for the processes that specify this executor by name."""
         data = self._data
         where = candidates(
             colony_name,
@@ -148,12 +160,12 @@ class ProcessQueue(Store):
         processes_per_node: int = COUNT_MAX,
         count: int = 1,
     ) -> Process | None:
-        """Give the first candidate of the queue to this executor, and return it as it is then.
+        """Assign the first candidate to this executor and return it, or None if there is none.
 
-        Candidates are those of the general pool and those that name the executor, in one queue.
-        None when there is none. Of any number of callers no two get the same. count: no effect.
+        The general pool and the processes that specify the executor by name form one queue. No two
+        callers get the same process. count has no effect.
         """
-        data = self._open or self._data  # which raises
+        data = self._open or self._data  # _data raises if the adapter is closed
         claim = self._claim_for(
             executor_id,
             colony_name,
@@ -163,7 +175,7 @@ class ProcessQueue(Store):
             (cpu, memory, storage, nodes, processes, processes_per_node),
             None,
         )
-        # What next() and process_of do, without calling them where there is no need.
+        # The fast paths of next() and process_of(), inlined.
         try:
             number = data.sequence.ready.popleft()
         except IndexError:
@@ -182,12 +194,12 @@ class ProcessQueue(Store):
         location: str,
         sizes: tuple[int, ...],
         only: dict[str, str] | None,
-    ) -> PreparedClaim:
-        """What gives an executor its first candidate, if that has the fields of `only`.
+    ) -> Claim:
+        """Return the claim that assigns an executor its first candidate, if that matches `only`.
 
         Raises SchemaError.
         """
-        asked: tuple[Any, ...] = (
+        key: tuple[Any, ...] = (
             executor_id,
             colony_name,
             executor_type,
@@ -196,46 +208,45 @@ class ProcessQueue(Store):
             only is None,
         )
         if sizes != SIZES_MAX:
-            asked += (*sizes, *map(type, sizes))  # 1, 1.0 and True are one key of a dict
+            key += (*sizes, *map(type, sizes))  # 1, 1.0 and True are equal as dict keys
         try:
-            claim = self._claims.get(asked)
-        except TypeError:  # an argument that has no hash: it is of a wrong type
+            claim = self._claims.get(key)
+        except TypeError:  # an unhashable argument, which is rejected below
             claim = None
         if claim is not None:
             return claim
         check_text(executor_id, "executor_id")
         where = candidates(colony_name, executor_type, (None, executor_name), location, *sizes)
         general = candidates(colony_name, executor_type, (None,), location, *sizes)
-        claim = self._prepared(
+        claim = self._prepare_claim(
             self._data.processes,
             where,
             QUEUE_ORDER,
-            taken_by(executor_id),
-            (STEP,),
-            CLAIMED_AT,
-            listless=general,  # while no process names executors
+            claim_constants(executor_id),
+            (SEQUENCE_FIELD,),
+            CLAIM_TIME_FIELDS,
+            listless=general,  # used while no process specifies executors
             only=only,
         )
         if len(self._claims) >= CLAIMS_MAX:
             self._claims.clear()
-        self._claims[asked] = claim
+        self._claims[key] = claim
         return claim
 
-    def _prepared(self, *values: Any, **settings: Any) -> PreparedClaim:
+    def _prepare_claim(self, *values: Any, **settings: Any) -> Claim:
         if not isinstance(self._db, NodeOfCluster):
             return PreparedClaim(*values, **settings)
-        from velocity.py.colonyos.storage.clustered import (
-            ClusterClaim,  # it needs what others do without
-        )
+        # Imported here, because it loads the cluster package.
+        from velocity.py.colonyos.storage.clustered import ClusterClaim
 
-        return cast(PreparedClaim, ClusterClaim(*values, **settings))
+        return ClusterClaim(*values, **settings)
 
 
 def _candidates(data: Data, where: Mapping[str, Any], count: int) -> list[Process]:
-    most = checked_limit(count)
-    if not most:
+    limit = checked_limit(count)
+    if not limit:
         return []
-    return processes_of(data, data.processes.find(where, QUEUE_ORDER, most))
+    return processes_of(data, data.processes.find(where, QUEUE_ORDER, limit))
 
 
 def _insert_with_attributes(data: Data, new: NewProcess) -> None:

@@ -1,4 +1,4 @@
-"""Removal of processes, each together with its attributes and nothing else, as one step."""
+"""Removes processes atomically, together with their attributes and nothing else."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _IN_GRAPHS = {"processgraphid": {"$gt": ""}}
 
 
 class ProcessRemoval(Store):
-    """Removers of processes; what is not there is not removed."""
+    """Removal of processes. Removing a process that does not exist is not an error."""
 
     def remove_process_by_id(self, process_id: str) -> None:
         """Remove a process, in a graph or not."""
@@ -26,8 +26,8 @@ class ProcessRemoval(Store):
 
     def remove_all_processes_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's processes outside graphs."""
-        wanted = {"colonyname": colony_name, **_OUTSIDE_GRAPHS}
-        self._remove_processes(wanted, colony_name=colony_name)
+        matching = {"colonyname": colony_name, **_OUTSIDE_GRAPHS}
+        self._remove_processes(matching, colony_name=colony_name)
 
     def remove_all_waiting_processes_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's WAITING processes outside graphs."""
@@ -51,11 +51,11 @@ class ProcessRemoval(Store):
 
     def remove_all_processes_by_process_graph_id(self, process_graph_id: str) -> None:
         """Remove a graph's processes; the graph stays."""
-        if process_graph_id == "":  # that of processes outside graphs, and of no graph
+        if process_graph_id == "":  # the value for processes outside graphs, not a graph's ID
             _ = self._data
             return
-        wanted = {"processgraphid": process_graph_id}
-        self._remove_processes(wanted, process_graph_id=process_graph_id)
+        matching = {"processgraphid": process_graph_id}
+        self._remove_processes(matching, process_graph_id=process_graph_id)
 
     def remove_all_processes_in_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's processes in graphs; the graphs stay."""
@@ -69,7 +69,7 @@ class ProcessRemoval(Store):
         self._remove_processes_in_state(colony_name, checked(state, int, "state"), _IN_GRAPHS)
 
     def _remove_processes(self, filter: Mapping[str, Any], **texts: str) -> None:
-        """Remove what matches a filter on fields that never change."""
+        """Remove the processes that match a filter on immutable fields."""
         _ = self._data
         check_texts(**texts)
         self._atomically(lambda step: remove_processes(step, filter))
@@ -79,10 +79,10 @@ class ProcessRemoval(Store):
     ) -> None:
         _ = self._data
         check_text(colony_name, "colony_name")
-        wanted = {"state": state, "colonyname": colony_name, **where}
+        matching = {"state": state, "colonyname": colony_name, **where}
 
         def step(run: Step) -> None:
-            found = [each.id for each in run.find_committed("processes", wanted)]
+            found = [each.id for each in run.find_committed("processes", matching)]
             for id in found:
                 run.delete("processes", id)
             remove_attributes_of(run, found)
@@ -91,5 +91,5 @@ class ProcessRemoval(Store):
 
 
 def remove_processes(step: Step, filter: Mapping[str, Any]) -> None:
-    """Remove the processes that match a filter on fields that never change."""
+    """Remove the processes that match a filter on immutable fields."""
     remove_attributes_of(step, step.remove("processes", filter))

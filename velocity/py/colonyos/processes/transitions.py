@@ -1,7 +1,8 @@
-"""The steps of a process's life, as pure functions: from its document to the fields that change.
+"""The state transitions of a process, as pure functions from its document to the changed fields.
 
-Each raises ProcessStateError where the process's state forbids the step. `number` is the sequence
-number of the step: by it a process's attributes know whether their state was set before.
+Each raises ProcessStateError if the current state forbids the transition. `number` is the
+transition's sequence number. Attributes compare it with their own to determine which state is
+newer.
 """
 
 from __future__ import annotations
@@ -22,18 +23,21 @@ from velocity.py.colonyos.constants import (
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes.requeueing import exec_deadline
 
-NAMES = ("WAITING", "RUNNING", "SUCCESS", "FAILED", "CANCELLED")
+STATE_NAMES = ("WAITING", "RUNNING", "SUCCESS", "FAILED", "CANCELLED")
 
 Fields = dict[str, Any]
 
 
-CLAIMED_AT = ("starttime", "order")  # the moment of a claim
-STEP = "statesequence"  # its number
+CLAIM_TIME_FIELDS = ("starttime", "order")  # the fields that are set to the time of a claim
+SEQUENCE_FIELD = "statesequence"  # the field that is set to its sequence number
 
 
-def taken_by(executor_id: str) -> Fields:
-    """What else is set where a waiting process goes to an executor: the same for every process, so
-    that a claim need not know which it will get. The deadline counts from starttime."""
+def claim_constants(executor_id: str) -> Fields:
+    """Return the constant fields of a claim.
+
+    They are the same for every process, so a claim can be prepared before its process is known. The
+    execution deadline is derived from starttime.
+    """
     return {
         "state": RUNNING,
         "isassigned": True,
@@ -43,12 +47,16 @@ def taken_by(executor_id: str) -> Fields:
 
 
 def claimed(executor_id: str, moment: datetime, number: int) -> Fields:
-    """These fields together."""
-    return {**taken_by(executor_id), STEP: number, **dict.fromkeys(CLAIMED_AT, moment)}
+    """Return all fields that a claim sets."""
+    return {
+        **claim_constants(executor_id),
+        SEQUENCE_FIELD: number,
+        **dict.fromkeys(CLAIM_TIME_FIELDS, moment),
+    }
 
 
 def assigned(process: Document, executor_id: str, moment: datetime, number: int) -> Fields:
-    """This process goes to an executor."""
+    """Assign the process to an executor."""
     if process["isassigned"]:
         holder = process["assignedexecutorid"]
         raise ProcessStateError(f"process {process.id!r} is already assigned to {holder!r}")
@@ -58,7 +66,7 @@ def assigned(process: Document, executor_id: str, moment: datetime, number: int)
 
 
 def unassigned(process: Document, moment: datetime, number: int) -> Fields:
-    """Back to the queue, a retry."""
+    """Requeue the process as a retry."""
     return {
         **_waiting(process, moment, number),
         "endtime": moment,
@@ -67,63 +75,67 @@ def unassigned(process: Document, moment: datetime, number: int) -> Fields:
 
 
 def reset(process: Document, moment: datetime, number: int) -> Fields:
-    """Back to the queue, afresh."""
+    """Requeue the process as a new submission."""
     return {
         **_waiting(process, moment, number),
         "submissiontime": moment,
         "starttime": ZERO_TIME,
         "endtime": ZERO_TIME,
-        "execdeadline": exec_deadline(process),  # starttime, which may decide it, goes
+        "execdeadline": exec_deadline(process),  # it may depend on starttime, which is cleared
         "execdeadlineset": True,
     }
 
 
 def succeeded(process: Document, moment: datetime, number: int) -> Fields:
-    """The process has done its work."""
-    _refuse(process, SUCCESS, WAITING, FAILED, CANCELLED)
+    """Finish the process as SUCCESS."""
+    _check_transition(process, SUCCESS, WAITING, FAILED, CANCELLED)
     return _finished(process, SUCCESS, moment, number)
 
 
 def failed(process: Document, errs: list[str], moment: datetime, number: int) -> Fields:
-    """The process has come to nothing."""
-    _refuse(process, FAILED, SUCCESS, FAILED, CANCELLED)
+    """Finish the process as FAILED."""
+    _check_transition(process, FAILED, SUCCESS, FAILED, CANCELLED)
     return {**_finished(process, FAILED, moment, number), "errors": errs}
 
 
 def cancelled(process: Document, moment: datetime, number: int) -> Fields:
-    """The process is not wanted any more."""
-    _refuse(process, CANCELLED, SUCCESS, FAILED, CANCELLED)
+    """Finish the process as CANCELLED."""
+    _check_transition(process, CANCELLED, SUCCESS, FAILED, CANCELLED)
     return _finished(process, CANCELLED, moment, number)
 
 
 def put_in_state(process: Document, state: int, number: int) -> Fields:
-    """The state alone, whatever it was."""
-    order = place(state, process["prioritytime"], process["starttime"], process["endtime"])
+    """Set only the state, whatever the current one is."""
+    order = sort_key(state, process["prioritytime"], process["starttime"], process["endtime"])
     return {"state": state, "statesequence": number, "order": order}
 
 
-def place(state: int, prioritytime: int, starttime: datetime, endtime: datetime) -> int | datetime:
-    """What orders a list of the state's processes, ahead of `sequence`: the queue's order while
-    they wait, the start while they run, then the end."""
+def sort_key(
+    state: int, prioritytime: int, starttime: datetime, endtime: datetime
+) -> int | datetime:
+    """Return the field `order`, by which processes are sorted before `sequence`.
+
+    It is prioritytime while a process waits, starttime while it runs, and endtime afterwards.
+    """
     if state == WAITING:
         return prioritytime
     return starttime if state == RUNNING else endtime
 
 
 def wait_deadline(moment: datetime, maxwaittime: int) -> datetime:
-    """When waiting that begins now has to end: ZERO_TIME, never, unless maxwaittime > 0."""
+    """Return the deadline of a wait that begins at `moment`, or ZERO_TIME if it has no limit."""
     return after(moment, maxwaittime) if maxwaittime > 0 else ZERO_TIME
 
 
-@lru_cache  # making one takes four times as long as adding it
-def _span(seconds: float) -> timedelta:
+@lru_cache  # creating a timedelta takes four times as long as adding it
+def _duration(seconds: float) -> timedelta:
     return timedelta(seconds=seconds)
 
 
 def after(moment: datetime, seconds: float) -> datetime:
-    """The moment so many seconds later (negative: earlier), within what a time can say."""
+    """Return `moment` plus `seconds`, which may be negative, clamped to the range of datetime."""
     try:
-        return moment + _span(seconds)
+        return moment + _duration(seconds)
     except OverflowError:
         return datetime.max.replace(tzinfo=timezone.utc) if seconds > 0 else ZERO_TIME
 
@@ -150,9 +162,8 @@ def _finished(process: Document, state: int, moment: datetime, number: int) -> F
     }
 
 
-def _refuse(process: Document, wanted: int, *forbidden: int) -> None:
+def _check_transition(process: Document, target: int, *forbidden: int) -> None:
     state = process["state"]
     if state in forbidden:
-        raise ProcessStateError(
-            f"process {process.id!r} is {NAMES[state]}: it cannot become {NAMES[wanted]}"
-        )
+        old, new = STATE_NAMES[state], STATE_NAMES[target]
+        raise ProcessStateError(f"process {process.id!r} is {old}: it cannot become {new}")

@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.engine import PreparedClaim
 from velocity._core.errors import NotFoundError
 from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import UNREGISTERED
@@ -21,10 +20,10 @@ from velocity.py.colonyos.processes.candidates import (
     candidates,
 )
 from velocity.py.colonyos.processes.lazy import process_of
-from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
+from velocity.py.colonyos.processes.queue import CLAIMS_MAX, Claim, ProcessQueue
 from velocity.py.colonyos.processes.transitions import claimed
 from velocity.py.colonyos.scheduling.pauses import is_paused
-from velocity.py.colonyos.storage.heartbeats import Heard, heard_of
+from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of
 from velocity.py.colonyos.storage.store import Data, Step, check_text, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graph_transitions import parents_output, resolve_graph
@@ -34,13 +33,13 @@ from velocity.py.records.enums import Consistency
 OUTSIDE_OF_GRAPHS = {"processgraphid": ""}
 
 
-class Known(NamedTuple):
-    """An executor that has asked before, as its document was then."""
+class CachedExecutor(NamedTuple):
+    """An executor's prepared claim, valid for one version of its document."""
 
     id: str
     version: int
-    claim: PreparedClaim
-    heard: Heard
+    claim: Claim
+    heartbeat: Heartbeat
 
 
 class Assignment(ProcessQueue):
@@ -53,7 +52,7 @@ class Assignment(ProcessQueue):
         consistency: Mapping[str, Consistency | str] | None = None,
     ) -> None:
         super().__init__(config, consistency=consistency)
-        self._known: dict[tuple[Any, ...], Known] = {}  # by what it asks with
+        self._executors: dict[tuple[Any, ...], CachedExecutor] = {}  # by request
 
     def assign_process(
         self,
@@ -71,34 +70,36 @@ class Assignment(ProcessQueue):
         Raises NotFoundError when there is no such executor.
         """
         data = self._open or self._data  # which raises
-        asked: tuple[Any, ...] = (colony_name, executor_id)
+        key: tuple[Any, ...] = (colony_name, executor_id)
         if not cpu is memory is storage is RESOURCE_MAX:
-            asked += (cpu, memory, storage, type(cpu), type(memory), type(storage))
+            key += (cpu, memory, storage, type(cpu), type(memory), type(storage))
         try:
-            known = self._known.get(asked)
-        except TypeError:  # an argument that has no hash: it is of a wrong type
-            known = None
-        if known is not None:
-            executor = data.executors.get(known.id)
-            if executor is None or executor.version != known.version:
-                known = None  # it changes once a second: heard.py
-        if known is None:
-            known = self._know(data, asked, (cpu, memory, storage))
+            cached = self._executors.get(key)
+        except TypeError:  # an unhashable argument, which is rejected below
+            cached = None
+        if cached is not None:
+            executor = data.executors.get(cached.id)
+            if executor is None or executor.version != cached.version:
+                cached = None  # a heartbeat is written once per second
+        if cached is None:
+            cached = self._cache_executor(data, key, (cpu, memory, storage))
         if is_paused(data, colony_name):
-            known.heard.hear(data, None)
+            cached.heartbeat.record(data, None)
             return None
-        document = known.claim.take((data.sequence.next(),))
+        document = cached.claim.take((data.sequence.next(),))
         if document is False:  # the first belongs to a graph
             document = self._atomically(
                 lambda step: _assign(data, step, colony_name, executor_id, (cpu, memory, storage))
             )
         else:
-            known.heard.hear(data, document)
+            cached.heartbeat.record(data, document)
         return None if document is None else process_of(data, document)
 
-    def _know(self, data: Data, asked: tuple[Any, ...], sizes: tuple[int, int, int]) -> Known:
-        """Look for an executor. Raises SchemaError, NotFoundError."""
-        colony_name, executor_id = asked[:2]
+    def _cache_executor(
+        self, data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int]
+    ) -> CachedExecutor:
+        """Look up an executor and cache its claim. Raises SchemaError, NotFoundError."""
+        colony_name, executor_id = key[:2]
         check_text(colony_name, "colony_name")
         check_text(executor_id, "executor_id")
         executor = _executor(data, colony_name, executor_id)
@@ -111,11 +112,11 @@ class Assignment(ProcessQueue):
             (*sizes, COUNT_MAX, COUNT_MAX, COUNT_MAX),
             OUTSIDE_OF_GRAPHS,
         )
-        if len(self._known) >= CLAIMS_MAX:
-            self._known.clear()
-        known = Known(executor.id, executor.version, claim, heard_of(data, executor))
-        self._known[asked] = known
-        return known
+        if len(self._executors) >= CLAIMS_MAX:
+            self._executors.clear()
+        cached = CachedExecutor(executor.id, executor.version, claim, heartbeat_of(data, executor))
+        self._executors[key] = cached
+        return cached
 
 
 def _assign(

@@ -14,9 +14,9 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.colonyos.constants import NOTSET, RUNNING, WAITING, ZERO_TIME
-from velocity.py.colonyos.processes import transitions as steps
+from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.lazy import process_of
-from velocity.py.colonyos.processes.lifecycle import tell
+from velocity.py.colonyos.processes.lifecycle import copy_written
 from velocity.py.colonyos.processes.requeueing import exec_deadline
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.collections import (
@@ -61,7 +61,7 @@ class Timeouts(Workflows):
             changed = self._close(found.id, timed_out, moment)
             if changed is not None and changed[1]:
                 process = process_of(data, changed[0])
-                tell(process, changed[1])
+                copy_written(process, changed[1])
                 handled.append(process)
         return handled
 
@@ -86,7 +86,7 @@ def _oldest_of_each_time(data: Data) -> Iterator[tuple[int, datetime]]:
 def _ran_too_long(data: Data, moment: datetime) -> Iterator[Document]:
     """What runs and may be past its deadline, and nothing else."""
     for longest, oldest in _oldest_of_each_time(data):
-        latest = steps.after(moment, -longest)
+        latest = transitions.after(moment, -longest)
         if oldest < latest:
             wanted = {**RUNS_FOR_A_TIME, "maxexectime": longest, "starttime": {"$lt": latest}}
             yield from data.processes.find(wanted)
@@ -106,9 +106,9 @@ def _after_timeout(process: Document, moment: datetime, number: int) -> dict[str
         deadline = exec_deadline(process)
         if ZERO_TIME < deadline < moment:
             if 0 <= process["maxretries"] <= process["retries"]:
-                return steps.failed(process, [EXECUTION], moment, number)
-            return steps.unassigned(process, moment, number)
+                return transitions.failed(process, [EXECUTION], moment, number)
+            return transitions.unassigned(process, moment, number)
     if process["state"] == WAITING and process["maxwaittime"] > 0:
         if ZERO_TIME < process["waitdeadline"] < moment:
-            return steps.failed(process, [WAITING_TIME], moment, number)
+            return transitions.failed(process, [WAITING_TIME], moment, number)
     return {}

@@ -1,6 +1,6 @@
 """What the fields of JSON objects may be, and the Python that reads and writes each.
 
-A kind is source text for json_compiler.py, where $value stands for the expression that gives the
+A kind is source text for json_object.py, where $value stands for the expression that gives the
 field's value and is evaluated once, $where for the text "Type.field" that errors name, $default
 for the field's default and $type for the nested class. Usual values are handled in the text
 itself, by their exact type. The rest goes to the functions that NAMES lists: they take what is

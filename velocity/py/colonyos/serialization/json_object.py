@@ -1,10 +1,9 @@
 """JSONObject: a dataclass whose fields are the keys of a JSON object.
 
-A class declares each field once, as a dataclass does; `omitted` marks those that are left out of
-JSON when empty, `named` one whose key is another word, `nullable` one that may be null. The
-functions that read and write a class are made from these fields when they are first used, as
-straight-line Python, for they are called for every process: json_kinds.py says how each kind of
-field is done.
+A class declares each field once, as a dataclass does. `omitted` marks a field that is left out of
+the JSON when it is empty, `named` one whose key differs from its name, and `nullable` one that may
+be null. The functions that read and write a class run for every process, so they are generated from
+its fields as straight-line Python, on first use. json_kinds.py has the templates.
 """
 
 from __future__ import annotations
@@ -12,8 +11,9 @@ from __future__ import annotations
 import dataclasses
 import typing
 from collections.abc import Callable
+from functools import cached_property
 from string import Template
-from typing import Any, TypeVar
+from typing import Any, ClassVar, TypeVar
 
 from velocity.py.colonyos.serialization.json_kinds import NAMES, NULL_MAP, Kind, kind_of, wrong
 from velocity.py.colonyos.serialization.json_values import read_json
@@ -21,7 +21,6 @@ from velocity.py.colonyos.serialization.json_values import read_json
 J = TypeVar("J", bound="JSONObject")
 
 _OMITTED, _KEY, _KIND = "omitted", "key", "kind"
-_MADE = ("to_dict", "to_json", "read")
 
 
 def omitted(default: Any) -> Any:
@@ -53,21 +52,18 @@ class JSONObject:
     a value of a wrong type.
     """
 
+    _codec: ClassVar[_Codec]
+
     def __init_subclass__(cls) -> None:
-        # Each class gets its own: what was made for a base knows the fields of the base only.
-        for name in _MADE:
-            if name not in cls.__dict__:
-                setattr(cls, name, JSONObject.__dict__[name])
+        cls._codec = _Codec(cls)  # not inherited, because a subclass may add fields
 
     def to_dict(self) -> dict[str, Any]:
         """The object as json.dumps takes it. It shares no list or dict with this one."""
-        written: dict[str, Any] = _made(type(self), "to_dict")(self)
-        return written
+        return self._codec.to_dict(self)
 
     def to_json(self) -> str:
         """The object as JSON text."""
-        text: str = _made(type(self), "to_json")(self)
-        return text
+        return self._codec.to_json(self)
 
     @classmethod
     def from_dict(cls: type[J], d: dict[str, Any]) -> J:
@@ -85,23 +81,35 @@ class JSONObject:
     @classmethod
     def read(cls: type[J], d: dict[str, Any], own: bool) -> J:
         """from_dict for a dict that nobody else holds (own): its lists and dicts are taken over."""
-        result: J = _made(cls, "read")(d, own)
+        result: J = cls._codec.read(d, own)
         return result
 
 
-def _made(cls: type[JSONObject], name: str) -> Callable[..., Any]:
-    """Make one of a class's functions. It replaces the one that called this."""
-    if cls.__dict__[name] is not JSONObject.__dict__[name]:  # a bound method from before
-        found: Callable[..., Any] = getattr(cls, name)
-        return found
-    fields, names = _fields(cls)
-    lines = {"to_dict": _to_dict, "to_json": _to_json, "read": _read}[name](fields)
-    exec("\n".join(lines), names)  # of templates and field names only
-    made: Callable[..., Any] = names[name]
-    made.__doc__ = getattr(JSONObject, name).__doc__
-    made.__qualname__ = f"{cls.__qualname__}.{name}"
-    setattr(cls, name, staticmethod(made) if name == "read" else made)
-    return made
+class _Codec:
+    """The functions that read and write one class, each generated on first use."""
+
+    def __init__(self, cls: type[JSONObject]) -> None:
+        self._cls = cls
+
+    @cached_property
+    def to_dict(self) -> Callable[[JSONObject], dict[str, Any]]:
+        return self._compile("to_dict", _to_dict)
+
+    @cached_property
+    def to_json(self) -> Callable[[JSONObject], str]:
+        return self._compile("to_json", _to_json)
+
+    @cached_property
+    def read(self) -> Callable[[dict[str, Any], bool], Any]:
+        return self._compile("read", _read)
+
+    def _compile(
+        self, name: str, source: Callable[[list[_Field]], list[str]]
+    ) -> Callable[..., Any]:
+        fields, names = _fields(self._cls)
+        exec("\n".join(source(fields)), names)  # contains only templates and field names
+        function: Callable[..., Any] = names[name]
+        return function
 
 
 @dataclasses.dataclass(frozen=True)

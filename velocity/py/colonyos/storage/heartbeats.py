@@ -1,8 +1,8 @@
-"""When executors were last heard from.
+"""Executor heartbeats: the time of each executor's last request.
 
-An executor is heard from with every claim, and a write would cost as much as the claim. So the time
-is kept in memory and written once a second at most: a getter gives it as it is, and a database that
-is opened anew has it to the second.
+Every claim is a heartbeat, and writing it would cost as much as the claim. The time is therefore
+held in memory and written at most once per second. Getters return the exact time; after a restart
+it is accurate to a second.
 """
 
 from __future__ import annotations
@@ -19,13 +19,16 @@ from velocity._core.errors import VelocityError
 if TYPE_CHECKING:
     from velocity.py.colonyos.storage.store import Data
 
-WRITTEN_EVERY = 10**9  # nanoseconds
-HEARD_MAX = 100_000  # executors in memory; with more the times to the second do
+WRITE_INTERVAL = 10**9  # nanoseconds
+HEARTBEATS_MAX = 100_000  # in memory; beyond that the stored times are used
 
 
-class Heard:
-    """An executor, when it asked for a process last, and which it got. Any thread: what it says is
-    of one of them, and the latest to within a claim."""
+class Heartbeat:
+    """The time of an executor's last request, and the process that it was assigned.
+
+    Any thread may use it without a lock. The time is always that of a request, and at most one
+    claim behind the latest.
+    """
 
     __slots__ = ("executor", "moment", "process", "written")
 
@@ -34,20 +37,20 @@ class Heard:
         self.moment = self.written = 0  # nanoseconds since 1970
         self.process: Document | None = None
 
-    def hear(self, data: Data, process: Document | None) -> None:
-        """Note that the executor asked: it got this process, or none.
+    def record(self, data: Data, process: Document | None) -> None:
+        """Record a request that returned `process`, which may be None.
 
-        The executor gets the process even if this cannot be written. The next write says why.
+        A failed write does not fail the claim. The database's next write reports the error.
         """
         self.process = process
         self.moment = moment = time_ns()
-        if moment - self.written >= WRITTEN_EVERY:
+        if moment - self.written >= WRITE_INTERVAL:
             self.written = moment
             with suppress(VelocityError):
                 data.executors.update(self.executor.id, {"lastheardfromtime": self.time()})
 
     def time(self) -> datetime:
-        """When it got the process, or else asked."""
+        """Return the start time of the process, or the time of the request if there was none."""
         process = self.process
         if process is None:
             return decode_time(self.moment)
@@ -55,23 +58,25 @@ class Heard:
         return start
 
 
-def heard_of(data: Data, executor: Document) -> Heard:
-    """What is in memory of an executor, from now on if there is nothing yet."""
-    heard = data.heard.get(executor.id)
-    if heard is None or not _same(heard, executor):
-        if len(data.heard) >= HEARD_MAX:
+def heartbeat_of(data: Data, executor: Document) -> Heartbeat:
+    """Return the executor's heartbeat, creating it if necessary."""
+    heartbeat = data.heard.get(executor.id)
+    if heartbeat is None or not _is_same_executor(heartbeat, executor):
+        if len(data.heard) >= HEARTBEATS_MAX:
             data.heard.clear()
-        heard = data.heard[executor.id] = Heard(executor)
-    return heard
+        heartbeat = data.heard[executor.id] = Heartbeat(executor)
+    return heartbeat
 
 
-def last_heard(data: Data, executor: Document) -> datetime:
-    """When an executor was last heard from."""
+def last_heartbeat(data: Data, executor: Document) -> datetime:
+    """Return the time of the executor's last request."""
     last: datetime = executor["lastheardfromtime"]
-    heard = data.heard.get(executor.id)
-    return max(last, heard.time()) if heard is not None and _same(heard, executor) else last
+    heartbeat = data.heard.get(executor.id)
+    if heartbeat is None or not _is_same_executor(heartbeat, executor):
+        return last
+    return max(last, heartbeat.time())
 
 
-def _same(heard: Heard, executor: Document) -> bool:
-    """Whether no other executor has taken the name and the document since."""
-    return bool(heard.executor["commissiontime"] == executor["commissiontime"])
+def _is_same_executor(heartbeat: Heartbeat, executor: Document) -> bool:
+    """Return False if another executor has since reused the name and the document."""
+    return bool(heartbeat.executor["commissiontime"] == executor["commissiontime"])

@@ -31,7 +31,7 @@ from velocity.py.api.transaction import Transaction
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.collections import LAYOUTS, Layout
-from velocity.py.colonyos.storage.heartbeats import Heard
+from velocity.py.colonyos.storage.heartbeats import Heartbeat as Heard
 from velocity.py.colonyos.storage.sequence import sequence_of
 from velocity.py.config.settings import Config
 from velocity.py.embedded.collection import Collection

@@ -9,9 +9,11 @@ from velocity.py.colonyos.serialization.json_object import JSONObject
 
 
 class Deferred(JSONObject, OfDocument):
-    """A dataclass of which some objects make their values from a document when these are first
-    looked at, and are like any other all the same: stored_processes.py says how. Copies and pickles
-    have every value, and no document."""
+    """A dataclass whose instances may compute their fields from a document on first access.
+
+    Such instances behave like all others; see processes/lazy.py. Copies and pickles contain every
+    field and no document.
+    """
 
     def __getstate__(self) -> dict[str, Any]:
         names: dict[str, Any] = self.__dataclass_fields__  # type: ignore[attr-defined]

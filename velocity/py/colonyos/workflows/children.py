@@ -11,7 +11,7 @@ from velocity.py.colonyos.constants import RUNNING, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes.documents import NewProcess, new_process
 from velocity.py.colonyos.processes.lazy import process_of
-from velocity.py.colonyos.processes.transitions import NAMES
+from velocity.py.colonyos.processes.transitions import STATE_NAMES
 from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.workflows import spec_in_workflow
@@ -76,7 +76,7 @@ class Children(Store):
         except DuplicateKeyError as error:
             what = f"process {process.processid!r}, or an attribute of it,"
             raise DuplicateKeyError(f"{what} already exists: {error}") from None
-        new.tell(process)
+        new.copy_to(process)
         return process_of(data, document)
 
 
@@ -114,7 +114,7 @@ def _take_children(step: Step, parent: Document, id: str) -> None:
 def _add_parent(step: Step, graph: Document, child: Document, id: str) -> None:
     """Have a process wait for one more."""
     if child["state"] != WAITING:
-        state = NAMES[child["state"]]
+        state = STATE_NAMES[child["state"]]
         raise ProcessStateError(f"process {child.id!r} is {state}: it cannot wait for another")
     fields = {"parents": [*child["parents"], id], "waitforparents": True}
     step.update("processes", child.id, fields)

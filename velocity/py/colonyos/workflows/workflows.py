@@ -14,9 +14,15 @@ from velocity._core.document import Document
 from velocity._core.errors import SchemaError, VelocityError
 from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
-from velocity.py.colonyos.processes import transitions as steps
+from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, new_process, texts
-from velocity.py.colonyos.processes.lifecycle import Changed, Changes, change, durations, present
+from velocity.py.colonyos.processes.lifecycle import (
+    Changed,
+    Changes,
+    apply_transition,
+    durations,
+    require_found,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     Step,
@@ -82,11 +88,11 @@ class Workflows(Store):
         moment, number = now(), data.sequence.next()
         found = self._close(
             process_id,
-            lambda stored: {**steps.succeeded(stored, moment, number), **given},
+            lambda stored: {**transitions.succeeded(stored, moment, number), **given},
             moment,
             statistics,
         )
-        return durations(present(found, process_id)[0], moment)
+        return durations(require_found(found, process_id)[0], moment)
 
     def close_failed(self, process_id: str, errs: list[str]) -> None:
         """mark_failed, and resolve the process's graph, which may fail with it. One atomic step.
@@ -98,9 +104,9 @@ class Workflows(Store):
         reasons = texts(checked(errs, list, "errs"), "errs")
         moment, number = now(), data.sequence.next()
         found = self._close(
-            process_id, lambda stored: steps.failed(stored, reasons, moment, number), moment
+            process_id, lambda stored: transitions.failed(stored, reasons, moment, number), moment
         )
-        present(found, process_id)
+        require_found(found, process_id)
 
     def cancel_process_graph(self, process_graph_id: str) -> None:
         """Cancel a graph: CANCELLED, and so are its WAITING and RUNNING processes.
@@ -117,13 +123,13 @@ class Workflows(Store):
             members = run.find_committed("processes", {"processgraphid": process_graph_id})
             going_on = [each for each in members if each["state"] in (WAITING, RUNNING)]
             if graph is not None and graph["state"] not in (WAITING, RUNNING) and not going_on:
-                state = steps.NAMES[graph["state"]]
+                state = transitions.STATE_NAMES[graph["state"]]
                 raise ProcessStateError(
                     f"process graph {process_graph_id!r} is {state}: it cannot be cancelled"
                 )
             put_graph_in_state(run, process_graph_id, CANCELLED, moment)
             for process in going_on:
-                fields = steps.cancelled(process, moment, data.sequence.next())
+                fields = transitions.cancelled(process, moment, data.sequence.next())
                 run.update("processes", process.id, fields)
 
         self._atomically(step)
@@ -138,7 +144,7 @@ class Workflows(Store):
         data = self._data
         seen = document_by_id(data.processes, process_id)
         if seen is None or not (seen["processgraphid"] or counted):  # which never changes
-            return change(data, process_id, changes)
+            return apply_transition(data, process_id, changes)
 
         def step(run: Step) -> Changed | None:
             stored = run.get("processes", process_id)
