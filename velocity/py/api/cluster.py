@@ -1,4 +1,4 @@
-"""Cluster: `db.cluster`, on a node and through a client."""
+"""`db.cluster`: cluster status and membership, on a node or through a client."""
 
 from __future__ import annotations
 
@@ -12,47 +12,57 @@ from velocity.py.config.cluster import Member
 
 logger = logging.getLogger("velocity")
 
-POLL_INTERVAL = 0.1  # seconds between two looks at the members
+POLL_INTERVAL = 0.1  # seconds between two polls of the members
 
 
 class Cluster:
-    """The nodes that are one database."""
+    """The nodes that form one database."""
 
     def __init__(self, ask: Callable[..., Any]) -> None:
         self._ask = ask
 
     def members(self) -> list[Member]:
-        """All nodes, as the one that is asked sees them."""
+        """Return all nodes, as seen by the queried node."""
         return [Member(**each) for each in self._ask("members")]
 
     def leader(self) -> str | None:
-        """The name of the node that leads; None: there is none, as far as is known."""
+        """Return the name of the leader, or None if no leader is known."""
         leader: str | None = self._ask("leader")
         return leader
 
     def lags(self) -> dict[str, float]:
-        """Seconds since nodes have had all that was written. The leader knows it of the others, and
-        each other node of itself."""
+        """Return the replication lag in seconds by node.
+
+        The leader reports all other members, and any other node only itself.
+        """
         lags: dict[str, float] = self._ask("lags")
         return lags
 
     def add_node(self, node_id: str, address: str) -> None:
-        """Take a node in, which then starts with `join`. Raises UnavailableError without a
-        majority."""
+        """Add a node, which must then be started with `join`.
+
+        Raises UnavailableError if there is no majority.
+        """
         self._ask("add", node_id, {"address": address})
 
     def remove_node(self, node_id: str) -> None:
-        """Remove a node for good, running or not. Its name is not given again. Raises
-        NotFoundError when there is none, UnavailableError when the others have no majority."""
+        """Remove a node permanently, whether or not it is running.
+
+        Its name cannot be reused. Raises NotFoundError if there is no such node, and
+        UnavailableError if the remaining nodes have no majority.
+        """
         self._ask("remove", node_id)
 
     def leave(self) -> None:
-        """Remove the node that is asked: this one."""
+        """Remove the queried node from the cluster."""
         self._ask("leave")
 
     def on_change(self, callback: Callable[[Member], object]) -> None:
-        """Have callback(member) called, on a thread of its own, whenever a member comes, leaves, or
-        has another state, role, address or metadata."""
+        """Register a callback for membership changes.
+
+        `callback(member)` runs on a dedicated thread whenever a member joins, leaves, or changes
+        its state, role, address or metadata.
+        """
         known = {member.node_id: member for member in self.members()}
         arguments = self.members, known, callback
         threading.Thread(

@@ -1,4 +1,4 @@
-"""What is done with a cluster's members on a node: `db.cluster` there, and calls of clients."""
+"""Membership operations on a node, for `db.cluster` and for clients."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class ClusterAdmin:
             "add": self.add,
             "remove": self.remove,
             "leave": self.leave,
-            "number": lambda: node.replica.members.cluster,  # which tells it from other clusters
+            "number": lambda: node.replica.members.cluster,  # the cluster ID
         }
 
     def __call__(self, operation: str, *args: Any) -> Any:
@@ -36,10 +36,10 @@ class ClusterAdmin:
         return [vars(member) for member in found]
 
     def add(self, name: str, info: dict[str, Any]) -> dict[str, Any]:
-        """Returns where the members are."""
+        """Add a node as a learner, and return the addresses of all members."""
         address = info["address"]
         address_of(address)
-        if "speaks" in info:  # else it is not there yet
+        if "speaks" in info:  # absent if the node has not started yet
             try:
                 self._node.peers.negotiate_version(name, info)
             except PeerRejectedError as rejection:
@@ -48,11 +48,15 @@ class ClusterAdmin:
         self._node.read_barrier(self._timeout)
         self._check(name, address)
         self._node.change_membership("add", name, info, self._timeout)
-        self._check(name, address)  # somebody else may have been quicker
+        self._check(name, address)  # a concurrent request may have taken the name or address
         return {member["node_id"]: member["address"] for member in self.members()}
 
     def _check(self, name: str, address: str) -> None:
-        """It waits for nobody: a node that was added must not hear that it was not."""
+        """Raise ConfigError if the name or address is taken.
+
+        This does not wait for other nodes, so that a timeout cannot report failure for a node that
+        was added.
+        """
         if name in self._node.replica.members.left:
             raise ConfigError(
                 f"{name!r} was a node of this cluster and has left: take another name"

@@ -1,6 +1,6 @@
-"""The backup of a node: its own collections and the replicated ones, in one file.
+"""Backup of a node: its local and replicated collections in one file.
 
-Restored it is a single node's directory, which may become the first node of a cluster.
+Restoring it yields a standalone directory, which can become the first node of a cluster.
 """
 
 from __future__ import annotations
@@ -23,12 +23,15 @@ from velocity.py.embedded.collection import Collection
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.files import retry_interrupted
 
-TEMPORARY_PREFIX = ".backup-"  # begins the names of directories that are there while one is made
+TEMPORARY_PREFIX = ".backup-"  # of the working directories of backups in progress
 
 
 @contextmanager
 def merged_engine(engines: Iterable[Engine], directory: str) -> Iterator[Engine]:
-    """One database of what these have. It takes room for two more copies in the directory."""
+    """Yield a temporary engine with the collections of all `engines`.
+
+    It requires space for two more copies of the data in `directory`.
+    """
     with tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, dir=directory) as work:
         settings = Config(os.path.join(work, "all"), storage_mode=StorageMode.PERSISTENT)
         with VelocityDB(settings) as db:
@@ -38,7 +41,7 @@ def merged_engine(engines: Iterable[Engine], directory: str) -> Iterator[Engine]
 
 
 def remove_temporary(directory: str) -> None:
-    """Remove what a process has left there that was killed."""
+    """Remove the working directories that a killed process has left behind."""
     for path in glob(f"{glob_escape(directory)}/{TEMPORARY_PREFIX}*"):
         shutil.rmtree(path, ignore_errors=True)
 
@@ -54,7 +57,7 @@ def backup_node(
     since: str | os.PathLike[str] | None,
     progress: Callable[[int], object] | None,
 ) -> BackupReport:
-    """VelocityDB.backup."""
+    """Implement VelocityDB.backup for a node."""
     reject_incremental(since)
     path = os.path.abspath(path_setting("file", file))
     with merged_engine(engines, os.path.dirname(path)) as engine:

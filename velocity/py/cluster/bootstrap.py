@@ -1,7 +1,7 @@
-"""A single node's directory becomes a cluster's first node, with all that it holds.
+"""Converts a standalone data directory into the first node of a cluster.
 
-Its replicated collections move into the engine that the log changes, with versions and times. They
-are gone from the old one only when they are whole in the new one.
+Its replicated collections move to the replica engine with their versions and timestamps. They are
+dropped from the original engine only after the copy is complete.
 """
 
 from __future__ import annotations
@@ -21,14 +21,15 @@ from velocity.py.embedded.search.index import drop_index
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
 
-START_INDEX = (
-    2  # the log begins behind this entry, so that no empty node seems to have what came before
-)
+# The log starts after this index, so that an empty node never appears to have the existing data.
+START_INDEX = 2
 
 
 def bootstrap(db: VelocityDB, names: list[str], cluster: ClusterConfig) -> None:
-    """Move the replicated ones of these collections to where a node has them. Raises ConfigError
-    when this node cannot be the first one."""
+    """Move the replicated collections among `names` to the replica engine.
+
+    Raises ConfigError if this node cannot be the first one.
+    """
     directory = str(db.config.data_dir)
     handles = {name: VelocityDB._handle(db, name) for name in names}
     moved = [name for name, each in handles.items() if each.consistency is not Consistency.LOCAL]
@@ -63,7 +64,7 @@ def _check_first_node(directory: str, moved: list[str], cluster: ClusterConfig) 
 
 
 def _copy(db: VelocityDB, target: str, local: list[str], members: Members) -> None:
-    """Make the replicated engine: a copy of everything, without what is local."""
+    """Create the replica engine as a copy of the database without its local collections."""
     staging, copy = f"{target}.begun", f"{target}.copy"
     shutil.rmtree(staging, ignore_errors=True)
     try:
@@ -77,7 +78,7 @@ def _copy(db: VelocityDB, target: str, local: list[str], members: Members) -> No
             replica.drop_collection(name)
         meta = replica.create_collection(REPLICA_META)
         meta.put(MEMBERS, members.to_dict())
-        clock = meta[MEMBERS]._stamp  # above those of all documents
+        clock = meta[MEMBERS]._stamp  # later than the stamp of every document
         meta.put(APPLIED, {"index": START_INDEX, "term": 0, "clock": clock, "calls": 0})
         replica.flush()
     retry_interrupted(os.rename, staging, target)

@@ -1,4 +1,4 @@
-"""Counters and checks of a node: of its own collections and the replicated ones together."""
+"""Statistics and health checks of a node, combined over its local and replicated engines."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ SUMMED = (
 
 
 def merged_stats(local: Engine, replicated: Iterable[Engine]) -> dict[str, Any]:
-    """As Engine.stats. What a node notes for itself is no document of the user."""
+    """Combine Engine.stats of all engines, without counting internal collections or documents."""
     counters, names = dict(local.stats()), set()
     for engine in replicated:
         extra = engine.stats()
@@ -38,7 +38,7 @@ def merged_stats(local: Engine, replicated: Iterable[Engine]) -> dict[str, Any]:
 def merged_checks(
     local: Engine, replicated: Iterable[Engine], extra: Mapping[str, str]
 ) -> dict[str, str]:
-    """A check that several have is as bad as the worst one."""
+    """Combine the health checks of all engines. A failure in any engine fails the check."""
     checks = dict(local.health())
     for name, text in (check for engine in replicated for check in engine.health().items()):
         if level_of(text) is not Level.OK or name not in checks:

@@ -1,4 +1,4 @@
-"""ClusterConfig: who belongs to a cluster, and where they are."""
+"""ClusterConfig and Member: the settings and the status of a cluster node."""
 
 from __future__ import annotations
 
@@ -20,13 +20,17 @@ METADATA_MAX = 16 << 10  # bytes
 
 @dataclass(frozen=True)
 class ClusterConfig:
-    """Makes a process one node of a cluster.
+    """Settings that make a process one node of a cluster.
 
-    node_id: its name, which no other node ever had. listen: the address where it serves nodes and
-    clients. peers: the other nodes' addresses by their names; all nodes name the same ones when the
-    cluster begins. join: the address of any member, for a node that comes later. metadata: what the
-    others shall know of it. tls: certificates; a node's has its name as the common name. insecure:
-    lets nodes talk in plain text beyond this machine.
+    Attributes:
+        node_id: The name of the node. No other node may ever have used it.
+        listen: The address on which it serves peers and clients.
+        peers: The addresses of the other initial members, by name. All initial members must list
+            the same nodes.
+        join: The address of any member, for a node that joins an existing cluster.
+        metadata: Values that are published to the other nodes.
+        tls: The certificates. The common name of a node's certificate must be its node_id.
+        insecure: Allows unencrypted connections on non-loopback addresses.
     """
 
     node_id: str
@@ -65,12 +69,12 @@ class ClusterConfig:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Of all nodes, this one included."""
+        """The sorted names of the initial members, including this node."""
         return tuple(sorted((self.node_id, *self.peers)))
 
 
 def checked_name(name: object) -> str:
-    """A node's name. Raises ConfigError."""
+    """Return `name`, or raise ConfigError if it is not a valid node name."""
     if not isinstance(name, str) or not _NAME.fullmatch(name):
         raise ConfigError(
             f"cluster: {name!r} is no name of a node: letters, digits, '.', '_' and '-', at most 63"
@@ -79,7 +83,7 @@ def checked_name(name: object) -> str:
 
 
 def cluster_setting(cluster: Any) -> ClusterConfig:
-    """As it was given, or made of a table of settings. Raises ConfigError."""
+    """Convert the `cluster` setting, which may be a mapping. Raises ConfigError if invalid."""
     if isinstance(cluster, ClusterConfig):
         return cluster
     if not isinstance(cluster, Mapping):
@@ -88,14 +92,22 @@ def cluster_setting(cluster: Any) -> ClusterConfig:
     try:
         made = {**cluster, "tls": TLSConfig(**tls)} if isinstance(tls, Mapping) else cluster
         return ClusterConfig(**made)
-    except TypeError as error:  # names what is missing, or unknown
+    except TypeError as error:  # the message names the missing or unknown argument
         raise ConfigError(f"cluster: {str(error).partition('() ')[2]}") from None
 
 
 @dataclass(frozen=True)
 class Member:
-    """One node of a cluster. state: alive, suspect, dead or left. role: leader, voter or learner.
-    metadata: as its ClusterConfig says. trouble: why the node that was asked does not reach it."""
+    """The status of one cluster node.
+
+    Attributes:
+        node_id: The name of the node.
+        address: The address on which it listens.
+        state: "alive", "suspect", "dead" or "left".
+        role: "leader", "voter" or "learner".
+        metadata: The metadata from its ClusterConfig.
+        trouble: Why the queried node cannot reach it, or an empty string.
+    """
 
     node_id: str
     address: str

@@ -1,1 +1,1 @@
-"""The cluster's consensus under a simulated clock, network and disks: `velocity simulate`."""
+"""Deterministic simulation of a cluster's clocks, network and disks: `velocity simulate`."""

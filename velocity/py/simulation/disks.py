@@ -1,6 +1,6 @@
-"""Models of a node's disks: a crash keeps some first part of what was not synced.
+"""Models of a node's storage. A crash preserves an arbitrary prefix of the unsynced operations.
 
-Every step on a disk may be the last one of its node.
+Every storage operation is a point at which the node can crash.
 """
 
 from __future__ import annotations
@@ -13,17 +13,17 @@ from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.log import LogEntry, PersistentState
 from velocity.py.cluster.raft.members import Members
 
-REQUEST = struct.Struct("<IIBi")  # client, its request's number, key, amount to add
+REQUEST = struct.Struct("<IIBi")  # client, request number, key, amount to add
 
 Step = Callable[[], None]
 
 
 class InvariantViolation(Exception):
-    """The cluster did what it must never do."""
+    """The cluster has violated a safety or liveness property."""
 
 
 class SimulatedLogStore:
-    """Where a journal's steps go."""
+    """An in-memory LogStore."""
 
     def __init__(self, members: Members, start: int) -> None:
         self.image = PersistentState(0, None, [LogEntry(b"", start, 0)], members)
@@ -64,7 +64,7 @@ class SimulatedLogStore:
             self.step()
 
     def persist_first(self, count: int) -> None:
-        """The first steps reach the disk, the others are gone."""
+        """Persist the first `count` unsynced operations and discard the rest."""
         for change in self.unsynced[:count]:
             self.image = change(self.image)
         self.unsynced = []
@@ -74,13 +74,13 @@ class SimulatedLogStore:
 
 
 class State:
-    """The replicated documents: counters, so that a request that takes effect twice shows."""
+    """The replicated state: counters, so that a request applied twice is detected."""
 
     def __init__(self, members: Members) -> None:
         self.applied, self.members = (0, 0), members
         self.sums: dict[int, int] = {}
-        self.sessions: dict[int, tuple[int, Any]] = {}  # by client: its last request and the result
-        self.stamps: dict[int, tuple[int, int]] = {}  # by key: term and index of its last change
+        self.sessions: dict[int, tuple[int, Any]] = {}  # by client: last request number and result
+        self.stamps: dict[int, tuple[int, int]] = {}  # by key: term and index of the last change
 
     def copy(self) -> State:
         clone = type(self)(self.members)
@@ -91,7 +91,7 @@ class State:
         return clone
 
     def step(self, index: int, term: int, data: bytes | None, members: Members) -> Any:
-        """Apply an entry; the result that its client gets."""
+        """Apply an entry and return the result for its client."""
         self.applied, self.members = (index, term), members
         if data is None:
             return None
@@ -115,9 +115,9 @@ class SnapshotChunks(list[State]):
 
 
 class SimulatedStateMachine:
-    """A state in memory, and what of it is on disk: the machine of a simulated node.
+    """The state machine of a simulated node: a live state and its persisted copy.
 
-    applied: hears of each entry and its result.
+    `applied` is called with each entry and its result.
     """
 
     state = State
@@ -169,7 +169,7 @@ class SimulatedStateMachine:
         self.unsynced = []
 
     def snapshot(self, first: int) -> SnapshotChunks:
-        """Two pieces, each with all of it."""
+        """Return two chunks, each of which holds the entire state."""
         return SnapshotChunks([self.live.copy()] * 2)
 
     def release_snapshot(self) -> None:
@@ -178,8 +178,8 @@ class SimulatedStateMachine:
     def snapshot_sink(self) -> list[Any]:
         return []
 
-    def install_snapshot(self, pieces: Any) -> None:
+    def install_snapshot(self, chunks: Any) -> None:
         self.step()
-        self.disk, self.live, self.unsynced = pieces[0].copy(), pieces[0].copy(), []
+        self.disk, self.live, self.unsynced = chunks[0].copy(), chunks[0].copy(), []
         self.installed += 1
         self.step()

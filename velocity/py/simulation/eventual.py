@@ -1,7 +1,7 @@
-"""Eventual collections under made-up faults, on the product's own engine, merging and outbox.
+"""Fault injection for eventual collections, using the real engine, merger and outbox.
 
-A node that dies goes on with what it had, or with what it had when it synced last. At the end each
-member must have the newest write of every document.
+A crashed node restarts either with all its data or with the data of its last sync. At the end,
+every member must have the newest write of every document.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ from velocity.py.wire.values import encoded, unspelled
 
 NAME, IDS = "documents", 12
 LAYOUT = {NAME: (1, b"")}
-EPOCH = 1_800_000_000  # seconds since 1970 when a simulation begins
+EPOCH = 1_800_000_000  # start of a simulation, in seconds since 1970
 
 
 class Image(NamedTuple):
-    """All that an engine holds, with its stamps."""
+    """The contents of an engine, including stamps."""
 
-    rows: list[tuple[int, str, str, Any]]  # stamp, collection, id, and what `made` gives
-    local_writes: int  # how many writes the node had made
+    rows: list[tuple[int, str, str, Any]]  # stamp, collection, ID, and the tail of `write_row`
+    local_writes: int  # the number of writes that the node had made
 
 
 class SimulatedMerger(Merger):
-    """With the clock of a simulated node."""
+    """A Merger that uses the clock of a simulated node."""
 
     now: Callable[[], int]
 
@@ -50,14 +50,13 @@ class SimulatedMerger(Merger):
 
 
 class EventualStateMachine:
-    """The machine of a simulated node."""
+    """The state machine of a simulated node."""
 
     def __init__(self, members: Members, start: int, step: Step, applied: Callable[..., None]):
         self.initial, self.step, self.on_applied = (members, start), step, applied
         self.installed = 0
-        self.local_writes: list[
-            tuple[str, int, Any]
-        ] = []  # id, clock, value: what users wrote here
+        # The (ID, clock, value) of each client write on this node.
+        self.local_writes: list[tuple[str, int, Any]] = []
         self.now: Callable[[], int]
 
     def begin(self, name: str, now: Callable[[], int]) -> None:
@@ -69,7 +68,7 @@ class EventualStateMachine:
         self.sync()
 
     def _open(self, image: Image) -> None:
-        """Have an engine with what the image says."""
+        """Open an engine with the contents of `image`."""
         self.db = database(self.name, image)
         vars(self.db)["flush"] = self.sync
         self.local_writes = self.local_writes[: image.local_writes]
@@ -77,7 +76,7 @@ class EventualStateMachine:
         self.restart()
 
     def restart(self) -> None:
-        """The process begins anew, and all that was written is there."""
+        """Restart the process without losing any data."""
         self.merger = SimulatedMerger(self.db, self.name)
         self.merger.now = self.now
         self.outbox = Outbox(self.merger, lambda: self.now() / 1e9)
@@ -91,10 +90,10 @@ class EventualStateMachine:
         ]
         return Image(sorted(rows, key=lambda row: row[:3]), len(self.local_writes))
 
-    # --- what users do ---
+    # --- client operations ---
 
     def write(self, id: str, value: Any) -> None:
-        """value: None removes the document."""
+        """Write a document, or delete it if `value` is None."""
         documents = self.db.collection(NAME)
         if value is None:
             documents.delete(id)
@@ -106,23 +105,23 @@ class EventualStateMachine:
         self.local_writes.append((id, clock_of(found, record, self.name)[0], value))
 
     def values(self) -> dict[str, tuple[int, Any]]:
-        """Versions and values of what is there."""
+        """Return the version and value of each document."""
         return {each.id: (each.version, each["value"]) for each in self.db.collection(NAME).scan()}
 
-    # --- the disk ---
+    # --- storage ---
 
     def sync(self) -> None:
         self.step()
         self.disk = self.image()
 
     def crash(self, lost: bool) -> None:
-        """lost: what was not synced."""
+        """Crash and restart. If `lost` is true, unsynced writes are lost."""
         if lost:
             self._open(self.disk)
         else:
             self.restart()
 
-    # --- what the consensus asks ---
+    # --- the StateMachine interface ---
 
     @property
     def applied(self) -> tuple[int, int]:
@@ -145,7 +144,7 @@ class EventualStateMachine:
         self.on_applied(index, term, data, members, None)
 
     def last_entry_for(self, document: Any, rows: Sequence[LogEntry]) -> None:
-        """Reads at this level are local: nobody asks."""
+        """Not used: eventual reads are local."""
 
     def flush(self) -> None:
         self.merger.store()
@@ -156,7 +155,7 @@ class EventualStateMachine:
         return SnapshotChunks(self.applied, self.name, self.image())
 
     def release_snapshot(self) -> None:
-        """Pieces are in memory."""
+        """Do nothing: the chunks are in memory."""
 
     def snapshot_sink(self) -> list[Any]:
         return []
@@ -182,13 +181,13 @@ class SnapshotChunks(tuple[Any, ...]):
 
 
 def database(name: str, image: Image) -> EventualDatabase:
-    """An engine with what the image says, down to the stamps."""
+    """Create an engine with the contents of `image`, including its stamps."""
     hold_clock(1)
     db = EventualDatabase(EventualConfig(storage_mode=StorageMode.MEMORY_ONLY), name)
     db.arrange(LAYOUT)
     for stamp, collection, id, (version, created, expiry, fields) in image.rows:
         hold_clock(stamp)
-        fields = {"places": {}} if id == WATERMARK else fields  # sequences begin anew
+        fields = {"places": {}} if id == WATERMARK else fields  # sequences restart
         about: Any = version, created, expiry
         Engine.apply(db._engine, [("merge", db.collection(collection), id, fields, about, None)])
     return db
@@ -207,8 +206,8 @@ class EventualNode(SimulatedNode):
 
     def __init__(self, world: Any, name: str, members: Members, start: int) -> None:
         super().__init__(world, name, members, start)
-        self.skew = world.random.choice([0, 0, -3, 3])  # seconds, of its wall clock
-        self.proposed: bytes | None = None  # proposed, and not applied here yet
+        self.skew = world.random.choice([0, 0, -3, 3])  # wall clock offset in seconds
+        self.proposed: bytes | None = None  # proposed but not yet applied on this node
         self.machine.begin(name, self.wall)
 
     def wall(self) -> int:
@@ -231,7 +230,7 @@ class EventualNode(SimulatedNode):
         self.world.count["crashes"] += 1
 
     def send_outbox(self) -> bool:
-        """What the product's sender does; whether there is something."""
+        """Propose the outbox's next payload, as Sender does. Returns whether there is one."""
         if self.proposed is None:
             payload = self.machine.outbox.pack()
             if payload is None:
@@ -249,7 +248,7 @@ class EventualWorld(World):
     site: Any = EventualNode
 
     def __init__(self, *values: Any) -> None:
-        self.newest: dict[str, tuple[int, str, Any]] = {}  # by id, of what the log has
+        self.newest: dict[str, tuple[int, str, Any]] = {}  # the newest write in the log, by ID
         super().__init__(*values)
 
     def applied(
@@ -287,13 +286,14 @@ class EventualWorld(World):
         elif roll < 0.35:
             site.skew = self.random.uniform(-3, 3)
             self.count["wall clock jumps"] += 1
-        elif site.name in site.machine.members.all:  # only then its clock is above what was deleted
+        # Only a member's clock is guaranteed to be later than all collected tombstones.
+        elif site.name in site.machine.members.all:
             value = None if roll < 0.6 else self.random.randrange(1000)
             site.do(site.machine.write, f"d{self.random.randrange(IDS)}", value)
             self.count["local writes"] += 1
 
     def _read(self, site: SimulatedNode, mode: str) -> None:
-        """Reads at this level are local: see Documents.write."""
+        """Do nothing: eventual reads are local, and EventualStateMachine.write checks them."""
 
     def _converged(self) -> bool:
         waiting = 0

@@ -1,4 +1,4 @@
-"""One node of a simulated cluster: its disks last, its consensus lives from start to crash."""
+"""A simulated node. Its storage survives a crash, and its Raft instance does not."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from velocity.py.simulation.disks import SimulatedLogStore, SimulatedStateMachin
 
 
 class Crashed(Exception):
-    """The node's process ended here."""
+    """The node's process crashes at this point."""
 
 
 class SimulatedConsensus(Consensus):
     def __dir__(self) -> list[str]:
-        return []  # at each start the library looks for replicated methods
+        return []  # skips pysyncobj's search for replicated methods at each start
 
 
 class SimulatedNode:
@@ -32,12 +32,12 @@ class SimulatedNode:
         self.log_store.step = self.step
         self.machine = self.machine_type(members, start, self.step, self._applied)
         self.node: Consensus | None = None
-        self.crash_countdown = 0  # it dies after so many more steps; 0: not
-        self.speed = world.random.uniform(0.96, 1.04)  # of its clock
+        self.crash_countdown = 0  # steps until it crashes; 0 for never
+        self.speed = world.random.uniform(0.96, 1.04)  # clock rate
         self.offset = world.random.uniform(0, 1000)
-        self.paused_until = 0.0  # until when
-        self.held: list[Any] = []  # what came in the meantime
-        self.stopped = False  # removed and stopped for good
+        self.paused_until = 0.0
+        self.held: list[Any] = []  # messages that arrived during a pause
+        self.stopped = False  # removed and stopped permanently
 
     def clock(self) -> float:
         return float(self.offset + self.world.now * self.speed)
@@ -78,7 +78,7 @@ class SimulatedNode:
         self.world.count["crashes"] += 1
 
     def do(self, call: Callable[..., Any], *values: Any) -> Any:
-        """Run something on this node, which may die in it."""
+        """Run `call` on this node, which may crash during it."""
         try:
             result = call(*values)
         except Crashed:

@@ -1,9 +1,9 @@
-"""A cluster in one thread, in which every choice comes from one seed.
+"""A single-threaded cluster in which every random choice derives from one seed.
 
-A node dies at any write or message, and loses any tail of what was not synced. Messages are lost,
-repeated, reordered and come very late. Links fail in one direction, nodes stand still, clocks
-differ in speed and jump, all nodes restart at once. Logs are cut, and snapshots replace them.
-Members come and go, and leaders hand over.
+A node can crash at any write or message and lose any suffix of its unsynced data. Messages are
+dropped, duplicated, reordered and delayed. Links fail in one direction, nodes pause, clocks drift
+and jump, and all nodes restart at once. Logs are compacted and snapshots installed. Members are
+added and removed, and leadership is transferred.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.timing import Timing
 from velocity.py.simulation.disks import REQUEST, InvariantViolation
-from velocity.py.simulation.promises import Invariants, pick
+from velocity.py.simulation.invariants import Invariants, pick
 from velocity.py.simulation.site import SimulatedNode
 
 FAULTS = ("die", "cut", "sleep", "jump", "power")
@@ -32,7 +32,7 @@ class FastTiming(Timing):
 class World(Invariants):
     timing = FastTiming
     site = SimulatedNode
-    cluster = 0  # its number, which the first leader chooses
+    cluster = 0  # the cluster ID; if 0, the first leader chooses one
 
     def __init__(self, nodes: int, seed: int, changes: bool = True) -> None:
         names = tuple(f"n{number}" for number in range(1, nodes + 1))
@@ -41,16 +41,16 @@ class World(Invariants):
         self.now = 0.0
         self.changes, self.size, self.next = changes, nodes, nodes + 1
         self.in_flight: list[Any] = []  # (sender, to, message)
-        self.delayed: list[Any] = []  # what may come once more much later
-        self.severed: set[tuple[str, str]] = set()  # links that bring nothing
+        self.delayed: list[Any] = []  # messages that may be delivered again much later
+        self.severed: set[tuple[str, str]] = set()  # links that drop every message
         self.loss = choose.choice([0, 0, 0.02, 0.15])
         self.fault_rate = choose.choice([0.05, 0.2, 0.5])
-        # Each schedule has its own mixture: some faults show only where others are rare.
+        # Each schedule has its own weights: some bugs appear only when other faults are rare.
         self.fault_weights = [choose.choice([0, 1, 1, 5]) for _ in FAULTS]
         some = [("lease",), ("index",), ("quorum", "document")]
         self.modes = choose.choice([*some, ("index", "lease", "quorum", "document")])
         if "lease" in self.modes:
-            self.fault_weights[FAULTS.index("jump")] = 0  # leases need clocks that do not
+            self.fault_weights[FAULTS.index("jump")] = 0  # leases assume no clock jumps
         self.fault_weights[0] += not any(self.fault_weights)
         self.pace = choose.choice([(0.002, 0.005, 0.01), (0.002, 0.01, 0.03)])
         self.clients = dict.fromkeys(range(1, CLIENTS + 1), (0, b""))
@@ -59,7 +59,7 @@ class World(Invariants):
             site.start()
 
     def run(self, steps: int) -> None:
-        """Raises BrokenPromise."""
+        """Run the schedule. Raises InvariantViolation."""
         for _ in range(steps):
             self._act()
         self._finish()
@@ -94,7 +94,7 @@ class World(Invariants):
         if site.node and self.random.random() < 0.4:
             site.do(site.node.tick)
 
-    # --- what happens ---
+    # --- events ---
 
     def _pick(self, alive: bool = True) -> SimulatedNode | None:
         return pick(
@@ -130,7 +130,8 @@ class World(Invariants):
             if self.changes:
                 self._change_members()
         elif roll < 0.975:
-            if self.removed:  # told or not, a removed node is stopped some time later
+            # A removed node is stopped later, even if it is unaware of its removal.
+            if self.removed:
                 self._stop(self.removed.pop())
         elif self.random.random() < self.fault_rate:
             self._inject(self.random.choices(FAULTS, self.fault_weights)[0], self._pick())
@@ -150,14 +151,14 @@ class World(Invariants):
         client = self.random.choice(list(self.clients))
         number, data = self.clients[client]
         roll = self.random.random()
-        if (client, number) not in self.pending or roll < 0.05:  # answered, or given up
+        if (client, number) not in self.pending or roll < 0.05:  # answered or abandoned
             self.pending.pop((client, number), None)
             number += 1
             key, amount = self.random.randrange(KEYS), self.random.randrange(1, 100)
             data = REQUEST.pack(client, number, key, amount)
             self.clients[client] = number, data
             self.pending[client, number] = site.node, self.completed_index
-        elif roll < 0.4:  # asked again, here
+        elif roll < 0.4:  # retry on this node
             self.pending[client, number] = site.node, self.pending[client, number][1]
         else:
             return
@@ -167,11 +168,11 @@ class World(Invariants):
         assert site.node is not None
         key = self.random.randrange(KEYS) if mode == "document" else None
         if len(site.node.read_index.reads) < 20:
-            asked = "quorum" if mode == "document" else mode
-            site.do(site.node.read_index.read, self.begin_read(site, mode, key), asked, key)
+            barrier_mode = "quorum" if mode == "document" else mode
+            site.do(site.node.read_index.read, self.begin_read(site, mode, key), barrier_mode, key)
 
     def _change_members(self) -> None:
-        """Somebody adds or removes a member, through any node; the leader hands over."""
+        """Add, demote or remove a member through any node, or transfer leadership."""
         leaders = [each for each in self.sites.values() if each.node and each.node.is_leader]
         roll = self.random.random()
         site = pick(self.random, leaders) if self.random.random() < 0.8 else self._pick()
@@ -217,7 +218,7 @@ class World(Invariants):
             self.count["clock jumps"] += 1
 
     def _some_links(self) -> set[tuple[str, str]]:
-        """One node alone, or any links, each in one direction."""
+        """Choose links to sever: all links of one node, or random one-way links."""
         links = [(a, b) for a in self.sites for b in self.sites if a != b]
         if self.random.random() < 0.5:
             alone = self.random.choice(list(self.sites))
@@ -231,7 +232,7 @@ class World(Invariants):
         self.sites[name].stopped, self.sites[name].node = True, None
 
     def _finish(self) -> None:
-        """All faults end: the members must agree soon, on a state that is the log applied once."""
+        """End all faults, and check that the members soon converge on the correct state."""
         self.severed, self.loss = set(), 0
         for name in self.removed:
             self._stop(name)

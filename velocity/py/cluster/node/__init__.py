@@ -1,1 +1,1 @@
-"""A running node: its threads, its connections and its disk around the consensus."""
+"""A running node: the threads, transport and log store around Raft."""

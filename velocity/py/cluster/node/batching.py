@@ -1,5 +1,8 @@
-"""Calls about documents that clients ask a node for. The writes of all connections go into the log
-together, as they came, and their reads share barriers."""
+"""Batching of the single-document requests that clients send to a node.
+
+The writes of all connections share log entries, without being encoded again. Their reads share read
+barriers.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,12 @@ from velocity.py.wire.values import decoded
 
 
 class RequestBatcher:
-    """What the server asks (server/threads.py)."""
+    """Serves requests without blocking a thread for each (see server/threads.py).
+
+    Args:
+        is_replicated: Whether a collection's writes go through the Raft log.
+        needs_extra_acks: Whether they wait for more than a majority, which requires a thread.
+    """
 
     def __init__(
         self,
@@ -30,11 +38,9 @@ class RequestBatcher:
         is_replicated: Callable[[str], bool],
         needs_extra_acks: Callable[[str], bool],
     ) -> None:
-        """in_log: whether the log has a collection's writes. wants_copies: whether they wait for
-        more than the log, which takes a thread."""
         self._needs_extra_acks = needs_extra_acks
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
-        self._handles: dict[str, Collection] = {}  # of the replica, whose writes the log has
+        self._handles: dict[str, Collection] = {}  # the replica's handles of replicated collections
 
     def begin(self, payload: bytes, connection: Served, request: int) -> bool:
         if len(payload) > CALL_MAX or is_merge(payload):
@@ -51,7 +57,7 @@ class RequestBatcher:
             if self._needs_extra_acks(name) or not connection.leave():
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
-            return False  # the call raises the error that it means
+            return False  # the ordinary path raises the proper error
         deadline = steady_clock() + self._timeout
         self._node.submit(self._node.writes, Call(payload, connection, request, deadline))
         return True
@@ -60,7 +66,10 @@ class RequestBatcher:
         self._node.drive_if_pending()
 
     def _find(self, name: str, number: int) -> Collection | None:
-        """None: the log has not its writes. Raises NotFoundError when it was dropped."""
+        """Return the replica's handle, or None if the collection is not written through the log.
+
+        Raises NotFoundError if it was dropped.
+        """
         db, collection = self._node.replica.db, self._handles.get(name)
         if (
             collection is None

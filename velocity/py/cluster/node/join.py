@@ -1,4 +1,4 @@
-"""A node that comes later: a member takes it in, and it gets all that the others have."""
+"""Joining an existing cluster: a member adds the node, which then catches up."""
 
 from __future__ import annotations
 
@@ -9,13 +9,12 @@ from velocity.py.cluster.node.node import Node
 from velocity.py.config.cluster import ClusterConfig
 
 PROBE_TIMEOUT = 0.5  # seconds
-STALL_TIMEOUT = (
-    60.0  # seconds without a step, after which a node gives up: a snapshot takes time to begin
-)
+# Seconds without progress until a join fails. Creating a snapshot can take long.
+STALL_TIMEOUT = 60.0
 
 
 def join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
-    """Return when the node has everything. Raises UnavailableError."""
+    """Join the cluster and wait until the node has caught up. Raises UnavailableError."""
     address = str(cluster.join)
     try:
         with connect(
@@ -30,8 +29,10 @@ def join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
 
 
 def check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> None:
-    """Raise ConfigError when a node that has joined before names a member of another cluster now.
-    One that does not answer soon says nothing: all may be starting."""
+    """Raise ConfigError if a node that has already joined has a `join` address in another cluster.
+
+    The check is skipped if that member does not respond soon, since all nodes may be starting.
+    """
     address, own = str(cluster.join), node.replica.members.cluster
     probe_timeout = min(timeout, PROBE_TIMEOUT)
     try:
@@ -39,7 +40,7 @@ def check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> No
             address, tls=cluster.tls, timeout=probe_timeout, insecure=cluster.insecure
         ) as member:
             theirs = member.cluster._ask("number")
-    except (UnavailableError, QueryError):  # an older release does not know the question
+    except (UnavailableError, QueryError):  # older releases do not support the request
         return
     if own and theirs and own != theirs:
         raise ConfigError(

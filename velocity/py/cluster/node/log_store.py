@@ -1,8 +1,8 @@
-"""The journal's disk: an engine of its own, whose documents are the entries.
+"""The Raft log store: a separate engine with one document per entry.
 
-What it promises for torn writes, damage, full disks and failed syncs is what the log needs.
-The steps between two syncs are one batch. The engine syncs each batch, and so lays its files out
-for that: a sync writes a few pages, and not the 64 KiB around them.
+The engine's guarantees for torn writes, corruption, full disks and failed syncs are those that Raft
+requires. The operations between two syncs form one batch. The engine runs with `sync_writes` and
+lays out its files for it: a sync writes a few pages, not the surrounding 64 KiB.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from velocity.py.cluster.raft.members import Members
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import StorageMode
 
-BASE = "base"  # the document with the term, the vote, and where the log begins
-BATCH_BYTES = 8 << 20  # bytes of entries from which on a batch waits for no more
-CACHE_MB = 4  # megabytes: entries are read once, when the node starts
+BASE = "base"  # the document with the term, the vote and the start of the log
+BATCH_BYTES = 8 << 20  # pending entries beyond this size are synced early
+CACHE_MB = 4  # entries are read only once, at startup
 
 
 def _key(index: int) -> str:
@@ -32,17 +32,19 @@ def _base(entry: LogEntry, members: Members) -> dict[str, Any]:
 
 
 class EngineLogStore:
-    """number: of this directory, which no other has."""
+    """A LogStore on an engine. `number` is the unique ID of the data directory."""
 
     def __init__(self, path: str, node: str, members: Members, start: int) -> None:
-        """members, start: of a log that is made now. Raises ConfigError when it is not this
-        node's."""
+        """Open the store, or create it with `members` and the start index `start`.
+
+        Raises ConfigError if it belongs to another node, or to one that has left its cluster.
+        """
         self._db = VelocityDB(
             Config(path, storage_mode=StorageMode.PERSISTENT, sync_writes=True, cache_size=CACHE_MB)
         )
-        self._pending: list[tuple[Any, ...]] = []  # since the last sync, as Engine.apply takes them
-        self._size = 0  # bytes of their entries
-        self._first = self._last = 0  # as in Journal; `load` finds them
+        self._pending: list[tuple[Any, ...]] = []  # unsynced operations, for Engine.apply
+        self._size = 0  # bytes of the pending entries
+        self._first = self._last = 0  # first and last index, as in RaftLog; set by `load`
         self._log = self._db.create_collection("log", if_not_exists=True)
         if BASE not in self._log:
             identity = {"node": node, "number": secrets.randbits(62), "left": False}
@@ -62,7 +64,7 @@ class EngineLogStore:
         self._db.close()
 
     def mark_left(self) -> None:
-        """This node has left its cluster for good."""
+        """Record durably that this node has left its cluster."""
         self._change_base({"left": True})
         self.sync()
 

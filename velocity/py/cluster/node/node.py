@@ -1,4 +1,4 @@
-"""One node: a thread drives its consensus, and others give it calls and wait for the answers."""
+"""A cluster node: a driver runs Raft, and other threads submit calls and wait for replies."""
 
 from __future__ import annotations
 
@@ -31,24 +31,27 @@ from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
-TICK_INTERVAL = 0.01  # seconds that the driver rests at most, unless the node is idle
-TIMEOUT_CHECK_INTERVAL = 0.05  # seconds between two looks for calls that have taken too long
-RETAINED_ENTRIES = 10_000  # entries that stay for nodes that were away
-RETAINED_BYTES = 64 << 20  # of these at most: they lie in memory, too
+TICK_INTERVAL = 0.01  # maximum seconds between ticks, unless the node is idle
+TIMEOUT_CHECK_INTERVAL = 0.05  # seconds between two checks for expired calls
+RETAINED_ENTRIES = 10_000  # kept after log compaction, for lagging followers
+RETAINED_BYTES = 64 << 20  # limit on their size, since they are also in memory
 CALL_MAX = ENTRY_MAX - (64 << 10)  # bytes
 EXPIRE = encoded({"method": "_expire", "args": []})
 
 
 class NodeFailedError(UnavailableError, DatabaseClosedError):
-    """The node has stopped for a fault of its own, such as a full disk. Others may go on."""
+    """The node has stopped after a local failure, such as a full disk. Others may continue."""
 
 
 class Node:
     def __init__(
         self, cluster: ClusterConfig, data_dir: str, voters: int, settings: dict[str, Any]
     ) -> None:
-        """voters: how many nodes vote at most. settings: of the replicated engine, as for
-        Config."""
+        """Start a node.
+
+        `voters` is the maximum number of voters. `settings` are Config arguments for the replicated
+        engines.
+        """
         self.name = cluster.node_id
         empty = Members(version=supported_versions()[0])
         initial = empty._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
@@ -57,21 +60,19 @@ class Node:
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
         self._inbox: deque[tuple[Callable[..., Any], tuple[Any, ...]]] = deque()
-        self._task_writes: dict[Any, list[Call]] = {}  # by their event loops
-        self._drive_lock = threading.RLock()  # held by the thread that drives the consensus
-        self._work_pending = False  # something, since that one began
-        self._last_tick = 0.0  # when that was
+        self._task_writes: dict[Any, list[Call]] = {}  # by event loop
+        self._drive_lock = threading.RLock()  # held by the thread that is driving Raft
+        self._work_pending = False  # work has arrived since the current step began
+        self._last_tick = 0.0
         self._idle = False  # only heartbeats are due
-        self._stopped: str | None = None  # why
-        self.failure: str | None = None  # the same, if nobody has asked for it
-        self.on_failure: Callable[[], object] = int  # called then
-        self._members_changed = threading.Condition()  # the members have changed
-        self._known_members: tuple[Members, Members] | None = None  # newest and committed
-        self._retained = (
-            RETAINED_ENTRIES,
-            RETAINED_BYTES,
-        )  # what stayed when the journal was shortened last
-        self.left = False  # the others have removed this node
+        self._stopped: str | None = None  # the reason
+        self.failure: str | None = None  # the reason, if the stop was not requested
+        self.on_failure: Callable[[], object] = int  # called after such a stop
+        self._members_changed = threading.Condition()
+        self._known_members: tuple[Members, Members] | None = None  # latest and committed
+        # The entries and bytes that remained after the last log compaction.
+        self._retained = RETAINED_ENTRIES, RETAINED_BYTES
+        self.left = False  # this node has been removed from the cluster
         self._directories = [
             os.path.join(data_dir, directory) for directory in ("journal", "replicated", "eventual")
         ]
@@ -104,7 +105,7 @@ class Node:
             max_voters=voters,
         )
         self._consensus.membership.node_info[self.name] = self.peers.info
-        # Whether this node certainly has all that was acknowledged, so that a read need not wait.
+        # Whether this node is known to have every acknowledged write, so a read needs no barrier.
         self.can_read_locally: Callable[[], bool] = self._consensus.read_index.can_read_locally
         self.joined = bool(self.members.all)
         self._threads = [
@@ -115,39 +116,42 @@ class Node:
             thread.start()
 
     def close(self) -> None:
-        """Stop, and leave the others in peace. Idempotent."""
+        """Stop the node without leaving the cluster. Idempotent."""
         self._stop("the database is closed: open it again")
         for thread in self._threads:
             if thread is not threading.current_thread():
                 thread.join()
         with self._drive_lock:
-            pass  # another thread may have begun a turn just before
+            pass  # wait for a step that another thread may have just begun
         self.transport.close()
         self.state.close()
         self._log_store.close()
-        if not self.joined:  # nobody knows of it: the directory is as before
+        if not self.joined:  # the cluster does not know this node: restore the directory
             for directory in self._directories:
                 shutil.rmtree(directory, ignore_errors=True)
 
-    # --- what other threads call ---
+    # --- called by other threads ---
 
     def accept_peer(self, hello: dict[str, Any]) -> int:
-        """The version to speak with another node. What it says of itself is known from here on.
-        Raises Refusal."""
+        """Check a peer's handshake, record its info, and return the protocol version to use.
+
+        Raises PeerRejectedError.
+        """
         version = self.peers.accept_peer(self.members, hello)
-        reports = self._consensus.membership.node_info
-        self._enqueue(reports.__setitem__, hello["from"], hello["about"])
+        node_info = self._consensus.membership.node_info
+        self._enqueue(node_info.__setitem__, hello["from"], hello["about"])
         self._enqueue(self._update_peers)
         return version
 
     def add_addresses(self, addresses: dict[str, str]) -> None:
-        """Where the members are, for a node that has no list yet."""
+        """Record the addresses of the members, on a node that has no configuration yet."""
         self.peers.add_addresses(addresses)
         self._enqueue(self._update_peers)
 
     def receive(self, peer: str, message: dict[str, Any]) -> None:
         if peer in self.replica.members.left:
-            raise FrameError(f"node {peer!r} has left the cluster")  # it asks again, and is told
+            # The peer reconnects, and learns of its removal in the handshake.
+            raise FrameError(f"node {peer!r} has left the cluster")
         self.peers.record_message(peer, message.get("time"))
         if message["type"] != "alive" and self._stopped is None:
             self._inbox.append((self._consensus.receive, (peer, message)))
@@ -155,7 +159,7 @@ class Node:
                 self._drive(wait=False, full_tick=message["type"] != "append_entries")
 
     def _can_wait(self, message: dict[str, Any]) -> bool:
-        """Whether the next turn is soon enough: it confirms what a majority has already."""
+        """Whether a message can wait for the next tick: it acknowledges only committed entries."""
         return bool(
             message["type"] == "next_node_idx"
             and message["success"]
@@ -169,31 +173,31 @@ class Node:
 
     @property
     def term(self) -> int:
-        """It rises with each election."""
+        """The current Raft term."""
         return int(self._consensus.raftCurrentTerm)
 
     @property
     def members(self) -> Members:
-        """The newest list, which may not be committed yet."""
+        """The latest configuration, which may not be committed yet."""
         return self._consensus.log.latest_members()[1]
 
     def lags(self) -> dict[str, float]:
-        """Seconds since the others have had everything, on the leader; else since this node has."""
+        """Return the lag in seconds of every other member on the leader, else of this node."""
         return self._consensus.membership.lags()
 
     def lag(self) -> float:
-        """Seconds since this node has had everything."""
+        """Return the replication lag of this node in seconds."""
         return self._consensus.lag.seconds()
 
     def progress(self) -> Any:
-        """It changes as long as the state here moves on."""
+        """Return a value that changes whenever an entry is applied or a snapshot chunk arrives."""
         _, chunks = self._consensus.snapshots.incoming
         return self.replica.applied, len(chunks or ())
 
     def change_membership(
         self, action: str, name: str, info: dict[str, Any], timeout: float
     ) -> None:
-        """Return when a member is added or removed. Raises UnavailableError."""
+        """Add or remove a member, and wait until the change is applied. Raises UnavailableError."""
         deadline = clock() + timeout
         while (name in self.replica.members.all) != (action == "add"):
             if action == "remove" and name == self.name and self.left:
@@ -206,16 +210,20 @@ class Node:
                 self._members_changed.wait(RETRY_INTERVAL / 5)
 
     def write(self, payload: bytes, timeout: float) -> Reply:
-        """What a call gives or raises that all nodes execute. payload: CALL_MAX bytes at most.
-        Raises UnavailableError."""
+        """Replicate a call through the log, and return its result or raise its error.
+
+        `payload` has at most CALL_MAX bytes. Raises UnavailableError.
+        """
         call = Call(payload, None, Wait())
         self.submit(self.writes, call)
         self.writes.wake_if_due()
         return _wait_for(call, self.writes, timeout)
 
     def write_soon(self, call: Call) -> None:
-        """Begin a task's write when its event loop has had its turn: the writes of all tasks that
-        run in that share an entry."""
+        """Submit a task's write in the next iteration of its event loop.
+
+        The writes of all tasks that run in the current iteration then share one entry.
+        """
         calls = self._task_writes.get(call.place)
         if calls is None:
             calls = self._task_writes[call.place] = []
@@ -227,9 +235,12 @@ class Node:
         self.writes.wake_if_due()
 
     def submit(self, queue: ProposalQueue | ReadQueue, *calls: Call) -> None:
-        """Begin writes or reads. `go` has the node look at them."""
+        """Queue writes or reads.
+
+        The caller must then wake the driver or call `drive_if_pending`.
+        """
         queue.waiting.extend(calls)
-        if self.left or self._stopped is not None:  # who stops it from here on ends the wait
+        if self.left or self._stopped is not None:  # a later stop fails the calls itself
             queue.fail(calls)
 
     def drive_if_pending(self) -> None:
@@ -237,20 +248,24 @@ class Node:
             self._drive(wait=False)
 
     def _error_for(self, outcome: str) -> VelocityError:
-        """Why a call gets no other reply."""
+        """Return the error for a call that failed with this outcome."""
         if self._stopped is not None and not (self.left or self.failure):
             return DatabaseClosedError(self._stopped)
         return self.unavailable(outcome)
 
     def read_barrier(self, timeout: float, document: Any = None) -> None:
-        """Return when this node has all that was acknowledged before, or with a document, all of
-        that. Raises UnavailableError."""
+        """Wait until this node has applied every write acknowledged before this call.
+
+        With `document`, only writes to that document are waited for. Raises UnavailableError.
+        """
         if not self.can_read_locally():
             self._wait_for_barrier(document, timeout)
 
     def await_acks(self, count: int, timeout: float) -> None:
-        """Return when so many nodes have on disk what this one has applied. Raises
-        UnavailableError."""
+        """Wait until `count` nodes have persisted the entries that this node has applied.
+
+        Raises UnavailableError.
+        """
         try:
             self._wait_for_barrier(count, timeout)
         except UnavailableError:
@@ -287,7 +302,7 @@ class Node:
             outcome,
         )
 
-    # --- driving: the node's own thread does it, or one that brings a message ---
+    # --- driving Raft: on the driver thread, or on a thread that delivers a message ---
 
     def _run_driver(self) -> None:
         while self._stopped is None:
@@ -296,8 +311,10 @@ class Node:
                 self._drive(wait=True)
 
     def _run_helper(self) -> None:
-        """Do for tasks and clients what threads do themselves: read, and give up in time, also
-        while the driver waits for the disk."""
+        """Serve reads and enforce deadlines for tasks and clients, which have no waiting thread.
+
+        This continues while the driver is blocked on the disk.
+        """
         last_check = 0.0
         while self._stopped is None:
             self._helper_wakeup.wait(TIMEOUT_CHECK_INTERVAL)
@@ -305,16 +322,19 @@ class Node:
             if (now := clock()) >= last_check + TIMEOUT_CHECK_INTERVAL:
                 last_check = now
                 for queue in (self.writes, self.reads):
-                    queue.line.go_on()  # in case that a thread has died instead of waking the next
+                    queue.line.go_on()  # in case a thread died before waking the next one
                     queue.fail([c for c in queue.calls() if c.until < now and not c.answered])
         if self.failure:
-            self.transport.close()  # the others take it for dead
+            self.transport.close()  # so that the peers consider this node dead
             self.on_failure()
 
     def _drive(self, wait: bool, full_tick: bool = True) -> None:
-        """Do what there is to do. Without waiting, the thread that is at it does it. Unless it is
-        whole, or a call waits here, entries are only stored and confirmed. The next beat applies
-        them together."""
+        """Run one step of Raft.
+
+        Without `wait`, the work is left to the driver if another thread holds the lock. Without
+        `full_tick`, and if no local call is waiting, entries are only persisted and acknowledged.
+        The next tick applies them together.
+        """
         self._work_pending = True
         if self._drive_lock.acquire(blocking=wait):
             try:
@@ -343,7 +363,7 @@ class Node:
             self.reads.request_barriers(self._consensus)
             if not self.writes.waiting and self.replica.has_expired() and self._consensus.is_leader:
                 self.writes.waiting.append(Call(EXPIRE, None, Wait(gone=True)))
-            for _ in range(2):  # entries that were applied make room for others
+            for _ in range(2):  # applied entries free slots for more proposals
                 self.writes.propose(self._consensus, self.replica)
                 self._consensus.tick()
                 if not self.writes.is_due():
@@ -357,21 +377,21 @@ class Node:
             self._stop(self.failure)
 
     def _compact_log(self) -> None:
-        """Drop old entries, each time that as many have come as are kept."""
+        """Compact the log each time it has grown by the retained amount."""
         log, (count, size) = self._consensus.log, self._retained
         if len(log.entries) > count + RETAINED_ENTRIES or log.size > size + RETAINED_BYTES:
             self._consensus.compact(min(RETAINED_ENTRIES, log.count_within(RETAINED_BYTES)))
             self._retained = max(len(log.entries), RETAINED_ENTRIES), max(log.size, RETAINED_BYTES)
 
     def _update_peers(self) -> None:
-        """Have connections to the members."""
+        """Connect to the current members, and wake the threads that wait for a change."""
         self._known_members = self.members, self.replica.members
         self.transport.set_peers({} if self.left else self.peers.addresses(self.members))
         with self._members_changed:
             self._members_changed.notify_all()
 
     def _on_removed(self) -> None:
-        """The others have removed this node."""
+        """Handle the removal of this node from the cluster."""
         if self.left:
             return
         logger.warning("node %s has left its cluster", self.name)
@@ -388,13 +408,13 @@ class Node:
         self._fail_pending()
 
     def _fail_pending(self) -> None:
-        """Nobody waits for an answer any more."""
+        """Fail every call that is waiting for a reply."""
         for queue in (self.writes, self.reads):
             queue.fail(queue.calls())
 
 
 def _wait_for(call: Call, queue: ProposalQueue | ReadQueue, timeout: float) -> Reply:
-    """What a thread's call gives, or raises."""
+    """Wait for the reply to a thread's call, and return or raise it."""
     if not queue.line.wait(call.request, timeout):
         queue.fail([call])
     if type(call.reply) is Failure:

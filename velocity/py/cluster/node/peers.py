@@ -1,4 +1,4 @@
-"""What a node knows of the others: where they are, how they are, and which of them it talks to."""
+"""A node's view of its peers: addresses, liveness, clock offsets and handshake checks."""
 
 from __future__ import annotations
 
@@ -14,13 +14,16 @@ from velocity.py.config.cluster import ClusterConfig, Member
 
 Message = dict[str, Any]
 
-SUSPECT_AFTER, DEAD_AFTER = 1.5, 4.0  # seconds without a word
-DEAD_AFTER_CONNECTED = 15.0  # the same, while its machine still confirms what is sent
-CLOCK_SAMPLES = 20  # times that a node has said last, one each half second
+SUSPECT_AFTER, DEAD_AFTER = 1.5, 4.0  # seconds without a message
+DEAD_AFTER_CONNECTED = 15.0  # the same, while the peer's host still acknowledges TCP segments
+CLOCK_SAMPLES = 20  # per peer; keepalives bring two per second
 
 
 class Peers:
-    """Any thread may ask. committed: the newest list of members that is sure to stay."""
+    """The peers of one node.
+
+    Thread-safe. `committed` returns the latest committed configuration.
+    """
 
     def __init__(
         self,
@@ -38,13 +41,13 @@ class Peers:
         }
         self._committed, self._clock = committed, clock
         self._started = clock()
-        self._last_heard: dict[str, float] = {}  # when, by name
-        self._clock_samples: dict[str, deque[int]] = {}  # ns that they were ahead
-        self._directories: dict[str, int | None] = {}  # their numbers, before the list has them
-        self._addresses = dict(cluster.peers)  # where nodes are, whatever the list says
+        self._last_heard: dict[str, float] = {}  # time of the last message from each peer
+        self._clock_samples: dict[str, deque[int]] = {}  # peer clock minus local clock, in ns
+        self._directories: dict[str, int | None] = {}  # IDs, until the configuration has them
+        self._addresses = dict(cluster.peers)  # take precedence over the configuration
 
     def hello(self) -> Message:
-        """What this node says of itself when it connects to another."""
+        """Return the handshake that this node sends when it connects to a peer."""
         members = self._committed()
         return {
             "about": self.info,
@@ -53,8 +56,10 @@ class Peers:
         }
 
     def negotiate_version(self, name: str, info: Message) -> int:
-        """What this node speaks with another one. Raises Refusal when they have no version in
-        common."""
+        """Return the protocol version to use with a peer.
+
+        Raises PeerRejectedError if they have none in common.
+        """
         if not _is_range(info.get("speaks")):
             raise PeerRejectedError("a node says which versions it speaks")
         members = self._committed()
@@ -71,8 +76,10 @@ class Peers:
         return found
 
     def accept_peer(self, newest: Members, hello: Message) -> int:
-        """The version to speak with another node. Raises Refusal when this one does not listen to
-        it."""
+        """Check a peer's handshake, and return the protocol version to use.
+
+        Raises PeerRejectedError if the peer must not connect.
+        """
         members, name = self._committed(), str(hello.get("from"))
         if hello.get("to") != self.name:
             raise PeerRejectedError(f"this is node {self.name!r}, not {hello.get('to')!r}")
@@ -107,15 +114,17 @@ class Peers:
         return version
 
     def record_message(self, name: str, clock: int | None = None) -> None:
-        """A message came. clock: the time of day that the node has said there."""
+        """Record that a message arrived. `clock` is the sender's wall clock, if it was included."""
         self._last_heard[name] = self._clock()
         if clock is not None:
             samples = self._clock_samples.setdefault(name, deque(maxlen=CLOCK_SAMPLES))
             samples.append(clock - time.time_ns())
 
     def clock_offsets(self) -> dict[str, float]:
-        """Seconds that the clocks of the nodes that are there are ahead of the one here, by the
-        message that came quickest."""
+        """Return how many seconds each live peer's clock is ahead of the local one.
+
+        The estimate uses the sample with the lowest delay.
+        """
         now, samples = self._clock(), list(self._clock_samples.items())
         return {
             name: max(a.copy()) / 1e9
@@ -127,8 +136,11 @@ class Peers:
         return any(self._clock() - heard < DEAD_AFTER for heard in list(self._last_heard.values()))
 
     def addresses(self, members: Members) -> dict[str, str]:
-        """Where the other nodes are. The list may be old: who has come since is known by its
-        greeting, and to a node that joins by who took it in."""
+        """Return the addresses of the other nodes.
+
+        The configuration may be stale, so this includes nodes known from their handshakes and, on a
+        joining node, from the member that added it.
+        """
         names = {*members.all, *self._addresses} - {self.name, *members.left}
         found = {name: self.address(name, members) for name in names}
         return {name: address for name, address in found.items() if address}
@@ -143,7 +155,7 @@ class Peers:
     def describe(
         self, members: Members, leader: str | None, error_for: Callable[[str], str | None]
     ) -> list[Member]:
-        """The members, as this node sees them."""
+        """Return the status of all members, as seen by this node."""
 
         def member(name: str) -> Member:
             info = self.info if name == self.name else members.info.get(name, {})
@@ -165,5 +177,5 @@ class Peers:
         )
 
 
-def _is_range(samples: Any) -> bool:
-    return isinstance(samples, list) and [type(each) for each in samples] == [int, int]
+def _is_range(value: Any) -> bool:
+    return isinstance(value, list) and [type(each) for each in value] == [int, int]

@@ -1,4 +1,4 @@
-"""The writes of one node on their way into the log: those that wait together share an entry."""
+"""The queue of a node's writes. Writes that wait at the same time share one log entry."""
 
 from __future__ import annotations
 
@@ -17,21 +17,19 @@ from velocity.py.cluster.raft.versions import CODECS
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
 
 RETRY_INTERVAL = 0.5  # seconds until an entry is proposed again
-BATCH_BYTES = 1 << 20  # bytes of calls in one entry, unless one is larger
-IN_FLIGHT_MAX = 2  # entries of this node that are proposed and not applied
+BATCH_BYTES = 1 << 20  # limit on the calls in one entry, unless a single call is larger
+IN_FLIGHT_MAX = 2  # entries of this node that are proposed but not yet applied
 
 
 class _Proposal:
-    """An entry that this node has proposed, with its calls."""
+    """An entry that this node has proposed, and its calls."""
 
     def __init__(self, data: bytes, calls: list[Call]) -> None:
         self.data, self.calls = data, calls
-        self.sent_to: tuple[str | None, int] = (
-            None,
-            0,
-        )  # the leader that it was sent to, and its term
-        self.retry_at = 0.0  # when it is sent there again
-        self.backoff = RETRY_INTERVAL  # longer each time: who is slow gets no more work by it
+        # The leader that it was last sent to, and that leader's term.
+        self.sent_to: tuple[str | None, int] = None, 0
+        self.retry_at = 0.0  # when to send it to the same leader again
+        self.backoff = RETRY_INTERVAL  # doubles with each retry, to spare a slow leader
 
     def mark_sent(self, leader: tuple[str | None, int], now: float) -> None:
         self.backoff = 2 * self.backoff if leader == self.sent_to else RETRY_INTERVAL
@@ -40,10 +38,13 @@ class _Proposal:
 
 class ProposalQueue:
     def __init__(self, wake: Callable[[], None], error_for: Callable[[str], VelocityError]) -> None:
-        """wake: has the driver look here. loss: the error of a call with that outcome."""
+        """`wake` wakes the driver.
+
+        `error_for` returns the error for a call with a given outcome.
+        """
         self._wake, self._error_for = wake, error_for
         self.waiting: deque[Call] = deque()
-        self._lock = threading.Lock()  # held to take calls out of these
+        self._lock = threading.Lock()  # held to remove calls from `waiting`
         self._in_flight: dict[int, _Proposal] = {}
         self._session, self._number = secrets.randbits(63), 0
         self._replies = Replies(self.wake_if_due)
@@ -56,7 +57,7 @@ class ProposalQueue:
         return bool(self.waiting or self._in_flight)
 
     def is_due(self) -> bool:
-        """Whether the calls that wait should become an entry now."""
+        """Whether the waiting calls should be proposed now."""
         count, in_flight = len(self.waiting), len(self._in_flight)
         return (
             count > 0
@@ -69,31 +70,31 @@ class ProposalQueue:
             self._wake()
 
     def calls(self) -> list[Call]:
-        """All that wait, or are in an entry that is not applied."""
+        """Return the calls that are waiting or in flight."""
         with self._lock:
             in_flight = [call for each in list(self._in_flight.values()) for call in each.calls]
             return [*self.waiting.copy(), *in_flight]
 
     def fail(self, calls: Sequence[Call]) -> None:
-        """Their reply is an error."""
+        """Reply to `calls` with an error."""
         self._replies.deliver(
             calls, [Failure(self._error_for(self._withdraw(call))) for call in calls]
         )
 
     def _withdraw(self, call: Call) -> str:
-        """Its outcome."""
+        """Remove a call from the queue if it is still there, and return its outcome."""
         with self._lock:
             try:
                 self.waiting.remove(call)
             except ValueError:
-                return "unknown"  # it is in an entry, which may yet be applied
+                return "unknown"  # it is in flight and may still be applied
         return "not-applied"
 
     # --- the driver ---
 
     def propose(self, consensus: Consensus, replica: Replica) -> None:
-        """Put the calls that wait into an entry, and again what nobody seems to have heard."""
-        if self.waiting and consensus.accepts_proposals:  # until then a call can be taken back
+        """Propose the waiting calls, and retry the proposals that may have been lost."""
+        if self.waiting and consensus.accepts_proposals:  # queued calls can still be withdrawn
             with self._lock:
                 while self.is_due():
                     self._make_batch(replica.members.version)
@@ -101,9 +102,8 @@ class ProposalQueue:
             return
         now, leader = consensus.clock(), (consensus.leader, consensus.raftCurrentTerm)
         for number, proposal in list(self._in_flight.items()):
-            if replica.is_duplicate(
-                self._session, number
-            ):  # a snapshot had it: its replies are lost
+            # If it was applied as part of a snapshot, its replies are lost.
+            if replica.is_duplicate(self._session, number):
                 self.fail(self._in_flight.pop(number).calls)
                 continue
             waits = leader == proposal.sent_to and (now < proposal.retry_at or consensus.is_leader)

@@ -1,6 +1,7 @@
-"""Reads that wait until their node has all that was acknowledged before them.
+"""The queue of a node's linearizable reads.
 
-Those that wait together share a barrier, which is asked for after the last of them has come.
+Reads that wait at the same time share one read barrier, which is requested after the last of them
+has arrived.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from velocity.py.cluster.state.replica import Failure, Reply
 
 
 class ServedRead(Call):
-    """A client's read, for which no thread waits. read: gives its reply."""
+    """A client's read that has no waiting thread. `read` computes its reply."""
 
     __slots__ = ("read",)
     read: Callable[[], Reply]
@@ -29,11 +30,11 @@ class ServedRead(Call):
 
 class ReadQueue:
     def __init__(self, wake: Callable[[], None], error_for: Callable[[str], VelocityError]) -> None:
-        """ready: has a thread call `serve`. loss: the error of a call with that outcome."""
+        """`wake` makes a thread call `serve`. `error_for` returns the error for a given outcome."""
         self._wake, self._error_for = wake, error_for
         self.waiting: deque[Call] = deque()
-        self._lock = threading.Lock()  # held to take calls out of these
-        self._requested: dict[int, list[Call]] = {}  # by the numbers of their barriers
+        self._lock = threading.Lock()  # held to remove calls from `waiting`
+        self._requested: dict[int, list[Call]] = {}  # by barrier number
         self._ready: deque[list[ServedRead]] = deque()
         self._replies = Replies(int)
         self.line = self._replies.line
@@ -43,20 +44,20 @@ class ReadQueue:
         return bool(self.waiting or self._requested)
 
     def calls(self) -> list[Call]:
-        """All that may have no reply yet. Any thread."""
+        """Return the calls that may not have a reply yet. Thread-safe."""
         with self._lock:
             requested = [call for calls in self._requested.values() for call in calls]
             return [*self.waiting.copy(), *requested]
 
     def fail(self, calls: Sequence[Call]) -> None:
-        """Their reply is an error. Any thread."""
+        """Reply to `calls` with an error. Thread-safe."""
         for call in calls:
-            with self._lock, contextlib.suppress(ValueError):  # it has a barrier
+            with self._lock, contextlib.suppress(ValueError):  # it already has a barrier
                 self.waiting.remove(call)
         self._replies.deliver(calls, [Failure(self._error_for("not-applied")) for _ in calls])
 
     def request_barriers(self, consensus: Consensus) -> None:
-        """The driver: have barriers for those that have come, and none for who is answered."""
+        """Request barriers for new reads, and cancel those of answered reads. Driver only."""
         if not self.waiting and not self._requested:
             return
         is_leader, read_index = consensus.is_leader, consensus.read_index
@@ -71,9 +72,8 @@ class ReadQueue:
                 by_key[None if is_leader and type(call.what) is not int else call.what].append(call)
             for key, calls in by_key.items():
                 mode = "lease" if key is None else "copies" if type(key) is int else "quorum"
-                self._requested[read_index.read(partial(self._on_barrier, calls), mode, key)] = (
-                    calls
-                )
+                number = read_index.read(partial(self._on_barrier, calls), mode, key)
+                self._requested[number] = calls
 
     def _on_barrier(self, calls: list[Call]) -> None:
         self._replies.deliver([call for call in calls if type(call) is Call], repeat(None))
@@ -82,7 +82,10 @@ class ReadQueue:
             self._wake()
 
     def serve(self) -> None:
-        """Read for clients. One thread, and not the driver: it may take the disk."""
+        """Execute the client reads whose barrier has completed.
+
+        One thread calls this. It is not the driver, because reads may block on the disk.
+        """
         for _ in range(len(self._ready)):
             calls = self._ready.popleft()
             self._replies.deliver(calls, [call.read() for call in calls])

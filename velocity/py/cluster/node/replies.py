@@ -1,4 +1,4 @@
-"""How threads, tasks and clients get the replies to their calls of a node."""
+"""Delivery of replies to the threads, tasks and clients that have called a node."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from velocity.py.server.dispatch import reply_of
 
 
 class Replies:
-    """Gives each call one reply, the first. Any thread."""
+    """Delivers at most one reply to each call; the first one wins. Thread-safe."""
 
     def __init__(self, on_all_awake: Callable[[], object]) -> None:
-        """awake: called when all threads that got theirs run."""
+        """`on_all_awake` is called when all threads that received a reply are running."""
         self.line = Line(on_all_awake)
-        self._lock = threading.Lock()  # of `answered`
+        self._lock = threading.Lock()  # guards Call.answered
 
     def deliver(self, calls: Iterable[Call], replies: Iterable[Reply]) -> None:
-        """Those of one place go together."""
+        """Deliver replies, grouped by connection or event loop."""
         with self._lock:
             places = answer_calls(calls, replies)
         for place, answered in places.items():
@@ -35,5 +35,5 @@ class Replies:
 
 
 def encode_reply(reply: Reply) -> tuple[int, bytes]:
-    """The kind of the frame that tells it to a client, and its payload."""
+    """Return the frame kind and the payload that send `reply` to a client."""
     return reply_of(reply.error, failed=True) if type(reply) is Failure else reply_of(reply)

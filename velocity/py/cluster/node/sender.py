@@ -1,4 +1,4 @@
-"""A thread that proposes to the log what this node has written to eventual collections."""
+"""The thread that proposes this node's writes to eventual collections to the Raft log."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from velocity.py.cluster.state.outbox import Outbox
 
 logger = logging.getLogger("velocity")
 
-PERIOD = 0.02  # seconds between two looks for new writes, at least
-PERIOD_MAX = 0.25  # the same while nothing is written
-PROPOSAL_TIMEOUT = 5.0  # seconds until the same is proposed again
-GC_INTERVAL = 1.0  # seconds between two looks for notes that can go
+PERIOD = 0.02  # minimum seconds between two polls for new writes
+PERIOD_MAX = 0.25  # maximum seconds that a poll waits for a write
+PROPOSAL_TIMEOUT = 5.0  # seconds until a call is proposed again
+GC_INTERVAL = 1.0  # seconds between two garbage collections of clock records
 
 
 class Sender:
@@ -33,11 +33,11 @@ class Sender:
         self._thread.start()
 
     def stop(self) -> None:
-        """What is not sent yet is sent when the node is there again."""
+        """Request a stop. Unsent writes are sent after the node restarts."""
         self._stopping.set()
 
     def join(self) -> None:
-        """Wait until it has stopped, when the node has."""
+        """Wait for the thread to exit. The node must have stopped."""
         self._thread.join()
 
     def _run(self) -> None:
@@ -45,10 +45,10 @@ class Sender:
             while not self._stopping.wait(PERIOD):
                 try:
                     self._poll()
-                except (NotFoundError, HistoryLostError):  # dropped or compacted away meanwhile
+                except (NotFoundError, HistoryLostError):  # concurrently dropped or compacted
                     self._outbox = Outbox(self._node.state.merger)
         except DatabaseClosedError:
-            pass  # the node has stopped, and says why
+            pass  # the node has stopped and reports the reason itself
         except Exception:
             logger.exception("node %s: eventual writes stay here", self._node.name)
 
@@ -68,13 +68,13 @@ class Sender:
             self._outbox.mark_sent()
 
     def _write(self, call: bytes) -> bool:
-        """False: the node stops."""
+        """Replicate a call, retrying until it is applied. Returns False if stopped first."""
         while not self._stopping.is_set():
             try:
                 self._node.write(call, PROPOSAL_TIMEOUT)
                 return True
             except DatabaseClosedError:
                 raise
-            except UnavailableError:  # the log takes the same twice without harm
+            except UnavailableError:  # merges are idempotent
                 continue
         return False

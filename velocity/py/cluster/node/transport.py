@@ -1,6 +1,6 @@
-"""Connections between nodes: each sends over one of its own to each other node.
+"""The transport between nodes: one outgoing connection to each peer.
 
-What cannot be sent is lost: the consensus expects that, and sends again what matters.
+A message that cannot be sent is dropped. Raft tolerates that and retransmits.
 """
 
 from __future__ import annotations
@@ -23,17 +23,17 @@ from velocity.py.wire.values import decoded, encoded
 
 logger = logging.getLogger("velocity")
 
-QUEUED_MAX = 1000  # messages that wait for a connection; the oldest go
-RECONNECT_DELAY = 0.1  # seconds after a connection that failed
-KEEPALIVE_INTERVAL = 0.5  # seconds until a node says again that it is there, and its time
-IO_TIMEOUT = 5.0  # seconds that a node may stand still in the middle of a message
-TCP_TIMEOUT_MS = 3000  # milliseconds until what nobody confirms ends a connection
+QUEUED_MAX = 1000  # messages per peer; the oldest are dropped
+RECONNECT_DELAY = 0.1  # seconds
+KEEPALIVE_INTERVAL = 0.5  # seconds; a keepalive also carries the wall clock
+IO_TIMEOUT = 5.0  # seconds that a peer may stall in the middle of a message
+TCP_TIMEOUT_MS = 3000  # unacknowledged data closes the connection after this long
 
 Receive = Callable[[str, Message], None]
 
 
 class PeerRejectedError(FrameError):
-    """A node does not talk to another. left: because that one has left the cluster."""
+    """A peer's handshake was rejected. `left` is true if the peer has left the cluster."""
 
     def __init__(self, reason: str, left: bool = False) -> None:
         super().__init__(reason)
@@ -41,6 +41,14 @@ class PeerRejectedError(FrameError):
 
 
 class Transport:
+    """The outgoing connections of one node.
+
+    Args:
+        hello: Returns this node's handshake.
+        negotiate: Returns the protocol version for a peer, or raises PeerRejectedError.
+        on_removed: Called when a peer reports that this node has been removed.
+    """
+
     def __init__(
         self,
         name: str,
@@ -49,19 +57,13 @@ class Transport:
         negotiate: Callable[[str, Message], int],
         on_removed: Callable[[], None],
     ) -> None:
-        """hello: what this node says of itself. agree: gives the version to speak with another, or
-        raises a Refusal. left: called when the others have removed this node."""
-        self._name, self._hello, self._negotiate, self._on_removed = (
-            name,
-            hello,
-            negotiate,
-            on_removed,
-        )
+        self._name, self._hello = name, hello
+        self._negotiate, self._on_removed = negotiate, on_removed
         self._tls = None if tls is None else tls.for_client()
         self._connections: dict[str, _PeerConnection] = {}
 
     def set_peers(self, addresses: Mapping[str, str]) -> None:
-        """Have connections to these nodes and to no others."""
+        """Connect to exactly these peers."""
         for peer, connection in list(self._connections.items()):
             if addresses.get(peer) != connection.address.text:
                 self._connections.pop(peer).stop()
@@ -75,12 +77,12 @@ class Transport:
             connection.send(message)
 
     def error_for(self, peer: str) -> str | None:
-        """Why there is no connection to a node; None: there is one."""
+        """Return why a peer is not connected, or None if it is."""
         connection = self._connections.get(peer)
         return "its address is not known" if connection is None else connection.error
 
     def describe_errors(self) -> str:
-        """Of all nodes that cannot be reached, for an error's text."""
+        """Describe all unreachable peers, as a suffix for an error message."""
         errors = {peer: connection.error for peer, connection in list(self._connections.items())}
         found = [f"{peer}: {error}" for peer, error in sorted(errors.items()) if error]
         return f" ({'; '.join(found)})" if found else ""
@@ -96,7 +98,10 @@ class Transport:
             connection.thread.join()
 
     def connect(self, connection: _PeerConnection) -> tuple[Channel, int]:
-        """A connection, and the version that is spoken there. Raises OSError or FrameError."""
+        """Connect and shake hands.
+
+        Returns the channel and its protocol version. Raises OSError or FrameError.
+        """
         connected = connected_to(connection.address, IO_TIMEOUT)
         if hasattr(socket, "TCP_USER_TIMEOUT") and connection.address.path is None:
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_MS)
@@ -114,16 +119,16 @@ class Transport:
 
 
 class _PeerConnection:
-    """Sends to one node: at once if that needs no waiting, else from a thread of its own."""
+    """Sends to one peer: directly if that does not block, otherwise from a dedicated thread."""
 
     def __init__(self, transport: Transport, peer: str, address: str) -> None:
         self._transport, self.peer, self.address = transport, peer, address_of(address)
         self.error: str | None = "it has not answered yet"
         self._queue: deque[Message] = deque(maxlen=QUEUED_MAX)
-        self._send_lock = threading.Lock()  # guards what follows
+        self._send_lock = threading.Lock()  # guards the following attributes
         self._channel: Channel | None = None
-        self._version = 0  # that is spoken there
-        self._unsent = b""  # of a message that went in part
+        self._version = 0  # protocol version of the channel
+        self._unsent = b""  # the remainder of a partially sent message
         self._wakeup = threading.Event()
         self._stopped = False
         self.thread = threading.Thread(target=self._run, name=f"velocity-to-{peer}", daemon=True)
@@ -146,7 +151,7 @@ class _PeerConnection:
         self._wakeup.set()
 
     def _send_now(self, message: Message) -> bool:
-        """False: it has to wait for something."""
+        """Send without blocking. Returns False if that is not possible."""
         if self._channel is None or not self._channel.plain or self._unsent or self._stopped:
             return False
         payload = CODECS[self._version].pack(message)
@@ -179,7 +184,7 @@ class _PeerConnection:
                 self._channel = None
 
     def _send_all(self) -> bool:
-        """False: it did not go, and is lost."""
+        """Send the queued messages. On an error, drop them and return False."""
         while (self._queue or self._unsent) and not self._stopped:
             try:
                 if self._channel is None:
@@ -205,13 +210,13 @@ class _PeerConnection:
 
 
 def serve_peer(
-    channel: Channel,
-    hello: bytes,
-    accept: Callable[[Message], int],
-    receive: Receive,
+    channel: Channel, hello: bytes, accept: Callable[[Message], int], receive: Receive
 ) -> None:
-    """Take what another node sends, until it ends. hello: its first message. greet: gives the
-    version to speak, or raises a Refusal. Raises FrameError for what is no node."""
+    """Receive a peer's messages until it disconnects.
+
+    `hello` is its handshake. `accept` returns the protocol version or raises PeerRejectedError.
+    Raises FrameError if the peer is rejected or violates the protocol.
+    """
     info: dict[str, Any] = decoded(hello)
     peer = str(info.get("from"))
     try:
@@ -232,7 +237,7 @@ def serve_peer(
 
 
 def _check_certificate(channel: Channel, peer: str) -> None:
-    """A node shows one of its own name. Raises Refusal."""
+    """Raise PeerRejectedError if the peer's certificate is for another name."""
     certificate: dict[str, Any] = getattr(channel.socket, "getpeercert", dict)()
     subject = [pair for part in certificate.get("subject", ()) for pair in part]
     names = [value for key, value in subject if key == "commonName"]

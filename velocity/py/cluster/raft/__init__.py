@@ -1,1 +1,1 @@
-"""Raft: the replicated log, elections and membership. It knows no documents."""
+"""Raft: the replicated log, elections and membership, independent of the state machine."""

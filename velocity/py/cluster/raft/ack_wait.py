@@ -1,6 +1,7 @@
-"""Writes that wait until more nodes have them on disk than the majority that has committed them.
+"""Waiting until more nodes than a majority have persisted a write (`quorum_size`).
 
-The leader knows how far each member has confirmed the log. A node asks it again until it says yes.
+Only the leader knows the match index of each member, so a node repeats its request to the leader
+until it is granted.
 """
 
 from __future__ import annotations
@@ -11,20 +12,26 @@ Message = dict[str, Any]
 
 
 class AckWait:
-    """The questions that a leader has not answered yet."""
+    """The acknowledgement requests that the leader has not granted yet."""
 
     def __init__(self, consensus: Any) -> None:
         self.c = consensus
-        # By node and number of the question: when it came, the entry, how many must have that.
+        # (peer, request number) -> (time received, log index, required acknowledgements)
         self.pending: dict[tuple[str, int], tuple[float, int, int]] = {}
 
     def on_request(self, peer: str, m: Message) -> None:
-        """The entry is committed, so each leader has the same one there."""
+        """Queue a request.
+
+        The entry is committed, so every leader has the same one at that index.
+        """
         if self.c.is_leader:
             self.pending[peer, m["number"]] = self.c.clock(), m["index"], m["count"]
 
     def serve(self) -> None:
-        """Answer those whose entries have their copies. The others are asked again."""
+        """Grant the requests that have enough acknowledgements.
+
+        Expired requests are dropped, and their senders retry.
+        """
         c = self.c
         for (peer, number), (received, index, count) in list(self.pending.items()):
             if not c.is_leader or c.clock() > received + c.timing.election_timeout:

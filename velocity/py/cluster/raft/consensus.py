@@ -1,11 +1,11 @@
-"""The consensus of one node: which entries the replicated log has, and who leads.
+"""The Raft state of one node: log replication and leadership.
 
-The library does this: standing for election, the rule for a vote, taking or refusing entries,
-counting a majority, choosing what to send. All else is in this folder, for stock it loses
-acknowledged writes; docs/cluster.md says what is repaired.
+pysyncobj provides candidacy, the voting rule, the AppendEntries consistency check, the commit rule
+and the choice of entries to send. Everything else is in this package, because unmodified pysyncobj
+loses acknowledged writes. docs/cluster.md lists the changes.
 
-One thread makes all calls. An exception from any of them means that the node must stop. A node is a
-name here. Entries, members and terms are as in the Raft paper.
+This class is not thread-safe. After an exception from any method the node must stop. Nodes are
+identified by name.
 """
 
 from __future__ import annotations
@@ -35,52 +35,62 @@ from velocity.py.cluster.raft.timing import Timing
 
 Message = dict[str, Any]
 
-DATA = b"\x10"  # first byte of an entry of the database
-ENTRY_MAX = 8 << 20  # bytes; from here on the library would send pickles
+DATA = b"\x10"  # type byte of an entry for the state machine
+ENTRY_MAX = 8 << 20  # bytes; pysyncobj would pickle larger entries
 
-# What the library reads of a message that brings entries; with others it would unpickle.
+# The only keys of AppendEntries that are passed to pysyncobj. Others could make it unpickle data.
 _KEYS = ("type", "term", "commit_index", "prevLogIdx", "prevLogTerm", "entries")
 
 
 class StateMachine(Protocol):
-    """The replicated state. What it applies is on disk in the order of the log, some of it perhaps
-    not yet."""
+    """The replicated state. Applied entries reach the disk in log order, possibly with a delay."""
 
     @property
     def applied(self) -> tuple[int, int]:
-        """Index and term of the last entry in the state."""
+        """The index and term of the last applied entry."""
 
     @property
     def members(self) -> Members: ...
     def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
-        """data: None for an entry of the consensus itself. It never raises for a client's fault."""
+        """Apply a committed entry. A client's error must not raise.
+
+        `data` is None for Raft's own entries (no-ops and configurations).
+        """
 
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
-        """Term and index of the newest of these rows that may be about a document."""
+        """Return the term and index of the newest of `entries` that may change `document`."""
 
     def stamp_of(self, document: Any) -> int:
-        """A number that each change of the document changes; the same on all nodes."""
+        """Return a number that changes with every write of `document` and is equal on all nodes."""
 
     def flush(self) -> None:
-        """Return when the state is on disk."""
+        """Persist the state."""
 
     def snapshot(self, first: int) -> Any:
-        """The state in pieces, with `at`, the index and term of its last entry, which is `first` or
-        a later one. None: it is being made."""
+        """Return a snapshot as a sequence of chunks, or None while it is being created.
+
+        Its attribute `at` is the index and term of the last included entry. That index is at least
+        `first`.
+        """
 
     def release_snapshot(self) -> None:
-        """Nobody needs the pieces any more."""
+        """Discard the snapshot after its last transfer."""
 
     def snapshot_sink(self) -> Any:
-        """What gathers pieces, with `append` and `len`."""
+        """Return a buffer for incoming chunks that supports `append` and `len`."""
 
     def install_snapshot(self, chunks: Any) -> None:
-        """Take a state over; it is on disk then."""
+        """Replace the state with a snapshot, and persist it."""
 
 
 class Consensus(syncobj.SyncObj):  # type: ignore[misc]
-    """One node. post: sends a message to a name; it may get lost, come late, twice or in another
-    order. clock: must go on while the machine sleeps. seats: how many nodes vote."""
+    """One Raft node.
+
+    Args:
+        send: Sends a message to a peer. Messages may be lost, delayed, duplicated or reordered.
+        clock: A monotonic clock that also advances while the machine is suspended.
+        max_voters: The maximum number of voters. Further members are learners.
+    """
 
     component_types = Election, ReadIndex, SnapshotTransfer, Membership
 
@@ -98,12 +108,11 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         syncobj_time.clock = clock
         self.name, self.log, self.machine, self.send = name, log, machine, send
         self.clock, self.rng, self.timing = clock, rng, timing
-        self.sequence = 0  # of messages that bring entries
-        self.echo = (0, 0.0)  # sequence and time of the message in hand
-        self.held_replies: list[
-            tuple[int, str, Message]
-        ] = []  # wait for the disk: term, peer, message
-        self.next_index_override: int | None = None  # next index to answer instead of the library's
+        self.sequence = 0  # of the last AppendEntries or snapshot chunk sent
+        self.echo = (0, 0.0)  # sequence and send time of the leader's current message
+        # Messages that wait for the next log sync: (term, peer, message).
+        self.held_replies: list[tuple[int, str, Message]] = []
+        self.next_index_override: int | None = None  # replaces next index in pysyncobj's reply
         election, read_index, snapshots, membership = self.component_types
         self.election = election(self)
         self.read_index = read_index(self)
@@ -139,21 +148,18 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self.update_peers()
 
     def _on_role_change(self, old: int, new: int) -> None:
-        """Another role: what a leader knows of its followers is void."""
+        """Reset the leader's volatile state."""
         self.backoff_sequence: dict[str, int] = {}
-        self.announced = (
-            -1,
-            -1,
-        )  # the last entry and the last committed one, as the others were told
-        self.awaited_index = 0  # somebody else waits until the entries up to here are committed
-        self.unannounced_since = (
-            0.0  # since when they were not told what is committed; 0: they were
-        )
+        # The last index and the commit index that were last sent to the followers.
+        self.announced = -1, -1
+        self.awaited_index = 0  # a peer is waiting for the commit index to reach this
+        # When the commit index advanced beyond the announced one; 0 if it has not.
+        self.unannounced_since = 0.0
         self.read_index.on_role_change()
         self.snapshots.on_role_change()
         self.membership.on_role_change()
 
-    # --- what the database calls ---
+    # --- interface for the node ---
 
     @property
     def is_leader(self) -> bool:
@@ -161,23 +167,26 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     @property
     def leader(self) -> str | None:
-        """The name of the leader, as far as this node knows."""
+        """The name of the last known leader."""
         node = self._getLeader()
         return None if node is None else str(node.id)
 
     @property
     def accepts_proposals(self) -> bool:
-        """Whether there is a leader to propose to, here or elsewhere."""
+        """Whether a leader is known and, if it is this node, is not transferring leadership."""
         return not self.membership.is_transferring() if self.is_leader else self.leader is not None
 
     def is_idle(self) -> bool:
-        """Whether nothing is due before the next heartbeat."""
+        """Whether there is no work before the next heartbeat."""
         done = self.log.last_index == self.raftLastApplied and not self.unannounced_since
         return done and self.election.has_live_leader()
 
     def propose(self, data: bytes) -> bool:
-        """Put data into the log, here or through the leader. Returns False when there is none.
-        Whether it took effect is known when it is applied."""
+        """Append `data` to the log, or forward it to the leader.
+
+        Returns False if proposals are not accepted. The outcome is known only when the entry is
+        applied.
+        """
         if len(data) >= ENTRY_MAX:
             raise ValueError(f"an entry has less than {ENTRY_MAX} bytes")
         if not self.accepts_proposals:
@@ -189,16 +198,19 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         return True
 
     def compact(self, keep: int = 0) -> None:
-        """Drop the entries that the state on disk holds, but for `keep` and what a node needs that
-        is getting a snapshot."""
+        """Discard the entries that the persisted state includes.
+
+        The last `keep` of them are retained, as are those that follow a snapshot in transfer.
+        """
         self.machine.flush()
         self.log.compact(min([self.machine.applied[0] - keep, *self.snapshots.retained_indexes()]))
 
     def tick(self) -> None:
         syncobj_time.clock = self.clock
-        self._replicate()  # first, so that leader and followers write at the same time
-        self.persist()  # before the library counts this node in a majority
-        if not self.is_leader:  # the library must not see a later moment than who holds it back
+        self._replicate()  # first, so that leader and followers write in parallel
+        self.persist()  # before pysyncobj counts this node towards a majority
+        # Freeze the clock: pysyncobj must not see a later time than defer_campaign does.
+        if not self.is_leader:
             syncobj_time.clock = partial(float, self.clock())
         self.election.defer_campaign()
         self._onTick(0.0)
@@ -220,20 +232,23 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         if handler:
             handler(self, peer, message)
 
-    # --- the log ---
+    # --- log replication ---
 
     def append(self, command: bytes) -> None:
         self.log.add(command, self.log.last_index + 1, self.raftCurrentTerm)
 
     def has_committed_in_term(self) -> bool:
-        """Whether an entry of this leader's own term is committed: only then it knows what is."""
+        """Whether an entry of the current term is committed.
+
+        Until then a new leader does not know the true commit index.
+        """
         return bool(self.log.term_at(self.raftCommitIndex) == self.raftCurrentTerm)
 
     def match_index(self, name: str) -> int:
         return int(self._SyncObj__raftMatchIndex.get(Peer(name), 0))
 
     def persist(self) -> None:
-        """One sync for all that came in. Only then a word about it, and none of an older term."""
+        """Sync the log once, then send the held replies that belong to the current term."""
         if not self.log.synced:
             self.log.sync()
         replies, self.held_replies = self.held_replies, []
@@ -242,17 +257,18 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
                 self.send(peer, message)
 
     def _replicate(self) -> None:
-        """As a leader, send what is new without waiting for the next heartbeat."""
+        """On the leader, send updates without waiting for the next heartbeat."""
         if self.is_leader and (self._has_updates() or self.read_index.needs_round()):
-            self.announced, self.unannounced_since = (
-                (self.log.last_index, self.raftCommitIndex),
-                0.0,
-            )
+            self.announced = self.log.last_index, self.raftCommitIndex
+            self.unannounced_since = 0.0
             self._SyncObj__sendAppendEntries()
 
     def _has_updates(self) -> bool:
-        """What is committed goes with the next entries, which may come at once, unless a node waits
-        for it."""
+        """Whether the followers should get an AppendEntries now.
+
+        A new commit index is delayed briefly so that it can be piggybacked on the next entries,
+        unless a peer is waiting for it.
+        """
         last, committed = self.announced
         if self.log.last_index != last:
             return True
@@ -266,7 +282,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         )
 
     def _checkCommandsToApply(self) -> None:
-        pass  # nothing goes through the library's own queue
+        pass  # pysyncobj's command queue is not used
 
     def _SyncObj__doApplyCommand(self, command: bytes) -> None:
         index = self.raftLastApplied + 1
@@ -276,18 +292,18 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     def _SyncObj__onBecomeLeader(self) -> None:
         super()._SyncObj__onBecomeLeader()
-        if len(self.voters) == 1:  # the library commits the first entry of the term at once
+        if len(self.voters) == 1:  # pysyncobj commits the term's first entry immediately
             self.persist()
 
     def _SyncObj__generateRaftTimeout(self) -> float:
         return self.rng.uniform(self.timing.election_timeout, self.timing.election_timeout_max)
 
     def _on_outgoing(self, peer: str, message: Message) -> None:
-        """From the library to a peer."""
+        """Amend a message from pysyncobj, and send or hold it."""
         kind = message["type"]
         if kind == "append_entries":
-            if "serialized" in message:  # the log here begins too late for that peer
-                # This ends the library's loop; the peer's next answer sets it back.
+            if "serialized" in message:  # the peer needs entries that were compacted
+                # This ends pysyncobj's send loop. The peer's next response resets next index.
                 self._SyncObj__raftNextIndex[Peer(peer)] = self.log.last_index + 1
                 self.snapshots.send_chunk(peer)
                 return
@@ -302,7 +318,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
             message["forced"] = self.election.forced
         if kind == "append_entries" or self.log.synced:
             self.send(peer, message)
-        else:  # it speaks of a term, a vote or entries that are not on disk yet
+        else:  # it refers to a term, vote or entries that are not persisted yet
             self.held_replies.append((self.raftCurrentTerm, peer, message))
 
     def on_append_entries(self, peer: str, m: Message) -> None:
@@ -321,19 +337,18 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self.echo = m["echo"]
 
     def _trim_known_entries(self, m: Message) -> None:
-        """Leave in the message what this log lacks, so that the library cuts nothing but a
-        conflict."""
+        """Remove the entries that this log already has from an AppendEntries message. pysyncobj
+        then truncates the log only on a real conflict."""
         log, committed = self.log, self.raftCommitIndex
         previous, entries = m["prevLogIdx"], m["entries"]
-        if previous < committed:  # a leader has all that is committed
+        if previous < committed:  # committed entries always match the leader's
             entries = [entry for entry in entries if entry[1] > committed]
             previous, m["prevLogTerm"] = committed, log.term_at(committed)
         if previous <= log.last_index and log.term_at(previous) != m["prevLogTerm"]:
-            self.next_index_override = previous  # conflict: go back over the whole term at once
-            while self.next_index_override - 1 > committed and log.term_at(
-                self.next_index_override - 1
-            ) == log.term_at(previous):
-                self.next_index_override -= 1
+            index = previous  # conflict: back up over the whole term
+            while index - 1 > committed and log.term_at(index - 1) == log.term_at(previous):
+                index -= 1
+            self.next_index_override = index
         elif previous <= log.last_index:
             known = 0
             while (
@@ -343,7 +358,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
             ):
                 previous, known = previous + 1, known + 1
             entries = entries[known:]
-            if not entries:  # all known: the tail after it may be newer than this message
+            if not entries:  # a stale message must not truncate or commit the newer tail
                 self.next_index_override = previous + 1
                 m["commit_index"] = min(m["commit_index"], previous)
                 previous = log.last_index
@@ -356,7 +371,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
             return
         self.read_index.on_ack(peer, m["echo"])
         before = next_index[node]
-        if m["reset"]:  # one step back for each burst, not one for each message of it
+        if m["reset"]:  # back up once per burst of messages, not once per rejection
             m["reset"] = m["echo"][0] > self.backoff_sequence.get(peer, 0)
             if m["reset"]:
                 self.backoff_sequence[peer] = self.sequence
@@ -371,7 +386,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
             self.append(DATA + m["data"])
             self.awaited_index = self.log.last_index
 
-    # --- members: the newest list in the log rules, committed or not ---
+    # --- membership: the latest configuration in the log applies, committed or not ---
 
     @property
     def voters(self) -> tuple[str, ...]:
@@ -382,6 +397,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         return 2 * len(set(voters) & set(names)) > len(voters)
 
     def update_peers(self) -> None:
+        """Align pysyncobj's voters and read-only nodes with the latest configuration."""
         if self.active_members == self.log.latest_members():
             return
         self.active_members = self.log.latest_members()

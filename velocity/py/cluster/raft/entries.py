@@ -1,8 +1,9 @@
-"""Entries of the log that hold calls: several of one node together, with the time they happen at.
+"""The payload of a data entry: a batch of calls from one node, and their timestamp.
 
-Format: session (8), number (8), floor (8), time (8, ns since 1970), then each call as its size (4)
-and its bytes. A session is one life of a node, and numbers its entries. Below floor all are applied
-or given up. The highest bit of session is 0. It is 1 in formats that are still to come.
+Format: session (8 bytes), number (8), floor (8), time (8, ns since 1970), then each call as its
+size (4) and its bytes. A session is one run of a node, and numbers its batches. Every batch below
+`floor` has been applied or abandoned. The highest bit of `session` is 0; 1 is reserved for future
+formats.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ class CallBatch(NamedTuple):
     calls: Sequence[bytes]
 
 
-def pack(entry: CallBatch) -> bytes:
-    return sized_join(_HEAD.pack(*entry[:-1]), entry.calls)
+def pack(batch: CallBatch) -> bytes:
+    return sized_join(_HEAD.pack(*batch[:-1]), batch.calls)
 
 
 def unpack(data: bytes) -> CallBatch:
-    """Raises CorruptionError for what is none."""
+    """Decode a batch. Raises CorruptionError if it is malformed or has a newer format."""
     if data[7:8] >= b"\x80":
         raise CorruptionError("a newer release wrote the replicated log: upgrade this node")
     calls = sized_split(data, _HEAD.size)

@@ -1,7 +1,7 @@
-"""Snapshots: the state in pieces, for a node that lacks entries which the log has dropped.
+"""InstallSnapshot: sends the state in chunks to a follower that needs compacted entries.
 
-The library's own snapshot messages make a follower commit its own tail, and tell clients that lost
-writes took effect. These have no commit index.
+pysyncobj's snapshot messages carry a commit index. That makes a follower commit its own divergent
+tail and report lost writes as applied. These messages carry none.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ Message = dict[str, Any]
 
 @dataclass
 class _Outgoing:
-    """A snapshot on its way to a node."""
+    """A snapshot that is being sent to a follower."""
 
     chunks: Sequence[Any]
-    at: tuple[int, int]  # index and term of its last entry
+    at: tuple[int, int]  # index and term of the last included entry
     number: int
-    last_progress: float  # when the node took a piece last
+    last_progress: float  # when the follower last acknowledged a new chunk
     acked: int = 0
 
 
@@ -30,14 +30,17 @@ class SnapshotTransfer:
     def __init__(self, consensus: Any) -> None:
         self.c = consensus
         self.number = consensus.rng.getrandbits(40) << 20
-        # Number and pieces of the one that comes.
+        # The number and the chunks of the snapshot that is being received.
         self.incoming: tuple[int | None, Any] = (None, None)
 
     def on_role_change(self) -> None:
         self.outgoing: dict[str, _Outgoing] = {}
 
     def retained_indexes(self) -> list[int]:
-        """Entries that must stay for nodes that are getting a snapshot."""
+        """Return the last included index of each active transfer.
+
+        The log must retain what follows.
+        """
         self.outgoing = {
             name: transfer for name, transfer in self.outgoing.items() if self._is_active(transfer)
         }
@@ -54,7 +57,7 @@ class SnapshotTransfer:
         c, transfer = self.c, self.outgoing.get(peer)
         if transfer is None or not self._is_active(transfer):
             chunks = c.machine.snapshot(c.log.first_index)
-            if chunks is None:  # it is being made; the follower's next answer asks again
+            if chunks is None:  # still being created; the follower's next response triggers a retry
                 return
             self.number += 1
             transfer = _Outgoing(chunks, chunks.at, self.number, c.clock())
@@ -81,7 +84,7 @@ class SnapshotTransfer:
             return
         c.on_leader_contact(m)
         leader = {"type": "append_entries", "term": m["term"], "commit_index": 0}
-        # A heartbeat that says nothing about the log.
+        # A heartbeat without any information about the log.
         c.adapter._onMessageReceived(Peer(peer), dict(leader))
         if self.incoming[0] != m["number"]:
             self.incoming = m["number"], c.machine.snapshot_sink()
@@ -94,12 +97,13 @@ class SnapshotTransfer:
             return
         index, term = m["at"]
         if index > c.raftCommitIndex:
-            # It is on disk at once. After a crash from here on `meet` puts the log right.
+            # The snapshot is persisted immediately. After a crash from here on, `align_with_state`
+            # repairs the log at startup.
             c.machine.install_snapshot(chunks)
             c.log.align_with_state(index, term, c.machine.members)
             c._SyncObj__raftLastApplied = index
         self.incoming = None, None
-        # The library takes the commit index from this, and answers.
+        # pysyncobj takes the commit index from this message and responds to it.
         leader.update(
             commit_index=index, prevLogIdx=index, prevLogTerm=term, entries=[], echo=m["echo"]
         )
@@ -109,10 +113,8 @@ class SnapshotTransfer:
         transfer = self.outgoing.get(peer)
         current = self.c.is_leader and m["term"] == self.c.raftCurrentTerm
         if transfer and current and m["number"] == transfer.number:
-            advanced, transfer.acked = (
-                m["part"] > transfer.acked,
-                m["part"],
-            )  # back: the peer begins again
+            # A lower chunk number means that the follower has restarted the transfer.
+            advanced, transfer.acked = m["part"] > transfer.acked, m["part"]
             if advanced:
                 transfer.last_progress = self.c.clock()
                 self.send_chunk(peer)

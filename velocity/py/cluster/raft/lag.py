@@ -1,45 +1,45 @@
-"""How far a node is behind the others, as it knows by itself.
+"""A follower's estimate of its own replication lag.
 
-Each message of the leader says how much is committed. One that waited on its way says what was true
-when it left. The leader's clock is in it, and the message that came quickest tells what that is on
-the clock here.
+Every AppendEntries carries the leader's commit index and clock as of the time it was sent, however
+long it was delayed. The message with the lowest delay gives the offset between the leader's clock
+and the local one.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-DRIFT = 1e-3  # two clocks that nobody sets differ by less in their speed
+DRIFT = 1e-3  # upper bound on the relative drift of two monotonic clocks
 
 
 class LagEstimator:
     def __init__(self, consensus: Any) -> None:
         self.c = consensus
-        self.caught_up_at = consensus.clock()  # when this node had all that was committed
-        self.target = self.caught_up_at, 0  # when so much was committed
+        self.caught_up_at = consensus.clock()  # when this node last had every committed entry
+        self.target = self.caught_up_at, 0  # a time, and the commit index at that time
         self.term = 0
-        self.last_heard = self.offset = (
-            0.0  # when, and how far the clock here is before the leader's
-        )
+        # The time of the last message, and the local clock minus the leader's.
+        self.last_heard = self.offset = 0.0
 
     def on_append_entries(self, m: dict[str, Any]) -> None:
-        """Of the leader, before the entries in the message are taken."""
+        """Update the estimate. Must be called before the entries of the message are appended."""
         now, sent = self.c.clock(), m["echo"][1]
         offset = now - sent
         if m["term"] == self.term:
             offset = min(offset, self.offset + DRIFT * (now - self.last_heard))
         self.term, self.last_heard, self.offset = m["term"], now, offset
         at, committed = self.target
-        if sent + offset > at and self.c.raftLastApplied >= committed:  # else it is never reached
+        # Keep the target until it is reached, or it never would be.
+        if sent + offset > at and self.c.raftLastApplied >= committed:
             self.caught_up_at, self.target = at, (sent + offset, m["commit_index"])
 
     def on_leader_tick(self) -> None:
-        """This node leads: what is committed is what it has."""
+        """Record that this node is the leader, and so has every committed entry."""
         self.caught_up_at = self.c.clock()
         self.target = self.caught_up_at, self.c.raftCommitIndex
 
     def seconds(self) -> float:
-        """Since this node had all that was committed. Any thread."""
+        """Return the seconds since this node last had every committed entry. Thread-safe."""
         if self.c.is_leader:
             return 0.0
         at, committed = self.target

@@ -1,6 +1,6 @@
-"""The replicated log of one node, on a disk that takes atomic steps in order.
+"""The Raft log of one node, on a store that applies operations atomically and in order.
 
-A step is on disk for certain once `sync` has returned. The disk is an engine of its own
+An operation is durable once `sync` has returned. The store is a separate engine
 (node/log_store.py), or a model of one in the simulation.
 """
 
@@ -14,16 +14,19 @@ from velocity.py.cluster.raft.members import MEMBERS, Members, unpack_members
 
 
 class LogEntry(NamedTuple):
-    """One entry of the log."""
+    """One entry of the Raft log."""
 
     command: bytes
-    log_index: int  # its index
+    log_index: int
     term: int
 
 
 class PersistentState(NamedTuple):
-    """What a disk holds. rows[0] stands for the last entry that was dropped, and all before it;
-    members are those as of it."""
+    """The contents of a log store.
+
+    `entries[0]` is a sentinel with the index and term of the last compacted entry. `members` is the
+    configuration as of that entry.
+    """
 
     term: int
     vote: str | None
@@ -32,19 +35,19 @@ class PersistentState(NamedTuple):
 
 
 class LogStore(Protocol):
-    """Where the steps of a journal go. Each is whole on disk or not at all."""
+    """Stable storage for a Raft log. Each operation is atomic."""
 
     def load(self) -> PersistentState: ...
     def append(self, entry: LogEntry) -> None: ...
     def save_vote(self, term: int, vote: str | None) -> None: ...
     def truncate_from(self, index: int) -> None:
-        """The entry and all behind it go."""
+        """Remove the entry at `index` and all later ones."""
 
     def compact(self, entry: LogEntry, members: Members) -> None:
-        """The entries up to this one go."""
+        """Remove the entries up to and including `entry`."""
 
     def reset(self, entry: LogEntry, members: Members) -> None:
-        """All entries go; the log begins behind this one."""
+        """Remove all entries. The log continues after `entry`."""
 
     def sync(self) -> None: ...
 
@@ -54,15 +57,15 @@ def _size_of(entries: list[LogEntry]) -> int:
 
 
 class RaftLog:
-    """The log, and the term and vote that a node has promised."""
+    """The log entries, the current term and the vote."""
 
     def __init__(self, store: LogStore) -> None:
         self.store = store
-        self.synced = True  # all steps are on disk
+        self.synced = True  # every operation is durable
         self.term, self.vote, self.entries, members = store.load()
         self.commit_index = self.first_index
         self.size = _size_of(self.entries)  # bytes
-        # Lists of members by the index that brought them, the newest last.
+        # (index, configuration) pairs, in log order.
         self.configurations = [(self.first_index, members)]
         for entry in self.entries[1:]:
             self._track_members(entry)
@@ -81,14 +84,17 @@ class RaftLog:
 
     @property
     def last_position(self) -> tuple[int, int]:
-        """Of two logs the one with the later end is newer."""
+        """The last term and index.
+
+        Of two logs, the one with the greater pair is more up to date.
+        """
         return self.entries[-1].term, self.entries[-1].log_index
 
     def term_at(self, index: int) -> int:
         return self.entries[index - self.first_index].term
 
     def latest_members(self) -> tuple[int, Members]:
-        """The newest list and the entry that brought it, committed or not."""
+        """Return the index and the members of the latest configuration, committed or not."""
         return self.configurations[-1]
 
     def members_at(self, index: int) -> Members:
@@ -99,7 +105,7 @@ class RaftLog:
         return self.entries[index - self.first_index :]
 
     def count_within(self, size: int) -> int:
-        """How many of the newest entries have so many bytes at most."""
+        """Return how many of the newest entries fit in `size` bytes."""
         sizes = accumulate(len(entry.command) for entry in reversed(self.entries))
         return sum(1 for _ in takewhile(size.__ge__, sizes))
 
@@ -108,7 +114,7 @@ class RaftLog:
         self.synced = True
 
     def compact(self, index: int) -> None:
-        """Forget the entries up to `index`. Requires: the state on disk holds them."""
+        """Discard the entries up to `index`. The persisted state must include them."""
         if index > self.first_index:
             entry = LogEntry(b"", index, self.term_at(index))
             members = self.members_at(index)
@@ -122,8 +128,7 @@ class RaftLog:
             ]
 
     def align_with_state(self, index: int, term: int, members: Members) -> None:
-        """Begin where the state stands, if it is ahead of the log, or on another branch than the
-        log's end."""
+        """Reset the log to the last applied entry if it lacks that entry or conflicts with it."""
         if index < self.first_index:
             raise CorruptionError(
                 f"the replicated log begins behind entry {self.first_index}, but the documents "
@@ -136,7 +141,7 @@ class RaftLog:
             self.entries, self.configurations, self.size = [entry], [(index, members)], 0
         self.commit_index = max(self.commit_index, index)
 
-    # What the library calls; the names are its own.
+    # --- pysyncobj's journal interface ---
 
     def add(self, command: bytes, index: int, term: int) -> None:
         entry = LogEntry(command, index, term)

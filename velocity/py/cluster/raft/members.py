@@ -1,4 +1,4 @@
-"""The members of a cluster, as an entry of the replicated log has them."""
+"""The cluster configuration, and its encoding as a log entry."""
 
 from __future__ import annotations
 
@@ -8,23 +8,29 @@ from typing import Any, NamedTuple
 from velocity.py.cluster.raft.versions import max_version_of
 from velocity.py.wire.values import decoded, encoded
 
-MEMBERS = b"\x11"  # first byte of such an entry
-REPLICA_META = ".replica"  # the collection where a node keeps how far the log is applied
-EVENTUAL_META = ".node"  # the collection of what a node knows of its eventual documents
-CLOCKS_PREFIX = ".notes."  # begins the names of those with the clocks of eventual documents
-REMOVED_MAX = 1000  # names that are remembered, the newest
+MEMBERS = b"\x11"  # type byte of a configuration entry
+REPLICA_META = ".replica"  # internal collection with the applied index and the sessions
+EVENTUAL_META = ".node"  # internal collection with the state of eventual replication
+CLOCKS_PREFIX = ".notes."  # prefix of the collections of clock records
+REMOVED_MAX = 1000  # the number of most recently removed names that are remembered
 
 
 def is_internal(name: str) -> bool:
-    """Whether a collection is of what a node notes for itself."""
+    """Whether `name` is one of a node's internal collections."""
     return name in (REPLICA_META, EVENTUAL_META) or name.startswith(CLOCKS_PREFIX)
 
 
 class Members(NamedTuple):
-    """The names of a cluster's nodes, in the order in which they came. Learners have everything and
-    no vote. left: names that are not given again. about: what nodes say of themselves: address,
-    metadata, the number of the directory, and versions.speaks. cluster: the cluster's own number;
-    0: none yet. version: in which entries are written: all members read it."""
+    """A cluster configuration. Names are in the order in which the nodes joined.
+
+    Attributes:
+        voters: The members that vote.
+        learners: The members that replicate the log without voting.
+        left: The names of removed nodes, which cannot be reused.
+        info: Each node's address, metadata, directory ID and supported protocol versions.
+        cluster: The cluster ID, or 0 until the first leader has chosen one.
+        version: The protocol version of new entries, which all members can read.
+    """
 
     voters: tuple[str, ...] = ()
     learners: tuple[str, ...] = ()
@@ -38,7 +44,7 @@ class Members(NamedTuple):
         return self.voters + self.learners
 
     def to_dict(self) -> dict[str, Any]:
-        """As data, for `of`."""
+        """Return the stored form, which `from_dict` reads."""
         return {
             "voters": list(self.voters),
             "learners": list(self.learners),
@@ -54,11 +60,14 @@ class Members(NamedTuple):
         return Members(voters, learners, left, data["about"], data["cluster"], data["version"])
 
     def with_info(self, name: str, info: Mapping[str, Any]) -> Members:
-        """With what a node says of itself."""
+        """Return a copy in which `info` is merged into that of node `name`."""
         return self._replace(info={**self.info, name: {**self.info.get(name, {}), **info}})
 
     def upgraded(self) -> Members:
-        """With the newest version that all members read. It never goes back, for the log has it."""
+        """Return a copy with the newest protocol version that all members can read.
+
+        The version never decreases, because the log already has entries in it.
+        """
         newest = min(max_version_of(self.info.get(name, {})) for name in self.all)
         return self._replace(version=max(newest, self.version))
 

@@ -1,7 +1,7 @@
-"""Who belongs to the cluster. The leader changes the list, one member at a time.
+"""Membership changes (one server at a time) and leadership transfer.
 
-So many nodes vote as there are seats. When a voter leaves, or is silent for long, the next learner
-that has everything takes its place.
+At most `max_voters` members vote. When a voter is removed or fails, the leader promotes the next
+learner that has caught up.
 """
 
 from __future__ import annotations
@@ -13,28 +13,27 @@ from velocity.py.cluster.raft.members import Members, pack_members
 
 Message = dict[str, Any]
 
-HISTORY_SECONDS = 600  # seconds that are remembered
+HISTORY_SECONDS = 600  # length of the commit history, which has one sample per second
 
 
 class Membership:
     def __init__(self, consensus: Any, max_voters: int) -> None:
         self.c, self.max_voters = consensus, max_voters
-        self.last_heard: dict[str, float] = {}  # when, by the other nodes' names
-        self.node_info: dict[str, Message] = {}  # what nodes say of themselves
+        self.last_heard: dict[str, float] = {}  # time of the last message from each peer
+        self.node_info: dict[str, Message] = {}  # from each node's handshake
 
     def on_role_change(self) -> None:
         self.role_since = self.last_check = self.c.clock()
-        self.last_commit = self.c.log.last_index  # what was committed at the last look
-        self.commit_history: deque[tuple[float, int]] = deque(
-            maxlen=HISTORY_SECONDS
-        )  # when so much was committed
+        self.last_commit = self.c.log.last_index  # the commit index at the last check
+        # Samples of (time, commit index).
+        self.commit_history: deque[tuple[float, int]] = deque(maxlen=HISTORY_SECONDS)
         self.successor: str | None = None
-        self.transfer_deadline = 0.0  # until when the successor is waited for
+        self.transfer_deadline = 0.0  # when the leadership transfer is abandoned
 
-    # --- what any node may ask for ---
+    # --- on any node ---
 
     def request_change(self, action: str, name: str, info: Message) -> None:
-        """Have the leader add or remove a member. Ask again until the list has it."""
+        """Ask the leader to add or remove a member. The caller retries until it takes effect."""
         request = {"act": action, "name": name, "about": info}
         if self.c.is_leader:
             self.on_change_request(self.c.name, request)
@@ -52,15 +51,17 @@ class Membership:
         elif m["act"] == "remove" and self._can_remove(name, members):
             self.change("remove", name)
 
-    # --- what a leader does ---
+    # --- on the leader ---
 
     def change(self, action: str, name: str, info: Message | None = None) -> bool:
-        """Make a node a learner or a voter, or remove it. Returns False when that is not possible
-        now."""
+        """Make a node a learner or a voter, or remove it.
+
+        Returns False if that is not possible now.
+        """
         c = self.c
         members = c.log.latest_members()[1]
         rest = members.without(name)
-        if name == c.name:  # it hands over first
+        if name == c.name:  # the leader must transfer leadership first
             return False
         if action == "learner" and name not in members.learners + members.left:
             changed = rest._replace(learners=(*rest.learners, name)).with_info(name, info or {})
@@ -73,8 +74,11 @@ class Membership:
         return self._append_members(changed)
 
     def _append_members(self, members: Members) -> bool:
-        """Two lists that follow each other must have a majority in common: so the one before is
-        committed first."""
+        """Append a configuration entry, unless another change may be in progress.
+
+        The majorities of consecutive configurations must overlap, so the previous one has to be
+        committed first.
+        """
         c = self.c
         if (
             not c.is_leader
@@ -87,7 +91,7 @@ class Membership:
         return True
 
     def transfer_leadership(self, name: str) -> bool:
-        """Ask a voter that has the whole log to take over at once."""
+        """Send TimeoutNow to a voter that has the whole log. Returns False if it does not."""
         c = self.c
         ready = name in c.voters and c.match_index(name) == c.log.last_index
         if not c.is_leader or name == c.name or not ready:
@@ -97,7 +101,7 @@ class Membership:
         return True
 
     def is_transferring(self) -> bool:
-        """Whether the log takes nothing new, so that the successor gets all of it."""
+        """Whether proposals are suspended so that the successor can catch up."""
         return self.successor is not None and bool(self.c.clock() < self.transfer_deadline)
 
     def _choose_successor(self) -> None:
@@ -108,7 +112,8 @@ class Membership:
             self.transfer_deadline = c.clock() + c.timing.election_timeout
 
     def tick(self) -> None:
-        """Do what is due, a few times a second."""
+        """Continue a leadership transfer, and check the configuration once per heartbeat
+        interval."""
         c = self.c
         now = c.clock()
         if not c.is_leader:
@@ -134,8 +139,7 @@ class Membership:
             self.commit_history.append((now, self.last_commit))
 
     def _balance_voters(self, members: Members) -> None:
-        """Have as many voters as there are seats, and none that is silent while a learner is
-        there."""
+        """Keep `max_voters` voters, replacing failed ones with learners that have caught up."""
         voters = [name for name in members.voters if name != self.c.name]
         failed = [name for name in voters if self._has_failed(name)]
         ready = [name for name in members.learners if self._is_caught_up(name)]
@@ -146,11 +150,13 @@ class Membership:
             if self._can_remove(demoted, members):
                 self.change("learner", demoted)
 
-    # --- how the others are ---
+    # --- follower status ---
 
     def lags(self) -> dict[str, float]:
-        """Seconds since members have had all that was committed, at most MARKS. The leader knows it
-        of the others, and each other node of itself. Any thread."""
+        """Return the replication lag in seconds by node, at most HISTORY_SECONDS.
+
+        The leader reports all other members, and any other node only itself. Thread-safe.
+        """
         if not self.c.is_leader:
             return {self.c.name: self.c.lag.seconds()}
         now, commit_history = self.c.clock(), list(self.commit_history)
@@ -162,7 +168,7 @@ class Membership:
         return {name: now - times[0] if times else 0.0 for name, times in missing.items()}
 
     def _silence(self, name: str) -> float:
-        """Since when nothing came from a node, in units of a leader's patience."""
+        """Return the time since the last message from a node, in election timeouts."""
         since = max(self.last_heard.get(name, self.role_since), self.role_since)
         return float((self.c.clock() - since) / self.c.timing.election_timeout)
 
@@ -172,11 +178,11 @@ class Membership:
         )
 
     def _is_caught_up(self, name: str) -> bool:
-        """Whether a node is there and has what was committed a moment ago."""
+        """Whether a node is alive and has every entry that was committed at the last check."""
         return self._silence(name) < 1 and bool(self.c.match_index(name) >= self.last_commit)
 
     def _can_remove(self, name: str, members: Members) -> bool:
-        """Whether the voters without this one would have a majority that is there."""
+        """Whether a majority of the remaining voters would be alive."""
         rest = [each for each in members.voters if each != name]
         alive = [each for each in rest if each == self.c.name or self._silence(each) < 1]
         return name in members.learners or 2 * len(alive) > len(rest)

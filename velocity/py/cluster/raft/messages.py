@@ -1,4 +1,20 @@
-"""Messages between nodes: dicts of numbers, texts, bytes and lists, each of a known form."""
+"""Encoding and validation of the messages between nodes.
+
+The type names are part of the wire protocol:
+
+    append_entries, next_node_idx: AppendEntries and its response
+    request_vote, response_vote: RequestVote and a granted vote
+    poll, aye: a pre-vote request and a granted pre-vote
+    term: the rejection of a message from a stale term
+    stand: TimeoutNow
+    alive: a keepalive with the sender's wall clock
+    propose: a proposal that is forwarded to the leader
+    piece, more: an InstallSnapshot chunk and its acknowledgement
+    read, granted: a read index request and its response
+    copies: a request to wait for acknowledgements, also answered by `granted`
+    end, ends: a quorum read's request for the end of the log, and its response
+    wish: a request for a membership change
+"""
 
 from __future__ import annotations
 
@@ -55,7 +71,7 @@ pack = encoded_plain
 
 
 def unpack(payload: bytes) -> Message:
-    """Raises ValueError for what no node sends."""
+    """Decode a message. Raises ValueError if it is malformed."""
     message = decoded(payload)
     schema = _SCHEMAS.get(str(message.get("type")))
     if schema is None:
@@ -63,7 +79,7 @@ def unpack(payload: bytes) -> Message:
     for name, kind in schema.items():
         if type(message.get(name)) is not kind:
             raise ValueError(f"{message['type']}: {name} is no {kind.__name__}")
-    if not isinstance(message.get("time", 0), int):  # older releases say none
+    if not isinstance(message.get("time", 0), int):  # older releases send no time
         raise ValueError(f"{message['type']}: time is no int")
     for name in ("echo", "last", "at"):
         if name in schema and not _is_pair(message[name]):

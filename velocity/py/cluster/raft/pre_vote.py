@@ -1,7 +1,8 @@
-"""Who leads: before a node stands for election it asks whether a majority would vote for it.
+"""Elections with pre-vote: a node campaigns only if a majority would vote for it.
 
-So a node that was cut off does not end a good leadership when it comes back. Nobody votes so soon
-after hearing a leader, nor after a start, when it may have promised something: leases rely on that.
+A partitioned node therefore does not disrupt a healthy leader when it rejoins. A node refuses to
+vote for one election timeout after it has heard from a leader, and after it starts, because it may
+have acknowledged a leader just before. Leases depend on this.
 """
 
 from __future__ import annotations
@@ -16,20 +17,20 @@ Message = dict[str, Any]
 class Election:
     def __init__(self, consensus: Any) -> None:
         self.c = consensus
-        self.last_contact = consensus.clock()  # when a leader was heard, or the node began
+        self.last_contact = consensus.clock()  # last message from a leader, or the node's start
         self.round = 0
-        self.pre_votes: set[str] = set()  # who would vote for this node
-        self.votes: set[str] = set()  # who did, this term
-        self.forced = False  # a leader asked this node to take over
+        self.pre_votes: set[str] = set()  # the nodes that would vote for this one
+        self.votes: set[str] = set()  # the nodes that have voted for it in this term
+        self.forced = False  # the leader has sent TimeoutNow
 
     def leader(self) -> str | None:
-        """Who leads. One that is silent for long does not."""
+        """Return the leader's name, or None if it is unknown or has been silent for too long."""
         c = self.c
         recent = c.is_leader or c.clock() < self.last_contact + c.timing.failure_timeout
         return str(c.leader) if recent and c.leader else None
 
     def has_live_leader(self) -> bool:
-        """Whether this node leads, or the heartbeats of another come."""
+        """Whether this node is the leader or is receiving heartbeats."""
         return bool(
             self.c.is_leader or self.c.clock() < self.last_contact + 3 * self.c.timing.heartbeat
         )
@@ -38,21 +39,24 @@ class Election:
         self.last_contact, self.pre_votes = self.c.clock(), set()
 
     def reject_stale_term(self, peer: str, m: Message) -> bool:
-        """Tell the sender if its term is over."""
+        """If the message is from an older term, send the current term back and return True."""
         if m["term"] >= self.c.raftCurrentTerm:
             return False
         self.c.send(peer, {"type": "term", "term": self.c.raftCurrentTerm})
         return True
 
     def defer_campaign(self) -> None:
-        """Put the library's candidacy off until a majority would vote for it."""
+        """Postpone pysyncobj's candidacy until a pre-vote has succeeded."""
         c = self.c
         due = c._SyncObj__raftElectionDeadline < syncobj_time.clock()
         if not c.is_leader and due and not self._may_campaign():
             self._back_off()
 
     def _back_off(self) -> None:
-        """Asking again disturbs nobody. The times differ, so that one node is the first."""
+        """Schedule the next pre-vote.
+
+        It disrupts nobody, so the delay is short. It is random to avoid split votes.
+        """
         fraction = self.c.rng.uniform(0.2, 0.6)
         self.c._SyncObj__raftElectionDeadline = (
             self.c.clock() + fraction * self.c.timing.election_timeout
@@ -74,13 +78,17 @@ class Election:
         return bool(ready)
 
     def refuses_votes(self) -> bool:
-        """Whether this node gives no vote now."""
+        """Whether this node is the leader or has heard from one recently (leader stickiness)."""
         return bool(
             self.c.is_leader or self.c.clock() < self.last_contact + self.c.timing.election_timeout
         )
 
     def has_log(self) -> bool:
-        """Not without a log: who lost its disk does not know what it has confirmed."""
+        """Whether this node has a configuration.
+
+        A node that has lost its disk must not vote, because it has forgotten the entries that it
+        acknowledged.
+        """
         return bool(self.c.voters)
 
     def on_pre_vote(self, peer: str, m: Message) -> None:
@@ -91,7 +99,7 @@ class Election:
             and not self.refuses_votes()
             and up_to_date
         ):
-            self._back_off()  # two candidates would take each other's votes
+            self._back_off()  # avoid a split vote
             self.c.send(peer, {"type": "aye", "term": m["term"], "poll": m["poll"]})
 
     def on_pre_vote_granted(self, peer: str, m: Message) -> None:
@@ -112,12 +120,12 @@ class Election:
     def on_vote_granted(self, peer: str, m: Message) -> None:
         current = m["term"] == self.c.raftCurrentTerm
         if current and peer in self.c.voters and peer not in self.votes:
-            self.votes.add(peer)  # the library counts messages, not voters
+            self.votes.add(peer)  # pysyncobj counts messages, not distinct voters
             self.c.adapter._onMessageReceived(Peer(peer), m)
 
     def on_newer_term(self, peer: str, m: Message) -> None:
         if m["term"] > self.c.raftCurrentTerm:
-            # A request that nobody can grant raises the term and ends a leadership.
+            # A vote request that cannot be granted makes pysyncobj adopt the term and step down.
             request = {"type": "request_vote", "term": m["term"]}
             last = {"last_log_term": -1, "last_log_index": 0}
             self.c.adapter._onMessageReceived(Peer(peer), {**request, **last})

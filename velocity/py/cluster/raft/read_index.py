@@ -1,11 +1,16 @@
-"""Reads that see all that was acknowledged before, on any node.
+"""Read barriers for linearizable reads on any node.
 
-A barrier calls back when the state of this node holds all of it. Modes: `index` asks the leader,
-who makes sure by one round that it still leads. `lease` lets a leader answer by the clock for a
-while after a round. `quorum` asks a majority how far their logs go, and needs no leader. With a
-document it asks only about that: nodes that have the same state of it, and no entry about it that
-is still to be applied, answer at once. `copies` is for writes (raft/ack_wait.py): it has a number
-in place of a document, and waits until so many nodes have what is applied here.
+A barrier completes when the local state includes every write that was acknowledged before it began.
+There are four modes:
+
+- `index` (ReadIndex): the leader confirms its leadership with one round of heartbeats.
+- `lease`: the leader skips that round while the lease from an earlier one is valid.
+- `quorum`: the node asks a majority for the ends of their logs, and needs no leader.
+- `copies`: waits until a given number of nodes have the locally applied entries (ack_wait.py).
+
+A quorum read can be limited to one document. It completes at once if a majority has the same stamp
+for it and no unapplied entry that may change it. In mode `copies`, which is for writes, the number
+of nodes is passed in place of the document.
 """
 
 from __future__ import annotations
@@ -22,48 +27,48 @@ class _Read:
     done: Callable[[], None]
     mode: str
     document: Any
-    applied: int  # here, when it began
-    target: tuple[int, int] | None = None  # (term, index) that the state must reach; term 0: any
+    applied: int  # the applied index when the read began
+    target: tuple[int, int] | None = None  # the (term, index) to apply first; term 0 matches any
     sent_at: float = -1e9
-    log_ends: dict[str, Message] = field(default_factory=dict)  # for quorum: how far the logs go
+    log_ends: dict[str, Message] = field(default_factory=dict)  # responses to a quorum read
 
 
 class ReadIndex:
-    """The reads of one node, and on a leader those of others."""
+    """The pending read barriers of this node and, on the leader, those of its followers."""
 
     def __init__(self, consensus: Any) -> None:
         self.c, self._clock = consensus, consensus.clock
-        self.number: int = consensus.rng.getrandbits(40) << 20  # ids of a former life must not fit
+        # Random, so that a response to a request from before a restart does not match.
+        self.number: int = consensus.rng.getrandbits(40) << 20
         self.reads: dict[int, _Read] = {}
 
     def on_role_change(self) -> None:
         self.acks: dict[str, tuple[int, float]] = {}
-        # Reads that wait for a round: (sequence, peer, number, index).
+        # Reads that wait for a heartbeat round: (sequence, peer, number, index).
         self.rounds: list[tuple[int, str, int, int]] = []
-        self.lease_until = 0.0  # reads need no round before this time
-        self.local_reads_until = 0.0  # the same, for `has_all`
+        self.lease_until = 0.0  # reads need no heartbeat round before this time
+        self.local_reads_until = 0.0  # the same, once an entry of this term is committed
         self.leasable = True
 
     def revoke_lease(self) -> None:
-        """For the rest of this term: another node is asked to take over, or this one has left."""
+        """Give up the lease for the rest of the term, on leadership transfer or removal."""
         self.lease_until, self.local_reads_until, self.leasable = 0.0, 0.0, False
 
     def can_read_locally(self) -> bool:
-        """Whether this leader's state holds all that was acknowledged before this call. Any thread.
+        """Whether this leader's state includes every write acknowledged before this call.
 
-        While it leads for certain, what it knows to be committed is all. So it looks at that after
-        the clock.
+        While the lease is valid, the local commit index covers all acknowledged writes. It must
+        therefore be read after the clock. Thread-safe.
         """
         c, clock = self.c, self._clock
         if clock() >= self.local_reads_until:
             return False
-        can_read_locally: bool = (
-            c._SyncObj__raftCommitIndex <= c._SyncObj__raftLastApplied
-        )  # no calls
-        return can_read_locally
+        # Hot path: read the attributes directly, without the calls of the properties.
+        caught_up: bool = c._SyncObj__raftCommitIndex <= c._SyncObj__raftLastApplied
+        return caught_up
 
     def _extend_lease(self, sent: float) -> None:
-        """A majority has followed this leader at that time."""
+        """Extend the lease: a majority has acknowledged a message that was sent at `sent`."""
         if self.leasable:
             self.lease_until = max(
                 self.lease_until, sent + self.c.timing.lease_ratio * self.c.timing.election_timeout
@@ -72,8 +77,11 @@ class ReadIndex:
                 self.local_reads_until = self.lease_until
 
     def read(self, done: Callable[[], None], mode: str = "index", document: Any = None) -> int:
-        """Call `done` when the state here holds all that was acknowledged before this call, or with
-        a document, all that was acknowledged for it."""
+        """Begin a barrier and return its number.
+
+        `done` is called when the local state includes every write acknowledged before this call, or
+        only those to `document` if one is given.
+        """
         self.number += 1
         if mode == "lease" and self.can_read_locally():
             done()
@@ -83,7 +91,7 @@ class ReadIndex:
         return self.number
 
     def cancel(self, number: int) -> None:
-        """Nobody waits for this read any more."""
+        """Cancel a barrier that no caller is waiting for."""
         self.reads.pop(number, None)
 
     def retry(self) -> None:
@@ -96,8 +104,11 @@ class ReadIndex:
         return bool(self.rounds) and self.rounds[-1][0] > self.c.sequence
 
     def serve(self) -> None:
-        """Answer the reads that the state has caught up with. A later term applied here shows that
-        what an older term left behind will never count."""
+        """Complete the barriers whose target has been applied.
+
+        An applied entry of a later term proves that the remaining entries of the target's term will
+        never be committed.
+        """
         if self.c.is_leader and len(self.c.voters) == 1:
             self._extend_lease(self.c.clock())
         if not self.reads:
@@ -115,8 +126,8 @@ class ReadIndex:
         if read.mode == "quorum":
             read.log_ends[c.name] = self._log_end(read.document, self._peer_is_ahead(read))
             self._check_quorum(read)
-            named = {name for end in read.log_ends.values() for name in end["voters"]}
-            for name in sorted(named - set(read.log_ends)):
+            voters = {name for end in read.log_ends.values() for name in end["voters"]}
+            for name in sorted(voters - set(read.log_ends)):
                 c.send(name, {"type": "end", "number": number, "document": read.document})
         elif read.mode == "copies":
             request = {"number": number, "index": read.applied, "count": read.document}
@@ -135,18 +146,19 @@ class ReadIndex:
             return
         if m["mode"] == "lease" and c.clock() < self.lease_until or len(c.voters) == 1:
             self.grant(peer, m["number"], c.raftCommitIndex)
-        else:  # good when a majority has echoed something that is sent from now on
+        else:  # granted once a majority has acknowledged a message sent after this point
             self.rounds.append((c.sequence + 1, peer, m["number"], c.raftCommitIndex))
 
     def on_ack(self, peer: str, echo: Sequence[Any]) -> None:
-        """A follower has answered the message of that sequence and time."""
+        """Record that a follower has acknowledged the message with this sequence and send time."""
         c = self.c
         self.acks[peer] = max(self.acks.get(peer, (0, 0.0)), (echo[0], echo[1]))
         others = sorted(
             (self.acks.get(name, (0, 0.0)) for name in c.voters if name != c.name), reverse=True
         )
         if others:
-            sequence, sent = others[len(c.voters) // 2 - 1]  # with this node a majority is as new
+            # The newest that a majority, including this node, has acknowledged.
+            sequence, sent = others[len(c.voters) // 2 - 1]
             if sent:
                 self._extend_lease(sent)
             for wait in [wait for wait in self.rounds if wait[0] <= sequence]:
@@ -165,13 +177,19 @@ class ReadIndex:
             self.reads[m["number"]].target = 0, m["index"]
 
     def _peer_is_ahead(self, read: _Read) -> bool:
-        """Whether a node has answered that is further than the state here. Only then the document's
-        state helps, and it takes a read."""
+        """Whether a response is ahead of the local applied index.
+
+        The document's stamp costs a read, and is useful only in that case.
+        """
         return any(end["last"][1] > self.c.raftLastApplied for end in read.log_ends.values())
 
     def _log_end(self, document: Any, with_stamp: bool = True) -> Message:
-        """How far this log goes, or where it touches the document last; committed or not. state:
-        of the document, if nothing is to be applied to it."""
+        """Return this node's response to a quorum read.
+
+        `last` is the position of the last entry, committed or not, or of the last one that may
+        change `document`. `state` is the document's stamp if no such entry is waiting to be
+        applied.
+        """
         c = self.c
         if document is None:
             return {"last": c.log.last_position, "voters": c.voters, "state": None}
@@ -195,15 +213,15 @@ class ReadIndex:
             self._check_quorum(read)
 
     def _check_quorum(self, read: _Read) -> None:
-        """Enough answers are a majority of every list of members that an answer named."""
-        lists = [end["voters"] for end in read.log_ends.values()]
+        """Set the target once a majority of every configuration in the responses has responded."""
+        configurations = [end["voters"] for end in read.log_ends.values()]
         own = read.log_ends[self.c.name]["state"]
         same = [
             name for name, end in read.log_ends.items() if own is not None and end["state"] == own
         ]
-        if all(self.c.is_majority(same, voters) for voters in lists):
+        if all(self.c.is_majority(same, voters) for voters in configurations):
             read.target = 0, 1
         elif read.target is None and all(
-            self.c.is_majority(read.log_ends, voters) for voters in lists
+            self.c.is_majority(read.log_ends, voters) for voters in configurations
         ):
             read.target = max(tuple(end["last"]) for end in read.log_ends.values())

@@ -1,7 +1,6 @@
-"""pysyncobj as the consensus needs it, in a copy of its own: a program that uses the library itself
-finds it unchanged.
+"""A private copy of pysyncobj's main module, with its clock and journal replaced.
 
-Its clock and its journal are replaced there.
+A program that uses pysyncobj itself is not affected.
 """
 
 from __future__ import annotations
@@ -20,9 +19,7 @@ from velocity._core.errors import ConfigError
 from velocity.py.runtime.extras import missing_extra
 
 VERSION = "0.3.17"
-SOURCE_SHA256 = (
-    "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"  # SHA-256 of syncobj.py
-)
+SOURCE_SHA256 = "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"
 
 
 def _private_copy() -> Any:
@@ -38,7 +35,7 @@ def _private_copy() -> Any:
                 f"a cluster works with pysyncobj {VERSION} only, which it was proved with: "
                 f"pip install pysyncobj=={VERSION}"
             )
-    # Its relative imports need a name inside of the package.
+    # Its relative imports require a name inside the package.
     spec = importlib.util.spec_from_file_location("pysyncobj._of_velocity", found.origin)
     assert spec is not None and spec.loader is not None
     module = importlib.util.module_from_spec(spec)
@@ -48,7 +45,7 @@ def _private_copy() -> Any:
 
 
 class _ThreadClock(threading.local):
-    """Whose clock the library reads."""
+    """The clock that pysyncobj reads on the current thread."""
 
     clock: Callable[[], float] = staticmethod(time.monotonic)
 
@@ -56,12 +53,15 @@ class _ThreadClock(threading.local):
 syncobj_time = _ThreadClock()
 syncobj: Any = _private_copy()
 syncobj.monotonicTime = lambda: syncobj_time.clock()
-syncobj.createJournal = lambda log: log  # the setting `journalFile` carries our object
+syncobj.createJournal = lambda log: log  # the RaftLog is passed as `journalFile`
 
 
 class _Peer(syncobj.Node, int):  # type: ignore[misc]
-    """A node's name as the library wants it. It is also the number that is its hash: that gives the
-    same order in every run, and costs no call of Python."""
+    """A node name in the form that pysyncobj requires.
+
+    It is also an int that serves as its hash, so set order is the same in every run and hashing
+    needs no Python call.
+    """
 
     __hash__ = int.__hash__
 
@@ -73,7 +73,7 @@ Peer = functools.cache(_Peer)
 
 
 class NoSerializer:
-    """Takes the place of the library's own snapshots, which are switched off."""
+    """Replaces pysyncobj's serializer, which disables its own snapshots."""
 
     def checkSerializing(self) -> tuple[int, None]:
         return 1, None  # "still busy"
@@ -91,7 +91,7 @@ class NoPoller:
 
 
 class TransportAdapter(syncobj.Transport):  # type: ignore[misc]
-    """Everything that the library sends passes here."""
+    """Intercepts every message that pysyncobj sends."""
 
     def __init__(self, send: Callable[[str, dict[str, Any]], None]) -> None:
         syncobj.Transport.__init__(self, None, None, [])

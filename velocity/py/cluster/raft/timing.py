@@ -1,13 +1,13 @@
-"""How long the nodes of a cluster wait for one another."""
+"""Raft's timeouts."""
 
 
 class Timing:
-    """Seconds."""
+    """Timeouts and intervals, in seconds."""
 
     heartbeat = 0.05
-    commit_delay = 0.01  # until others are told what is committed, if nobody waits for it
-    election_timeout = 0.6  # no vote so soon after hearing a leader
-    election_timeout_max = 1.2  # the latest candidacy
-    lease_ratio = 0.8  # share of patience that a leader trusts; clocks may differ by the rest
-    quorum_timeout = 1.5  # a leader without a majority gives up
-    failure_timeout = 5.0  # a voter that is silent so long loses its seat to a learner
+    commit_delay = 0.01  # how long a new commit index may stay unannounced if no peer awaits it
+    election_timeout = 0.6  # the minimum; also how long votes are refused after a heartbeat
+    election_timeout_max = 1.2
+    lease_ratio = 0.8  # lease as a fraction of election_timeout; the rest allows for clock drift
+    quorum_timeout = 1.5  # a leader steps down after this long without a majority
+    failure_timeout = 5.0  # a voter that is silent this long is replaced by a learner

@@ -1,11 +1,11 @@
-"""Versions of what nodes say to each other and write into the log for one another.
+"""Protocol versions of the messages between nodes and of the log entries.
 
-The nodes of a cluster are upgraded one after the other, so a release speaks the versions of older
-ones, too. Two nodes use the newest that both speak. Entries are written in the newest that all
-members read, which the list of members says (`Members.version`).
+Clusters are upgraded node by node, so a release also supports older versions. Two nodes use the
+newest version that both support. Entries are written in the newest version that all members can
+read, which the configuration records (`Members.version`).
 
-What an older node would read or judge in another way wants a new version. Greetings and lists of
-members have none: they may only grow.
+Any change that an older node would decode or evaluate differently requires a new version.
+Handshakes and configuration entries are not versioned: they may only gain fields.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from velocity.py.cluster.raft import entries, messages
 
 
 class Codec(NamedTuple):
-    """How one version writes. `entries.unpack` reads the entries of all."""
+    """The codec of one protocol version. `entries.unpack` decodes the entries of all versions."""
 
     pack: Callable[[messages.Message], bytes]
     unpack: Callable[[bytes], messages.Message]
@@ -29,30 +29,32 @@ CODECS = {1: Codec(messages.pack, messages.unpack, entries.pack)}
 
 
 def supported_versions() -> list[int]:
-    """The oldest and the newest version of this release, as nodes say it of themselves."""
+    """Return the oldest and the newest version that this release supports."""
     return [min(CODECS), max(CODECS)]
 
 
 def max_version_of(info: Mapping[str, Any]) -> int:
-    """Of what a node says of itself; the first version until it has said something."""
+    """Return the newest version in a node's info, or 1 if it has reported none yet."""
     return int(info.get("speaks", [1, 1])[1])
 
 
 def common_version(info: Mapping[str, Any], log_version: int | None) -> int | None:
-    """The newest version that this release and another node speak. None: there is none, or one of
-    them lacks the version in which the cluster's entries are written."""
+    """Return the newest version that both this release and a peer support.
+
+    Returns None if there is none, or if either lacks the version of the cluster's log.
+    """
     oldest = max(min(CODECS), info["speaks"][0])
     newest = min(max(CODECS), info["speaks"][1])
     return newest if oldest <= (log_version or oldest) <= newest else None
 
 
 def describe_range(oldest: int, newest: int) -> str:
-    """For an error's text."""
+    """Format a range of versions for an error message."""
     return f"version {newest}" if oldest == newest else f"versions {oldest} to {newest}"
 
 
 def check_version(version: int) -> None:
-    """A release that does not write the entries of the cluster as the others do."""
+    """Raise ConfigError if this release does not support the version of the cluster's log."""
     if version not in CODECS:
         raise ConfigError(
             f"the nodes of this cluster speak version {version} to each other, and this release "

@@ -1,1 +1,1 @@
-"""The state machine: the documents that the log is applied to."""
+"""The replicated state machine: the documents that the Raft log is applied to."""

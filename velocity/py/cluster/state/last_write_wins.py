@@ -1,8 +1,8 @@
-"""What becomes of eventual writes when the log brings them: the newest one of a document stays.
+"""Last-write-wins merging of the eventual writes that arrive through the Raft log.
 
-An entry says: this node has made these writes, and what it makes from now on is newer than that
-clock value. When all members have said so of a later value than a note has, nothing that is still
-to come can be older, and the note goes.
+A merge call contains a node's writes and its watermark: every write that the node sends later has a
+greater clock. Once the watermarks of all members have passed a clock record (such as a tombstone),
+no older write can arrive, and the record is garbage collected.
 """
 
 from __future__ import annotations
@@ -22,60 +22,60 @@ from velocity.py.cluster.state.eventual import EventualDatabase, clock_of
 from velocity.py.embedded.collection import Collection
 from velocity.py.wire.values import spelled, unspelled
 
-APPLIED = "at"  # the document that says up to where the log is merged
-MEMBERS = "members"  # the document with the cluster's members as of there
-BATCH_SIZE = 256  # writes in a batch
+APPLIED = "at"  # the document with the applied index and the watermarks
+MEMBERS = "members"  # the document with the configuration as of that index
+BATCH_SIZE = 256  # writes per engine batch
 
 
 class Write(NamedTuple):
-    """What a node has made of a document. fields: None when it is gone."""
+    """One node's write of a document. `fields` is None for a deletion."""
 
     id: str
     clock: int
     node: str
     version: int = 0
     created: int = 0  # ns since 1970
-    expiry: int = 0  # the same; 0: never
+    expiry: int = 0  # ns since 1970; 0 for never
     fields: dict[str, Any] | None = None
 
 
-WriteRow = Sequence[Any]  # a Write, or its values
+WriteRow = Sequence[Any]  # a Write, or a list of its values
 
 
 class Merger:
-    """Merges what the log brings into the eventual collections."""
+    """Merges writes from the log into the eventual collections of the node `name`."""
 
     def __init__(self, db: EventualDatabase, name: str) -> None:
-        """name: of this node."""
         self.db, self.name = db, name
         self.chunks = ChunkStore(db.own)
         applied = db.own.get(APPLIED)
-        # By node: all that it has still to send is newer.
+        # By node: every write that it has yet to send has a greater clock.
         self.watermarks: dict[str, int] = dict(applied["sent"]) if applied else {}
-        # As of the newest entry that is merged: index and term, and who belonged to the cluster.
+        # The index, term and configuration of the last merged entry.
         self.applied: tuple[int, int] = (applied["index"], applied["term"]) if applied else (0, 0)
         known = db.own.get(MEMBERS)
         self.members = Members.from_dict(known.fields) if known else Members()
-        # Others wait for this node to say that it has sent all.
+        # Whether the other nodes need a new watermark from this one to collect garbage.
         self.watermark_needed = any(len(db.clock_records(name)) for name in db.numbers)
-        self._collected_to = 0  # no note is older
-        self.merged_sequences: set[int] = (
-            set()
-        )  # sequences of its own, until the outbox has passed them
+        self._collected_to = 0  # no clock record is older than this
+        # The sequences of the merger's own batches, which the outbox skips and then prunes.
+        self.merged_sequences: set[int] = set()
 
     def merge(self, node: str, watermark: int, groups: Sequence[Any]) -> None:
-        """Take the writes that a node has sent. groups: of each collection its name, number and
-        writes."""
+        """Merge the writes that `node` has sent.
+
+        Each group is (collection name, number, writes).
+        """
         numbers = self.db.numbers
         for name, number, writes in groups:
-            if numbers.get(name) == number:  # else it was dropped
+            if numbers.get(name) == number:  # otherwise the collection was dropped
                 for start in range(0, len(writes), BATCH_SIZE):
                     self._merge_encoded(name, writes[start : start + BATCH_SIZE])
         self.watermarks[node] = max(watermark, self.watermarks.get(node, 0))
         self.watermark_needed = self.watermark_needed or bool(groups)
 
     def store(self) -> None:
-        """Store up to where the log is merged. Stamps are from then on above all that it said."""
+        """Store the applied index and the watermarks. All later stamps exceed the watermarks."""
         index, term = self.applied
         state = {"index": index, "term": term, "sent": self.watermarks, "node": self.name}
         documents = [(APPLIED, state), (MEMBERS, self.members.to_dict())]
@@ -84,7 +84,7 @@ class Merger:
 
     @contextmanager
     def stamps_after(self, clock: int) -> Iterator[None]:
-        """What this thread writes meanwhile has a later stamp than that."""
+        """Give this thread's writes within the block stamps greater than `clock`."""
         if clock >= time.time_ns():
             hold_clock(clock + 1)
         try:
@@ -93,7 +93,7 @@ class Merger:
             hold_clock(0)
 
     def merge_rows(self, name: str, writes: Sequence[WriteRow]) -> None:
-        """Store those that are newer than what is here."""
+        """Apply those of `writes` that are newer than the local documents."""
         self._merge_encoded(name, [spelled([*write]) for write in writes])
 
     def _merge_encoded(self, name: str, writes: list[bytes]) -> None:
@@ -105,12 +105,12 @@ class Merger:
                 with self.stamps_after(merge.newest):
                     self.merged_sequences.add(merge.apply())
                 return
-            except ConflictError:  # somebody here has written one of them meanwhile
+            except ConflictError:  # a concurrent local write changed one of the documents
                 if len(writes) > 1:
                     middle = len(writes) // 2
                     self._merge_encoded(name, writes[:middle])
                     writes = writes[middle:]
-            except SchemaError:  # an index does not take what another node has stored
+            except SchemaError:  # a local index rejects a document that another node accepted
                 if not collection.indexes:
                     raise
                 with self.db.reindexed(collection):
@@ -123,9 +123,9 @@ class Merger:
         return (clock, node) > clock_of(document, record, self.name)
 
     def collect_garbage(self, members: Sequence[str]) -> None:
-        """Remove the notes that nothing to come can ask for."""
+        """Remove the clock records that are older than the watermarks of all members."""
         limit = min((self.watermarks.get(name, 0) for name in members), default=0)
-        if limit <= self._collected_to:  # notes that were made since are newer
+        if limit <= self._collected_to:  # records created since the last collection are newer
             return
         for name in self.db.numbers:
             clock_records = self.db.clock_records(name)
@@ -135,7 +135,7 @@ class Merger:
         self._collected_to = limit
 
     def _drop(self, collection: Collection, documents: Sequence[Document]) -> None:
-        """Remove those that are still as they were, without a note."""
+        """Delete the documents that are unchanged, without writing tombstones."""
         ops = [("delete", collection, each.id, None, None, each._stamp) for each in documents]
         try:
             self.merged_sequences.add(collection._engine.apply_sequenced(ops))
@@ -145,7 +145,7 @@ class Merger:
                     self._drop(collection, [each])
 
     def install(self, source: Merger) -> None:
-        """Have the state of another node, and what this one has made and not sent."""
+        """Merge another node's snapshot, preserving the local writes that it has not received."""
         self.db.arrange(source.db.layout())
         for name in self.db.numbers:
             theirs = source.db.collection(name)
@@ -160,7 +160,7 @@ class Merger:
         self.store()
 
     def writes(self, name: str) -> Iterator[Write]:
-        """All that this node knows of a collection's documents."""
+        """Yield the last write of every document and tombstone in a collection."""
         collection, clock_records = self.db.collection(name), self.db.clock_records(name)
         documents, records = collection.scan(), clock_records.scan()
         while batch := list(islice(documents, BATCH_SIZE)):
@@ -173,8 +173,11 @@ class Merger:
                 yield Write(tombstone.id, clock, node)
 
     def _drop_deleted(self, name: str, theirs: Collection, watermarks: Mapping[str, int]) -> None:
-        """Remove what the other node lacks, for it was deleted, but not what has not come there
-        yet: this node has made it, or had it from the snapshot of who did."""
+        """Delete the documents that are missing from a snapshot because they were deleted.
+
+        A document beyond the snapshot's watermark for its origin is kept, because it has not
+        reached that node yet. It was written here, or came with a snapshot from its origin.
+        """
         collection, clock_records = self.db.collection(name), self.db.clock_records(name)
         documents = collection.scan()
         while batch := list(islice(documents, BATCH_SIZE)):
@@ -190,6 +193,6 @@ class Merger:
 
 
 def write_row(document: Document, clock: int, node: str) -> WriteRow:
-    """The write that has made a document."""
+    """Return the write that produced `document`."""
     created, _, expiry = document._times
     return [document.id, clock, node, document.version, created, expiry, document.to_dict()]

@@ -1,9 +1,9 @@
-"""All replicated documents of one node: the machine of its consensus (consensus.py).
+"""The Raft state machine of a node, which holds all its replicated documents.
 
-Those of quorum and strong collections are changed by the log alone (replica.py). Eventual ones are
-written by each node, and the log brings the writes of others (state/last_write_wins.py). Each part
-stores how far it has the log. After a crash one may be behind: it goes on alone until both are
-equal.
+It has two parts. Quorum and strong collections are changed only by the log (replica.py). Eventual
+collections are written locally, and the log delivers the writes of other nodes
+(last_write_wins.py). Each part stores its own applied index. If one is behind after a crash,
+entries are applied only to it until it has caught up.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from velocity.py.runtime.files import retry_interrupted
 from velocity.py.wire.values import encoded
 
 _MERGE = MERGE.encode()
-STORE_INTERVAL = 1000  # entries after which it is stored that they held no eventual writes
+STORE_INTERVAL = 1000  # the merger's applied index is stored this often if there are no merges
 
 
 class DocumentStateMachine:
@@ -45,18 +45,14 @@ class DocumentStateMachine:
         start: int,
         applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
-        """As for Replica. name: of this node."""
+        """Open the state of the node `name`. The other arguments are those of Replica."""
         self._on_applied, self._settings, self.name = applied, settings, name
         self._directory = os.path.join(data_dir, "eventual")
         self._snapshot: Snapshot | None = None
-        self._catalog_version = (
-            0  # how often the log has changed which eventual collections there are
-        )
-        self._last_sent: tuple[int, bytes, list[Any]] = (
-            0,
-            b"",
-            [],
-        )  # that count, a call, what it says
+        # Incremented whenever the log may have changed the set of eventual collections.
+        self._catalog_version = 0
+        # The last merge call from this node: catalog version, call, arguments without writes.
+        self._last_sent: tuple[int, bytes, list[Any]] = 0, b"", []
         self.release_snapshot()
         self.replica = Replica(
             os.path.join(data_dir, "replicated"), settings, members, start, self._on_batch_applied
@@ -67,7 +63,8 @@ class DocumentStateMachine:
             self.replica.close()
             raise
         self.merger = Merger(self.eventual, name)
-        if self.merger.applied[0] <= self.replica.applied[0]:  # else a snapshot was not taken whole
+        # If the merger is ahead, the installation of a snapshot was interrupted.
+        if self.merger.applied[0] <= self.replica.applied[0]:
             self.eventual.arrange(self._layout())
         if not self.merger.applied[0]:
             self._import_existing()
@@ -77,8 +74,10 @@ class DocumentStateMachine:
         return EventualDatabase(EventualConfig(directory, **self._settings), name)
 
     def _import_existing(self) -> None:
-        """Eventual documents of a time before the cluster lie in the replica. All that join later
-        get them with a snapshot."""
+        """Move eventual documents that predate the cluster from the replica to their own engine.
+
+        Nodes that join later receive them in a snapshot.
+        """
         clock = 0
         for name in self.eventual.numbers:
             collection = self.replica.db.collection(name)
@@ -101,12 +100,15 @@ class DocumentStateMachine:
 
     @property
     def engines(self) -> tuple[Engine, Engine]:
-        """Of all replicated collections."""
+        """The engines of the replicated collections."""
         return self.replica.db._engine, self.eventual._engine
 
     def pack_local_writes(self, pack: Callable[[], Payload | None]) -> bytes | None:
-        """What this node sends of its own writes, as a call of an entry. It has them, so it need
-        not read them when the log brings the call, unless their collections were made anew."""
+        """Return the next local eventual writes as a merge call, or None if there are none.
+
+        This node already has them, so it skips them when the call is applied, unless the catalog
+        has changed in between.
+        """
         catalog_version, payload = self._catalog_version, pack()
         if payload is None:
             return None
@@ -124,7 +126,7 @@ class DocumentStateMachine:
             else merge_arguments(call)
         )
 
-    # --- what the consensus asks ---
+    # --- the StateMachine interface ---
 
     @property
     def applied(self) -> tuple[int, int]:
@@ -144,7 +146,8 @@ class DocumentStateMachine:
                 and batch is not None
                 and self.replica.is_duplicate(batch.session, batch.number)
             )
-            has_merges = data is not None and data.find(_MERGE) >= 0  # few have, and it is quick
+            # A cheap filter; few entries have merges.
+            has_merges = data is not None and data.find(_MERGE) >= 0
             calls = batch.calls if batch is not None and has_merges and not duplicate else ()
             self._merge(index, term, calls, members)
         if index > self.replica.applied[0]:
@@ -154,12 +157,13 @@ class DocumentStateMachine:
     def _merge(self, index: int, term: int, calls: Sequence[bytes], members: Members) -> None:
         merges = [self._arguments(call) for call in calls if is_merge(call)]
         for node, *arguments in merges:
-            if node in members.all:  # what a removed node still sends could bring back the deleted
+            # Late writes of a removed node could resurrect deleted documents.
+            if node in members.all:
                 self._merge_call(node, arguments)
         self._advance((index, term), members, bool(merges) or index % STORE_INTERVAL == 0)
 
     def _merge_call(self, node: str, arguments: list[Any]) -> None:
-        """sent: a promise and groups, or a piece of such a call (state/chunks.py)."""
+        """Apply a merge call: a watermark and groups, or one chunk of such a call (chunks.py)."""
         if len(arguments) == 2:
             self.merger.merge(node, *arguments)
         elif complete := self.merger.chunks.add(node, *arguments):
@@ -172,7 +176,7 @@ class DocumentStateMachine:
             self.merger.store()
 
     def _on_batch_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
-        """The replica has executed an entry."""
+        """Propagate the catalog changes of a batch that the replica has executed, then reply."""
         if self.replica.catalog_changed:
             self.replica.catalog_changed = False
             self.eventual.arrange(self._layout())
@@ -180,8 +184,11 @@ class DocumentStateMachine:
         self._on_applied(batch, replies)
 
     def _layout(self) -> Layout:
-        """The replica has an empty collection in place of each eventual one: so all nodes agree on
-        which there are, with which schemas and indexes."""
+        """Return the eventual collections that should exist.
+
+        The replica has an empty placeholder for each, so that all nodes agree on their names,
+        schemas and indexes.
+        """
         db = self.replica.db
         handles = [db.collection(name) for name in db.list_collections()]
         return {
@@ -202,7 +209,7 @@ class DocumentStateMachine:
         self.replica.flush()
 
     def snapshot(self, first: int) -> Snapshot | None:
-        """The state as backups, once a thread has made them; None: ask again."""
+        """Return the snapshot, or None while a background thread is still creating it."""
         snapshot = self._snapshot
         if (
             snapshot is None
@@ -218,10 +225,10 @@ class DocumentStateMachine:
         return snapshot if snapshot.at is not None else None
 
     def release_snapshot(self) -> None:
-        """Nobody needs the pieces of a snapshot any more."""
+        """Delete the files of outgoing and incoming snapshots."""
         snapshot, self._snapshot = self._snapshot, None
         if snapshot is not None and snapshot.at is None and not snapshot.failed:
-            self._snapshot = snapshot  # it is being made, for the next one
+            self._snapshot = snapshot  # still being created: keep it for the next transfer
             return
         for path in glob(f"{glob_escape(self._directory)}.[sc]*"):
             retry_interrupted(os.unlink, path)
@@ -230,7 +237,7 @@ class DocumentStateMachine:
         return SnapshotSink(f"{self._directory}.coming")
 
     def install_snapshot(self, sink: SnapshotSink) -> None:
-        """Take over what another node has, but for what this one has written and not sent."""
+        """Install another node's snapshot, preserving the local writes that are not yet sent."""
         replicated, eventual = sink.parts()
         staging = f"{self._directory}.new"
         shutil.rmtree(staging, ignore_errors=True)

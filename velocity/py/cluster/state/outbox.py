@@ -1,8 +1,8 @@
-"""What a node has written to eventual collections, and other nodes still have to get.
+"""The local writes to eventual collections that have yet to be replicated.
 
-The change feed says which documents were written here. Of each only the newest write is sent. Where
-the feed does not go back far enough, a look at all documents finds those that are newer than what
-was sent last.
+The change feed identifies the documents that were written on this node, and only the last write of
+each is sent. If the feed's history is lost, a full scan finds the writes that are newer than this
+node's last replicated watermark.
 """
 
 from __future__ import annotations
@@ -21,28 +21,26 @@ from velocity.py.cluster.state.eventual import clock_of
 from velocity.py.cluster.state.last_write_wins import Merger, Write, WriteRow, write_row
 from velocity.py.wire.values import Spelled, spelled
 
-WATERMARK = (
-    "mark"  # the document whose stamp is what a node promises; it says what of the feed was sent
-)
-BATCH_BYTES = 1 << 20  # of documents that are sent together, unless one is larger
+# The document that stores the feed positions sent so far. Its stamp is the node's next watermark.
+WATERMARK = "mark"
+BATCH_BYTES = 1 << 20  # limit on the documents in one payload, unless a single one is larger
 BATCH_COUNT = 2000
-READ_AHEAD = (
-    10  # times as many documents are read of the feed at once: later writes replace earlier
-)
-IDLE_INTERVAL = 1.0  # seconds after which a node without writes says that it has none
+# Payloads' worth of changes that are read at once, so that later writes supersede earlier ones.
+READ_AHEAD = 10
+IDLE_INTERVAL = 1.0  # seconds after which a node without writes sends only a watermark
 
-Payload = tuple[int, list[Any]]  # as Merger.merge takes it, once it was encoded and decoded
-Unsent = Document | Write  # a document stands for the write here that has made it
+Payload = tuple[int, list[Any]]  # watermark and groups; once decoded, as for Merger.merge
+Unsent = Document | Write  # a Document represents the local write that produced it
 
-_DELETED_HERE = {"clock": {"$exists": False}}  # of notes
+_DELETED_HERE = {"clock": {"$exists": False}}  # matches the tombstones of local deletes
 
 
 class _Budget:
-    """For what is sent or read together."""
+    """Limits the count and size of the writes that are sent or read together."""
 
     def __init__(self, times: int = 1) -> None:
         self.bytes, self.count = times * BATCH_BYTES, times * BATCH_COUNT
-        self.complete = True  # it has all that was written before the promise
+        self.complete = True  # every write before the watermark is included
 
     @property
     def remains(self) -> bool:
@@ -54,8 +52,11 @@ class _Budget:
 
 
 def _read(reader: ChangeReader, watermark: int, budget: _Budget) -> dict[str, Document]:
-    """The last of each id, up to the promise or until there is no room. One that has expired since
-    is sent with its expiry. Nothing stays in the reader: its sequence counts that as read."""
+    """Read the last change of each ID, until the watermark is passed or the budget is spent.
+
+    A document that has expired since is sent with its expiry. The reader's buffer is always
+    drained, because its sequence counts buffered changes as read.
+    """
     found: dict[str, Document] = {}
     while reader.read():
         count, size, stamp = keep_last(reader, found)
@@ -66,21 +67,20 @@ def _read(reader: ChangeReader, watermark: int, budget: _Budget) -> dict[str, Do
 
 
 class Outbox:
-    """One thread uses it."""
+    """Collects local writes into payloads. Not thread-safe."""
 
     def __init__(self, merger: Merger, clock: Callable[[], float] = time.monotonic) -> None:
         self._merger, self._db, self._clock = merger, merger.db, clock
         mark = self._db.own.get(WATERMARK)
         self._positions: dict[str, int] = dict(mark["places"]) if mark else {}
-        self._readers: dict[int, list[ChangeReader]] = {}  # by the collections' numbers
-        self._unsent: dict[int, list[Unsent]] = {}  # found, and still to be sent; the next is last
-        self._start_sequence: int | None = (
-            None  # a sequence before all collections that have no readers
-        )
+        self._readers: dict[int, list[ChangeReader]] = {}  # by collection number
+        self._unsent: dict[int, list[Unsent]] = {}  # read but not yet sent, in reverse order
+        # A sequence from before the creation of every collection that has no readers yet.
+        self._start_sequence: int | None = None
         self._last_sent = clock()
 
     def pack(self) -> Payload | None:
-        """What is to be sent next; None: nothing."""
+        """Return the next payload, or None if there is nothing to send."""
         numbers = self._follow_all()
         readers = [reader for both in self._readers.values() for reader in both]
         has_writes = self.has_more() or any(reader.read() for reader in readers)
@@ -99,25 +99,25 @@ class Outbox:
             for name, number in numbers.items()
         ]
         groups = [group for group in groups if group[2]]
-        if not groups and not watermark_due:  # what is new came from other nodes
+        if not groups and not watermark_due:  # all new changes came from other nodes
             self._merger.watermark_needed = True
             self.mark_sent()
             return None
         self._last_sent = self._clock()
-        self._db.flush()  # what a node has promised must outlast a power cut
+        self._db.flush()  # a published watermark must survive a power failure
         return watermark if budget.complete else 0, groups
 
     def wait(self, seconds: float) -> None:
-        """Until something was written that `pack` has not seen, or for so long."""
+        """Wait up to `seconds` for a write that `pack` has not seen."""
         if self._start_sequence is not None:
             ChangeReader(self._db.own).wait(self._start_sequence, seconds)
 
     def has_more(self) -> bool:
-        """Whether writes were found that had no room yet."""
+        """Whether some writes did not fit in the last payload."""
         return any(self._unsent.get(number) for number in self._readers)
 
     def mark_sent(self) -> None:
-        """The log has what `pack` gave last."""
+        """Record that the last payload from `pack` has been applied."""
         before, self._positions = self._positions, {}
         for number, readers in self._readers.items():
             key = str(number)
@@ -131,7 +131,7 @@ class Outbox:
         merged -= {sequence for sequence in merged.copy() if sequence <= passed}
 
     def _follow_all(self) -> dict[str, int]:
-        """Have readers of the collections that there are. Returns their numbers."""
+        """Keep feed readers for exactly the current collections. Returns their numbers by name."""
         now, numbers = ChangeReader(self._db.own).sequence, self._db.numbers
         for number in set(self._readers) - set(numbers.values()):
             del self._readers[number]
@@ -165,8 +165,8 @@ class Outbox:
     def _next(
         self, name: str, number: int, watermark: int, budget: _Budget
     ) -> list[WriteRow] | Spelled:
-        """The next writes of a collection, until nothing is left from before the promise, or there
-        is no room."""
+        """Take a collection's next writes, until the watermark is reached or the budget is
+        spent."""
         if budget.remains and not self._unsent.get(number):
             ahead = _Budget(READ_AHEAD)
             self._unsent[number] = self._newest(name, number, watermark, ahead)[::-1]
@@ -191,7 +191,7 @@ class Outbox:
         ]
 
     def _newest(self, name: str, number: int, watermark: int, budget: _Budget) -> list[Unsent]:
-        """Of each document that the feed has next, the last write that was made here."""
+        """Return the last local write of each document in the next part of the feed."""
         documents, clock_records = self._readers[number]
         written = _read(documents, watermark, budget)
         newest = self._local_writes(name, written)
@@ -203,7 +203,7 @@ class Outbox:
         return [*newest.values(), *deleted]
 
     def _local_writes(self, name: str, found: dict[str, Document]) -> dict[str, Document]:
-        """Those of the documents that were written here, and not replaced since."""
+        """Return the documents in `found` that were written locally and not superseded since."""
         collection, clock_records = self._db.collection(name), self._db.clock_records(name)
         node, sent = self._merger.name, self._merger.watermarks.get(self._merger.name, 0)
         local = {}
@@ -222,10 +222,11 @@ class Outbox:
     def _record_clock(
         self, collection: Any, clock_records: Any, document: Document, stamp: int
     ) -> None:
-        """Remember the clock of a document beyond its expiry, for older writes may still come."""
+        """Store a document's clock so that it outlives its expiry: older writes may still
+        arrive."""
         fields = {"clock": document._stamp, "node": self._merger.name}
         record = ("put", clock_records, document.id, fields, None, stamp)
-        for expected in (document._stamp, 0):  # it is there, or has expired
+        for expected in (document._stamp, 0):  # unchanged, or already expired
             check = "check", collection, document.id, None, None, expected
             try:
                 Engine.apply(clock_records._engine, [check, record])

@@ -1,7 +1,7 @@
-"""The replicated collections of one node: an engine of their own, which only the log changes.
+"""The quorum and strong collections of a node: an engine that only the Raft log changes.
 
-So it is the same on all nodes, down to versions and times. Each batch also stores how far the log
-is applied. After a crash the node goes on from there with the entries of its journal.
+Its contents are identical on all nodes, including versions and timestamps. Every engine batch also
+stores the applied index, and after a crash the node replays the log from there.
 """
 
 from __future__ import annotations
@@ -37,28 +37,28 @@ from velocity.py.server.session import Session
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
 
-APPLIED = "at"  # the document in OWN that says how far the log is applied
-MEMBERS = "members"  # the document with the cluster's members as of there
-MERGE = "_merge"  # the method of calls that are about eventual collections
+APPLIED = "at"  # the document in REPLICA_META with the applied index
+MEMBERS = "members"  # the document with the configuration as of that index
+MERGE = "_merge"  # the method of calls that carry eventual writes
 CATALOG_CALLS = {"_create_collection", "create_index", "drop_collection", "drop_index", "evolve"}
 BY_ID = {"compare_and_swap", "delete", "insert", "put", "replace", "update"}
-SESSIONS_MAX = 1000  # lives of nodes that are remembered, the newest
+SESSIONS_MAX = 1000  # the number of most recent sessions that are remembered
 
-# What only this node runs into. It must stop, for the others have applied the entry.
+# Errors that are local to this node. It must stop, because the other nodes have applied the entry.
 FATAL = (CorruptionError, DatabaseClosedError, MemoryLimitError, StorageError, MemoryError)
 
 
 class Failure(NamedTuple):
-    """The reply to a call that has raised an error."""
+    """The reply to a call that raised an error."""
 
     error: Exception
 
 
-Reply = Any  # what a call gives, or a Failure
+Reply = Any  # the result of a call, or a Failure
 
 
 def may_change(call: dict[str, Any], name: str, id: str) -> bool:
-    """Whether a call may be about a document."""
+    """Whether `call` may change the document `id` in the collection `name`."""
     if call["method"] == MERGE:
         return False
     named = call.get("collection", [name])[0] == name
@@ -66,15 +66,15 @@ def may_change(call: dict[str, Any], name: str, id: str) -> bool:
 
 
 class _SessionState(NamedTuple):
-    """What is known of a session: the numbers of its entries from floor on."""
+    """Deduplication state of a session: the numbers of its applied batches from `floor` on."""
 
     floor: int
     seen: set[int]
-    clock: int  # when the last one came
+    clock: int  # the time of its last batch
 
 
 class ReplicaConfig(Config):
-    """Settings of the engine whose writes come from the log. The journal has them on disk."""
+    """Settings of the replica engine. It need not sync writes, because the Raft log is durable."""
 
     def engine_settings(self) -> dict[str, Any]:
         return {**super().engine_settings(), "dictated": True, "sync_writes": False}
@@ -85,16 +85,23 @@ class ReplicaDatabase(VelocityDB):
 
 
 def is_merge(call: bytes) -> bool:
-    return call.find(MERGE.encode(), 0, 16) >= 0  # where each call has its method
+    return call.find(MERGE.encode(), 0, 16) >= 0  # every call begins with its method
 
 
 def _decode_call(call: bytes) -> Any:
-    """A call, but without the thousands of writes that a merge has."""
+    """Decode a call. The arguments of a merge, which can have thousands of writes, are skipped."""
     return {"method": MERGE} if is_merge(call) else decoded(call)
 
 
 class Replica:
-    """A part of the machine of a node's consensus (state/machine.py)."""
+    """The part of the state machine (machine.py) that executes calls deterministically.
+
+    Args:
+        settings: Arguments for Config.
+        members: The initial configuration, if the replica is new.
+        start: The initial applied index, if the replica is new.
+        applied: Called with each batch that took effect and the replies to its calls.
+    """
 
     def __init__(
         self,
@@ -104,8 +111,6 @@ class Replica:
         start: int,
         applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
-        """settings: of Config. members, start: of a cluster that begins now. applied: gets each
-        entry that took effect, and the replies to its calls."""
         self._directory, self._settings, self._on_applied = directory, settings, applied
         self._session = Session()
         self.catalog_changed = False  # collections, schemas or indexes have changed
@@ -116,9 +121,9 @@ class Replica:
 
     def _open(self) -> None:
         if not os.path.exists(self._directory) and os.path.exists(f"{self._directory}.old"):
-            # install was interrupted between its two renames
+            # `install` was interrupted between its two renames.
             retry_interrupted(os.rename, f"{self._directory}.old", self._directory)
-        with fixed_time(1):  # what a crash left to be done is done
+        with fixed_time(1):  # recovery may complete work that a crash interrupted
             self.db = ReplicaDatabase(ReplicaConfig(self._directory, **self._settings))
             self._meta = self.db.create_collection(REPLICA_META, if_not_exists=True)
         self._marker = Marker(self._meta, APPLIED)
@@ -135,8 +140,8 @@ class Replica:
         at = self._meta[APPLIED].fields
         self.applied = at["index"], at["term"]
         self.members = Members.from_dict(self._meta[MEMBERS].fields)
-        self._clock: int = at["clock"]  # the time of the newest call
-        self._calls_done: int = at["calls"]  # how many calls of the next entry have taken effect
+        self._clock: int = at["clock"]  # the time of the last call
+        self._calls_done: int = at["calls"]  # calls of the next entry that are already applied
         self._sessions = {
             int(each.id[1:], 16): _SessionState(each["floor"], set(each["seen"]), each["clock"])
             for each in self._meta.scan(prefix="s")
@@ -153,12 +158,12 @@ class Replica:
             self._meta.put(APPLIED, self._state())
 
     def clear(self, names: Iterable[str]) -> None:
-        """Remove the documents that collections had before the cluster, as the only node."""
+        """Remove the documents that predate the cluster. This must be the only node."""
         for name in names:
             with fixed_time(self._clock):
                 self.db.collection(name).clear()
 
-    # --- applying ---
+    # --- applying entries ---
 
     def apply(self, index: int, term: int, batch: CallBatch | None, members: Members) -> None:
         is_new = batch is not None and (self._calls_done > 0 or not self.is_duplicate(*batch[:2]))
@@ -176,12 +181,15 @@ class Replica:
             self._on_applied(batch, replies)
 
     def is_duplicate(self, session: int, number: int) -> bool:
-        """Whether that entry was applied before: a node sends it again when it is not sure."""
+        """Whether a batch was already applied.
+
+        A node retries proposals whose outcome is unknown.
+        """
         state = self._sessions.get(session)
         return state is not None and (number < state.floor or number in state.seen)
 
     def _record_batch(self, batch: CallBatch) -> list[tuple[Any, ...]]:
-        """The writes that store that the entry is known."""
+        """Mark a batch as applied in its session, and return the writes that persist this."""
         state = self._sessions.get(batch.session) or _SessionState(0, set(), 0)
         seen = {number for number in (*state.seen, batch.number) if number >= batch.floor}
         self._sessions[batch.session] = _SessionState(batch.floor, seen, self._clock)
@@ -196,7 +204,7 @@ class Replica:
         return writes
 
     def _execute(self, batch: CallBatch) -> list[Reply]:
-        """Execute the calls that have not taken effect yet."""
+        """Execute the calls of a batch that are not applied yet."""
         replies: list[Reply] = [None] * self._calls_done
         self._clock = max(batch.time, self._clock)
         while True:
@@ -219,7 +227,7 @@ class Replica:
             return None
         try:
             refuse_unknown(call["method"], call.get("collection"))
-        except QueryError:  # a node of a newer release has let it through, and has it take effect
+        except QueryError:  # a node with a newer release has accepted and applied the call
             raise CorruptionError(
                 f"a newer release wrote {call['method']!r} into the log: upgrade this node"
             ) from None
@@ -229,10 +237,10 @@ class Replica:
         except Exception as error:
             return _failed(error)
 
-    # --- what else the consensus asks ---
+    # --- reads and snapshots ---
 
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
-        """document: a collection's name and an id."""
+        """As StateMachine.last_entry_for. `document` is a collection name and an ID."""
         for entry in reversed(entries):
             if entry.command[:1] == DATA:
                 calls = map(decoded, unpack(entry.command[1:]).calls)
@@ -241,15 +249,15 @@ class Replica:
         return None
 
     def quorum_read_key(self, name: str, id: Any) -> tuple[str, str] | None:
-        """What a read by id is about, if its collection is a quorum one."""
+        """Return the key for a single-document quorum read, or None if that does not apply."""
         try:
             collection = self.db.collection(name)
         except NotFoundError:
             return None
         if not isinstance(id, str) or collection.consistency is not Consistency.QUORUM:
             return None
-        # What is no id must raise here, not on all nodes. The document itself is left alone, or the
-        # cache would take it for one that is read often.
+        # An invalid ID must raise here, not on every node. The check uses another collection, so
+        # that the cache does not count an extra access to the document.
         self._meta.get(id)
         return name, id
 
@@ -265,7 +273,7 @@ class Replica:
         return has_expired(self.db._engine)
 
     def install(self, backup: str) -> None:
-        """Have the state of a backup instead. A crash leaves the old state or the new one."""
+        """Replace the state with that of a backup, atomically with respect to crashes."""
         staging = f"{self._directory}.new"
         shutil.rmtree(staging, ignore_errors=True)
         restore(backup, staging)
@@ -281,7 +289,7 @@ class Replica:
 
 
 def _failed(error: Exception) -> Failure:
-    """The reply, if all nodes come to it; else it is raised."""
+    """Return the reply for an error that occurs on every node. Raise any other error."""
     if isinstance(error, FATAL) or not isinstance(
         error, (VelocityError, ValueError, TypeError, LookupError)
     ):

@@ -1,4 +1,4 @@
-"""The state of a node as a backup, in pieces, for one that lacks too much of the log."""
+"""Snapshot files: backups of a node's engines, which are sent in chunks."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from velocity.py.runtime.files import retry_interrupted
 logger = logging.getLogger("velocity")
 
 CHUNK_SIZE = 1 << 20  # bytes
-_SIZE = struct.Struct("<Q")  # of a part, before it
+_SIZE = struct.Struct("<Q")  # the size that precedes each backup
 
 
 def _read_applied(path: str, meta: str, document: str) -> tuple[int, int]:
-    """How far a backup has the log."""
+    """Return the applied index and term that are stored in a backup."""
     with open_backup(path) as reader, VelocityDB() as memory:
         found = memory.create_collection(meta)
         numbers = [number for number, name, *_ in reader.collections() if name == meta]
@@ -32,12 +32,14 @@ def _read_applied(path: str, meta: str, document: str) -> tuple[int, int]:
 
 
 class Snapshot(Sequence[bytes]):
-    """Backups that a thread makes, one behind the other. parts: of each the database, and the
-    collection and document that say how far it has the log."""
+    """Concatenated backups, which a background thread creates.
+
+    Each of `parts` is a database, and the collection and ID of the document with its applied index.
+    """
 
     def __init__(self, parts: Sequence[tuple[VelocityDB, str, str]], path: str) -> None:
         self._parts, self._path = parts, path
-        self.at: tuple[int, int] | None = None  # index and term; None: it is being made
+        self.at: tuple[int, int] | None = None  # index and term; None until it is complete
         self.failed = False
         self._size = 0
         threading.Thread(target=self._run, name="velocity-snapshot", daemon=True).start()
@@ -45,7 +47,7 @@ class Snapshot(Sequence[bytes]):
     def _run(self) -> None:
         try:
             self._write()
-        except Exception as error:  # a full disk, or the database was closed
+        except Exception as error:  # a full disk, or a closed database
             self.failed = True
             logger.warning("%s: a snapshot for another node failed: %s", self._path, error)
 
@@ -55,14 +57,14 @@ class Snapshot(Sequence[bytes]):
         with open(self._path, "wb") as file:
             for db, meta, document in self._parts:
                 db.backup(part)
-                db.flush()  # what another node has of this one's writes must not be lost here
+                db.flush()  # local writes that another node receives must not be lost here
                 positions.append(_read_applied(part, meta, document))
                 file.write(_SIZE.pack(os.path.getsize(part)))
                 with open(part, "rb") as backup:
                     shutil.copyfileobj(backup, file)
                 retry_interrupted(os.unlink, part)
             self._size = file.tell()
-        self.at = min(positions)  # what a part has beyond it is not applied again
+        self.at = min(positions)  # a part that is further ahead skips the entries it already has
 
     def __len__(self) -> int:
         return max(1, -(-self._size // CHUNK_SIZE))
@@ -74,7 +76,7 @@ class Snapshot(Sequence[bytes]):
 
 
 class SnapshotSink:
-    """The pieces of a snapshot that comes."""
+    """Stores the chunks of an incoming snapshot."""
 
     def __init__(self, path: str) -> None:
         self.path = path
@@ -86,7 +88,7 @@ class SnapshotSink:
         return self._count
 
     def parts(self) -> list[str]:
-        """The backups, each in a file of its own."""
+        """Split the snapshot into one file per backup, and return their paths."""
         paths: list[str] = []
         with open(self.path, "rb") as file:
             while head := file.read(_SIZE.size):

@@ -1,7 +1,7 @@
-"""What must hold in a simulated cluster, checked at each step.
+"""The invariants of a simulated cluster, checked after every step.
 
-Every operation has a place in one order, the log. An operation that began after another one ended
-must not come before it: that is linearizability over the whole database, checked as it goes.
+The log orders all operations. An operation that began after another one completed must not be
+ordered before it. This is linearizability of the whole database, checked online.
 """
 
 from __future__ import annotations
@@ -17,22 +17,22 @@ from velocity.py.simulation.site import SimulatedNode
 
 
 class Invariants:
-    """The history of a cluster, and the checks of it."""
+    """Records the history of a cluster and checks it."""
 
     def __init__(self, members: Members) -> None:
         self.count: Counter[str] = Counter()
         self.members = members
         self.left: set[str] = set()
-        self.removed: list[str] = []  # of them, those that must still be stopped
+        self.removed: list[str] = []  # the nodes in `left` that are not stopped yet
         self.chosen: dict[int, Any] = {}  # by index: term, data, members, result
-        self.committed: dict[int, tuple[int, int]] = {}  # its term, and that of who committed it
+        self.committed: dict[int, tuple[int, int]] = {}  # by index: entry term, committing term
         self.commit = 1
         self.leaders: dict[int, str] = {}  # by term
-        self.completed_index = 1  # highest place in the order that a finished operation has shown
-        self.completed_by_key: Counter[int] = Counter()  # the same for each key: its last change
-        # Requests that wait: the node that was asked, and `done` at that time.
+        self.completed_index = 1  # the highest log index that a completed operation has observed
+        self.completed_by_key: Counter[int] = Counter()  # the same for the last change of each key
+        # Pending requests: the node that received each, and `completed_index` at that time.
         self.pending: dict[tuple[int, int], tuple[Any, int]] = {}
-        self.applied_at: dict[tuple[int, int], int] = {}  # where requests took effect
+        self.applied_at: dict[tuple[int, int], int] = {}  # the index at which a request took effect
 
     def applied(
         self,
@@ -61,10 +61,8 @@ class Invariants:
             del self.pending[request]
             if position <= pending[1]:
                 raise InvariantViolation("a write took a place before it was asked for")
-            self.completed_index, self.completed_by_key[key] = (
-                max(self.completed_index, position),
-                max(self.completed_by_key[key], position),
-            )
+            self.completed_index = max(self.completed_index, position)
+            self.completed_by_key[key] = max(self.completed_by_key[key], position)
             self.count["acknowledged writes"] += 1
 
     def _record_members(self, members: Members) -> None:
@@ -81,7 +79,7 @@ class Invariants:
         self.count["member changes"] += 1
 
     def begin_read(self, site: SimulatedNode, mode: str, key: int | None) -> Callable[[], None]:
-        """A read begins; call what comes back when it is answered."""
+        """Record the start of a read, and return the callback that checks its result."""
         before = self.completed_index if key is None else self.completed_by_key[key]
 
         def done() -> None:
@@ -99,7 +97,7 @@ class Invariants:
         return done
 
     def check_leader(self, site: SimulatedNode) -> None:
-        """After each step of a node: one leader a term, who has all that was committed."""
+        """Check election safety and leader completeness after a step of a node."""
         node = site.node
         if node is None or not node.is_leader:
             return
@@ -121,7 +119,7 @@ class Invariants:
             self.commit = index
 
     def check_convergence(self, sites: dict[str, SimulatedNode]) -> None:
-        """At the end all nodes have the state that the log gives, applied once."""
+        """Check that every member's state equals the log applied exactly once."""
         expected = next(iter(sites.values())).machine_type.state(Members())
         for index in range(2, self.commit + 1):
             term, data, members, result = self.chosen[index]
