@@ -15,9 +15,8 @@ import sys
 import zipfile
 from pathlib import Path
 
-from bench.harness.command import say
+from bench.harness.command import ROOT, say
 
-ROOT = Path(__file__).parents[1]
 BUILDS = ROOT / "build" / "against"
 BLOCK_S = 0.02
 SLOWER = 0.95  # a ratio below it is pointed out: what is above is noise
@@ -79,7 +78,7 @@ class Version:
     def _answer(self) -> str:
         assert self._process.stdout is not None
         if not (line := self._process.stdout.readline()):
-            sys.exit("bench/against_worker.py ended; what it says is above")
+            sys.exit("bench/against_worker.py exited; its error is above")
         return line.rstrip("\n")
 
     def rows(self) -> list[str]:

@@ -1,9 +1,9 @@
-"""What `--against` compares: reads and writes as a program makes them, in one version of VelocityDB.
+"""The operations that `--against` compares, run on one version of VelocityDB.
 
-    python bench/against_worker.py LIBRARY     (started by bench/against.py, once for each version)
+    python bench/against_worker.py LIBRARY     (started by bench/against.py, once per version)
 
-It says "ready", and then answers each line "ROW SECONDS" with the nanoseconds of CPU time that one
-operation of the row took. Only what the oldest version has may be used here.
+The worker prints "ready" and the names of the rows. It then answers each line "ROW SECONDS" with
+the CPU nanoseconds per operation of that row. It may use only features of the oldest version.
 """
 
 from __future__ import annotations
@@ -56,29 +56,29 @@ def reads(users: Any) -> Iterator[tuple[str, Operation]]:
     yield "count by index", lambda n: users.count({"age": 18 + n % 60})
 
 
-def finding(db: Any, users: Any) -> Iterator[tuple[str, Operation]]:
-    """Where columns, counts in the index and kept plans matter."""
-    bare, few, queue = (db.create_collection(name) for name in ("bare", "few", "queue"))
-    fill(bare)
+def queries(db: Any, users: Any) -> Iterator[tuple[str, Operation]]:
+    """Queries that depend on cached columns, on counts in the index and on cached plans."""
+    unindexed, few, queue = (db.create_collection(name) for name in ("bare", "few", "queue"))
+    fill(unindexed)
     few.put_many((f"u{n}", fields(n)) for n in range(200))
     queue.put_many((f"u{n}", fields(n)) for n in range(COUNT // 2))
     for collection in few, queue:
         collection.create_index("age")
         collection.create_index(["state", "-priority"])
     queue.create_index("email", unique=True)
-    with suppress(Exception):  # somebody has the address
+    with suppress(Exception):  # violates the unique index
         queue.insert("x", fields(0) | {"priority": [1, 2]})
 
     def rewrite(n: int) -> None:
-        for doc in bare.scan(start=f"u{n % COUNT}", limit=100):
-            bare.update(doc.id, {"name": n})
+        for doc in unindexed.scan(start=f"u{n % COUNT}", limit=100):
+            unindexed.update(doc.id, {"name": n})
 
     def ages(n: int) -> dict[str, int]:
         return {"$gte": 18 + n % 50, "$lt": 21 + n % 50}
 
-    yield "scan of all", lambda n: sum(1 for _ in bare.scan())
+    yield "scan of all", lambda n: sum(1 for _ in unindexed.scan())
     yield "scan of 100, updating each", rewrite
-    yield "first 10 in order, no index", lambda n: bare.find({}, "-priority", 10)
+    yield "first 10 in order, no index", lambda n: unindexed.find({}, "-priority", 10)
     yield "range of 5 %, another order", lambda n: users.find({"age": ages(n)}, "-priority", 10)
     yield "count, wide range", lambda n: users.count({"age": {"$gte": 20 + n % 9}})
     yield (
@@ -138,7 +138,7 @@ def writes(db: Any, users: Any) -> Iterator[tuple[str, Operation]]:
     )
 
 
-def large(documents: Any) -> Iterator[tuple[str, Operation]]:
+def large_documents(documents: Any) -> Iterator[tuple[str, Operation]]:
     def put(name: str, body: bytes, n: int) -> None:
         documents.put(name, {"n": n, "data": body})
 
@@ -157,7 +157,7 @@ def large(documents: Any) -> Iterator[tuple[str, Operation]]:
 
 
 def rows(velocity: Any, folder: Path, opened: ExitStack) -> Iterator[tuple[str, Operation]]:
-    """Every row by its name. Both versions open all databases at once, and so are alike."""
+    """Yield each row's name and operation. All databases stay open, in both versions alike."""
     for mode in ("memory-only", "memory-first"):
         path = None if mode == "memory-only" else folder / mode
         db = opened.enter_context(velocity.open(path, storage_mode=mode))
@@ -167,8 +167,11 @@ def rows(velocity: Any, folder: Path, opened: ExitStack) -> Iterator[tuple[str, 
         fill(users)
         if mode == "memory-only":
             yield from reads(users)
-            yield from finding(db, users)
-        for title, operation in (*writes(db, users), *large(db.create_collection("large"))):
+            yield from queries(db, users)
+        for title, operation in (
+            *writes(db, users),
+            *large_documents(db.create_collection("large")),
+        ):
             yield f"{mode}: {title}", operation
     for mode in ("memory-first", "hybrid", "persistent"):
         db = opened.enter_context(velocity.open(folder / f"bare-{mode}", storage_mode=mode))
@@ -179,11 +182,11 @@ def rows(velocity: Any, folder: Path, opened: ExitStack) -> Iterator[tuple[str, 
                 yield f"{mode}, no index: {title}", operation
 
 
-def run(operation: Operation, seconds: float, at: Iterator[int]) -> float:
-    """CPU nanoseconds of one operation, over blocks that take about so long."""
+def run(operation: Operation, seconds: float, counter: Iterator[int]) -> float:
+    """Return the CPU nanoseconds per operation, measured for about `seconds`."""
     operations, spent, block = 0, 0, 1
     while spent < seconds * 1e9:
-        numbers = [next(at) * 7919 for _ in range(block)]
+        numbers = [next(counter) * 7919 for _ in range(block)]
         start = time.thread_time_ns()
         for n in numbers:
             operation(n)
@@ -199,13 +202,13 @@ def main(library: str) -> None:
 
     assert velocity.__file__.startswith(library), velocity.__file__
     with tempfile.TemporaryDirectory() as folder, ExitStack() as opened:
-        known = dict(rows(velocity, Path(folder), opened))
-        orders = {name: count() for name in known}
+        operations = dict(rows(velocity, Path(folder), opened))
+        counters = {name: count() for name in operations}
         gc.disable()
-        print("ready", *known, sep="\t", flush=True)
+        print("ready", *operations, sep="\t", flush=True)
         for line in sys.stdin:
             name, seconds = line.rstrip("\n").split("\t")
-            print(run(known[name], float(seconds), orders[name]), flush=True)
+            print(run(operations[name], float(seconds), counters[name]), flush=True)
 
 
 if __name__ == "__main__":

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 import velocity
-from bench.against import ROOT, built
-from bench.harness.command import data_folder, parser_for, say
+from bench.against import built
+from bench.harness.command import ROOT, data_folder, parser_for, say
 from bench.harness.data import pairs
 from bench.harness.tables import table
 
@@ -68,11 +68,10 @@ def instructions(
             [*command, sys.executable, "-c", program], cwd=folder, env=environment, check=True
         )
         suffix = "" if all_threads else "-01"
-        parts = [
-            folder / f"counts.{2 + number}{suffix}" for number in range(len(CALLS))
-        ]  # the first is the setup
+        # The first dump is the setup.
+        dumps = [folder / f"counts.{2 + number}{suffix}" for number in range(len(CALLS))]
         return [
-            int(re.findall(r"^totals: (\d+)", part.read_text(), re.M)[0]) / count for part in parts
+            int(re.findall(r"^totals: (\d+)", dump.read_text(), re.M)[0]) / count for dump in dumps
         ]
 
 
@@ -85,7 +84,7 @@ def compared(first: list[float], second: list[float]) -> list[list[str]]:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("instructions", __doc__, 20_000)
+    parser = parser_for(__spec__, __doc__, 20_000)
     parser.add_argument("other", help="a commit, or a directory that contains a built package")
     options = parser.parse_args(arguments)
     other = (

@@ -18,8 +18,9 @@ from typing import Any
 
 from bench import against
 from bench.harness import machine, tables
-from bench.peers.registry import add_stores
-from bench.sections import PARTS
+from bench.peers.registry import LEFT_OUT, add_stores
+from bench.peers.table import peer_summary
+from bench.sections import SECTIONS
 from bench.workloads.storage import space
 
 START, END = "<!-- bench:start -->", "<!-- bench:end -->"
@@ -58,7 +59,7 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
     )
     parser.add_argument("--dir", type=Path, help="for the data; default: the temporary directory")
     add_stores(parser)
-    parser.add_argument("--only", default=",".join(PARTS), help=f"some of {','.join(PARTS)}")
+    parser.add_argument("--only", default=",".join(SECTIONS), help=f"some of {','.join(SECTIONS)}")
     parser.add_argument("--write", type=Path, metavar="FILE", help="replace the block in FILE")
     parser.add_argument(
         "--summary", type=Path, metavar="FILE", help="likewise, with three rows beside other stores"
@@ -78,10 +79,10 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
         parser.set_defaults(**QUICK)
     options = parser.parse_args(arguments)
     options.only = options.only.split(",")
-    if unknown := set(options.only) - set(PARTS):
-        parser.error(f"--only: {', '.join(sorted(unknown))} is none of {', '.join(PARTS)}")
+    if unknown := set(options.only) - set(SECTIONS):
+        parser.error(f"--only: {', '.join(sorted(unknown))} is none of {', '.join(SECTIONS)}")
     if options.summary and "peers" not in options.only:
-        parser.error("--summary is made of the part peers: name it in --only")
+        parser.error("--summary is made of the section peers: name it in --only")
     if options.summary and "velocity" not in options.stores:
         parser.error("--summary compares with velocity: name it in --stores")
     if options.documents < 1_000 or options.rounds < 2:
@@ -97,13 +98,13 @@ def main(arguments: list[str] | None = None) -> int:
     # A bad file should be told of now, not after half an hour.
     for file in filter(None, (options.write, options.summary)):
         find_block(file)
-    described = machine.description(options.dir or Path(tempfile.gettempdir()))
+    described = machine.description(options.dir or Path(tempfile.gettempdir()), LEFT_OUT)
     samples: dict[str, Any] = {"machine": described}
     heading = tables.heading(described, options.documents, options.rounds, options.block_ms)
     text = [heading]
-    for name, part in PARTS.items():
+    for name, section in SECTIONS.items():
         if name in options.only:
-            samples[name], table = part(options)
+            samples[name], table = section(options)
             text.append(table)
     report = "\n\n".join(text)
     if options.json:
@@ -111,7 +112,7 @@ def main(arguments: list[str] | None = None) -> int:
     if options.write:
         replace_block(options.write, report)
     if options.summary:
-        replace_block(options.summary, tables.peer_summary(samples["peers"]))
+        replace_block(options.summary, peer_summary(samples["peers"]))
     print(report)
     return 0
 

@@ -1,7 +1,7 @@
-"""The parts of the report: each measures with the report's options and makes its tables.
+"""The sections of the report. Each runs its benchmark and formats its tables.
 
-The options of the report set the sizes of all of them: --rounds and --block-ms are those of the
-ratios, whose blocks are many and short, and the others' are derived from them.
+The report's options set the size of every section. --rounds and --block-ms apply directly to the
+ratios, which use many short blocks. The other sections derive their values from them.
 """
 
 import argparse
@@ -21,6 +21,7 @@ from bench.harness.rows import Stores
 from bench.harness.timing import measure
 from bench.peers.compare import compare
 from bench.peers.registry import variants_of
+from bench.peers.table import peer_tables
 from bench.peers.worker import load
 from bench.queries.measure import measure as measure_queries
 from bench.queries.table import query_tables
@@ -30,14 +31,14 @@ from bench.workloads.documents.reads import read_rows
 from bench.workloads.documents.writes import write_rows
 from bench.workloads.processes import read_only
 from bench.workloads.storage import backups, commits, footprint, space
-from bench.workloads.storage.opening import measure_opening
+from bench.workloads.storage.opening import measure_opening, opening_table
 
-# What was measured, fit for JSON, and the tables of it as markdown.
-Part = tuple[Any, str]
+# The measurements in a form that JSON can encode, and their tables in Markdown.
+Section = tuple[Any, str]
 
 
 class Loadable:
-    """A collection with the two methods that `load` needs besides its own."""
+    """Adapts a collection to the interface that `load` requires."""
 
     def __init__(self, database: velocity.VelocityDB) -> None:
         self.users = database.create_collection("users")
@@ -72,21 +73,21 @@ def measure_ratios(options: argparse.Namespace) -> Iterator[tables.Ratio]:
             database.close()
 
 
-def ratios(options: argparse.Namespace) -> Part:
+def ratios(options: argparse.Namespace) -> Section:
     measured = list(measure_ratios(options))
     return [asdict(ratio) for ratio in measured], tables.ratio_table(measured)
 
 
-def peers(options: argparse.Namespace) -> Part:
+def peers(options: argparse.Namespace) -> Section:
     rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
     outcomes = compare(
         variants_of(options.stores), options.documents, rounds, block_s, options.dir, say
     )
-    text = tables.peer_tables(outcomes, options.documents)
+    text = peer_tables(outcomes, options.documents)
     return {key: asdict(outcome) for key, outcome in outcomes.items()}, text
 
 
-def mixes(options: argparse.Namespace) -> Part:
+def ycsb_workloads(options: argparse.Namespace) -> Section:
     rounds, block_s = max(1, options.rounds // 5), options.block_ms / 100
     outcomes = ycsb.measure(
         variants_of(options.stores), options.documents, rounds, block_s, options.dir, say
@@ -94,57 +95,57 @@ def mixes(options: argparse.Namespace) -> Part:
     return {key: asdict(outcome) for key, outcome in outcomes.items()}, ycsb.tables(outcomes)
 
 
-def writers(options: argparse.Namespace) -> Part:
-    say("writes that wait for the disk")
+def commit_throughput(options: argparse.Namespace) -> Section:
+    say("synchronous commits")
     results = commits.measure(max(1, options.rounds // 3), options.block_ms / 40, options.dir)
     return {key: asdict(each) for key, each in results.items()}, commits.commits_table(results)
 
 
-def two_threads(options: argparse.Namespace) -> Part:
+def thread_scaling(options: argparse.Namespace) -> Section:
     say("two threads")
     results = threads.measure(options.documents, max(1, options.rounds // 2), options.dir)
     return {key: asdict(each) for key, each in results.items()}, threads.threads_table(results)
 
 
-def beside_an_owner(options: argparse.Namespace) -> Part:
-    say("followers")
+def read_only_processes(options: argparse.Namespace) -> Section:
+    say("read-only processes")
     rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
-    results = read_only.measure_followers(options.documents, rounds, block_s, options.dir)
-    return results, read_only.followers_table(results, options.documents)
+    results = read_only.measure_readers(options.documents, rounds, block_s, options.dir)
+    return results, read_only.readers_table(results, options.documents)
 
 
-def whole_copies(options: argparse.Namespace) -> Part:
+def full_backups(options: argparse.Namespace) -> Section:
     say("backups")
     results = backups.measure_backups(options.documents, max(2, options.rounds // 3), options.dir)
     return results, backups.backups_table(results, options.documents)
 
 
-def tails(options: argparse.Namespace) -> Part:
+def tail_latency(options: argparse.Namespace) -> Section:
     seconds = options.block_ms / 2
     measured = latency.measure(options.load, options.documents, seconds, options.dir, say)
-    plain = {part: {key: asdict(t) for key, t in rows.items()} for part, rows in measured.items()}
+    plain = {phase: {key: asdict(t) for key, t in rows.items()} for phase, rows in measured.items()}
     return plain, latency.latency_tables(measured)
 
 
-def sizes(options: argparse.Namespace) -> Part:
+def space_usage(options: argparse.Namespace) -> Section:
     results = space.measure(options.documents, options.dir, say, options.quiet)
     plain = results | {"files": [asdict(row) for row in results["files"]]}
     return plain, space.space_tables(results)
 
 
-def before_documents(options: argparse.Namespace) -> Part:
+def base_footprint(options: argparse.Namespace) -> Section:
     say("footprint")
     results = footprint.measure(max(1, options.rounds), options.dir)
     return results, footprint.footprint_table(results)
 
 
-def whole_columns(options: argparse.Namespace) -> Part:
+def columnar_export(options: argparse.Namespace) -> Section:
     rows = columns.measure(options.documents, max(2, options.rounds // 3))
     plain = {row.title: {key: asdict(each) for key, each in row.samples.items()} for row in rows}
     return plain, columns.columns_table(rows, options.documents)
 
 
-def openings(options: argparse.Namespace) -> Part:
+def opening_time(options: argparse.Namespace) -> Section:
     results = measure_opening(
         variants_of(options.stores),
         options.documents,
@@ -152,15 +153,15 @@ def openings(options: argparse.Namespace) -> Part:
         options.dir,
         say,
     )
-    return results, tables.opening_table(results)
+    return results, opening_table(results)
 
 
-def queries(options: argparse.Namespace) -> Part:
+def queries(options: argparse.Namespace) -> Section:
     results = measure_queries(options.documents, options.rounds, options.block_ms, options.dir, say)
     return asdict(results), query_tables(results)
 
 
-def like_mongodb(options: argparse.Namespace) -> Part:
+def embedded_databases(options: argparse.Namespace) -> Section:
     rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
     results = embedded.measure_embedded(options.documents, rounds, block_s, say)
     plain = {
@@ -169,27 +170,27 @@ def like_mongodb(options: argparse.Namespace) -> Part:
     return plain, embedded.embedded_table(results, options.documents)
 
 
-def colonyos(options: argparse.Namespace) -> Part:
+def colonyos(options: argparse.Namespace) -> Section:
     with tempfile.TemporaryDirectory(dir=options.dir) as folder:
         rounds = max(2, options.rounds // 4)
         results = measure_colonyos(Path(folder), options.documents, rounds, say)
     return asdict(results), colonyos_tables(results)
 
 
-PARTS: dict[str, Callable[[argparse.Namespace], Part]] = {
+SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "ratios": ratios,
     "peers": peers,
-    "ycsb": mixes,
+    "ycsb": ycsb_workloads,
     "queries": queries,
-    "commits": writers,
-    "threads": two_threads,
-    "followers": beside_an_owner,
-    "backups": whole_copies,
-    "latency": tails,
-    "space": sizes,
-    "footprint": before_documents,
-    "opening": openings,
-    "columns": whole_columns,
-    "embedded": like_mongodb,
+    "commits": commit_throughput,
+    "threads": thread_scaling,
+    "read-only": read_only_processes,
+    "backups": full_backups,
+    "latency": tail_latency,
+    "space": space_usage,
+    "footprint": base_footprint,
+    "opening": opening_time,
+    "columns": columnar_export,
+    "embedded": embedded_databases,
     "colonyos": colonyos,
 }

@@ -1,4 +1,4 @@
-"""What both sides are asked to do, and the processes they do it with."""
+"""The interface that both databases implement, and the processes that they are given."""
 
 import random
 from typing import Any, Protocol
@@ -8,7 +8,7 @@ from velocity.colonyos import Conditions, FunctionSpec, Process
 COLONY = "bench"
 TYPES = ("cpu", "gpu", "container", "io")
 WORKERS = 8
-CLIENT = "client"  # the executor that measures call by call
+CLIENT = "client"  # the executor whose single calls are timed
 
 
 def process_id(number: int) -> str:
@@ -16,7 +16,7 @@ def process_id(number: int) -> str:
 
 
 def process(number: int) -> Process:
-    """The process of this number, to be added: the same on both sides, drawn from the number."""
+    """Return the process with this number. It is seeded by the number, so both sides get the same."""
     drawn = random.Random(number)
     spec = FunctionSpec(
         nodename=f"job-{number}",
@@ -41,7 +41,7 @@ def process(number: int) -> Process:
 
 
 def worker(number: int) -> str:
-    """The executor of a worker."""
+    """Return the name of a worker's executor."""
     return f"worker-{number}"
 
 
@@ -50,22 +50,22 @@ def executor_type(number: int) -> str:
 
 
 class Side(Protocol):
-    """One database under test, from one worker's view."""
+    """A database under test, as one worker uses it."""
 
     def add(self, process: Process) -> None:
         """Add a process."""
 
     def get(self, number: int) -> Any:
-        """The process of this number, with its attributes."""
+        """Return the process with this number, with its attributes."""
 
     def find_waiting(self, executortype: str) -> int:
-        """Find ten waiting processes; how many there were."""
+        """Find up to ten waiting processes and return how many were found."""
 
     def assign(self, executor: str, executortype: str) -> str | None:
-        """Select and assign the first process of the queue; its id."""
+        """Select and assign the first process in the queue, and return its ID."""
 
     def mark_successful(self, processid: str) -> None:
-        """End a process."""
+        """Finish a process."""
 
     def close(self) -> None:
-        """End the connection, or the database."""
+        """Close the connection or the database."""

@@ -13,7 +13,7 @@ from typing import Any
 from bench.colonyos.interface import WORKERS
 from bench.colonyos.threads import ThreadWorkers
 from bench.colonyos.times import Client, Times, measure_clients
-from bench.colonyos.velocitydb import Ours
+from bench.colonyos.velocitydb import Velocity
 from bench.harness.timing import collector_off
 from velocity import Config
 from velocity.colonyos import ColonyOSAdapter
@@ -95,9 +95,9 @@ def open_sides(
     return sides, workers
 
 
-def adapter_in(directory: Path, opened: ExitStack, **settings: Any) -> Ours:
+def adapter_in(directory: Path, opened: ExitStack, **settings: Any) -> Velocity:
     adapter = ColonyOSAdapter(Config(data_dir=str(directory), **settings))
-    return Ours(opened.enter_context(adapter))
+    return Velocity(opened.enter_context(adapter))
 
 
 def measure_lengths(

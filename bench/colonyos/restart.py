@@ -10,9 +10,8 @@ from pathlib import Path
 
 import velocity
 from bench.colonyos.interface import COLONY, process, process_id
-from bench.colonyos.velocitydb import Ours
-from bench.harness.command import data_folder, parser_for, say
-from bench.peers.compare import ROOT
+from bench.colonyos.velocitydb import Velocity
+from bench.harness.command import ROOT, data_folder, parser_for, say
 from velocity.colonyos import ColonyOSAdapter
 
 
@@ -30,7 +29,7 @@ def answer(directory: Path, count: int) -> float:
 
 
 def main() -> None:
-    parser = parser_for("colonyos.restart", __doc__)
+    parser = parser_for(__spec__, __doc__)
     parser.add_argument("--open", type=Path, help="what the new process opens")
     options = parser.parse_args()
     if options.open:
@@ -38,7 +37,7 @@ def main() -> None:
         return
     with data_folder(options.dir) as folder:
         say(f"colonyos: {options.count:,} processes are added")
-        side = Ours(ColonyOSAdapter(velocity.Config(data_dir=str(folder))))
+        side = Velocity(ColonyOSAdapter(velocity.Config(data_dir=str(folder))))
         side.load(range(options.count))
         side.close()
         command = [sys.executable, "-m", "bench.colonyos.restart", "--open", str(folder)]

@@ -1,7 +1,7 @@
-"""The VelocityDB side: the adapter, whose methods do what ColonyOS's statements do.
+"""The VelocityDB side: the adapter's methods, which correspond to ColonyOS's SQL statements.
 
-A process makes its values when they are looked at, and PostgreSQL's rows have them at once: so what
-a program wants of a process is read of each.
+A Process computes its fields lazily, whereas PostgreSQL returns complete rows. For a fair
+comparison, the fields that a program needs are read from every process.
 """
 
 from typing import Any
@@ -11,13 +11,13 @@ from velocity.colonyos import ColonyOSAdapter, Executor, Process
 
 
 def read(process: Process) -> tuple[Any, ...]:
-    """Which process it is, and what is to be called with which arguments."""
+    """Return the process's ID, function name and arguments."""
     spec = process.spec
     return process.processid, spec.funcname, spec.args, spec.kwargs
 
 
-class Ours:
-    """One adapter; all workers share it."""
+class Velocity:
+    """One adapter, shared by all workers."""
 
     def __init__(self, adapter: ColonyOSAdapter) -> None:
         self.adapter = adapter
@@ -41,7 +41,7 @@ class Ours:
         self.adapter.mark_successful(processid)
 
     def load(self, numbers: range) -> None:
-        """Processes, and the executors that will ask for them: each is of one type."""
+        """Add the processes, and one executor for each worker and executor type."""
         for executor in (CLIENT, *map(worker, range(WORKERS))):
             for executortype in TYPES:
                 name = f"{executor}-{executortype}"

@@ -1,4 +1,4 @@
-"""A hundred documents per call, beside the floors one by one."""
+"""A hundred documents per call, compared with the baselines, which take one per call."""
 
 import pytest
 
@@ -26,10 +26,10 @@ def test_get_many(loop, users, reader, document_count):
 
 
 @pytest.mark.benchmark(group="get_many of 100")
-@pytest.mark.parametrize("floor", ["plain", "packed"])
-def test_floor_get(loop, floor, plain, packed, document_count):
+@pytest.mark.parametrize("baseline", ["plain", "packed"])
+def test_baseline_get(loop, baseline, plain, packed, document_count):
     access = Uniform(document_count)
-    loop(plain_read(plain, access) if floor == "plain" else packed_read(packed, access))
+    loop(plain_read(plain, access) if baseline == "plain" else packed_read(packed, access))
 
 
 @pytest.mark.benchmark(group="put_many of 100, existing ids")
@@ -44,7 +44,7 @@ def test_put_many_new(loop, users):
 
 
 @pytest.mark.benchmark(group="put_many of 100, new ids")
-def test_floor_put_new(loop, packed):
+def test_baseline_put_new(loop, packed):
     loop(packed_put(packed, Fresh(len(packed))))
 
 
@@ -60,5 +60,5 @@ def test_delete(loop, users, document_count):
 
 
 @pytest.mark.benchmark(group="delete")
-def test_floor_delete(loop, packed, document_count):
+def test_baseline_delete(loop, packed, document_count):
     loop(packed_delete(packed, Fresh(10 * document_count)))

@@ -14,7 +14,7 @@ def test_swap(loop, users, document_count):
 
 
 @pytest.mark.benchmark(group="compare_and_swap")
-def test_floor_swap(loop, packed, document_count):
+def test_baseline_swap(loop, packed, document_count):
     loop(packed_swap(packed, Uniform(document_count)))
 
 

@@ -25,10 +25,10 @@ def test_get_to_dict(loop, users, order, document_count):
 
 
 @ORDERS
-def test_floor_dict_of_dicts(loop, plain, order, document_count):
+def test_baseline_dict_of_dicts(loop, plain, order, document_count):
     loop(plain_read(plain, order(document_count)))
 
 
 @ORDERS
-def test_floor_msgpack(loop, packed, order, document_count):
+def test_baseline_msgpack(loop, packed, order, document_count):
     loop(packed_read(packed, order(document_count)))

@@ -20,7 +20,7 @@ def test_put(loop, users, order):
 
 
 @ORDERS
-def test_floor_put(loop, packed, order):
+def test_baseline_put(loop, packed, order):
     loop(packed_put(packed, order(len(packed))))
 
 
@@ -30,5 +30,5 @@ def test_update(loop, users, document_count):
 
 
 @pytest.mark.benchmark(group="update, one field")
-def test_floor_update(loop, packed, document_count):
+def test_baseline_update(loop, packed, document_count):
     loop(packed_update(packed, Uniform(document_count)))

@@ -1,12 +1,12 @@
-"""The floors: what a program does without a database, with a dict and msgpack.
+"""The baselines: what a program does without a database, using a dict and msgpack.
 
-F1  a dict of dicts: the document is there, ready, and anybody can change it
-F2  msgpack.unpackb(d[id]): packed documents, one decoded per read
-F3  d[id] = msgpack.packb(fields): one packed per write
-F4  unpack, change, pack again: one field changed in a packed document
-F5  del d[id] of a dict of bytes
+F1  a dict of dicts: documents are ready to use, and not protected from modification
+F2  msgpack.unpackb(d[id]): serialized documents, one decoded per read
+F3  d[id] = msgpack.packb(fields): one encoded per write
+F4  decode, modify, encode: one field updated in a serialized document
+F5  del d[id] in a dict of bytes
 
-None of them checks a type, keeps a version, locks, or writes to a disk.
+None of them checks types, tracks versions, locks or writes to disk.
 """
 
 from msgpack import packb, unpackb
@@ -32,7 +32,7 @@ def update_packed(documents: Packed, document_id: str, changes: Fields) -> None:
 
 
 def swap_packed(documents: Packed, document_id: str, expected: Fields, value: Fields) -> bool:
-    """Compare-and-swap of some fields, without the lock that threads would need."""
+    """Compare and swap some fields, without the lock that threads would need."""
     fields = unpackb(documents[document_id])
     for name in expected:
         if fields.get(name) != expected[name]:

@@ -1,4 +1,4 @@
-"""What the parts of the report share when they run by themselves: options and progress."""
+"""Options, progress output and temporary directories for benchmarks that run on their own."""
 
 import argparse
 import sys
@@ -6,7 +6,10 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from importlib.machinery import ModuleSpec
 from pathlib import Path
+
+ROOT = Path(__file__).parents[2]  # the repository
 
 Say = Callable[[str], None]
 
@@ -15,9 +18,11 @@ def say(line: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {line}", file=sys.stderr, flush=True)
 
 
-def parser_for(module: str, doc: str, count: int | None = 1_000_000) -> argparse.ArgumentParser:
+def parser_for(
+    module: ModuleSpec, doc: str, count: int | None = 1_000_000
+) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
-        prog=f"python -m bench.{module}", description=doc.split("\n")[0]
+        prog=f"python -m {module.name}", description=doc.split("\n")[0]
     )
     if count is not None:
         parser.add_argument("--count", type=int, default=count, help="documents in each store")

@@ -4,16 +4,14 @@ import os
 import platform
 import sqlite3
 import subprocess
-import sys
 import sysconfig
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
 import msgpack
 
 import velocity
-from bench.peers.registry import LEFT_OUT
 
 
 def _first(path: str, prefix: str) -> str:
@@ -52,18 +50,18 @@ def python() -> str:
     return f"CPython {platform.python_version()} ({'PGO' if optimised else 'no PGO'}{threading})"
 
 
-def _peer_versions() -> Iterator[str]:
+def _peer_versions(left_out: Mapping[str, str]) -> Iterator[str]:
     for package in ("lmdb", "rocksdict", "plyvel", "diskcache", "mongita", "montydb", "redis"):
         try:
             yield f", {package} {version(package)}"
         except PackageNotFoundError:
             continue
-    if "Redis" not in LEFT_OUT:
+    if "Redis" not in left_out:
         words = subprocess.run(["redis-server", "--version"], stdout=subprocess.PIPE, text=True)
         yield f", redis-server {words.stdout.partition('v=')[2].split()[0]}"
 
 
-def description(directory: Path) -> list[str]:
+def description(directory: Path, left_out: Mapping[str, str]) -> list[str]:
     """Lines for people: machine, software, load, and the stores that are not there."""
     msgpack_version = ".".join(map(str, msgpack.version))
     lines = [
@@ -71,13 +69,9 @@ def description(directory: Path) -> list[str]:
         f"{platform.system()} {platform.release()}, {filesystem(directory)}; "
         f"load {os.getloadavg()[0]:.1f} at the start",
         f"{python()}, velocity {velocity.__version__}, msgpack {msgpack_version}, "
-        f"SQLite {sqlite3.sqlite_version}{''.join(_peer_versions())}",
+        f"SQLite {sqlite3.sqlite_version}{''.join(_peer_versions(left_out))}",
     ]
-    if LEFT_OUT:
-        reasons = "; ".join(f"{store} ({reason})" for store, reason in LEFT_OUT.items())
+    if left_out:
+        reasons = "; ".join(f"{store} ({reason})" for store, reason in left_out.items())
         lines.append(f"Left out on this machine: {reasons}")
     return lines
-
-
-if __name__ == "__main__":
-    print("\n".join(description(Path(sys.argv[1] if len(sys.argv) > 1 else "."))))

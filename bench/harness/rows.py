@@ -1,4 +1,4 @@
-"""What a row of the ratio table is made of; reads.py and writes.py hold the rows."""
+"""The rows of the ratio table. reads.py and writes.py in workloads/documents define them."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -12,7 +12,7 @@ BATCH = 100
 
 @dataclass
 class Row:
-    """One line of the table: the case of ours first, then those of the floors."""
+    """One line of the table: the case of ours first, then those of the baselines."""
 
     title: str
     mode: str

@@ -1,4 +1,5 @@
-"""The stores that are compared, each behind the same small face (face.py) and in its own process.
+"""The stores that VelocityDB is compared with. Each runs in its own process.
 
-Only stores of one durability class are compared with each other; the classes are in face.py.
+Only stores of the same durability class are compared. interface.py defines the classes, and the
+interface that every store implements.
 """

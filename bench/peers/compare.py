@@ -15,12 +15,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from bench.harness.command import Say
+from bench.harness.command import ROOT, Say
 from bench.harness.timing import percentile
 from bench.peers.interface import DURABILITY, Variant
 
 # Where `python -m bench...` finds this package.
-ROOT = Path(__file__).parents[2]
 OPERATIONS = ("get", "put", "new", "batch", "delete")
 
 

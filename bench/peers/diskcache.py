@@ -1,4 +1,4 @@
-"""diskcache: msgpack bytes by id in its SQLite table; as a store, so nothing is ever evicted."""
+"""diskcache with eviction disabled: msgpack bytes by ID in its SQLite table."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The face every store shows to the benchmark, and the durability classes."""
+"""The interface that every store implements, and the durability classes."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -7,14 +7,14 @@ from typing import Any, Protocol
 
 from bench.harness.data import Fields
 
-# What a caller may still lose once `put` has returned. In class "fsync", a batch shares one fsync.
+# What can be lost after `put` has returned. In class "fsync", a batch shares one fsync.
 DURABILITY = {
     "none": "nothing is kept when the process ends",
     "behind": "a killed process loses at most its last 50 ms",
     "os": "a killed process loses nothing, a power cut may",
     "fsync": "on disk when the call returns",
 }
-# As much cache as VelocityDB's bounded modes get by default, for the stores that have one.
+# The default cache size of VelocityDB's bounded modes, for every store that has a cache.
 CACHE_MB = 100
 
 
@@ -22,33 +22,33 @@ class Peer(Protocol):
     def get(self, id: str) -> Mapping[str, object] | None: ...
 
     def read(self, id: str) -> Fields:
-        """The whole document as a dict; it is there."""
+        """Return an existing document as a dict."""
 
     def put(self, id: str, fields: Fields) -> None: ...
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
-        """All or nothing, one fsync in class "fsync"."""
+        """Write atomically, with one fsync in class "fsync"."""
 
     def update(self, id: str, changes: Fields) -> None:
-        """Changes some fields of a document that is there."""
+        """Update some fields of an existing document."""
 
     def delete(self, id: str) -> None: ...
 
     def count(self) -> int: ...
 
     def flush(self) -> None:
-        """Returns when the operating system has everything; for stores that write behind."""
+        """Pass all buffered writes to the operating system. For write-behind stores."""
 
     def close(self) -> None: ...
 
 
 class Ordered(Peer, Protocol):
     def scan(self, start: str, limit: int) -> list[Fields]:
-        """The first *limit* documents in id order from *start* on."""
+        """Return the first *limit* documents from *start*, in ID order."""
 
 
 class PackedPeer:
-    """What the stores of bytes have in common: they know nothing of fields."""
+    """Base class of the stores that hold opaque bytes."""
 
     get: Callable[[str], Any]
     put: Callable[[str, Fields], None]
@@ -67,11 +67,11 @@ class PackedPeer:
 
 @dataclass(frozen=True)
 class Variant:
-    """A store with its settings. Open it with an empty directory, or one it has filled before."""
+    """A store with its settings. Open it on an empty directory, or on one that it has filled."""
 
     name: str
     durability: str
     settings: str
     open: Callable[[Path], Peer]
-    # False: nothing to open a second time.
+    # False if the data does not survive closing.
     persistent: bool = True

@@ -1,4 +1,5 @@
-"""LevelDB by plyvel: msgpack bytes by id. Its log cannot be switched off: no class "none"."""
+"""LevelDB through plyvel: msgpack bytes by ID. Its log cannot be disabled, so it has no class
+"none"."""
 
 from itertools import islice
 from pathlib import Path
@@ -10,11 +11,11 @@ from bench.harness.data import Fields
 from bench.peers.interface import CACHE_MB, PackedPeer, Variant
 
 BLOOM_BITS = 10
-# RocksDB's default: with LevelDB's own, 4 MB, it would compact sixteen times as often.
+# RocksDB's default. With LevelDB's default of 4 MB it would compact sixteen times as often.
 WRITE_BUFFER = 64 << 20
 
 
-class Level(PackedPeer):
+class LevelDb(PackedPeer):
     def __init__(self, directory: Path, sync: bool) -> None:
         self.database = plyvel.DB(
             str(directory),
@@ -55,6 +56,6 @@ class Level(PackedPeer):
 
 
 VARIANTS = [
-    Variant("LevelDB", "os", "sync=False", lambda directory: Level(directory, sync=False)),
-    Variant("LevelDB", "fsync", "sync=True", lambda directory: Level(directory, sync=True)),
+    Variant("LevelDB", "os", "sync=False", lambda directory: LevelDb(directory, sync=False)),
+    Variant("LevelDB", "fsync", "sync=True", lambda directory: LevelDb(directory, sync=True)),
 ]

@@ -1,4 +1,4 @@
-"""LMDB by its Python binding: msgpack bytes by id, a transaction per call."""
+"""LMDB through its Python binding: msgpack bytes by ID, one transaction per call."""
 
 from itertools import islice
 from pathlib import Path
@@ -18,7 +18,7 @@ class Lmdb(PackedPeer):
         self.begin = self.environment.begin
 
     def get(self, id: str) -> Fields | None:
-        # A transaction per read, as a read must see the newest write; the binding keeps spare ones.
+        # One transaction per read, so that it sees the latest write. The binding reuses them.
         with self.begin(buffers=True) as transaction:
             packed = transaction.get(id.encode())
             return None if packed is None else msgpack.unpackb(packed)

@@ -1,4 +1,4 @@
-"""Redis over a unix socket: a server of our own as a child process, msgpack bytes by id."""
+"""Redis as a child process, over a unix socket: msgpack bytes by ID."""
 
 import ctypes
 import shutil
@@ -18,7 +18,7 @@ from bench.harness.data import Fields
 from bench.peers.interface import PackedPeer, Variant
 
 SERVER = "redis-server"
-START_S = 120  # loading a large log again included
+START_S = 120  # includes replaying a large log
 PR_SET_PDEATHSIG = 1
 
 if shutil.which(SERVER) is None:
@@ -26,14 +26,14 @@ if shutil.which(SERVER) is None:
 
 
 def _die_with_parent() -> None:
-    """A killed benchmark leaves no server behind, and "killed" means the one with the data."""
+    """Kill the server when the benchmark dies, so that a kill hits the process with the data."""
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
 class Redis(PackedPeer):
     def __init__(self, directory: Path, *settings: str) -> None:
-        # A directory of its own: a socket's path has at most 107 bytes. It can go as soon as we are
-        # connected, since one connection is all that a single-threaded program needs.
+        # A separate directory, because a socket path is limited to 107 bytes. It can be removed
+        # after connecting, since a single-threaded program needs only one connection.
         with tempfile.TemporaryDirectory() as folder:
             socket = f"{folder}/redis.sock"
             self.server = subprocess.Popen(
@@ -47,12 +47,12 @@ class Redis(PackedPeer):
             try:
                 self.client = self._connect(socket, time.monotonic() + START_S)
             except BaseException:
-                self._end(self.server.kill)
+                self._stop(self.server.kill)
                 raise
         self.find, self.put_packed = self.client.get, self.client.set
 
     def _connect(self, socket: str, deadline: float) -> redis.Redis:
-        """Asks until the server answers: it says nowhere that it is ready, where one could wait."""
+        """Poll until the server responds. It has no readiness signal to wait for."""
         no_retry = Retry(NoBackoff(), 0)
         while True:
             try:
@@ -66,7 +66,7 @@ class Redis(PackedPeer):
                     raise
                 time.sleep(0.001)
 
-    def _end(self, signal_server: Callable[[], None]) -> None:
+    def _stop(self, signal_server: Callable[[], None]) -> None:
         signal_server()
         self.server.wait()
 
@@ -88,22 +88,22 @@ class Redis(PackedPeer):
 
     def close(self) -> None:
         self.client.close()
-        self._end(self.server.terminate)
+        self._stop(self.server.terminate)
 
 
 def _opener(*settings: str) -> Callable[[Path], Redis]:
     return lambda directory: Redis(directory, *settings)
 
 
-def _logged(fsync: str, durability: str) -> Variant:
+def _append_only(fsync: str, durability: str) -> Variant:
     settings = ("--appendonly", "yes", "--appendfsync", fsync)
     return Variant("Redis", durability, f"appendfsync {fsync}", _opener(*settings))
 
 
 VARIANTS = [
     Variant("Redis", "none", "no persistence", _opener("--appendonly", "no"), persistent=False),
-    # Both write() before they answer; "everysec" puts it off, 2 s at most, while an fsync runs.
-    _logged("no", "os"),
-    _logged("everysec", "os"),
-    _logged("always", "fsync"),
+    # Both call write() before they reply. "everysec" delays it by up to 2 s while an fsync runs.
+    _append_only("no", "os"),
+    _append_only("everysec", "os"),
+    _append_only("always", "fsync"),
 ]

@@ -1,4 +1,4 @@
-"""RocksDB by rocksdict: msgpack bytes by id, in raw mode."""
+"""RocksDB through rocksdict: msgpack bytes by ID, in raw mode."""
 
 from collections.abc import Callable
 from itertools import islice
@@ -21,13 +21,13 @@ from bench.peers.interface import CACHE_MB, PackedPeer, Variant
 BLOOM_BITS = 10
 
 
-class Rocks(PackedPeer):
+class RocksDb(PackedPeer):
     def __init__(self, directory: Path, log: bool, sync: bool) -> None:
         self.database = Rdict(str(directory), self._options())
-        how = WriteOptions()
-        how.disable_wal = not log
-        how.sync = sync
-        self.database.set_write_options(how)
+        write_options = WriteOptions()
+        write_options.disable_wal = not log
+        write_options.sync = sync
+        self.database.set_write_options(write_options)
         self.find, self.set = self.database.get, self.database.put
 
     @staticmethod
@@ -67,8 +67,8 @@ class Rocks(PackedPeer):
         self.database.close()
 
 
-def _opener(log: bool, sync: bool) -> Callable[[Path], Rocks]:
-    return lambda directory: Rocks(directory, log, sync)
+def _opener(log: bool, sync: bool) -> Callable[[Path], RocksDb]:
+    return lambda directory: RocksDb(directory, log, sync)
 
 
 VARIANTS = [

@@ -1,4 +1,4 @@
-"""Every store behind the common face does what its measurements suppose."""
+"""Every store implements the common interface as its measurements assume."""
 
 from importlib.util import find_spec
 
@@ -23,9 +23,8 @@ def test_only_what_is_missing_is_left_out(monkeypatch):
     assert len(variants) == len(VARIANTS)
 
 
-def test_heading_says_what_is_left_out(monkeypatch, tmp_path):
-    monkeypatch.setattr(machine, "LEFT_OUT", {"Redis": "no redis-server on the path"})
-    lines = machine.description(tmp_path)
+def test_heading_says_what_is_left_out(tmp_path):
+    lines = machine.description(tmp_path, {"Redis": "no redis-server on the path"})
     assert lines[-1] == "Left out on this machine: Redis (no redis-server on the path)"
     assert "redis-server" not in lines[1]
 

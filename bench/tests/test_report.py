@@ -1,4 +1,4 @@
-"""The report itself: small runs of every part, and the block it replaces in a file."""
+"""The report itself: small runs of every section, and the block it replaces in a file."""
 
 import json
 
@@ -14,7 +14,7 @@ from bench.workloads.documents.reads import plain_read
 MARKED = "before\n<!-- bench:start -->\nold\n<!-- bench:end -->\nafter\n"
 
 
-# What the tables of each part must show, beside the variants.
+# What the tables of each section must show, beside the variants.
 SHOWN = {
     "ratios": ["| get, one field read, uniform | persistent |", "| delete | memory-first |"],
     "peers": ["Durability *fsync*"],
@@ -29,7 +29,7 @@ SHOWN = {
     ],
     "commits": ["| 64 writers | persistent, sync_writes |", "| bare loop, preallocated |"],
     "threads": ["| get_many of 100, one field each | memory-first |"],
-    "followers": ["| get, one field, uniform | owner |", "a write is seen after"],
+    "read-only": ["| get, one field, uniform | owner |", "a write is visible after"],
     "backups": ["| backup beside a writer |", "of its writes meanwhile"],
     "latency": ["2,000 documents are loaded", "| compactions |"],
     "space": ["| 90 % deleted | hybrid |", "| velocity | memory-only |"],
@@ -48,24 +48,25 @@ VARIANTS_IN = {
 }
 
 
-@pytest.mark.parametrize("part", report.PARTS)
-def test_report(tmp_path, capsys, part):
+@pytest.mark.parametrize("section", report.SECTIONS)
+def test_report(tmp_path, capsys, section):
     readme = tmp_path / "README.md"
     readme.write_text(MARKED)
     sizes = ["--documents", "1000", "--rounds", "2", "--block-ms", "0.5", "--load", "2000"]
     samples = tmp_path / "samples.json"
     places = ["--dir", str(tmp_path), "--write", str(readme), "--json", str(samples)]
     assert (
-        report.main([*sizes, "--quiet", "0.1", "--only", part, "--stores", *STORES, *places]) == 0
+        report.main([*sizes, "--quiet", "0.1", "--only", section, "--stores", *STORES, *places])
+        == 0
     )
     printed = capsys.readouterr().out.strip()
     assert readme.read_text() == MARKED.replace("old", printed)
-    for shown in SHOWN[part]:
+    for shown in SHOWN[section]:
         assert shown in printed
     for variant in variants_of(STORES).values():
-        if VARIANTS_IN.get(part, lambda _: False)(variant):
+        if VARIANTS_IN.get(section, lambda _: False)(variant):
             assert f"| {variant.name} | {variant.settings} |" in printed
-    assert json.loads(samples.read_text())[part]
+    assert json.loads(samples.read_text())[section]
 
 
 def test_summary_has_three_rows(tmp_path, capsys):

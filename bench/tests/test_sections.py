@@ -1,15 +1,17 @@
-"""Each part of the report runs by itself, too."""
+"""The benchmarks also run on their own, outside the report."""
 
 import shutil
 
 import pytest
 
+from bench import instructions
+from bench.harness.command import ROOT
 from bench.workloads.columns import frames
 from bench.workloads.documents import embedded, threads
 from bench.workloads.processes import failover, read_only, sharing_overhead
 from bench.workloads.storage import backups, commits, footprint, space
 
-ALONE = {
+ARGUMENTS = {
     backups: ["--count", "1000", "--rounds", "1"],
     commits: ["--rounds", "1", "--seconds", "0.01"],
     embedded: ["--count", "1000", "--rounds", "1"],
@@ -21,9 +23,9 @@ ALONE = {
 }
 
 
-@pytest.mark.parametrize("module", ALONE, ids=lambda module: module.__name__)
+@pytest.mark.parametrize("module", ARGUMENTS, ids=lambda module: module.__name__)
 def test_alone(module, tmp_path, capsys):
-    module.main([*ALONE[module], "--dir", str(tmp_path)])
+    module.main([*ARGUMENTS[module], "--dir", str(tmp_path)])
     assert capsys.readouterr().out.startswith("**")
     assert not list(tmp_path.iterdir())
 
@@ -32,6 +34,17 @@ def test_alone(module, tmp_path, capsys):
 def test_instructions_are_counted(tmp_path, capsys):
     sharing_overhead.main(["--count", "100", "--dir", str(tmp_path)])
     assert "| compare_and_swap |" in capsys.readouterr().out
+
+
+@pytest.mark.skipif(not shutil.which("valgrind"), reason="it needs valgrind")
+def test_instructions_of_the_hot_calls_are_compared(tmp_path, capsys):
+    instructions.main([str(ROOT), "--count", "100", "--dir", str(tmp_path)])
+    _, _, *rows = [line.split(" | ") for line in capsys.readouterr().out.splitlines()]
+    counts = {title.removeprefix("| "): int(now.replace(",", "")) for title, _, now, _ in rows}
+    assert len(counts) == 6
+    for mode in ("memory-only", "default mode"):
+        writes = counts[f"put, {mode}"], counts[f"compare_and_swap, {mode}"]
+        assert 0 < counts[f"get, {mode}"] < min(writes)
 
 
 def test_settled_is_what_stays(tmp_path):

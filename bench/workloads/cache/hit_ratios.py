@@ -1,10 +1,11 @@
-"""Hit ratios of the cache beside those of policies simulated on the same traces.
+"""Hit ratios of the document cache, compared with policies simulated on the same traces.
 
-    python -m bench.workloads.cache.hit_ratios [--documents 40000] [--size 1000] [--share 0.1] [--accesses 400000]
+    python -m bench.workloads.cache.hit_ratios [--documents N] [--size BYTES] [--share 0.1]
+                                               [--accesses N]
 
-The simulations hold a share of the documents, the engine gets that share of their bytes as its
-cache_size, out of which it also pays for its places, its ghosts and the rounding of blocks. All begin
-cold.
+The simulations hold a fraction of the documents. The engine gets the same fraction of their bytes
+as cache_size, which must also cover its log addresses, its ghost entries and the rounding of
+blocks. All caches start cold.
 """
 
 import argparse
@@ -17,7 +18,7 @@ from bench.workloads.cache.policies import POLICIES, hit_ratio
 
 
 def mixed(count: int, accesses: int) -> list[int]:
-    """Zipf, and after each tenth of the documents' number a scan over a twentieth of them."""
+    """Return a Zipf trace with a scan of count / 20 documents after every count / 10 accesses."""
     zipf, starts = Zipf(count), Uniform(count)
     rounds = accesses // (count // 10 + count // 20)
     return list(
@@ -29,8 +30,11 @@ def mixed(count: int, accesses: int) -> list[int]:
 
 
 def moving(count: int, accesses: int) -> list[int]:
-    """Zipf on half of the documents, then each of the others in order, and after each one of the last
-    fortieth."""
+    """Return a trace whose working set moves.
+
+    It begins with Zipf on half of the documents. Then it reads the others in order, each followed
+    by one of the count / 40 most recent.
+    """
     back = Uniform(count // 40).take(count // 2)
     new = chain.from_iterable((n, n - b) for n, b in zip(range(count // 2, count), back))
     return [*Zipf(count // 2).take(accesses - count), *new]

@@ -1,11 +1,11 @@
-"""VelocityDB as a cache beside Python's caches: hit ratios on traces, and the time of get and put.
+"""VelocityDB as a cache, compared with Python's cache libraries: hit ratios, get and put times.
 
-    python -m bench.workloads.cache.libraries [--memory 1MB] [--documents 30000] [--accesses 150000]
+    python -m bench.workloads.cache.libraries [--memory 1MB] [--documents N] [--accesses N]
 
-VelocityDB gets `max_memory`. The others hold as many entries as it does on average once it is full.
-diskcache, which has a limit for its file only, takes no part in the traces. A miss puts the document.
-Times are CPU time of the calling thread, in turns of 20 ms; each put is of a new key into a full cache.
-Only diskcache and VelocityDB copy what they are given.
+VelocityDB is limited by `max_memory`. The others hold as many entries as it does on average when
+full. diskcache can limit only its file size, so it is left out of the traces. A miss puts the
+document. Times are CPU time of the calling thread, in interleaved blocks of 20 ms. Each put adds a
+new key to a full cache. Only diskcache and VelocityDB copy their values.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ from bench.workloads.cache.hit_ratios import mixed
 from velocity.py.config.sizes import size_of
 
 ROUNDS = 15
-TURN_S = 0.02
-TOGETHER = 200  # calls between two looks at the clock
+BLOCK_S = 0.02
+CALLS_PER_SAMPLE = 200  # calls between two reads of the clock
 
 
 class Cache(NamedTuple):
@@ -36,19 +36,19 @@ class Cache(NamedTuple):
     put: Callable[[str, Any], Any]
 
 
-def ours(memory: str, stack: ExitStack) -> Any:
+def velocity_cache(memory: str, stack: ExitStack) -> Any:
     db = stack.enter_context(velocity.open(max_memory=memory, evict=True))
     return db.create_collection("cache")
 
 
 def caches(entries: int, memory: str, stack: ExitStack) -> Iterator[tuple[str, Cache]]:
-    """All that are installed, empty."""
+    """Yield an empty cache of each library."""
     import cachebox
     import cachetools
     import diskcache
     import theine
 
-    cache = ours(memory, stack)
+    cache = velocity_cache(memory, stack)
     yield "VelocityDB", Cache(cache.get, cache.put)
     for name in "LRUCache", "LFUCache":
         tools = getattr(cachetools, name)(entries)
@@ -75,30 +75,30 @@ def hit_ratio(cache: Cache, trace: Iterable[int]) -> float:
     return 100 * hits / total
 
 
-def entries_held(memory: str, trace: Iterable[int]) -> int:
-    """How many documents VelocityDB holds during a trace: the mean, from the first that had to go."""
-    held: list[int] = []
+def mean_entries(memory: str, trace: Iterable[int]) -> int:
+    """Return the mean number of documents in VelocityDB during a trace, from the first eviction."""
+    sizes: list[int] = []
     with ExitStack() as stack:
-        cache = ours(memory, stack)
+        cache = velocity_cache(memory, stack)
         for number in trace:
             before = len(cache)
             if cache.get(document_id(number)) is None:
                 cache.put(document_id(number), document(number))
-                if held or len(cache) <= before:
-                    held.append(len(cache))
-        return round(fmean(held)) if held else len(cache)
+                if sizes or len(cache) <= before:
+                    sizes.append(len(cache))
+        return round(fmean(sizes)) if sizes else len(cache)
 
 
 def timed(call: Callable[[int], Any], numbers: Iterator[int]) -> float:
-    """Microseconds of one call, over a turn."""
+    """Return the microseconds per call, measured over one block."""
     spent = calls = 0.0
-    while spent < TURN_S:
-        some = list(islice(numbers, TOGETHER))
-        begun = time.thread_time()
+    while spent < BLOCK_S:
+        some = list(islice(numbers, CALLS_PER_SAMPLE))
+        started = time.thread_time()
         for number in some:
             call(number)
-        spent += time.thread_time() - begun
-        calls += TOGETHER
+        spent += time.thread_time() - started
+        calls += CALLS_PER_SAMPLE
     return spent / calls * 1e6
 
 
@@ -111,25 +111,25 @@ def put(cache: Cache, number: int) -> None:
 
 
 def times(named: dict[str, Cache], entries: int) -> dict[str, tuple[float, float]]:
-    """Medians of get and put, without what making ids and documents takes."""
+    """Return the median times of get and put, minus the time to create IDs and documents."""
     cases = {**named, "": Cache(lambda id: None, lambda id, value: None)}
     numbers = {name: count(1_000_000) for name in cases}
     for name, cache in cases.items():
         for number in islice(numbers[name], 2 * entries):
             put(cache, number)
-    taken: dict[str, list[tuple[float, float]]] = {name: [] for name in cases}
+    samples: dict[str, list[tuple[float, float]]] = {name: [] for name in cases}
     gc.disable()
     for _ in range(ROUNDS):
         for name, cache in cases.items():
             written = timed(partial(put, cache), numbers[name])
             last = next(numbers[name])
-            there = (last - 1 - n * 7 % (entries // 50) for n in count())
-            taken[name].append((timed(partial(get, cache), there), written))
+            resident = (last - 1 - n * 7 % (entries // 50) for n in count())
+            samples[name].append((timed(partial(get, cache), resident), written))
     gc.enable()
-    base = [median(column) for column in zip(*taken.pop(""))]
+    base = [median(column) for column in zip(*samples.pop(""))]
     return {
-        name: tuple(median(column) - less for column, less in zip(zip(*rounds), base))
-        for name, rounds in taken.items()
+        name: tuple(median(column) - overhead for column, overhead in zip(zip(*rounds), base))
+        for name, rounds in samples.items()
     }
 
 
@@ -144,7 +144,7 @@ def main() -> None:
         "Zipf 0.99": zipf.take(options.accesses),
         "Zipf and scans": mixed(options.documents, options.accesses),
     }
-    entries = max(entries_held(options.memory, trace) for trace in traces.values())
+    entries = max(mean_entries(options.memory, trace) for trace in traces.values())
     rows: dict[str, list[str]] = {}
     for trace in traces.values():
         with ExitStack() as stack:

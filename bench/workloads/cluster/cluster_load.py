@@ -1,4 +1,4 @@
-"""One process of bench/workloads/cluster/clusters.py, which makes calls as it is told.
+"""A load generator that clusters.py starts and controls.
 
     python -m bench.workloads.cluster.cluster_load node NAME DIRECTORY ADDRESS [JOIN]     a node, and its program
     python -m bench.workloads.cluster.cluster_load client ADDRESS                         a client of a node

@@ -22,13 +22,12 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import ROOT, data_folder, parser_for, say
 from bench.harness.data import document, document_id
 from bench.harness.tables import table
 from bench.harness.timing import percentile
 from bench.workloads.cluster.cluster_load import IDS
 
-ROOT = Path(__file__).parents[3]
 FLYING = 256
 TURN = 0.02  # seconds
 RATE, MEDIAN, P99 = range(3)  # places in the answer of a process
@@ -338,7 +337,7 @@ def measure(options: Any) -> Iterator[str]:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.cluster.clusters", __doc__ or "", None)
+    parser = parser_for(__spec__, __doc__, None)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=1.0, help="of each in a round")
     parser.add_argument("--documents", type=int, default=1_000_000, help="when a node joins")

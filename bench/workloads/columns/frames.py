@@ -63,7 +63,7 @@ def seconds(source: Source, count: int, mode: str, parent: Path | None) -> float
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.columns.frames", __doc__ or "")
+    parser = parser_for(__spec__, __doc__)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args(arguments)
     rows = []

@@ -214,7 +214,7 @@ def embedded_table(results: dict[str, dict[str, Samples]], count: int) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.documents.embedded", __doc__ or "", count=MOST)
+    parser = parser_for(__spec__, __doc__, count=MOST)
     parser.add_argument("--rounds", type=int, default=11)
     options = parser.parse_args(arguments)
     results = measure_embedded(options.count, options.rounds, 0.02, say)

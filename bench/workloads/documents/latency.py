@@ -154,7 +154,7 @@ def latency_tables(tails: dict[str, dict[str, Tail]]) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.documents.latency", __doc__, count=10_000_000)
+    parser = parser_for(__spec__, __doc__, count=10_000_000)
     parser.add_argument("--beside", type=int, default=1_000_000, help="documents of the reads")
     parser.add_argument("--seconds", type=float, default=10, help="of reads beside a writer")
     options = parser.parse_args(arguments)

@@ -3,7 +3,7 @@
     python -m bench.workloads.documents.pauses [--documents 2000000] [--mode memory-first]
 
 Two parts: single puts while the documents are loaded, and single gets while the same thread overwrites
-documents at random and compaction runs behind. An operation during which the kernel took the processor
+documents at random and compaction runs in the background. An operation during which the kernel took the processor
 away (ru_nivcsw) says nothing about the engine and is counted apart; its CPU time still does.
 """
 

@@ -215,7 +215,7 @@ def threads_table(results: dict[str, Scaling]) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.documents.threads", __doc__)
+    parser = parser_for(__spec__, __doc__)
     parser.add_argument("--rounds", type=int, default=15)
     options = parser.parse_args(arguments)
     say(f"two threads: {options.count} documents")

@@ -173,8 +173,8 @@ def write_rows(stores: Stores) -> Iterator[Row]:
             ("update, one field", our_update, packed_update),
             ("compare_and_swap, uncontended", our_swap, packed_swap),
         ):
-            floors = [packed_put(packed, uniform()), packed_case(packed, uniform())]
-            yield Row(title, mode, [our_case(ours, uniform()), *floors])
+            baselines = [packed_put(packed, uniform()), packed_case(packed, uniform())]
+            yield Row(title, mode, [our_case(ours, uniform()), *baselines])
     for title, our_case in (("put", our_put), ("put_many of 100", our_put_many)):
         for mode, ours in stores.collections.items():
             cases = [our_case(ours, uniform()), packed_put(packed, uniform())]

@@ -105,7 +105,7 @@ def tables(outcomes: dict[str, Outcome]) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.documents.ycsb", __doc__)
+    parser = parser_for(__spec__, __doc__)
     parser.add_argument("--rounds", type=int, default=5, help="blocks per store and workload")
     parser.add_argument("--block-ms", type=float, default=200, help="wall time of one block")
     parser.add_argument("--workloads", default=ALL, help=f"some of {ALL}")

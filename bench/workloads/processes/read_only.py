@@ -1,9 +1,9 @@
-"""Processes that read beside the owner of a directory: how quick, how fresh, how large, how soon.
+"""Read-only processes on an owned directory: read speed, lag, memory and time to open.
 
     python -m bench.workloads.processes.read_only [--count N] [--rounds N] [--dir DIRECTORY]
 
-The owner is a process of its own. To compare with its own reads in turns, this process owns a second
-database with the same documents. LMDB takes part where it is installed.
+The owner is a separate process. To interleave an owner's reads with the read-only ones, this
+process owns a second database with the same documents. LMDB is included if it is installed.
 """
 
 import multiprocessing
@@ -25,71 +25,71 @@ from bench.harness.tables import microseconds, table, times
 from bench.harness.timing import Case, measure, percentile, ratio
 from bench.workloads.documents.reads import read_field
 
-RATE = 10_000  # writes a second
-SEEN = 2.0  # seconds of them
-FOLLOWERS = 10
+RATE = 10_000  # writes per second
+WRITE_SECONDS = 2.0
+READERS = 10
 SMALL_CACHE = 20  # MB
 
 
-def own(directory: str, count: int, told: Connection) -> None:
-    """The process that owns the directory: fill it, then do as told."""
+def run_owner(directory: str, count: int, pipe: Connection) -> None:
+    """Own the directory: fill it, then follow the commands from the pipe."""
     with velocity.open(directory) as database:
         users = database.create_collection("users")
         users.put_many(pairs(range(count)))
-        users.put("user0", document(0))  # garbage, which compaction wants
+        users.put("user0", document(0))  # gives the compaction something to reclaim
         database.compact()
-        told.send("filled")
-        while told.recv() == "write":
-            begun = time.monotonic()
-            for number in range(int(RATE * SEEN)):
-                while time.monotonic() < begun + number / RATE:
+        pipe.send("filled")
+        while pipe.recv() == "write":
+            started = time.monotonic()
+            for number in range(int(RATE * WRITE_SECONDS)):
+                while time.monotonic() < started + number / RATE:
                     time.sleep(0)
                 users.put("clock", {"at": time.monotonic_ns()})
-            told.send("written")
+            pipe.send("written")
 
 
 @contextmanager
 def owner_of(directory: Path, count: int) -> Iterator[Connection]:
-    ours, theirs = multiprocessing.Pipe()
+    parent_end, child_end = multiprocessing.Pipe()
     context = multiprocessing.get_context("spawn")
-    process = context.Process(target=own, args=(str(directory), count, theirs))
+    process = context.Process(target=run_owner, args=(str(directory), count, child_end))
     process.start()
-    ours.recv()
+    parent_end.recv()
     try:
-        yield ours
+        yield parent_end
     finally:
-        ours.send("end")
+        parent_end.send("end")
         process.join()
 
 
 def private_bytes() -> int:
-    """Memory of this process that it shares with no other."""
+    """Return the memory that this process shares with no other."""
     with open("/proc/self/smaps_rollup") as file:
         return sum(1024 * int(line.split()[1]) for line in file if line.startswith("Private_"))
 
 
-def follow(directory: str) -> tuple[int, float]:
-    """Private bytes that a follower takes, and seconds that opening it took."""
-    before, begun = private_bytes(), time.perf_counter()
+def open_read_only(directory: str) -> tuple[int, float]:
+    """Return the private bytes of a read-only database, and the seconds that opening took."""
+    before, started = private_bytes(), time.perf_counter()
     with velocity.open(directory, read_only=True, cache_size=SMALL_CACHE) as database:
-        seconds = time.perf_counter() - begun
+        seconds = time.perf_counter() - started
         for number in range(1, len(database["users"]), 7):
             database["users"].get(f"user{number}")
-        time.sleep(1)  # what opening took on top of it is given back
+        time.sleep(1)  # lets the temporary memory of opening be freed
         return private_bytes() - before, seconds
 
 
-def delays(database: velocity.VelocityDB, told: Connection) -> list[int]:
-    """How long writes took to be seen, ns."""
+def visibility_delays(database: velocity.VelocityDB, pipe: Connection) -> list[int]:
+    """Return the nanoseconds that each write took to become visible."""
     found, newest, get = [], 0, database["users"].get
-    told.send("write")
-    while not told.poll():
+    pipe.send("write")
+    while not pipe.poll():
         clock = get("clock")
         if clock is not None and clock["at"] != newest:
             newest = clock["at"]
             found.append(time.monotonic_ns() - newest)
         time.sleep(0)
-    told.recv()
+    pipe.recv()
     return found
 
 
@@ -98,18 +98,18 @@ def cases(count: int, access: Access, readers: dict[str, Any]) -> list[Case]:
 
 
 def measure_reads(
-    count: int, rounds: int, block_s: float, folder: Path, follower: velocity.VelocityDB
+    count: int, rounds: int, block_s: float, folder: Path, reader: velocity.VelocityDB
 ) -> dict[str, dict[str, float]]:
-    """By order of access: CPU ns of a get by who reads, and the others' times over the follower's."""
+    """Return, per access pattern, each reader's CPU ns per get and its ratio to read-only."""
     with ExitStack() as stack:
-        own = stack.enter_context(velocity.open(str(folder / "own")))
-        users = own.create_collection("users")
+        owned = stack.enter_context(velocity.open(str(folder / "own")))
+        users = owned.create_collection("users")
         users.put_many(pairs(range(count)))
-        readers = {"follower": read_field(follower["users"]), "owner": read_field(users)}
+        readers = {"read-only": read_field(reader["users"]), "owner": read_field(users)}
         try:
             from bench.peers.lmdb import Lmdb
         except ImportError:
-            say("followers: LMDB is not installed")
+            say("read-only processes: LMDB is not installed")
         else:
             peer = Lmdb(folder / "lmdb", sync=False)
             stack.callback(peer.close)
@@ -118,24 +118,22 @@ def measure_reads(
         results = {}
         for title, access in (("uniform", Uniform(count)), ("64 hot", Hot(count))):
             samples = measure(cases(count, access, readers), rounds, block_s)
-            ours = samples["follower"].cpu
+            ours = samples["read-only"].cpu
             results[title] = {name: statistics.median(each.cpu) for name, each in samples.items()}
             results[title] |= {
-                f"{name} over follower": ratio(each.cpu, ours) for name, each in samples.items()
+                f"{name} over read-only": ratio(each.cpu, ours) for name, each in samples.items()
             }
         return results
 
 
-def measure_followers(
-    count: int, rounds: int, block_s: float, parent: Path | None
-) -> dict[str, Any]:
-    with data_folder(parent) as folder, owner_of(folder / "data", count) as told:
-        sizes = [isolated(follow, str(folder / "data")) for _ in range(3)]
-        with velocity.open(str(folder / "data"), read_only=True) as follower:
-            seen = delays(follower, told)
+def measure_readers(count: int, rounds: int, block_s: float, parent: Path | None) -> dict[str, Any]:
+    with data_folder(parent) as folder, owner_of(folder / "data", count) as pipe:
+        sizes = [isolated(open_read_only, str(folder / "data")) for _ in range(3)]
+        with velocity.open(str(folder / "data"), read_only=True) as reader:
+            seen = visibility_delays(reader, pipe)
             for id, _ in pairs(range(count)):
-                follower["users"].get(id)
-            reads = measure_reads(count, rounds, block_s, folder, follower)
+                reader["users"].get(id)
+            reads = measure_reads(count, rounds, block_s, folder, reader)
     return {
         "reads": reads,
         "seen": {share: percentile(seen, share) for share in (0.5, 0.99)},
@@ -144,31 +142,31 @@ def measure_followers(
     }
 
 
-def followers_table(results: dict[str, Any], count: int) -> str:
+def readers_table(results: dict[str, Any], count: int) -> str:
     rows = []
     for title, found in results["reads"].items():
-        for name in ("follower", "owner", "LMDB"):
+        for name in ("read-only", "owner", "LMDB"):
             if name in found:
-                over = times(found[f"{name} over follower"])
+                over = times(found[f"{name} over read-only"])
                 rows.append([f"get, one field, {title}", name, microseconds(found[name]), over])
-    head = ["operation", "who", "µs", "over the follower's"]
+    head = ["operation", "who", "µs", "relative to read-only"]
     seen = results["seen"]
     return (
         f"**Reading beside the owner** ({count:,} compacted documents; CPU time)\n\n"
         f"{table(head, rows)}\n\n"
-        f"At {RATE:,} writes/s a write is seen after {seen[0.5] / 1e6:.1f} ms, p99 "
-        f"{seen[0.99] / 1e6:.1f} ms. Opening takes {results['open']:.2f} s. {FOLLOWERS} followers with "
-        f"`cache_size={SMALL_CACHE}` have {FOLLOWERS * results['private'] / 2**20:.0f} MB of private memory."
+        f"At {RATE:,} writes/s a write is visible after {seen[0.5] / 1e6:.1f} ms, p99 "
+        f"{seen[0.99] / 1e6:.1f} ms. Opening takes {results['open']:.2f} s. {READERS} read-only processes with "
+        f"`cache_size={SMALL_CACHE}` have {READERS * results['private'] / 2**20:.0f} MB of private memory."
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.processes.read_only", __doc__)
+    parser = parser_for(__spec__, __doc__)
     parser.add_argument("--rounds", type=int, default=9)
     options = parser.parse_args(arguments)
-    say(f"followers: {options.count} documents")
-    results = measure_followers(options.count, options.rounds, 0.02, options.dir)
-    print(followers_table(results, options.count))
+    say(f"read-only processes: {options.count} documents")
+    results = measure_readers(options.count, options.rounds, 0.02, options.dir)
+    print(readers_table(results, options.count))
 
 
 if __name__ == "__main__":

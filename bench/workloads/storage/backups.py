@@ -82,7 +82,7 @@ def backups_table(results: dict[str, Any], count: int) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.storage.backups", __doc__)
+    parser = parser_for(__spec__, __doc__)
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args(arguments)
     say(f"backups: {options.count} documents")

@@ -156,7 +156,7 @@ def commits_table(results: dict[str, Committed]) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.storage.commits", __doc__, count=None)
+    parser = parser_for(__spec__, __doc__, count=None)
     parser.add_argument("--rounds", type=int, default=9)
     parser.add_argument("--seconds", type=float, default=0.5, help="of one way in one round")
     options = parser.parse_args(arguments)

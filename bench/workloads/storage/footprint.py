@@ -13,10 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import ROOT, data_folder, parser_for, say
 from bench.harness.sizes import disk_bytes
 from bench.harness.tables import table
-from bench.peers.compare import ROOT
 
 ROUNDS = 21
 
@@ -84,7 +83,7 @@ def footprint_table(results: dict[str, Any]) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for("workloads.storage.footprint", __doc__, count=None)
+    parser = parser_for(__spec__, __doc__, count=None)
     parser.add_argument("--rounds", type=int, default=ROUNDS)
     options = parser.parse_args(arguments)
     say("footprint")

@@ -1,10 +1,10 @@
-"""A writer that waits for the disk, beside a thread that never does.
+"""Throughput of synchronous writes while another thread competes for the GIL.
 
     python -m bench.workloads.storage.gil_contention [--seconds S] [--rounds N] [--dir DIRECTORY]
 
-The rows take turns within a round; a figure is the median of the rounds. The first row is a loop of write() and
-fdatasync() with nothing beside it: where it is slow, the machine is. `plain Python` makes no call of the
-database, so nothing there can let the writer in before Python does, after 5 ms.
+The rows are interleaved, and each figure is the median of the rounds. The first row is an
+uncontended loop of write() and fdatasync(), which shows the speed of the machine. `plain Python`
+never calls the database, so the writer gets the GIL only after Python's switch interval of 5 ms.
 """
 
 import statistics
@@ -31,32 +31,32 @@ LOOPS: dict[str, Callable[[Any], object] | None] = {
 
 
 def bare_syncs(file: BareFile, seconds: float) -> float:
-    """Bare writes and syncs in a second."""
-    count, begun = 0, time.perf_counter()
-    while time.perf_counter() < begun + seconds:
+    """Return the writes and syncs per second without a database."""
+    count, start = 0, time.perf_counter()
+    while time.perf_counter() < start + seconds:
         file.commit()
         count += 1
-    return count / (time.perf_counter() - begun)
+    return count / (time.perf_counter() - start)
 
 
-def writes_beside(users: Any, call: Callable[[Any], object] | None, seconds: float) -> float:
-    """Synced writes in a second."""
-    ended = False
+def contended_writes(users: Any, call: Callable[[Any], object] | None, seconds: float) -> float:
+    """Return the synchronous writes per second while another thread repeats `call`."""
+    stopped = False
 
     def loop() -> None:
-        while call is not None and not ended:
+        while call is not None and not stopped:
             call(users)
 
     thread = threading.Thread(target=loop)
     thread.start()
-    count, begun = 0, time.perf_counter()
-    while time.perf_counter() < begun + seconds:
+    count, start = 0, time.perf_counter()
+    while time.perf_counter() < start + seconds:
         users.put("b", document(count))
         count += 1
-    taken = time.perf_counter() - begun
-    ended = True
+    elapsed = time.perf_counter() - start
+    stopped = True
     thread.join()
-    return count / taken
+    return count / elapsed
 
 
 def measure(directory: Path, rounds: int, seconds: float) -> dict[str, list[float]]:
@@ -69,13 +69,13 @@ def measure(directory: Path, rounds: int, seconds: float) -> dict[str, list[floa
         for _ in range(rounds):
             rates[BARE].append(bare_syncs(file, seconds))
             for name, call in LOOPS.items():
-                rates[name].append(writes_beside(users, call, seconds))
+                rates[name].append(contended_writes(users, call, seconds))
     file.close()
     return rates
 
 
 def main(arguments: list[str]) -> None:
-    parser = parser_for("workloads.storage.gil_contention", __doc__ or "", count=None)
+    parser = parser_for(__spec__, __doc__, count=None)
     parser.add_argument("--seconds", type=float, default=1.0, help="of each row in a round")
     parser.add_argument("--rounds", type=int, default=7)
     options = parser.parse_args(arguments)

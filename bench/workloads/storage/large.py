@@ -12,7 +12,7 @@ from pathlib import Path
 from bench.harness.command import data_folder, parser_for, say
 from bench.harness.tables import table
 from bench.workloads.storage.backups import writer
-from bench.workloads.storage.restart import BATCH, Ours, fill
+from bench.workloads.storage.restart import BATCH, Velocity, fill
 
 COLLECTIONS = 10_000
 
@@ -22,14 +22,14 @@ def bytes_of(folder: Path, kind: str) -> int:
 
 
 def measure(folder: Path, count: int) -> list[list[str]]:
-    fill(Ours(folder, "persistent"), count)
-    store = Ours(folder, "persistent")
+    fill(Velocity(folder, "persistent"), count)
+    store = Velocity(folder, "persistent")
     for first in range(0, count, BATCH):
         store.put_all(range(first, min(first + BATCH, count), 5))
     store.database.compact()
     store.close()
     sizes = f"{bytes_of(folder, 'seg') / count:.0f}; {bytes_of(folder, 'run') / count:.0f}"
-    store = Ours(folder, "persistent")
+    store = Velocity(folder, "persistent")
     with writer(store.users, count) as written:
         begun = time.perf_counter()
         store.users.create_index("name")
@@ -50,7 +50,7 @@ def measure(folder: Path, count: int) -> list[list[str]]:
 
 
 def main() -> None:
-    options = parser_for("workloads.storage.large", __doc__).parse_args()
+    options = parser_for(__spec__, __doc__).parse_args()
     say(f"large: {options.count:,} documents")
     with data_folder(options.dir) as folder:
         print(table([f"{options.count:,} documents", ""], measure(folder, options.count)))

@@ -19,10 +19,10 @@ import time
 from pathlib import Path
 from typing import Any
 
-from bench.harness.command import Say
+from bench.harness.command import ROOT, Say
 from bench.harness.data import document, document_id
+from bench.harness.tables import table
 from bench.harness.timing import WrongAnswerError
-from bench.peers.compare import ROOT
 from bench.peers.interface import Variant
 from bench.peers.registry import VARIANTS
 from bench.peers.worker import load, same
@@ -88,6 +88,23 @@ def measure_opening(
             with tempfile.TemporaryDirectory(dir=parent) as folder:
                 results[key][end] = measure_one(key, Path(folder).absolute(), count, end, rounds)
     return results
+
+
+def opening_table(opening: dict[str, dict[str, float]]) -> str:
+    rows = [
+        [
+            VARIANTS[key].name,
+            VARIANTS[key].settings,
+            f"{seconds['close'] * 1e3:.1f}",
+            f"{seconds['kill'] * 1e3:.1f}",
+        ]
+        for key, seconds in opening.items()
+    ]
+    head = ["store", "settings", "after close, ms", "after kill -9, ms"]
+    return (
+        "**Opening** until the first document is read (files in the page cache)\n\n"
+        f"{table(head, rows)}"
+    )
 
 
 def main(arguments: list[str]) -> None:

@@ -21,14 +21,14 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 import msgpack
 
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import ROOT, data_folder, parser_for, say
 from bench.harness.data import Fields, document, document_id
 from bench.harness.sizes import disk_bytes, private_bytes
-from bench.peers.compare import ROOT
+from bench.harness.tables import table
 
 CACHE_MB = 64
 BATCH = 10_000
@@ -36,6 +36,8 @@ SECONDS_BEFORE_KILL = 3
 STEPS = ("open", "get", "find", "scan")
 COLD_GETS = 5000
 RANDOM_GETS = 200_000
+
+T = TypeVar("T")
 
 
 class Store(Protocol):
@@ -50,7 +52,7 @@ class Store(Protocol):
     def close(self) -> None: ...
 
 
-class Ours:
+class Velocity:
     def __init__(self, directory: Path, mode: str) -> None:
         import velocity
 
@@ -159,7 +161,7 @@ class Lmdb:
         self.environment.close()
 
 
-class Rocks:
+class RocksDb:
     """Indexes are keys without a value, which end with the id."""
 
     def __init__(self, directory: Path) -> None:
@@ -198,11 +200,11 @@ class Rocks:
 
 
 STORES: dict[str, Callable[[Path], Store]] = {
-    "persistent": lambda directory: Ours(directory, "persistent"),
-    "memory-first": lambda directory: Ours(directory, "memory-first"),
+    "persistent": lambda directory: Velocity(directory, "persistent"),
+    "memory-first": lambda directory: Velocity(directory, "memory-first"),
     "sqlite3": Sqlite,
     "LMDB": Lmdb,
-    "RocksDB": Rocks,
+    "RocksDB": RocksDb,
 }
 MODULES = {"sqlite3": "sqlite3", "LMDB": "lmdb", "RocksDB": "rocksdict"}  # of the peers
 
@@ -228,20 +230,24 @@ def write_until_killed(store: Store, count: int) -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
-def answer(open_store: Callable[[], Store], count: int) -> dict[str, Any]:
-    """Milliseconds of each step. What goes on behind it counts in the step that it runs beside."""
-    times = [time.process_time()]
-    store = open_store()
-    times.append(time.process_time())
-    for step in (store.get, store.find):
-        if step(count // 3) != document(count // 3):
-            raise RuntimeError("another document came back")
-        times.append(time.process_time())
-    if store.scan() != 10:
+def timed(call: Callable[..., T], *arguments: Any) -> tuple[T, float]:
+    """Return the call's result and the CPU milliseconds of all threads during the call."""
+    start = time.process_time()
+    result = call(*arguments)
+    return result, 1e3 * (time.process_time() - start)
+
+
+def first_reads(store: Store, count: int) -> dict[str, Any]:
+    """Return the milliseconds of the first get, find and scan, and the private memory afterwards."""
+    number = count // 3
+    by_id, get = timed(store.get, number)
+    by_email, find = timed(store.find, number)
+    scanned, scan = timed(store.scan)
+    if not by_id == by_email == document(number):
+        raise RuntimeError("another document came back")
+    if scanned != 10:
         raise RuntimeError("documents are missing")
-    times.append(time.process_time())
-    taken = [1e3 * (end - begin) for begin, end in zip(times, times[1:], strict=False)]
-    return dict(zip(STEPS, taken, strict=True)) | {"private": private_bytes()} | work(store, count)
+    return {"get": get, "find": find, "scan": scan, "private": private_bytes()}
 
 
 def work(store: Store, count: int) -> dict[str, Any]:
@@ -256,29 +262,27 @@ def work(store: Store, count: int) -> dict[str, Any]:
         if n % 2:
             number = numbers.randrange(count)
             store.put_all(range(number, number + 1))
-    private = private_bytes()
-    store.close()
-    return {"cold": 1e6 * cold, "worked": private}
+    return {"cold": 1e6 * cold, "worked": private_bytes()}
 
 
-def time_to_open(open_store: Callable[[], Store]) -> dict[str, Any]:
-    start = time.process_time()
-    store = open_store()
-    taken = time.process_time() - start
+def run_child(action: str, name: str, directory: Path, count: int) -> dict[str, Any]:
+    """Perform one action of `child` in this process."""
+    importlib.import_module(MODULES.get(name, "velocity"))  # the import is not part of opening
+    store, opening = timed(STORES[name], directory)
+    if action == "kill":
+        write_until_killed(store, count)
+    if action == "fill":
+        return fill(store, count)
+    results = {"open": opening}
+    if action == "answer":
+        results |= first_reads(store, count) | work(store, count)
     store.close()
-    return {"open": 1e3 * taken}
+    return results
 
 
 def child(action: str, name: str, directory: Path, count: int) -> dict[str, Any]:
-    command = [
-        sys.executable,
-        "-m",
-        "bench.workloads.storage.restart",
-        "--child",
-        action,
-        name,
-        str(directory),
-    ]
+    module = "bench.workloads.storage.restart"
+    command = [sys.executable, "-m", module, "--child", action, name, str(directory)]
     ended = subprocess.run(
         [*command, "--count", str(count)], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False
     )
@@ -307,20 +311,15 @@ def measure(name: str, count: int, kills: int, parent: Path | None) -> dict[str,
             child("kill", name, folder, count)
             read_all(folder)
             results["kills"].append(child(action, name, folder, count))
-        results["kill"] = results["kills"][0]
     return results
 
 
 def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
-    from bench.harness.tables import (
-        table,  # it loads all peers, whose memory a child must not count
-    )
-
     rows = []
     for name, all in results.items():
-        for end in ("close", "kill"):
-            steps = [f"{all[end][step]:,.1f}" for step in STEPS]
-            rows.append([f"{name}, after `{end}`", *steps, f"{all[end]['private'] / 2**20:,.0f}"])
+        for end, measured in (("close", all["close"]), ("kill", all["kills"][0])):
+            steps = [f"{measured[step]:,.1f}" for step in STEPS]
+            rows.append([f"{name}, after `{end}`", *steps, f"{measured['private'] / 2**20:,.0f}"])
         if len(times := [each["open"] for each in all["kills"]]) > 1:
             both = f"{statistics.median(times):,.1f}; {max(times):,.1f}"
             rows.append(
@@ -334,7 +333,7 @@ def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
             f"{all['fill']['private'] / 2**20:,.0f}",
             f"{all['bytes'] / count:,.0f}",
             f"{all['close']['cold']:.1f}",
-            f"{all['kill']['worked'] / 2**20:,.0f}",
+            f"{all['kills'][0]['worked'] / 2**20:,.0f}",
         ]
         for name, all in results.items()
     ]
@@ -344,24 +343,14 @@ def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser: argparse.ArgumentParser = parser_for("workloads.storage.restart", __doc__)
+    parser: argparse.ArgumentParser = parser_for(__spec__, __doc__)
     parser.add_argument("--stores", nargs="+", default=list(STORES), choices=STORES)
     parser.add_argument("--kills", type=int, default=1)
     parser.add_argument("--child", nargs=3, help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
     if options.child:
         action, name, directory = options.child
-        importlib.import_module(MODULES.get(name, "velocity"))  # which is not a part of opening
-        if action == "answer":
-            print(json.dumps(answer(lambda: STORES[name](Path(directory)), options.count)))
-            return
-        if action == "open":
-            print(json.dumps(time_to_open(lambda: STORES[name](Path(directory)))))
-            return
-        store = STORES[name](Path(directory))
-        if action == "kill":
-            write_until_killed(store, options.count)
-        print(json.dumps(fill(store, options.count)))
+        print(json.dumps(run_child(action, name, Path(directory), options.count)))
         return
     results = {
         name: measure(name, options.count, options.kills, options.dir) for name in options.stores

@@ -171,7 +171,7 @@ def space_tables(results: dict[str, Any]) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
-    options = parser_for("workloads.storage.space", __doc__).parse_args(arguments)
+    options = parser_for(__spec__, __doc__).parse_args(arguments)
     print(space_tables(measure(options.count, options.dir, say)))
 
 

@@ -1,4 +1,4 @@
-// Makes calls to etcd with its Go client, as bench/workloads/cluster/clusters.py asks for them: each line of the standard
+// Makes calls to etcd with its Go client, as ../clusters.py asks for them: each line of the standard
 // input says the act, how many calls are in flight, and for how many seconds. The answer is calls in a
 // second, and the median and the 99th percentile of their times in microseconds.
 package main
