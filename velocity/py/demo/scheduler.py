@@ -11,9 +11,9 @@ import sys
 import tempfile
 import time
 from itertools import islice
+from pathlib import Path
 from typing import Any
 
-import velocity
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
@@ -138,7 +138,7 @@ class Demo:
     def _start(
         self, directory: str, number: int, total: int, kill_at: int | None
     ) -> subprocess.Popen[str]:
-        root = os.path.dirname(os.path.dirname(os.path.abspath(velocity.__file__)))
+        root = str(Path(__file__).absolute().parents[3])  # the directory that contains velocity/
         path = os.pathsep.join(filter(None, [root, os.environ.get("PYTHONPATH")]))
         module = "velocity.py.demo.worker"
         arguments = [directory, self._mode, str(self._workers), str(number)]
