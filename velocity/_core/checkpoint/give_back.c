@@ -1,5 +1,5 @@
 /* give_back.c: chooses what leaves memory. See keydir/shed.h. */
-#include "checkpoint/keep.h"
+#include "checkpoint/checkpoint.h"
 #include "index/index.h"
 #include "keydir/parts.h"
 #include "keydir/shed.h"
@@ -70,7 +70,7 @@ static bool may_leave(const vel_engine *e) {
     return !s->lost && !s->journal.lost && !s->waiting && !atomic_get_relaxed(&e->closing);
 }
 
-void keep_give_back(vel_engine *e) {
+void checkpoint_evict(vel_engine *e) {
     engine_requires_lock(e);
     const vel_cache *cache = &e->cache;
     uint64_t step = cache->budget / STEP_SHARE;

@@ -2,7 +2,7 @@
  */
 #include "checkpoint/index_build.h"
 
-#include "checkpoint/keep.h"
+#include "checkpoint/checkpoint.h"
 #include "db/wake.h"
 #include "index/index_list.h"
 #include "keydir/shed.h"
@@ -33,7 +33,7 @@ static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_er
     shed_soon(e);
     shed(e);
     pthread_mutex_unlock(&e->commit_lock);
-    if (lists) background_wake_keeper(e);
+    if (lists) background_wake_checkpointer(e);
     return status;
 }
 
@@ -102,7 +102,7 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
     for (size_t i = 0; !status && i < begun; i++) taken += take(e, made[i]);
     if (!status && taken < begun) status = index_fill(e, c, error);
     spaces_taken(e, c->id);
-    if (!status && !e->spaces.waiting) status = keep_end_tail(e, error);
+    if (!status && !e->spaces.waiting) status = checkpoint_end_tail(e, error);
     pthread_mutex_unlock(&e->commit_lock);
     for (size_t i = 0; i < begun; i++) {
         if (status || index_state_of(made[i]) != INDEX_READY)

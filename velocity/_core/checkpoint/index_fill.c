@@ -1,26 +1,26 @@
 /* index_fill.c: fills all indexes of a collection in one pass over its documents. See
  * index_build.h. */
-#include "checkpoint/gathered.h"
+#include "checkpoint/bulk_load.h"
+#include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
-#include "checkpoint/keep.h"
 #include "index/index_list.h"
 #include "scan/sweep.h"
 
-#define GATHERED_MAX ((size_t)256 << 20)  /* bytes of entries that are sorted together */
+#define BULK_LOAD_MAX ((size_t)256 << 20)  /* bytes of entries that are sorted together */
 
 typedef struct {
     vel_engine *e;
     vel_collection *c;
-    gathered *of;             /* by position in the collection's list; owned */
+    bulk_load *of;             /* by position in the collection's list; owned */
     index_keys keys;
     vel_error *error;
 } filler;
 
-static vel_status insert_gathered(filler *f) {
+static vel_status insert_bulk(filler *f) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < f->c->indexes->count && !status; i++)
-        status = gathered_insert(&f->of[i], f->c->indexes->at[i]);
-    if (keep_is_full(f->e)) keep_flush(f->e);
+        status = bulk_load_insert(&f->of[i], f->c->indexes->at[i]);
+    if (checkpoint_buffer_full(f->e)) checkpoint_flush(f->e);
     return status;
 }
 
@@ -41,15 +41,15 @@ static vel_status add_document(void *context, const uint8_t *record, uint64_t he
     size_t size = 0;
     for (uint32_t i = 0; i < list->count && !status; i++) {
         vel_index *ix = list->at[i];
-        size += gathered_size(&f->of[i]);
+        size += bulk_load_size(&f->of[i]);
         if (index_state_of(ix) != INDEX_BUILDING || !index_covers(ix, hash) ||
             !index_takes(ix, body, list->fields->after))
             continue;
         status = index_keys_found(ix, body, list->fields->after, &f->keys, f->error);
-        if (!status) status = gathered_add(&f->of[i], ix, &f->keys, hash);
+        if (!status) status = bulk_load_add(&f->of[i], ix, &f->keys, hash);
         else status = index_name_document(status, record, f->error);
     }
-    if (!status && size > GATHERED_MAX) status = insert_gathered(f);
+    if (!status && size > BULK_LOAD_MAX) status = insert_bulk(f);
     return status;
 }
 
@@ -62,8 +62,8 @@ vel_status index_fill(vel_engine *e, vel_collection *c, vel_error *error) {
     vel_status status = sweep_open(&sweep, e, c, true, error);
     if (!f.of) status = VEL_E_NOMEM;
     while (!status && !sweep.done) status = sweep_next(&sweep, SIZE_MAX, add_document, &f);
-    if (!status) status = insert_gathered(&f);
-    for (uint32_t i = 0; f.of && i < c->indexes->count; i++) gathered_free(&f.of[i]);
+    if (!status) status = insert_bulk(&f);
+    for (uint32_t i = 0; f.of && i < c->indexes->count; i++) bulk_load_free(&f.of[i]);
     free(f.of);
     sweep_close(&sweep);
     index_keys_free(&f.keys);

@@ -6,9 +6,9 @@
  *
  * Documents on disk are read ahead without the lock, a slice at a time. A place in the log is never
  * used again, so the copy holds as long as the table names its place. */
-#include "checkpoint/gathered.h"
+#include "checkpoint/bulk_load.h"
+#include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
-#include "checkpoint/keep.h"
 #include "db/wake.h"
 #include "keydir/parts.h"
 #include "keydir/read.h"
@@ -28,7 +28,7 @@ typedef struct {
     vel_buffer places;        /* radix_item: location, and offset in `records`; in order */
     vel_buffer cold;          /* a record that is read in its turn */
     index_keys keys;
-    gathered entries;
+    bulk_load entries;
     vel_error *error;
 } grower;
 
@@ -68,7 +68,7 @@ static vel_status gather_document(grower *g, uint64_t slot) {
     record_read(record, &r);
     status = index_keys_of(g->ix, r.body, r.body_size, &g->keys, g->error);
     if (status) return index_name_document(status, record, g->error);
-    return gathered_add(&g->entries, g->ix, &g->keys, engine_hash(g->e, r.id, r.id_size));
+    return bulk_load_add(&g->entries, g->ix, &g->keys, engine_hash(g->e, r.id, r.id_size));
 }
 
 /* A gap changes blindly only while the journal is read (db/spaces.h). */
@@ -95,7 +95,7 @@ static vel_status cover(grower *g, uint64_t end) {
             status = gather_document(g, slots[i]);
         }
     }
-    if (!status) status = gathered_insert(&g->entries, ix);
+    if (!status) status = bulk_load_insert(&g->entries, ix);
     if (!status) ix->covered = end;
     return status;
 }
@@ -109,10 +109,10 @@ static vel_status step(grower *g, uint64_t end, bool *reached) {
     *reached = next >= end;
     vel_status status = index_wanted(e, ix);
     if (!status) status = cover(g, *reached ? end : next);
-    keep_make_room(e);
+    checkpoint_relieve_stall(e);
     shed(e);
     pthread_mutex_unlock(&e->commit_lock);
-    if (keep_is_full(e)) background_wake_keeper(e);
+    if (checkpoint_buffer_full(e)) background_wake_checkpointer(e);
     if (atomic_get_relaxed(&e->has_cold)) background_give_way();
     return status;
 }
@@ -132,6 +132,6 @@ vel_status index_grow(vel_engine *e, vel_index *ix, vel_error *error) {
     buffer_free(&g.places);
     buffer_free(&g.cold);
     index_keys_free(&g.keys);
-    gathered_free(&g.entries);
+    bulk_load_free(&g.entries);
     return status;
 }

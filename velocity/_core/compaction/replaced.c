@@ -1,7 +1,7 @@
 /* replaced.c: see replaced.h. */
 #include "compaction/replaced.h"
 
-#include "checkpoint/keep.h"
+#include "checkpoint/checkpoint.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
 
@@ -33,7 +33,7 @@ vel_status replaced_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
 }
 
 vel_status replaced_remove(vel_engine *e, uint64_t *given_back, vel_error *error) {
-    keep_await_list(e);
+    checkpoint_await_manifest(e);
     log_end_withholding(&e->log, &e->commit_lock);
     vel_status status = catalog_sync_and_store(e, false, error);
     if (status) return status;

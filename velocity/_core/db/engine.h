@@ -68,7 +68,7 @@ struct vel_engine {
     int64_t pid;              /* of the process that opened it */
     uint32_t record_offset;
     uint32_t has_cold;        /* atomic: some documents are on disk only: in bounded modes, or
-                               * until memory has all of them (checkpoint/heat.h) */
+                               * until memory has all of them (checkpoint/warm_up.h) */
     bool stays_cold;          /* one could not be read */
     struct vel_write *marker; /* owned by the caller; NULL: none: write/dictated.h */
     int lock_fd;
@@ -111,13 +111,13 @@ struct vel_engine {
     manifest_tail manifest_tail;        /* of the file; manifest_lock */
 
     /* Background threads (background.c): */
-    pthread_t flusher, compactor, preparer, keeper;
+    pthread_t flusher, compactor, preparer, checkpointer;
     bool threads_run;                   /* the flusher does; constant after engine_open */
     /* Since they were first wanted; wake_lock. */
-    bool compactor_runs, preparer_runs, keeper_runs;
+    bool compactor_runs, preparer_runs, checkpointer_started;
     pthread_mutex_t wake_lock;          /* guards stop, wanted and the conditions; innermost */
-    pthread_cond_t flusher_wake, compactor_wake, preparer_wake, keeper_wake, room_wake;
-    bool stop, flush_wanted, compaction_wanted, preparing_wanted, keeping_wanted;
+    pthread_cond_t flusher_wake, compactor_wake, preparer_wake, checkpointer_wake, room_wake;
+    bool stop, flush_wanted, compaction_wanted, preparing_wanted, checkpoint_requested;
     int64_t retry_at;                   /* ns: see background_retry_later; 0: none; wake_lock */
     uint64_t passes_begun, passes_ended, rooms_made;  /* of compaction; wake_lock */
     uint32_t room_wanted;               /* writers that wait for it; wake_lock */

@@ -105,7 +105,7 @@ void spaces_taken(vel_engine *e, uint32_t collection) {
     if (waiting) return;
     buffer_free(&s->listed.data);
     background_wake_flusher(e);  /* documents may have expired */
-    if (!e->options.bounded) background_wake_keeper(e);  /* it reads them into memory */
+    if (!e->options.bounded) background_wake_checkpointer(e);  /* it reads them into memory */
 }
 
 static vel_status open_runs(vel_spaces *s, vel_runs *runs, sum_cursor *in) {
@@ -133,7 +133,7 @@ static vel_status open_reader(vel_engine *e, uint32_t space, const uint64_t *hea
     bool same = in->count && in->changes == atomic_get_relaxed(&runs->changes);
     vel_status status = same ? VEL_OK : open_runs(s, runs, in);
     if ((atomic_add_relaxed(&runs->seeks, 1) + 1) % RUNS_SEEKS == 0 && e->opened && s->read)
-        background_wake_keeper(e);
+        background_wake_checkpointer(e);
     in->trees = 0;
     for (uint32_t i = 0; i < TAKEN_MAX && !status; i++)
         status = add_journal(e, &s->taken[i].sorted, &s->taken[i].journal, space, head, error);
@@ -170,7 +170,7 @@ vel_status spaces_mend(vel_engine *e, vel_status status, vel_error *error) {
     engine_requires_lock(e);
     bool damaged = status == VEL_E_CORRUPT || status == VEL_E_IO;
     if (!damaged || e->closed || e->spaces.replaying) return status;
-    status = e->spaces.build_anew(e, error);
+    status = e->spaces.rebuild(e, error);
     return status ? status : VEL_BUSY;
 }
 
@@ -193,7 +193,7 @@ static vel_status bring(vel_engine *e, vel_btree *t, vel_latch *latch, const btr
     }
     if (!e->options.bounded && !s->wants_all) {
         atomic_set_relaxed(&s->wants_all, true);
-        background_wake_keeper(e);
+        background_wake_checkpointer(e);
     }
     buffer_free(&part.keys);
     return spaces_mend(e, status, error);

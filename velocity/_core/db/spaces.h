@@ -3,8 +3,8 @@
  *
  * Each index has a key space, and so have the ordered ids of each collection. A key space is a
  * number that is never used again. The journal gathers the changes of all trees, and a thread
- * writes them to runs (checkpoint/keep.h). After the opening a tree is one gap. Reads and writes then
- * bring the parts that they need from the runs.
+ * writes them to runs (checkpoint/checkpoint.h). After the opening a tree is one gap. Reads and
+ * writes then bring the parts that they need from the runs.
  *
  * The reader adds the journals that are not written yet to the runs, and so sees all as it is now.
  * Then any part may leave memory at any time (shed.h), and a write need not bring in what it
@@ -49,10 +49,11 @@ typedef struct {
     uint64_t stay_seq;        /* no document leaves a table until the log is on disk up to here */
     uint64_t tail_reads;      /* that opening would make for the journal (map.h); read relaxed */
     uint64_t room;            /* bytes that the journal may take; UINT64_MAX: any */
-    void (*make_room)(struct vel_engine *e);  /* keep_make_room in checkpoint/keep.h */
-    void (*give_back)(struct vel_engine *e);  /* keep_give_back, likewise */
-    /* See keep_anew in checkpoint/keep.h. */
-    vel_status (*build_anew)(struct vel_engine *e, vel_error *error);
+    void (*make_room)(struct vel_engine *e);  /* checkpoint_relieve_stall in
+                                               * checkpoint/checkpoint.h */
+    void (*give_back)(struct vel_engine *e);  /* checkpoint_evict, likewise */
+    /* See checkpoint_rebuild in checkpoint/checkpoint.h. */
+    vel_status (*rebuild)(struct vel_engine *e, vel_error *error);
     bool lost;                /* the runs are not what the trees are: nobody may open with them */
     char text[VEL_WHAT_MAX];  /* why a run could not be read or written; "" when none */
     /* The trees that the runs had at the last closing. They are needed until the indexes of every
@@ -67,7 +68,7 @@ typedef struct {
     bool refused;             /* opening has failed with them, and does without; `text` says why */
     bool stale;               /* the file RUNS does not fit the log, or hardly; read relaxed */
     bool listing;             /* atomic: it is being written */
-    bool keeper_told;         /* that the journal is short of room */
+    bool checkpointer_notified;         /* that the journal is short of room */
     bool wants_all;           /* the keeper was told that gaps are in use; read relaxed */
 } vel_spaces;
 

@@ -33,8 +33,8 @@ void background_wake_preparer(vel_engine *e) {
     wake(e, &e->preparing_wanted, &e->preparer_wake, &e->preparer_runs);
 }
 
-void background_wake_keeper(vel_engine *e) {
-    wake(e, &e->keeping_wanted, &e->keeper_wake, &e->keeper_runs);
+void background_wake_checkpointer(vel_engine *e) {
+    wake(e, &e->checkpoint_requested, &e->checkpointer_wake, &e->checkpointer_started);
 }
 
 void background_retry_later(vel_engine *e) {

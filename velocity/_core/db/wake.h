@@ -13,7 +13,7 @@
 void background_wake_flusher(vel_engine *e);
 void background_wake_compactor(vel_engine *e);
 void background_wake_preparer(vel_engine *e);
-void background_wake_keeper(vel_engine *e);
+void background_wake_checkpointer(vel_engine *e);
 /* Call it after a failure that health reports. A second after the last call the preparer retries
  * what failed, so that health recovers in an idle database, too. Locks as above. */
 void background_retry_later(vel_engine *e);

@@ -38,7 +38,7 @@ uint32_t node_key(const btree_node *n, uint32_t i, uint8_t *out) {
     return prefix_size + size;
 }
 
-/* --- laying out ----------------------------------------------------------------------------- */
+/* --- laying out ------------------------------------------------------------------------------- */
 
 void node_init(btree_node *n, uint32_t size, unsigned level, const uint8_t *prefix,
                uint32_t prefix_size) {
@@ -206,7 +206,7 @@ static void sequence_write(const sequence *s, uint32_t from, uint32_t to, unsign
     vel_assert(n->used <= size && (uint8_t *)&n->slots[n->count] <= (uint8_t *)n + n->heap);
 }
 
-/* --- changing ------------------------------------------------------------------------------- */
+/* --- changing --------------------------------------------------------------------------------- */
 
 /* Whether keys come one next to the other: a key goes right behind the one before, or among the
  * last of the node, for those that come nearly in order; the same downwards. */
@@ -220,8 +220,8 @@ static void run_note(btree_node *n, uint32_t position) {
 }
 
 /* Lay n out anew with an entry more, in at most size_max bytes, or leave it as it was. */
-static bool insert_anew(btree_node *n, uint32_t position, const node_entry *entry,
-                        uint32_t size_max) {
+static bool insert_rebuilding(btree_node *n, uint32_t position, const node_entry *entry,
+                              uint32_t size_max) {
     uint64_t copy[BTREE_NODE_SIZE / sizeof(uint64_t)];
     btree_node *old = (btree_node *)(void *)copy;
     sequence s = {old, old, entry, position, position, n->count + 1u};
@@ -252,8 +252,8 @@ bool node_insert(btree_node *n, uint32_t position, const node_entry *entry) {
                    !few_compare(entry->key, node_prefix(n), prefix_size));
     uint32_t size = entry->size - prefix_size;
     if (vel_unlikely(!shares || node_entry_size(n->level, size) > node_room(n)))
-        return insert_anew(n, position, entry, n->size - n->size / COMPACTION_REST);
-    if (vel_unlikely(prefix_lags(n)) && insert_anew(n, position, entry, n->size))
+        return insert_rebuilding(n, position, entry, n->size - n->size / COMPACTION_REST);
+    if (vel_unlikely(prefix_lags(n)) && insert_rebuilding(n, position, entry, n->size))
         return true;
     node_slot *s = &n->slots[position];
     const uint8_t *suffix = entry->key + prefix_size;

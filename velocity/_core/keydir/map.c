@@ -61,7 +61,7 @@ vel_status map_list(sum_cursor *in, uint32_t space, vel_buffer *out, vel_error *
     return status == VEL_END ? VEL_OK : status;
 }
 
-/* --- what expires ---------------------------------------------------------------------------- */
+/* --- what expires ----------------------------------------------------------------------------- */
 
 static void store_time(uint8_t *to, int64_t time) {
     store_u64(to, __builtin_bswap64((uint64_t)time ^ (uint64_t)1 << 63));
@@ -114,7 +114,7 @@ vel_status expiries_bring(vel_engine *e, int64_t now, vel_error *error) {
     engine_requires_lock(e);
     while (!status && e->expiry.horizon <= now && e->expiry.horizon != INT64_MAX) {
         status = bring_expiries(e, error);
-        if (status == VEL_E_CORRUPT || status == VEL_E_IO) status = e->spaces.build_anew(e, error);
+        if (status == VEL_E_CORRUPT || status == VEL_E_IO) status = e->spaces.rebuild(e, error);
     }
     return status;
 }

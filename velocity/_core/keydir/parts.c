@@ -7,7 +7,7 @@
 
 #define SLICE_DOCUMENTS 4096u  /* are brought in together by who wants all */
 
-/* --- opening --------------------------------------------------------------------------------- */
+/* --- opening ---------------------------------------------------------------------------------- */
 
 vel_parts *parts_new(uint64_t count) {
     uint32_t bits = 0;
@@ -66,7 +66,7 @@ void parts_end(vel_engine *e) {
     }
 }
 
-/* --- bringing in ----------------------------------------------------------------------------- */
+/* --- bringing in ------------------------------------------------------------------------------ */
 
 /* Documents that were read of the map. */
 typedef struct {
@@ -138,7 +138,7 @@ static vel_status bring_parts(vel_engine *e, vel_collection *c, uint64_t *at, si
     for (; *at < a.map.tag >> p->shift; ++*at) {
         if (!part_is_away(p, *at)) continue;
         atomic_set_release(&p->away[*at / 64], p->away[*at / 64] & ~((uint64_t)1 << *at % 64));
-        if (!--p->left && e->opened) background_wake_keeper(e);
+        if (!--p->left && e->opened) background_wake_checkpointer(e);
     }
     return VEL_OK;
 }

@@ -23,7 +23,7 @@ void engine_mark_visited(const vel_engine *e, const uint8_t *block) {
         __atomic_fetch_or((uint64_t *)(void *)(uintptr_t)block, BLOCK_VISITED, __ATOMIC_RELAXED);
 }
 
-/* --- one record ----------------------------------------------------------------------------- */
+/* --- one record ------------------------------------------------------------------------------- */
 
 VEL_INLINE void prefetch_home(const vel_engine *e, const vel_collection *c, uint64_t hash) {
     table_prefetch(&c->table, hash);
@@ -242,7 +242,7 @@ vel_status engine_read_cold(vel_engine *e, vel_collection *c, uint64_t hash, con
     return VEL_OK;
 }
 
-/* --- many records --------------------------------------------------------------------------- */
+/* --- many records ----------------------------------------------------------------------------- */
 
 static vel_status copy_resident(vel_engine *e, vel_key *key, const uint8_t *block,
                                 vel_buffer *arena) {
@@ -336,8 +336,8 @@ static size_t without_new(vel_engine *e, const vel_write **writes, size_t count)
     return left;
 }
 
-/* engine_warm for READ_AHEAD writes at most. Returns whether that was worth it: a document was on
- * disk, or the filter has let many through, as it does while it is begun. */
+/* engine_preload for READ_AHEAD writes at most. Returns whether that was worth it: a document was
+ * on disk, or the filter has let many through, as it does while it is begun. */
 static bool warm_group(vel_engine *e, const vel_write *writes, size_t count, vel_buffer *unused) {
     const vel_write *group[READ_AHEAD];
     size_t n = 0, cold = 0;
@@ -359,7 +359,7 @@ static bool warm_group(vel_engine *e, const vel_write *writes, size_t count, vel
     return found || cold > READ_AHEAD / 4;
 }
 
-void engine_warm(vel_engine *e, const vel_write *writes, size_t count) {
+void engine_preload(vel_engine *e, const vel_write *writes, size_t count) {
     vel_buffer unused = {0};
     bool all = count < WARM_SAMPLED;
     for (size_t i = 0; i < count && !all; i += WARM_SAMPLE * READ_AHEAD)

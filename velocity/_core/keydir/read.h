@@ -81,6 +81,6 @@ void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t head
                   const uint8_t *record);
 /* Read into the cache what a batch will look at under commit_lock. Of a large batch it reads only a
  * sample, unless that needs the disk. Requires: not pinned, without the GIL. */
-void engine_warm(vel_engine *e, const vel_write *writes, size_t count);
+void engine_preload(vel_engine *e, const vel_write *writes, size_t count);
 
 #endif

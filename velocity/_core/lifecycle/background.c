@@ -2,7 +2,7 @@
 #include "lifecycle/background.h"
 
 #include "base/thread.h"
-#include "checkpoint/keep.h"
+#include "checkpoint/checkpoint.h"
 #include "compaction/compaction.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
@@ -73,7 +73,7 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     pthread_mutex_unlock(&e->commit_lock);
     buffers_trim();
     if (pays) background_wake_compactor(e);
-    if (keep_is_due(e)) background_wake_keeper(e);
+    if (checkpoint_is_due(e)) background_wake_checkpointer(e);
     return reap_failed;
 }
 
@@ -136,17 +136,17 @@ static void prepare_memory(vel_engine *e) {
     pthread_mutex_unlock(&e->commit_lock);
 }
 
-static void *keeper_main(void *argument) {
+static void *checkpointer_main(void *argument) {
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
-        while (!e->stop && !e->keeping_wanted)
-            pthread_cond_wait(&e->keeper_wake, &e->wake_lock);
-        e->keeping_wanted = false;
+        while (!e->stop && !e->checkpoint_requested)
+            pthread_cond_wait(&e->checkpointer_wake, &e->wake_lock);
+        e->checkpoint_requested = false;
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
-        keep_all(e);
+        checkpoint_run(e);
     }
 }
 
@@ -204,8 +204,8 @@ static void start_wanted(vel_engine *e) {
     }
     if ((e->preparing_wanted || e->retry_at) && !e->preparer_runs)
         e->preparer_runs = !thread_start(&e->preparer, preparer_main, e);
-    if (e->keeping_wanted && !e->keeper_runs)
-        e->keeper_runs = !thread_start(&e->keeper, keeper_main, e);
+    if (e->checkpoint_requested && !e->checkpointer_started)
+        e->checkpointer_started = !thread_start(&e->checkpointer, checkpointer_main, e);
 }
 
 /* Woken from idleness by the first write: let others join it for a flush interval, or until a
@@ -273,7 +273,7 @@ static void stop_threads(vel_engine *e) {
     pthread_cond_broadcast(&e->flusher_wake);
     pthread_cond_broadcast(&e->compactor_wake);
     pthread_cond_broadcast(&e->preparer_wake);
-    pthread_cond_broadcast(&e->keeper_wake);
+    pthread_cond_broadcast(&e->checkpointer_wake);
     pthread_cond_broadcast(&e->room_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
@@ -283,7 +283,7 @@ vel_status background_start(vel_engine *e, vel_error *error) {
     cond_init(&e->flusher_wake);
     cond_init(&e->compactor_wake);
     cond_init(&e->preparer_wake);
-    cond_init(&e->keeper_wake);
+    cond_init(&e->checkpointer_wake);
     cond_init(&e->room_wake);
     e->slab.spares_come = true;
     int failed = thread_start(&e->flusher, flusher_main, e);
@@ -299,5 +299,5 @@ void background_stop(vel_engine *e) {
     pthread_join(e->flusher, NULL);  /* nobody else starts one */
     if (e->compactor_runs) pthread_join(e->compactor, NULL);
     if (e->preparer_runs) pthread_join(e->preparer, NULL);
-    if (e->keeper_runs) pthread_join(e->keeper, NULL);
+    if (e->checkpointer_started) pthread_join(e->checkpointer, NULL);
 }

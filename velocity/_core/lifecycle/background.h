@@ -5,7 +5,7 @@
  * rewrites segments when there is enough garbage. The preparer gets memory and room in the log
  * ready before writes need them. After a second without a write the flusher gives these back. The
  * preparer also retries what a full or failing disk has refused. The keeper writes and joins runs
- * (keep.h). All four sleep without a deadline while they have nothing to do.
+ * (checkpoint.h). All four sleep without a deadline while they have nothing to do.
  *
  * Threads: the thread that opens or closes the engine calls start and stop. It holds no lock,
  * because the four threads take the engine's locks.

@@ -3,15 +3,14 @@
 
 #include "base/random.h"
 #include "base/report.h"
-#include "checkpoint/heat.h"
-#include "checkpoint/keep.h"
+#include "checkpoint/checkpoint.h"
+#include "checkpoint/warm_up.h"
 #include "compaction/compaction.h"
 #include "db/catalog.h"
 #include "db/engine.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
 #include "index/index.h"
-#include "keydir/parts.h"
 #include "keydir/parts.h"
 #include "keydir/shed.h"
 #include "lifecycle/background.h"
@@ -22,7 +21,7 @@
 
 #include <unistd.h>
 
-/* --- open ----------------------------------------------------------------------------------- */
+/* --- open ------------------------------------------------------------------------------------- */
 
 static vel_status open_directory(vel_engine *e, vel_error *error) {
     int64_t pid = 0;
@@ -89,7 +88,7 @@ static void read_journals(vel_engine *e) {
 static void assert_whole(vel_engine *e) {
 #ifdef VEL_DEBUG
     const char *why = "";
-    if (engine_check(e, &why) == VEL_E_CORRUPT || keep_check(e, &why) == VEL_E_CORRUPT)
+    if (engine_check(e, &why) == VEL_E_CORRUPT || checkpoint_check(e, &why) == VEL_E_CORRUPT)
         vel_assert_failed(why, __FILE__, __LINE__);
 #else
     (void)e;
@@ -153,9 +152,9 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     cond_init(&e->watch_wake);
     expiry_open(&e->expiry);
     spaces_begin(&e->spaces);
-    e->spaces.build_anew = keep_anew;
-    e->spaces.make_room = keep_make_room;
-    e->spaces.give_back = keep_give_back;
+    e->spaces.rebuild = checkpoint_rebuild;
+    e->spaces.make_room = checkpoint_relieve_stall;
+    e->spaces.give_back = checkpoint_evict;
     e->spaces.refused = *refused;
     memcpy(e->spaces.text, refused, sizeof e->spaces.text);
     e->index_batch = calloc(1, sizeof *e->index_batch);
@@ -167,7 +166,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     if (!status && e->options.read_only) open_files_keep(&e->log.files);
     if (!status) status = open_parts(e, error);
     /* Whether there is room for all is said at once. */
-    if (!status && e->options.max_memory && heat_is_due(e)) status = heat_all(e, NULL, error);
+    if (!status && e->options.max_memory && warm_up_is_due(e)) status = warm_up_all(e, NULL, error);
     if (status) {
         if (e->spaces.replaying && (status == VEL_E_CORRUPT || status == VEL_E_IO))
             snprintf(refused, VEL_WHAT_MAX, "indexes were built anew: %.250s", error->what);
@@ -184,7 +183,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     compaction_begin(e);
     e->opened = true;
     e->log.guard = &e->commit_lock;
-    if (heat_is_due(e)) background_wake_keeper(e);
+    if (warm_up_is_due(e)) background_wake_checkpointer(e);
     *out = e;
     return VEL_OK;
 }
@@ -199,7 +198,7 @@ vel_status engine_open(const vel_options *options, vel_engine **out, vel_error *
     return open_once(options, refused, out, error);
 }
 
-/* --- close ---------------------------------------------------------------------------------- */
+/* --- close ------------------------------------------------------------------------------------ */
 
 static vel_status store_all(vel_engine *e, vel_error *error) {
     if (atomic_get_acquire(&e->log.failed))
@@ -208,7 +207,7 @@ static vel_status store_all(vel_engine *e, vel_error *error) {
     vel_status status = log_check_there(&e->log, &e->commit_lock, true, error);
     if (!status) status = log_seal(&e->log, &e->commit_lock, true, error);
     pthread_mutex_lock(&e->catalog_lock);
-    if (!status) keep_close(e);
+    if (!status) checkpoint_close(e);
     if (!status) status = catalog_sync_and_store(e, true, error);
     pthread_mutex_unlock(&e->catalog_lock);
     return status;

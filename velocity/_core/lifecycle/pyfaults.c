@@ -1,7 +1,7 @@
 /* pyfaults.c: see pyfaults.h. */
 #include "lifecycle/pyfaults.h"
 
-#include "checkpoint/keep.h"
+#include "checkpoint/checkpoint.h"
 #include "db/engine.h"
 #include "log/faults.h"
 #include "log/log.h"

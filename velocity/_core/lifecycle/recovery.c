@@ -13,14 +13,14 @@
 
 #include "backup/sessions.h"
 #include "base/report.h"
-#include "checkpoint/keep.h"
-#include "checkpoint/restore.h"
+#include "checkpoint/checkpoint.h"
+#include "checkpoint/rebuild.h"
 #include "ddl/catalog_change.h"
 #include "replay/replay.h"
 
 #include <fcntl.h>
 
-/* --- step 1: what is there ------------------------------------------------------------------ */
+/* --- step 1: what is there -------------------------------------------------------------------- */
 
 static vel_status remember_file(recovery *r, uint64_t id) {
     if (array_reserve(r->found, r->found_count, r->found_capacity, 1, 64)) return VEL_E_NOMEM;
@@ -175,7 +175,7 @@ static vel_status open_segments(recovery *r) {
     return status;
 }
 
-/* --- step 2: where the log ends ------------------------------------------------------------- */
+/* --- step 2: where the log ends --------------------------------------------------------------- */
 
 static vel_status damage(recovery *r, const vel_segment *s, uint64_t at, uint64_t seq,
                          const char *why) {
@@ -295,7 +295,7 @@ static vel_status find_end(recovery *r) {
     return status;
 }
 
-/* --- left-overs ------------------------------------------------------------------------------ */
+/* --- left-overs ------------------------------------------------------------------------------- */
 
 static bool in_log(const vel_log *log, uint64_t id) {
     for (uint32_t i = 0; i < log->count; i++)
@@ -334,30 +334,30 @@ static void clear_older(const recovery *r) {
     closedir(d);
 }
 
-/* --- all of it ------------------------------------------------------------------------------ */
+/* --- all of it -------------------------------------------------------------------------------- */
 
 /* Fill the tables from the log alone. */
-static vel_status restore_all(recovery *r) {
+static vel_status rebuild_all(recovery *r) {
     vel_engine *e = r->e;
-    uint64_t documents = restore_room(r);
+    uint64_t documents = rebuild_presize(r);
     vel_status status = seen_open(&r->seen, e->options.bounded ? documents : 0);
-    for (uint32_t i = e->log.count; !status && i-- > 0;) status = restore_segment(r, i);
-    if (!status) status = restore_names(r);
-    if (!status) keep_clear(e);
+    for (uint32_t i = e->log.count; !status && i-- > 0;) status = rebuild_segment(r, i);
+    if (!status) status = rebuild_names(r);
+    if (!status) checkpoint_clear(e);
     return status;
 }
 
 /* Take up the runs, and apply what the log has behind them. */
-static vel_status restore_runs(recovery *r) {
+static vel_status recover_from_runs(recovery *r) {
     vel_engine *e = r->e;
     const runs_tail *tail = e->spaces.tail;
-    vel_status status = restore_defines(r);
-    if (!status) status = restore_names(r);
+    vel_status status = rebuild_defines(r);
+    if (!status) status = rebuild_names(r);
     e->spaces.replaying = true;
-    if (!status && tail) status = restore_changed(r);
+    if (!status && tail) status = rebuild_changed(r);
     if (!status && tail) status = replay_from(e, tail->position, tail->offset, r->error);
     if (!status) e->spaces.replaying = false;
-    return status ? status : keep_take(e, r->error);
+    return status ? status : checkpoint_adopt_ids(e, r->error);
 }
 
 /* The directory itself may be new, whoever made it. One whose parent may not be read is left to
@@ -378,21 +378,21 @@ static vel_status recover(recovery *r) {
         if (!status) status = keep_directory(r);
         return status ? status : catalog_store(e, r->error);
     }
-    if (!status) restore_seeds(r);
+    if (!status) rebuild_seeds(r);
     if (!status) status = open_segments(r);
     if (!status) status = find_end(r);
     /* An owner may have created collections, and written to them, while the log was read. */
     if (!status && e->options.read_only)
         status = manifest_reload_collections(e->directory, &r->m, r->error);
-    if (!status) status = restore_catalog(r);
+    if (!status) status = rebuild_catalog(r);
     if (!status && e->torn_bytes && !e->options.read_only)
         vel_report(REPORT_WARNING, NULL, "%s, %llu bytes that were not synced", e->torn_text,
                    (unsigned long long)e->torn_bytes);
     if (status) return status;
     e->spaces.closed_cleanly = r->m.clean;
-    status = keep_open(e);
-    if (status == VEL_NOT_FOUND) status = restore_all(r);
-    else if (!status) status = restore_runs(r);
+    status = checkpoint_open(e);
+    if (status == VEL_NOT_FOUND) status = rebuild_all(r);
+    else if (!status) status = recover_from_runs(r);
     if (status) return status;
     atomic_set_relaxed(&e->log.durable_seq, e->log.seq);
     if (e->options.read_only) return VEL_OK;

@@ -2,7 +2,7 @@
 #include "lifecycle/verify.h"
 
 #include "base/radix.h"
-#include "checkpoint/keep.h"
+#include "checkpoint/checkpoint.h"
 #include "db/block.h"
 #include "db/engine.h"
 #include "log/lock.h"
@@ -48,7 +48,7 @@ static void verify_document(verifier *v, uint64_t address, const segment_op *op)
 
 /* Read the runs of a database that was closed, to be compared with the segments. */
 static void verify_runs(verifier *v, vel_error *error) {
-    if (keep_verify(v->directory, &v->m, &v->documents, error))
+    if (checkpoint_verify(v->directory, &v->m, &v->documents, error))
         problem(v, error->path, error->offset, error->what);
     size_t count = v->documents.size / sizeof(radix_item);
     radix_item *spare = malloc((count + 1) * sizeof *spare);

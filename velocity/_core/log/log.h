@@ -65,7 +65,7 @@ typedef struct vel_log {
                                * without them was stored. catalog_lock */
     uint64_t replaced_bytes;  /* of their files; commit_lock */
     /* Manifests go on to list those, and not `replacement`, until the runs are listed for the new
-     * segments (checkpoint/keep.h). commit_lock. */
+     * segments (checkpoint/checkpoint.h). commit_lock. */
     bool withholds;
     const vel_segment *replacement;
     uint64_t packed_end;      /* no address from here on is in a packed segment; commit_lock */

@@ -25,7 +25,7 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
     bool full = atomic_get_relaxed(&e->spaces.journal.bytes) > e->spaces.room;
     if (!(flags & APPLY_NONBLOCK)) {
         bool warms = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
-        if (warms) engine_warm(e, writes, count);
+        if (warms) engine_preload(e, writes, count);
         pthread_mutex_lock(&e->commit_lock);
         if (vel_unlikely(full)) e->spaces.make_room(e);
     } else if (vel_unlikely(full) || pthread_mutex_trylock(&e->commit_lock)) {
@@ -54,11 +54,11 @@ void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) 
     e->limbo.attached = false;
     bool watched = e->changes && !e->options.sync_writes;
     bool prepare = background_asks_region(e) | log_wants_ahead(&e->log);
-    bool keep = spaces_room_is_short(&e->spaces) && !e->spaces.keeper_told;
-    if (vel_unlikely(keep)) e->spaces.keeper_told = true;
+    bool keep = spaces_room_is_short(&e->spaces) && !e->spaces.checkpointer_notified;
+    if (vel_unlikely(keep)) e->spaces.checkpointer_notified = true;
     pthread_mutex_unlock(&e->commit_lock);
     if (vel_unlikely(wake)) background_wake_flusher(e);
     if (vel_unlikely(prepare)) background_wake_preparer(e);
-    if (vel_unlikely(keep)) background_wake_keeper(e);
+    if (vel_unlikely(keep)) background_wake_checkpointer(e);
     if (vel_unlikely(watched)) changes_wake(e);
 }

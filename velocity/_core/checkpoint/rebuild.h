@@ -1,10 +1,10 @@
-/* restore.h: fills the tables from the log alone: where the runs do not help, and for recovery.c.
+/* rebuild.h: fills the tables from the log alone: where the runs do not help, and for recovery.c.
  *
  * A recovery belongs to the thread that opens the engine, which nobody else can see yet: it takes
  * no locks but those that the functions it calls take. engine_recover frees what it holds.
  */
-#ifndef VEL_RESTORE_H
-#define VEL_RESTORE_H
+#ifndef VEL_REBUILD_H
+#define VEL_REBUILD_H
 
 #include "db/engine.h"
 #include "log/manifest.h"
@@ -29,23 +29,23 @@ typedef struct {
 } recovery;
 
 /* Take over seeds and counters from the manifest. */
-void restore_seeds(recovery *r);
+void rebuild_seeds(recovery *r);
 /* Take over collections and their names from it. */
-vel_status restore_catalog(recovery *r);
+vel_status rebuild_catalog(recovery *r);
 /* Make room in the tables for the documents that the manifest tells of. Returns how many. */
-uint64_t restore_room(recovery *r);
+uint64_t rebuild_presize(recovery *r);
 /* Meet the operations of list[position], newest first. Requires: those of newer segments were met,
  * and seen_open. Frees its entries in r->scanned. */
-vel_status restore_segment(recovery *r, uint32_t position);
+vel_status rebuild_segment(recovery *r, uint32_t position);
 /* Note the newest stamp, and the names defined in the segments that step 2 has walked. It replaces
- * restore_segment where the runs have everything else. */
-vel_status restore_defines(recovery *r);
+ * rebuild_segment where the runs have everything else. */
+vel_status rebuild_defines(recovery *r);
 /* Put into the tables those documents that the log changes behind the runs. */
-vel_status restore_changed(recovery *r);
+vel_status rebuild_changed(recovery *r);
 /* Add the names that were defined since the manifest was written. Requires: all segments met. */
-vel_status restore_names(recovery *r);
+vel_status rebuild_names(recovery *r);
 
 /* Put in what tables lack, because a run is damaged. VEL_OK, VEL_E_*. Requires: commit_lock. */
-vel_status restore_away(vel_engine *e, vel_error *error);
+vel_status rebuild_nonresident(vel_engine *e, vel_error *error);
 
 #endif

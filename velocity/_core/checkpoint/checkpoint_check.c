@@ -1,5 +1,5 @@
-/* keep_check.c: whether the runs say what the trees say (debug). See keep.h. */
-#include "checkpoint/keep.h"
+/* checkpoint_check.c: whether the runs say what the trees say (debug). See checkpoint.h. */
+#include "checkpoint/checkpoint.h"
 #include "index/index.h"
 
 #ifdef VEL_DEBUG
@@ -23,7 +23,7 @@ static vel_status check_tree(sum_cursor *c, const vel_btree *t, const char **why
     return !sum_next(c, &error) && !memcmp(c->key, key, sizeof key) ? VEL_E_CORRUPT : VEL_OK;
 }
 
-vel_status keep_check(vel_engine *e, const char **why) {
+vel_status checkpoint_check(vel_engine *e, const char **why) {
     vel_spaces *s = &e->spaces;
     sum_cursor c;
     if (!spaces_most_runs(s) || s->lost || s->journal.count || e->options.read_only) return VEL_OK;

@@ -1,8 +1,8 @@
-/* keep_anew.c: see keep_anew in keep.h. */
+/* checkpoint_rebuild.c: see checkpoint_rebuild in checkpoint.h. */
 #include "base/report.h"
+#include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
-#include "checkpoint/keep.h"
-#include "checkpoint/restore.h"
+#include "checkpoint/rebuild.h"
 #include "index/index.h"
 #include "keydir/parts.h"
 #include "keydir/read.h"
@@ -59,13 +59,13 @@ static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
 }
 
 /* Write all of a tree to the journal, in a key space that the runs do not know. */
-static void write_anew(vel_engine *e, vel_btree *t) {
+static void rewrite_trees(vel_engine *e, vel_btree *t) {
     btree_cursor at;
     spaces_add(e, t);
     btree_seek(t, &at, NULL, 0, false);
     while (t->journal && btree_next(&at)) {
         journal_add(t->journal, t->space, at.key, at.size, true);
-        keep_flush_full(e);
+        checkpoint_flush_if_full(e);
     }
 }
 
@@ -96,7 +96,7 @@ static vel_status write_map(vel_engine *e, vel_collection *c, vel_error *error) 
         size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < count && !status; i++)
             status = write_document(e, c, slots[i], &cold, error);
-        keep_flush_full(e);
+        checkpoint_flush_if_full(e);
     }
     buffer_free(&cold);
     free(slots);
@@ -114,7 +114,7 @@ static vel_status write_maps(vel_engine *e, vel_error *error) {
     return status;
 }
 
-vel_status keep_anew(vel_engine *e, vel_error *error) {
+vel_status checkpoint_rebuild(vel_engine *e, vel_error *error) {
     engine_requires_lock(e);
     vel_spaces *s = &e->spaces;
     uint32_t first_space = s->next;
@@ -122,7 +122,7 @@ vel_status keep_anew(vel_engine *e, vel_error *error) {
     snprintf(s->text, sizeof s->text, "indexes were built anew, for a run cannot be used: %.200s",
              error->what);
     vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
-    vel_status status = restore_away(e, error);
+    vel_status status = rebuild_nonresident(e, error);
     if (!status) status = write_maps(e, error);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         vel_collection *c = e->alive[i];
@@ -134,10 +134,10 @@ vel_status keep_anew(vel_engine *e, vel_error *error) {
     for (uint32_t i = 0; i < e->alive_count; i++) {
         vel_collection *c = e->alive[i];
         if (c->dropped) continue;
-        if (c->ids.root && c->ids.space < first_space) write_anew(e, &c->ids);
+        if (c->ids.root && c->ids.space < first_space) rewrite_trees(e, &c->ids);
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
             if (c->indexes->at[n]->tree.space < first_space)
-                write_anew(e, &c->indexes->at[n]->tree);
+                rewrite_trees(e, &c->indexes->at[n]->tree);
     }
     atomic_set_release(&s->waiting, 0);
     spaces_close_readers(s);

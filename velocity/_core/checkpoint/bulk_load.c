@@ -1,7 +1,7 @@
-/* gathered.c: see gathered.h. */
-#include "checkpoint/gathered.h"
+/* bulk_load.c: see bulk_load.h. */
+#include "checkpoint/bulk_load.h"
 
-vel_status gathered_add(gathered *g, vel_index *ix, const index_keys *keys, uint64_t hash) {
+vel_status bulk_load_add(bulk_load *g, vel_index *ix, const index_keys *keys, uint64_t hash) {
     if (keys->lists) index_lists_add(ix, keys->lists);
     for (size_t i = 0; i < keys->count; i++) {
         const index_spot *spot = &index_keys_spots(keys)[i];
@@ -21,7 +21,7 @@ vel_status gathered_add(gathered *g, vel_index *ix, const index_keys *keys, uint
     return VEL_OK;
 }
 
-vel_status gathered_insert(gathered *g, vel_index *ix) {
+vel_status bulk_load_insert(bulk_load *g, vel_index *ix) {
     size_t count = g->items.size / sizeof(radix_item);
     if (!count) return VEL_OK;
     if (buffer_reserve(&g->items, g->items.size)) return VEL_E_NOMEM;
@@ -44,7 +44,7 @@ vel_status gathered_insert(gathered *g, vel_index *ix) {
     return status;
 }
 
-void gathered_free(gathered *g) {
+void bulk_load_free(bulk_load *g) {
     buffer_free(&g->strings);
     buffer_free(&g->items);
 }

@@ -1,9 +1,9 @@
-/* restore.c: see restore.h. The catalog comes from the manifest, and the documents from the
+/* rebuild.c: see rebuild.h. The catalog comes from the manifest, and the documents from the
  * segments, met from the newest operation to the oldest: the first one of an id is its present
  * state. Bounded modes need only its place, the others copy the records. */
-#include "checkpoint/restore.h"
+#include "checkpoint/rebuild.h"
 
-#include "checkpoint/keep.h"
+#include "checkpoint/checkpoint.h"
 #include "db/catalog.h"
 #include "keydir/parts.h"
 #include "replay/tail.h"
@@ -23,7 +23,7 @@ static vel_status keep_define(recovery *r, const segment_op *op) {
     return VEL_OK;
 }
 
-static vel_status restore_document(recovery *r, vel_segment *s, vel_collection *c,
+static vel_status rebuild_document(recovery *r, vel_segment *s, vel_collection *c,
                                    const log_entry *x) {
     vel_engine *e = r->e;
     vel_ref ref;
@@ -84,7 +84,7 @@ static void view_op(const recovery *r, const log_entry *x, segment_op *op) {
     op_view(r->data.data + entry_offset(x), op);
 }
 
-static vel_status restore_entry(recovery *r, vel_segment *s, const log_entry *x) {
+static vel_status rebuild_entry(recovery *r, vel_segment *s, const log_entry *x) {
     bool fresh;
     vel_collection *c = catalog_by_id(r->e, x->collection);
     if (r->away && !(c && x->hash && parts_away(c, x->hash))) return VEL_OK;
@@ -104,7 +104,7 @@ static vel_status restore_entry(recovery *r, vel_segment *s, const log_entry *x)
     if (status || !fresh || entry_kind(x) != OP_PUT) return status;
     /* It stayed in the cache when its part left. */
     if (r->away && engine_find_location(r->e, c, x->hash, entry_address(x))) return VEL_OK;
-    return restore_document(r, s, c, x);
+    return rebuild_document(r, s, c, x);
 }
 
 /* The entries of a sealed segment, which is loaded into r->data. */
@@ -128,21 +128,21 @@ static void prefetch_entry(const recovery *r, const log_entry *x) {
     __builtin_prefetch(table_probe_home(&probe), 1);
 }
 
-vel_status restore_segment(recovery *r, uint32_t position) {
+vel_status rebuild_segment(recovery *r, uint32_t position) {
     vel_segment *s = r->e->log.list[position];
     vel_entries *scanned = r->scanned ? &r->scanned[position] : NULL;
     const vel_entries *all;
     vel_status status = entries_of(r, s, scanned, &all);
     for (size_t i = status ? 0 : all->count; !status && i-- > 0;) {
         if (i >= PREFETCH_DISTANCE) prefetch_entry(r, &all->entries[i - PREFETCH_DISTANCE]);
-        status = restore_entry(r, s, &all->entries[i]);
+        status = rebuild_entry(r, s, &all->entries[i]);
     }
     if (scanned) entries_free(scanned);
-    keep_flush_full(r->e);
+    checkpoint_flush_if_full(r->e);
     return status;
 }
 
-vel_status restore_defines(recovery *r) {
+vel_status rebuild_defines(recovery *r) {
     vel_status status = VEL_OK;
     for (uint32_t i = r->e->log.count; i-- > 0 && !status;) {
         const vel_entries *x = &r->scanned[i];
@@ -188,7 +188,7 @@ static vel_status sort_tags(vel_buffer *tags, size_t *count) {
     return VEL_OK;
 }
 
-vel_status restore_changed(recovery *r) {
+vel_status rebuild_changed(recovery *r) {
     vel_engine *e = r->e;
     const runs_tail *tail = e->spaces.tail;
     vel_buffer tags = {0};
@@ -212,7 +212,7 @@ vel_status restore_changed(recovery *r) {
     return status;
 }
 
-uint64_t restore_room(recovery *r) {
+uint64_t rebuild_presize(recovery *r) {
     uint64_t bytes = 0, most, told = 0;
     for (uint32_t i = 0; i < r->e->log.count; i++) bytes += r->e->log.list[i]->tail;
     most = bytes / (OP_SIZE_MIN + RECORD_HEADER_SIZE);
@@ -226,7 +226,7 @@ uint64_t restore_room(recovery *r) {
     return told;
 }
 
-vel_status restore_names(recovery *r) {
+vel_status rebuild_names(recovery *r) {
     for (size_t i = r->define_count; i-- > 0;) {
         const uint8_t *p = r->defines.data + r->define_at[i];
         vel_collection *c = catalog_by_id(r->e, load_u32(p));
@@ -245,7 +245,7 @@ vel_status restore_names(recovery *r) {
     return VEL_OK;
 }
 
-void restore_seeds(recovery *r) {
+void rebuild_seeds(recovery *r) {
     vel_engine *e = r->e;
     memcpy(e->uuid, r->m.uuid, sizeof e->uuid);
     e->hash_seed = r->m.hash_seed;
@@ -255,7 +255,7 @@ void restore_seeds(recovery *r) {
     r->durable_seq = r->m.durable_seq;
 }
 
-vel_status restore_catalog(recovery *r) {
+vel_status rebuild_catalog(recovery *r) {
     vel_engine *e = r->e;
     e->next_collection_id = r->m.next_collection_id;
     for (uint32_t i = 0; i < r->m.collection_count; i++) {
@@ -272,13 +272,13 @@ vel_status restore_catalog(recovery *r) {
     return VEL_OK;
 }
 
-vel_status restore_away(vel_engine *e, vel_error *error) {
+vel_status rebuild_nonresident(vel_engine *e, vel_error *error) {
     engine_requires_lock(e);
     recovery r = {.e = e, .error = error, .away = true};
     vel_status status = seen_open(&r.seen, 0);
     for (uint32_t i = 0; i < e->collection_count; i++)
         parts_move_begin(e->collections[i], TURN_RESTORING);
-    for (uint32_t i = e->log.count; i-- > 0 && !status;) status = restore_segment(&r, i);
+    for (uint32_t i = e->log.count; i-- > 0 && !status;) status = rebuild_segment(&r, i);
     for (uint32_t i = 0; i < e->collection_count && !status; i++)
         parts_forget(e->collections[i]);
     entries_free(&r.entries);

@@ -1,5 +1,5 @@
-/* heat.c: see heat.h. */
-#include "checkpoint/heat.h"
+/* warm_up.c: see warm_up.h. */
+#include "checkpoint/warm_up.h"
 
 #include "db/wake.h"
 #include "keydir/parts.h"
@@ -35,8 +35,8 @@ static vel_status put_in(vel_engine *e, vel_collection *c, const arrivals *a) {
     return status;
 }
 
-static vel_status heat_collection(vel_engine *e, vel_collection *c,
-                                  void (*meanwhile)(vel_engine *e), vel_error *error) {
+static vel_status warm_up_collection(vel_engine *e, vel_collection *c,
+                                     void (*periodic)(vel_engine *e), vel_error *error) {
     vel_sweep sweep;
     arrivals a = {0};
     vel_status status = sweep_open(&sweep, e, c, false, error);
@@ -52,7 +52,7 @@ static vel_status heat_collection(vel_engine *e, vel_collection *c,
         epoch_pin_give(slot);
         if (!status) status = put_in(e, c, &a);
         if (atomic_get_relaxed(&e->closing)) status = VEL_E_CLOSED;
-        if (meanwhile) meanwhile(e);
+        if (periodic) periodic(e);
     }
     sweep_close(&sweep);
     free(a.at);
@@ -65,14 +65,14 @@ static bool is_settled(vel_engine *e) {
     return !e->undo_count || e->undo[e->undo_count - 1].seq <= durable;
 }
 
-vel_status heat_all(vel_engine *e, void (*meanwhile)(vel_engine *e), vel_error *error) {
+vel_status warm_up_all(vel_engine *e, void (*periodic)(vel_engine *e), vel_error *error) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; !status; i++) {
         pthread_mutex_lock(&e->commit_lock);
         vel_collection *c = i < e->collection_count ? e->collections[i] : NULL;
         pthread_mutex_unlock(&e->commit_lock);
         if (!c) break;
-        if (!collection_dropped(c)) status = heat_collection(e, c, meanwhile, error);
+        if (!collection_dropped(c)) status = warm_up_collection(e, c, periodic, error);
     }
     if (!status) status = log_sync_all(&e->log, &e->commit_lock, error);
     if (status) return status;

@@ -1,7 +1,7 @@
-/* keep.c: see keep.h. The keeper's work. */
-#include "checkpoint/keep.h"
+/* checkpoint.c: see checkpoint.h. The keeper's work. */
+#include "checkpoint/checkpoint.h"
 
-#include "checkpoint/heat.h"
+#include "checkpoint/warm_up.h"
 #include "db/wake.h"
 #include "index/index.h"
 #include "keydir/parts.h"
@@ -13,21 +13,21 @@ static uint64_t journal_full = JOURNAL_FULL;
 
 void journal_full_set(uint64_t bytes) { journal_full = bytes ? bytes : JOURNAL_FULL; }
 
-bool keep_is_full(const vel_engine *e) {
+bool checkpoint_buffer_full(const vel_engine *e) {
     return atomic_get_relaxed(&e->spaces.journal.bytes) >= journal_full ||
            atomic_get_relaxed(&e->spaces.tail_reads) >= TAIL_READS_FULL ||
            spaces_room_is_short(&e->spaces);
 }
 
-bool keep_is_due(const vel_engine *e) {
+bool checkpoint_is_due(const vel_engine *e) {
     const vel_spaces *s = &e->spaces;
     if (e->options.read_only || atomic_get_acquire(&s->waiting)) return false;
-    return keep_is_full(e) ||
+    return checkpoint_buffer_full(e) ||
            (atomic_get_relaxed(&s->stale) &&
             (spaces_most_runs(s) || atomic_get_relaxed(&s->journal.count)));
 }
 
-/* --- writing --------------------------------------------------------------------------------- */
+/* --- writing ---------------------------------------------------------------------------------- */
 
 static run_info next_run(vel_engine *e, uint32_t family) {
     uint64_t id = atomic_add_relaxed(&e->spaces.next_run, 1);
@@ -74,7 +74,7 @@ static void flush_begin(vel_engine *e, flush *f) {
     }
     if (s->lost) s->read = false;
     j->first = j->last = NULL;
-    j->lost = s->keeper_told = false;
+    j->lost = s->checkpointer_notified = false;
     atomic_set_relaxed(&s->tail_reads, 0);
     atomic_set_relaxed(&j->count, 0);
     atomic_set_relaxed(&j->bytes, 0);
@@ -100,7 +100,7 @@ static void flush_end(vel_engine *e, flush *f) {
     shed_soon(e);
 }
 
-void keep_flush(vel_engine *e) {
+void checkpoint_flush(vel_engine *e) {
     engine_requires_lock(e);
     flush f;
     flush_begin(e, &f);
@@ -108,24 +108,24 @@ void keep_flush(vel_engine *e) {
     flush_end(e, &f);
 }
 
-void keep_flush_full(vel_engine *e) {
+void checkpoint_flush_if_full(vel_engine *e) {
     engine_requires_lock(e);
     uint32_t runs = spaces_most_runs(&e->spaces);
-    if (e->spaces.journal.bytes >= journal_full << runs / 8) keep_flush(e);
+    if (e->spaces.journal.bytes >= journal_full << runs / 8) checkpoint_flush(e);
 }
 
-void keep_make_room(vel_engine *e) {
+void checkpoint_relieve_stall(vel_engine *e) {
     engine_requires_lock(e);
     if (e->spaces.journal.bytes <= e->spaces.room) return;  /* another one has made room */
     atomic_set_relaxed(&e->spaces.stale, true);
     /* Where joining is far behind, too, the journal takes more. */
-    if (spaces_most_runs(&e->spaces) < RUNS_MAX / 2) keep_flush(e);
-    background_wake_keeper(e);
+    if (spaces_most_runs(&e->spaces) < RUNS_MAX / 2) checkpoint_flush(e);
+    background_wake_checkpointer(e);
 }
 
 /* Who kills the process then finds little behind the runs. */
 static void write_and_list(vel_engine *e) {
-    keep_moment m;
+    checkpoint_snapshot m;
     vel_error error;
     flush f;
     /* Once the runs are lost nothing merges them, and the journal must still be emptied. */
@@ -135,19 +135,19 @@ static void write_and_list(vel_engine *e) {
     flush_begin(e, &f);
     atomic_set_release(&e->spaces.listing, true);
     atomic_set_release(&e->spaces.stale, false);
-    vel_status status = keep_describe(e, &m);
+    vel_status status = checkpoint_capture(e, &m);
     if (status == VEL_BUSY) atomic_set_relaxed(&e->spaces.stale, true);
     pthread_mutex_unlock(&e->commit_lock);
     flush_write(e, &f);
     for (uint32_t family = 0; family < RUN_FAMILIES; family++)
-        if (f.runs[family]) keep_hold(&m, f.runs[family]);
+        if (f.runs[family]) checkpoint_hold_run(&m, f.runs[family]);
     pthread_mutex_lock(&e->commit_lock);
     flush_end(e, &f);
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = f.status;
     if (!status) status = log_sync(&e->log, &e->commit_lock, m.seq, &error);
     /* Else the old list holds on, and more lies behind it. */
-    (void)keep_list(e, &m, status, &error);
+    (void)checkpoint_store(e, &m, status, &error);
     pthread_mutex_lock(&e->wake_lock);
     atomic_set_release(&e->spaces.listing, false);
     pthread_cond_broadcast(&e->room_wake);
@@ -155,13 +155,13 @@ static void write_and_list(vel_engine *e) {
 }
 
 static bool list_is_behind(const vel_engine *e) {
-    return (atomic_get_acquire(&e->spaces.stale) && keep_is_due(e)) ||
+    return (atomic_get_acquire(&e->spaces.stale) && checkpoint_is_due(e)) ||
            atomic_get_acquire(&e->spaces.listing);
 }
 
-void keep_await_list(vel_engine *e) {
+void checkpoint_await_manifest(vel_engine *e) {
     int64_t left, end = clock_monotonic_ns() + LIST_WAIT;
-    background_wake_keeper(e);
+    background_wake_checkpointer(e);
     pthread_mutex_lock(&e->wake_lock);
     while (!atomic_get_relaxed(&e->closing) && list_is_behind(e) &&
            (left = end - clock_monotonic_ns()) > 0)
@@ -169,11 +169,11 @@ void keep_await_list(vel_engine *e) {
     pthread_mutex_unlock(&e->wake_lock);
 }
 
-static void keep_meanwhile(vel_engine *e) {
-    if (keep_is_due(e)) write_and_list(e);
+static void checkpoint_if_due(vel_engine *e) {
+    if (checkpoint_is_due(e)) write_and_list(e);
 }
 
-/* --- joining --------------------------------------------------------------------------------- */
+/* --- joining ---------------------------------------------------------------------------------- */
 
 typedef struct {
     vel_engine *e;
@@ -249,7 +249,7 @@ static bool join_any(vel_engine *e, const uint32_t busy[RUN_FAMILIES], uint64_t 
 static bool goes_on(void *context) {
     joining *j = context;
     if (j->closing) return true;
-    if (keep_is_due(j->e)) {
+    if (checkpoint_is_due(j->e)) {
         write_and_list(j->e);
         join_any(j->e, j->busy, UINT64_MAX);
     }
@@ -287,11 +287,11 @@ static bool join_any(vel_engine *e, const uint32_t busy[RUN_FAMILIES], uint64_t 
     return join_family(e, FAMILY_TREES, busy, pages_max) || maps;
 }
 
-bool keep_join(vel_engine *e, uint64_t pages_max) {
+bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
     return join_any(e, (uint32_t[RUN_FAMILIES]){0}, pages_max);
 }
 
-/* --- bringing in ----------------------------------------------------------------------------- */
+/* --- bringing in ------------------------------------------------------------------------------ */
 
 /* Some of a tree's gaps; false: it has none. `at` is zeroed for another tree. */
 static bool bring_some(vel_engine *e, uint32_t collection, uint32_t index, btree_gap *at) {
@@ -323,21 +323,21 @@ static void bring_all(vel_engine *e) {
     for (uint32_t i = 0, count; (count = tree_count(e, i)); i++) {
         for (uint32_t n = 0; n < count; n++) {
             at.low_size = 0;
-            while (bring_some(e, i, n, &at)) keep_meanwhile(e);
+            while (bring_some(e, i, n, &at)) checkpoint_if_due(e);
         }
     }
 }
 
-void keep_all(vel_engine *e) {
+void checkpoint_run(vel_engine *e) {
     vel_error error;
     if (atomic_get_acquire(&e->spaces.waiting)) return;  /* opening is not done */
-    if (heat_is_due(e)) e->stays_cold = heat_all(e, keep_meanwhile, &error) != VEL_OK;
+    if (warm_up_is_due(e)) e->stays_cold = warm_up_all(e, checkpoint_if_due, &error) != VEL_OK;
     parts_end(e);
     bool behind = atomic_get_relaxed(&e->spaces.wants_all), joined = false;
     do {
-        if (joined || keep_is_due(e)) write_and_list(e);
+        if (joined || checkpoint_is_due(e)) write_and_list(e);
         if (behind) bring_all(e);
         behind = false;
-        joined = !atomic_get_relaxed(&e->closing) && keep_join(e, UINT64_MAX);
-    } while (joined || (!atomic_get_relaxed(&e->closing) && keep_is_full(e)));
+        joined = !atomic_get_relaxed(&e->closing) && checkpoint_merge(e, UINT64_MAX);
+    } while (joined || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e)));
 }

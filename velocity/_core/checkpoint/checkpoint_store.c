@@ -1,5 +1,5 @@
-/* keep_store.c: see keep.h. Listing the runs, also when the database is closed. */
-#include "checkpoint/keep.h"
+/* checkpoint_store.c: see checkpoint.h. Listing the runs, also when the database is closed. */
+#include "checkpoint/checkpoint.h"
 #include "ddl/catalog_change.h"
 #include "index/index.h"
 #include "log/segment.h"
@@ -46,7 +46,7 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
     return VEL_OK;
 }
 
-vel_status keep_describe(vel_engine *e, keep_moment *m) {
+vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     engine_requires_lock(e);
     vel_spaces *s = &e->spaces;
     memset(m, 0, sizeof *m);
@@ -70,7 +70,7 @@ vel_status keep_describe(vel_engine *e, keep_moment *m) {
     }
     for (vel_runs *runs = s->runs; runs < s->runs + RUN_FAMILIES; runs++) {
         pthread_mutex_lock(&runs->lock);
-        for (uint32_t i = 0; i < runs->count; i++) keep_hold(m, runs->at[i]);
+        for (uint32_t i = 0; i < runs->count; i++) checkpoint_hold_run(m, runs->at[i]);
         pthread_mutex_unlock(&runs->lock);
     }
     return describe(e, &m->trees);
@@ -83,7 +83,7 @@ static void sweep_runs(vel_engine *e) {
 
 /* A list fits only the segments that it was made for. So a manifest with others is stored between
  * the list's two steps: whenever the process ends, the old list or the staged one fits. */
-static vel_status store(vel_engine *e, const keep_moment *m, vel_error *error) {
+static vel_status store(vel_engine *e, const checkpoint_snapshot *m, vel_error *error) {
     vel_status status = listing_stage(e->directory, &m->l, error);
     if (status) return status == VEL_END ? VEL_OK : status;
     if (m->withheld) {
@@ -93,7 +93,8 @@ static vel_status store(vel_engine *e, const keep_moment *m, vel_error *error) {
     return listing_take_staged(e->directory, error);
 }
 
-vel_status keep_list(vel_engine *e, keep_moment *m, vel_status status, vel_error *error) {
+vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status status,
+                            vel_error *error) {
     run_info infos[RUN_FAMILIES * RUNS_MAX];
     bool named = true;
     if (!status && atomic_get_relaxed(&e->spaces.lost)) status = VEL_E_CORRUPT;
@@ -118,20 +119,20 @@ vel_status keep_list(vel_engine *e, keep_moment *m, vel_status status, vel_error
     return status;
 }
 
-void keep_close(vel_engine *e) {
+void checkpoint_close(vel_engine *e) {
     vel_spaces *s = &e->spaces;
-    keep_moment m;
+    checkpoint_snapshot m;
     vel_error error;
     pthread_mutex_lock(&e->commit_lock);
-    keep_flush(e);
+    checkpoint_flush(e);
     pthread_mutex_unlock(&e->commit_lock);
-    while (keep_join(e, JOINED_AT_CLOSE)) {}
+    while (checkpoint_merge(e, JOINED_AT_CLOSE)) {}
     pthread_mutex_lock(&e->commit_lock);
-    vel_status status = s->waiting ? VEL_BUSY : keep_describe(e, &m);
+    vel_status status = s->waiting ? VEL_BUSY : checkpoint_capture(e, &m);
     pthread_mutex_unlock(&e->commit_lock);
     if (status == VEL_BUSY) return;  /* nobody has used it: what is listed still holds */
     if (!m.count && !status) status = VEL_NOT_FOUND;
-    if (!keep_list(e, &m, status, &error)) return;
+    if (!checkpoint_store(e, &m, status, &error)) return;
     for (uint32_t family = 0; family < RUN_FAMILIES; family++)
         runs_drop(&s->runs[family], e->directory, UINT64_MAX);
     listing_remove(e->directory);

@@ -1,7 +1,7 @@
-/* keep_open.c: see keep.h. Taking the runs up when a database is opened. */
+/* checkpoint_open.c: see checkpoint.h. Taking the runs up when a database is opened. */
 #include "base/report.h"
-#include "checkpoint/keep.h"
-#include "checkpoint/restore.h"
+#include "checkpoint/checkpoint.h"
+#include "checkpoint/rebuild.h"
 #include "db/catalog.h"
 #include "index/index.h"
 #include "keydir/parts.h"
@@ -30,7 +30,7 @@ static void clear(const vel_engine *e, const runs_listing *l, uint64_t below) {
     closedir(d);
 }
 
-void keep_clear(vel_engine *e) {
+void checkpoint_clear(vel_engine *e) {
     if (e->options.read_only) return;
     listing_remove(e->directory);
     clear(e, &e->spaces.listed, e->spaces.first_run);
@@ -95,8 +95,8 @@ static vel_status list_documents(vel_runs *maps, const runs_listing *l, vel_buff
     return status;
 }
 
-vel_status keep_verify(const vel_directory *in, const vel_manifest *m, vel_buffer *documents,
-                       vel_error *error) {
+vel_status checkpoint_verify(const vel_directory *in, const vel_manifest *m, vel_buffer *documents,
+                             vel_error *error) {
     runs_listing l;
     vel_runs maps;
     vel_status status = m->clean ? listing_load(in, &l, error) : VEL_NOT_FOUND;
@@ -210,7 +210,7 @@ static vel_status load_list(vel_engine *e, vel_error *error) {
     return listing_load(e->directory, l, error);
 }
 
-vel_status keep_open(vel_engine *e) {
+vel_status checkpoint_open(vel_engine *e) {
     vel_spaces *s = &e->spaces;
     const vel_log *log = &e->log;
     const runs_listing *l = &s->listed;
@@ -237,7 +237,7 @@ vel_status keep_open(vel_engine *e) {
     return VEL_NOT_FOUND;
 }
 
-vel_status keep_take(vel_engine *e, vel_error *error) {
+vel_status checkpoint_adopt_ids(vel_engine *e, vel_error *error) {
     vel_spaces *s = &e->spaces;
     if (s->tail) tail_sort(s->tail);
     clear(e, &s->listed, UINT64_MAX);
@@ -249,10 +249,10 @@ vel_status keep_take(vel_engine *e, vel_error *error) {
                       catalog_by_id(e, s->listed.trees[i].collection) != NULL;
     vel_status status = take_ids(e);
     if (!status) status = expiries_bring(e, INT64_MIN, error);
-    if (s->journal.count) keep_flush(e);
+    if (s->journal.count) checkpoint_flush(e);
     /* Else the runs would bring documents in as they were. */
-    if (!status && s->tail && s->lost) status = restore_away(e, error);
-    return status || s->waiting ? status : keep_end_tail(e, error);
+    if (!status && s->tail && s->lost) status = rebuild_nonresident(e, error);
+    return status || s->waiting ? status : checkpoint_end_tail(e, error);
 }
 
 static void end_notes(vel_engine *e) {
@@ -265,15 +265,15 @@ static void end_notes(vel_engine *e) {
     }
 }
 
-vel_status keep_end_tail(vel_engine *e, vel_error *error) {
+vel_status checkpoint_end_tail(vel_engine *e, vel_error *error) {
     engine_requires_lock(e);
     vel_spaces *s = &e->spaces;
     if (!s->tail) return VEL_OK;
     tail_free(s->tail);
     s->tail = NULL;
-    if (s->journal.count) keep_flush(e);
+    if (s->journal.count) checkpoint_flush(e);
     if (!spaces_note(e)) end_notes(e);
     if (!s->lost) return VEL_OK;
     snprintf(error->what, sizeof error->what, "%s", s->text);
-    return keep_anew(e, error);  /* what the tail had is in no run */
+    return checkpoint_rebuild(e, error);  /* what the tail had is in no run */
 }
