@@ -22,9 +22,9 @@ MANY = 6000
 
 @pytest.fixture(params=[20_000, 0], ids=["many-runs", "one-journal"])
 def journals(request):
-    engine.journal_size_set(request.param)
+    engine.write_buffer_size_set(request.param)
     yield
-    engine.journal_size_set(0)
+    engine.write_buffer_size_set(0)
 
 
 def small(store, **more):
@@ -175,14 +175,14 @@ def test_a_journal_that_cannot_be_written_is_still_read(persistent):
         life.step()
         for number in range(1, 9):
             (persistent.path / f"{number:010x}.run").mkdir()
-        engine.journal_size_set(20_000)
+        engine.write_buffer_size_set(20_000)
         try:
             eventually(lambda: life.step() or "directory" in db.health().checks["recovery"])
             for _ in range(20):
                 life.step()
                 life.ask()
         finally:
-            engine.journal_size_set(0)
+            engine.write_buffer_size_set(0)
         life.check()
         assert "built anew" not in db.health().checks["recovery"]
         for run in persistent.path.glob("*.run"):

@@ -20,9 +20,9 @@ EMPTY = 2048  # bytes of an index of which nothing is in memory
 
 @pytest.fixture
 def small_journals():
-    engine.journal_size_set(20_000)
+    engine.write_buffer_size_set(20_000)
     yield
-    engine.journal_size_set(0)
+    engine.write_buffer_size_set(0)
 
 
 def document(n):

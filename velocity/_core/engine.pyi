@@ -519,7 +519,7 @@ def file_watch(watcher: Callable[[str, str, str | None, bool, int], object] | No
 def segment_size_set(size_min: int) -> None:
     """Tests: segments of every log of the process may be this small; 0: as usual."""
 
-def journal_size_set(size: int) -> None:
+def write_buffer_size_set(size: int) -> None:
     """Tests: a run is written for so many bytes of changes in indexes; 0: as usual."""
 
 @final

@@ -9,50 +9,52 @@
 
 #define LIST_WAIT ((int64_t)5000000000)  /* ns */
 
-static uint64_t journal_full = JOURNAL_FULL;
+static uint64_t write_buffer_full = WRITE_BUFFER_FULL;
 
-void journal_full_set(uint64_t bytes) { journal_full = bytes ? bytes : JOURNAL_FULL; }
+void write_buffer_full_set(uint64_t bytes) {
+    write_buffer_full = bytes ? bytes : WRITE_BUFFER_FULL;
+}
 
 bool checkpoint_buffer_full(const vel_engine *e) {
-    return atomic_get_relaxed(&e->spaces.journal.bytes) >= journal_full ||
-           atomic_get_relaxed(&e->spaces.tail_reads) >= TAIL_READS_FULL ||
-           spaces_room_is_short(&e->spaces);
+    return atomic_get_relaxed(&e->keyspaces.write_buffer.bytes) >= write_buffer_full ||
+           atomic_get_relaxed(&e->keyspaces.tail_reads) >= TAIL_READS_FULL ||
+           keyspaces_should_flush(&e->keyspaces);
 }
 
 bool checkpoint_is_due(const vel_engine *e) {
-    const vel_spaces *s = &e->spaces;
+    const vel_keyspaces *s = &e->keyspaces;
     if (e->options.read_only || atomic_get_acquire(&s->waiting)) return false;
     return checkpoint_buffer_full(e) ||
            (atomic_get_relaxed(&s->stale) &&
-            (spaces_most_runs(s) || atomic_get_relaxed(&s->journal.count)));
+            (keyspaces_most_runs(s) || atomic_get_relaxed(&s->write_buffer.count)));
 }
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
 static run_info next_run(vel_engine *e, uint32_t family) {
-    uint64_t id = atomic_add_relaxed(&e->spaces.next_run, 1);
+    uint64_t id = atomic_add_relaxed(&e->keyspaces.next_run, 1);
     uint64_t salt = xxh3_64(e->uuid, sizeof e->uuid, id ^ (uint64_t)clock_wall_ns());
     return (run_info){.id = id, .salt = salt, .family = family};
 }
 
-static vel_status write_runs(vel_engine *e, const vel_journal *j, vel_run *out[RUN_FAMILIES],
+static vel_status write_runs(vel_engine *e, const vel_write_buffer *j, vel_run *out[RUN_FAMILIES],
                              vel_error *error) {
     run_info infos[RUN_FAMILIES];
     for (uint32_t family = 0; family < RUN_FAMILIES; family++) infos[family] = next_run(e, family);
-    return runs_of_journal(j, e->directory, infos, out, error);
+    return runs_flush(j, e->directory, infos, out, error);
 }
 
 /* The next opening has to build the trees from the documents. */
 static void note_lost(vel_engine *e, const vel_error *error) {
     engine_requires_lock(e);
-    atomic_set_relaxed(&e->spaces.lost, true);
-    snprintf(e->spaces.text, sizeof e->spaces.text, "%.300s", error->what);
+    atomic_set_relaxed(&e->keyspaces.lost, true);
+    snprintf(e->keyspaces.text, sizeof e->keyspaces.text, "%.300s", error->what);
 }
 
 /* A journal on its way to the list of runs. */
 typedef struct {
-    vel_journal journal;
-    taken_journal *read;      /* where the reader finds it meanwhile; NULL: it needs none */
+    vel_write_buffer write_buffer;
+    immutable_buffer *read;      /* where the reader finds it meanwhile; NULL: it needs none */
     uint32_t older[RUN_FAMILIES];  /* runs: a writer may add the next ones first */
     vel_run *runs[RUN_FAMILIES];
     vel_status status;
@@ -61,16 +63,17 @@ typedef struct {
 
 static void flush_begin(vel_engine *e, flush *f) {
     engine_requires_lock(e);
-    vel_spaces *s = &e->spaces;
-    vel_journal *j = &s->journal;
-    *f = (flush){.journal = *j};
+    vel_keyspaces *s = &e->keyspaces;
+    vel_write_buffer *j = &s->write_buffer;
+    *f = (flush){.write_buffer = *j};
     for (uint32_t family = 0; family < RUN_FAMILIES; family++)
         f->older[family] = atomic_get_relaxed(&s->runs[family].count);
     if (s->read && (j->first || j->lost)) {
-        for (f->read = s->taken; f->read->journal.first || f->read->journal.lost;) f->read++;
-        vel_assert(f->read < s->taken + TAKEN_MAX);
-        *f->read = (taken_journal){*j, s->sorted};
-        s->sorted = NULL;
+        for (f->read = s->immutable; f->read->write_buffer.first || f->read->write_buffer.lost;)
+            f->read++;
+        vel_assert(f->read < s->immutable + IMMUTABLE_MAX);
+        *f->read = (immutable_buffer){*j, s->memtable};
+        s->memtable = NULL;
     }
     if (s->lost) s->read = false;
     j->first = j->last = NULL;
@@ -83,10 +86,10 @@ static void flush_begin(vel_engine *e, flush *f) {
 /* Needs no lock. VEL_BUSY: runs are no longer written. */
 static void flush_write(vel_engine *e, flush *f) {
     error_begin(&f->error);
-    if (f->journal.lost) f->status = VEL_E_NOMEM;
-    else if (atomic_get_relaxed(&e->spaces.lost)) f->status = VEL_BUSY;
-    else if (f->journal.count) f->status = write_runs(e, &f->journal, f->runs, &f->error);
-    if (!f->read) journal_free(&f->journal);
+    if (f->write_buffer.lost) f->status = VEL_E_NOMEM;
+    else if (atomic_get_relaxed(&e->keyspaces.lost)) f->status = VEL_BUSY;
+    else if (f->write_buffer.count) f->status = write_runs(e, &f->write_buffer, f->runs, &f->error);
+    if (!f->read) write_buffer_free(&f->write_buffer);
 }
 
 /* The reader exchanges the journal for its runs in one step. */
@@ -94,9 +97,11 @@ static void flush_end(vel_engine *e, flush *f) {
     engine_requires_lock(e);
     if (f->status < 0) note_lost(e, &f->error);
     for (uint32_t family = 0; family < RUN_FAMILIES; family++)
-        if (f->runs[family]) runs_add(&e->spaces.runs[family], f->runs[family], f->older[family]);
-    if (f->read && !f->status) taken_journal_free(f->read);
-    spaces_close_readers(&e->spaces);  /* they would keep the files of runs that were joined */
+        if (f->runs[family])
+            runs_add(&e->keyspaces.runs[family], f->runs[family], f->older[family]);
+    if (f->read && !f->status) immutable_buffer_free(f->read);
+    keyspaces_close_readers(&e->keyspaces);  /* they would keep the files of runs that were
+                                              * joined */
     shed_soon(e);
 }
 
@@ -110,16 +115,17 @@ void checkpoint_flush(vel_engine *e) {
 
 void checkpoint_flush_if_full(vel_engine *e) {
     engine_requires_lock(e);
-    uint32_t runs = spaces_most_runs(&e->spaces);
-    if (e->spaces.journal.bytes >= journal_full << runs / 8) checkpoint_flush(e);
+    uint32_t runs = keyspaces_most_runs(&e->keyspaces);
+    if (e->keyspaces.write_buffer.bytes >= write_buffer_full << runs / 8) checkpoint_flush(e);
 }
 
 void checkpoint_relieve_stall(vel_engine *e) {
     engine_requires_lock(e);
-    if (e->spaces.journal.bytes <= e->spaces.room) return;  /* another one has made room */
-    atomic_set_relaxed(&e->spaces.stale, true);
+    if (e->keyspaces.write_buffer.bytes <= e->keyspaces.room) return;  /* another one has made
+                                                                        * room */
+    atomic_set_relaxed(&e->keyspaces.stale, true);
     /* Where joining is far behind, too, the journal takes more. */
-    if (spaces_most_runs(&e->spaces) < RUNS_MAX / 2) checkpoint_flush(e);
+    if (keyspaces_most_runs(&e->keyspaces) < RUNS_MAX / 2) checkpoint_flush(e);
     background_wake_checkpointer(e);
 }
 
@@ -129,14 +135,15 @@ static void write_and_list(vel_engine *e) {
     vel_error error;
     flush f;
     /* Once the runs are lost nothing merges them, and the journal must still be emptied. */
-    if (spaces_most_runs(&e->spaces) >= RUNS_MAX - 1 && !atomic_get_relaxed(&e->spaces.lost))
+    if (keyspaces_most_runs(&e->keyspaces) >= RUNS_MAX - 1 &&
+        !atomic_get_relaxed(&e->keyspaces.lost))
         return;
     pthread_mutex_lock(&e->commit_lock);
     flush_begin(e, &f);
-    atomic_set_release(&e->spaces.listing, true);
-    atomic_set_release(&e->spaces.stale, false);
+    atomic_set_release(&e->keyspaces.listing, true);
+    atomic_set_release(&e->keyspaces.stale, false);
     vel_status status = checkpoint_capture(e, &m);
-    if (status == VEL_BUSY) atomic_set_relaxed(&e->spaces.stale, true);
+    if (status == VEL_BUSY) atomic_set_relaxed(&e->keyspaces.stale, true);
     pthread_mutex_unlock(&e->commit_lock);
     flush_write(e, &f);
     for (uint32_t family = 0; family < RUN_FAMILIES; family++)
@@ -149,14 +156,14 @@ static void write_and_list(vel_engine *e) {
     /* Else the old list holds on, and more lies behind it. */
     (void)checkpoint_store(e, &m, status, &error);
     pthread_mutex_lock(&e->wake_lock);
-    atomic_set_release(&e->spaces.listing, false);
+    atomic_set_release(&e->keyspaces.listing, false);
     pthread_cond_broadcast(&e->room_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
 
 static bool list_is_behind(const vel_engine *e) {
-    return (atomic_get_acquire(&e->spaces.stale) && checkpoint_is_due(e)) ||
-           atomic_get_acquire(&e->spaces.listing);
+    return (atomic_get_acquire(&e->keyspaces.stale) && checkpoint_is_due(e)) ||
+           atomic_get_acquire(&e->keyspaces.listing);
 }
 
 void checkpoint_await_manifest(vel_engine *e) {
@@ -178,7 +185,7 @@ static void checkpoint_if_due(vel_engine *e) {
 typedef struct {
     vel_engine *e;
     uint32_t busy[RUN_FAMILIES];  /* the runs up to there are being joined, or older */
-    uint32_t *spaces;
+    uint32_t *keyspaces;
     size_t count;
     bool closing;
 } joining;
@@ -189,7 +196,7 @@ static int compare_numbers(const void *a, const void *b) {
 }
 
 /* All key spaces in use, in order. */
-static vel_status list_spaces(joining *j) {
+static vel_status list_keyspaces(joining *j) {
     vel_engine *e = j->e;
     vel_buffer found = {0};
     vel_status status = VEL_OK;
@@ -201,41 +208,41 @@ static vel_status list_spaces(joining *j) {
         if ((status = buffer_reserve(&found, (count + 2) * sizeof(uint32_t)))) break;
         uint32_t *to = (uint32_t *)(void *)(found.data + found.size);
         if (c->map) *to++ = c->map;
-        if (c->ids.journal) *to++ = c->ids.space;
-        for (uint32_t n = 0; n < count; n++) *to++ = c->indexes->at[n]->tree.space;
+        if (c->ids.write_buffer) *to++ = c->ids.keyspace;
+        for (uint32_t n = 0; n < count; n++) *to++ = c->indexes->at[n]->tree.keyspace;
         found.size = (size_t)((uint8_t *)to - found.data);
     }
     if (!status && !(status = buffer_reserve(&found, sizeof(uint32_t)))) {
-        store_u32(found.data + found.size, e->spaces.expiries);
+        store_u32(found.data + found.size, e->keyspaces.expiries);
         found.size += sizeof(uint32_t);
     }
     /* Those of indexes that are still to be made. */
-    const runs_listing *l = &e->spaces.listed;
-    for (uint32_t i = 0; e->spaces.waiting && i < l->tree_count && !status; i++) {
+    const runs_listing *l = &e->keyspaces.listed;
+    for (uint32_t i = 0; e->keyspaces.waiting && i < l->tree_count && !status; i++) {
         if ((status = buffer_reserve(&found, sizeof(uint32_t)))) break;
-        store_u32(found.data + found.size, l->trees[i].space);
+        store_u32(found.data + found.size, l->trees[i].keyspace);
         found.size += sizeof(uint32_t);
     }
     pthread_mutex_unlock(&e->commit_lock);
-    j->spaces = (uint32_t *)(void *)found.data;
+    j->keyspaces = (uint32_t *)(void *)found.data;
     j->count = found.size / sizeof(uint32_t);
-    if (j->count) qsort(j->spaces, j->count, sizeof *j->spaces, compare_numbers);
+    if (j->count) qsort(j->keyspaces, j->count, sizeof *j->keyspaces, compare_numbers);
     return status;
 }
 
-static bool is_there(void *context, uint32_t space) {
+static bool is_there(void *context, uint32_t keyspace) {
     const joining *j = context;
-    return j->count && bsearch(&space, j->spaces, j->count, sizeof space, compare_numbers);
+    return j->count && bsearch(&keyspace, j->keyspaces, j->count, sizeof keyspace, compare_numbers);
 }
 
 /* How many keys the runs of a family would have if nothing had gone. */
 static uint64_t count_living(vel_engine *e, uint32_t family) {
     pthread_mutex_lock(&e->commit_lock);
-    uint64_t maps = 0, trees = e->spaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
+    uint64_t maps = 0, trees = e->keyspaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
         maps += c->documents;
-        if (c->ids.journal) trees += c->documents;
+        if (c->ids.write_buffer) trees += c->documents;
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
             trees += c->indexes->at[n]->tree.count;
     }
@@ -258,11 +265,11 @@ static bool goes_on(void *context) {
 
 static bool join_family(vel_engine *e, uint32_t family, const uint32_t busy[RUN_FAMILIES],
                         uint64_t pages_max) {
-    vel_runs *runs = &e->spaces.runs[family];
+    vel_runs *runs = &e->keyspaces.runs[family];
     joining j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
     runs_choice choice;
     vel_error error;
-    if (atomic_get_relaxed(&e->spaces.lost) || e->options.read_only ||
+    if (atomic_get_relaxed(&e->keyspaces.lost) || e->options.read_only ||
         !runs_choose(runs, busy[family], count_living(e, family), pages_max, &choice))
         return false;
     memcpy(j.busy, busy, sizeof j.busy);
@@ -270,9 +277,9 @@ static bool join_family(vel_engine *e, uint32_t family, const uint32_t busy[RUN_
     error_begin(&error);
     const run_info info = next_run(e, family);
     const runs_asks asks = {is_there, goes_on, &j};
-    vel_status status = list_spaces(&j);
+    vel_status status = list_keyspaces(&j);
     if (!status) status = runs_join(runs, e->directory, &choice, &info, &asks, &error);
-    free(j.spaces);
+    free(j.keyspaces);
     if (!status || status == VEL_E_CLOSED) return !status;
     runs_forget_seeks(runs);
     if (choice.sought && file_met_full_disk(&error)) return false;  /* the runs do as they are */
@@ -302,8 +309,9 @@ static bool bring_some(vel_engine *e, uint32_t collection, uint32_t index, btree
     if (c && !c->dropped && !atomic_get_relaxed(&e->closing)) {
         vel_index *ix = index && c->indexes && index <= c->indexes->count
                             ? c->indexes->at[index - 1] : NULL;
-        if (ix) status = spaces_bring_some(e, &ix->tree, &ix->latch, at, &error);
-        else if (!index && c->ids.root) status = spaces_bring_some(e, &c->ids, NULL, at, &error);
+        if (ix) status = keyspaces_fault_in_some(e, &ix->tree, &ix->latch, at, &error);
+        else if (!index && c->ids.root)
+            status = keyspaces_fault_in_some(e, &c->ids, NULL, at, &error);
     }
     pthread_mutex_unlock(&e->commit_lock);
     return !status;
@@ -330,10 +338,10 @@ static void bring_all(vel_engine *e) {
 
 void checkpoint_run(vel_engine *e) {
     vel_error error;
-    if (atomic_get_acquire(&e->spaces.waiting)) return;  /* opening is not done */
+    if (atomic_get_acquire(&e->keyspaces.waiting)) return;  /* opening is not done */
     if (warm_up_is_due(e)) e->stays_cold = warm_up_all(e, checkpoint_if_due, &error) != VEL_OK;
     parts_end(e);
-    bool behind = atomic_get_relaxed(&e->spaces.wants_all), joined = false;
+    bool behind = atomic_get_relaxed(&e->keyspaces.load_all_requested), joined = false;
     do {
         if (joined || checkpoint_is_due(e)) write_and_list(e);
         if (behind) bring_all(e);

@@ -1,5 +1,5 @@
-/* checkpoint.h: keeps the runs (db/spaces.h). It writes them from the journal, joins them and lists
- * them, so that the next opening can use them.
+/* checkpoint.h: keeps the runs (db/keyspaces.h). It writes them from the journal, joins them and
+ * lists them, so that the next opening can use them.
  *
  * The list describes one moment. Everything that was written to the log up to then is on disk, and
  * is in the runs that the list names. A run that was joined to others stays until a list without it
@@ -15,10 +15,11 @@
 #include "log/manifest.h"
 #include "replay/tail.h"
 
-#define JOURNAL_FULL ((uint64_t)4 << 20)  /* bytes that are worth a run */
+#define WRITE_BUFFER_FULL ((uint64_t)4 << 20)  /* bytes that are worth a run */
 /* So many reads that opening would make after a kill are worth a run, too. */
 #define TAIL_READS_FULL 80000u
-#define JOURNAL_ROOM (JOURNAL_FULL / 5 * 8)  /* in the bounded modes a writer makes the run */
+#define WRITE_BUFFER_LIMIT (WRITE_BUFFER_FULL / 5 * 8)  /* in the bounded modes a writer makes the
+                                                         * run */
 /* For a journal that fills, one that is written, sorting, filters, and the pages that are kept. */
 #define CHECKPOINT_MEMORY ((uint64_t)36 << 20)
 
@@ -27,7 +28,7 @@ bool checkpoint_buffer_full(const vel_engine *e);
 bool checkpoint_is_due(const vel_engine *e);
 /* For tests: the journal is written when it has so many bytes; 0: as usual. This holds for all
  * engines. */
-void journal_full_set(uint64_t bytes);
+void write_buffer_full_set(uint64_t bytes);
 /* The same when very much is noted at once: runs get larger, so that there are not too many.
  * Requires: commit_lock. */
 void checkpoint_flush_if_full(vel_engine *e);
@@ -76,7 +77,7 @@ void checkpoint_close(vel_engine *e);
 /* --- checkpoint_open.c, checkpoint_rebuild.c, checkpoint_check.c ------------------------------ */
 
 /* Read the list, and take up the runs if they fit the log. Then no document is in memory, and what
- * the log has behind them is to be applied: see spaces.tail. Returns VEL_OK; VEL_NOT_FOUND:
+ * the log has behind them is to be applied: see keyspaces.tail. Returns VEL_OK; VEL_NOT_FOUND:
  * there are none that fit; VEL_E_NOMEM. Requires: the log's end is known. */
 vel_status checkpoint_open(vel_engine *e);
 /* Remove the runs and the list that did not fit. Requires: checkpoint_open returned VEL_NOT_FOUND,

@@ -5,10 +5,10 @@
 #ifdef VEL_DEBUG
 
 static vel_status check_tree(sum_cursor *c, const vel_btree *t, const char **why) {
-    uint8_t key[JOURNAL_SPACE_SIZE];
+    uint8_t key[KEYSPACE_ID_SIZE];
     btree_cursor at;
     vel_error error;
-    store_u32(key, __builtin_bswap32(t->space));
+    store_u32(key, __builtin_bswap32(t->keyspace));
     if (t->gaps || sum_seek(c, key, sizeof key, NULL, &error)) return VEL_OK;
     btree_seek(t, &at, NULL, 0, false);
     while (btree_next(&at)) {
@@ -24,9 +24,10 @@ static vel_status check_tree(sum_cursor *c, const vel_btree *t, const char **why
 }
 
 vel_status checkpoint_check(vel_engine *e, const char **why) {
-    vel_spaces *s = &e->spaces;
+    vel_keyspaces *s = &e->keyspaces;
     sum_cursor c;
-    if (!spaces_most_runs(s) || s->lost || s->journal.count || e->options.read_only) return VEL_OK;
+    if (!keyspaces_most_runs(s) || s->lost || s->write_buffer.count || e->options.read_only)
+        return VEL_OK;
     vel_status status = sum_open(&c, &s->runs[FAMILY_TREES], 0, RUNS_MAX);
     for (uint32_t i = 0; !status && i < e->alive_count; i++) {
         const vel_collection *x = e->alive[i];

@@ -33,7 +33,7 @@ static void clear(const vel_engine *e, const runs_listing *l, uint64_t below) {
 void checkpoint_clear(vel_engine *e) {
     if (e->options.read_only) return;
     listing_remove(e->directory);
-    clear(e, &e->spaces.listed, e->spaces.first_run);
+    clear(e, &e->keyspaces.listed, e->keyspaces.first_run);
 }
 
 /* An id that no run in the directory has, nor a later one. */
@@ -90,7 +90,7 @@ static vel_status list_documents(vel_runs *maps, const runs_listing *l, vel_buff
     vel_status status = sum_open(&in, maps, 0, RUNS_MAX);
     for (uint32_t i = 0; i < l->tree_count && !status; i++)
         if (l->trees[i].definition == LISTED_MAP)
-            status = map_list(&in, l->trees[i].space, out, error);
+            status = map_list(&in, l->trees[i].keyspace, out, error);
     sum_close(&in);
     return status;
 }
@@ -116,14 +116,14 @@ static vel_status open_runs(vel_engine *e, const runs_listing *l, vel_error *err
     for (uint32_t i = 0; i < l->run_count && !status; i++) {
         vel_run *run;
         status = run_open_listed(e->directory, &l->runs[i], &run, error);
-        if (!status) runs_add(&e->spaces.runs[run->info.family], run, RUNS_MAX);
+        if (!status) runs_add(&e->keyspaces.runs[run->info.family], run, RUNS_MAX);
     }
     return status;
 }
 
 /* The ordered ids need no definition. */
 static vel_status take_ids(vel_engine *e) {
-    const runs_listing *l = &e->spaces.listed;
+    const runs_listing *l = &e->keyspaces.listed;
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < l->tree_count && !status; i++) {
         const listed_tree *x = &l->trees[i];
@@ -131,9 +131,9 @@ static vel_status take_ids(vel_engine *e) {
             x->definition == LISTED_IDS ? catalog_by_id(e, x->collection) : NULL;
         uint64_t count = x->count;
         if (!c || e->slab.budget) continue;  /* max_memory is spent on them only by a scan */
-        spaces_add(e, &c->ids);
-        c->ids.space = x->space;
-        if (e->spaces.tail) tail_ids(e, c, &count);
+        keyspaces_add(e, &c->ids);
+        c->ids.keyspace = x->keyspace;
+        if (e->keyspaces.tail) tail_ids(e, c, &count);
         if (count != collection_count(c)) ids_close(c);
         else if (e->options.read_only) status = ids_open(e, c);
     }
@@ -143,7 +143,7 @@ static vel_status take_ids(vel_engine *e) {
 /* The runs are not used, and stay until opening has done without. error: why, if that is worth a
  * word. */
 static void forget(vel_engine *e, const vel_error *error) {
-    vel_spaces *s = &e->spaces;
+    vel_keyspaces *s = &e->keyspaces;
     if (error) {
         snprintf(s->text, sizeof s->text, "indexes were built anew: %.250s", error->what);
         vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
@@ -165,24 +165,24 @@ static bool has_collections(vel_engine *e, const runs_listing *l) {
 
 /* The documents of all collections are in the runs only. */
 static vel_status take_maps(vel_engine *e) {
-    vel_spaces *s = &e->spaces;
+    vel_keyspaces *s = &e->keyspaces;
     const runs_listing *l = &s->listed;
     vel_status status = VEL_OK;
-    s->next = l->next_space;
+    s->next = l->next_keyspace;
     s->next_run = l->next_run;
     for (uint32_t i = 0; i < e->collection_count; i++) {  /* some may be newer than the list */
-        spaces_add_map(e, e->collections[i]);
-        if (ids_noted(e->collections[i])) spaces_add(e, &e->collections[i]->ids);
+        keyspaces_add_keydir(e, e->collections[i]);
+        if (ids_noted(e->collections[i])) keyspaces_add(e, &e->collections[i]->ids);
     }
     for (uint32_t i = 0; i < l->tree_count && !status; i++) {
         const listed_tree *x = &l->trees[i];
         if (x->definition == LISTED_EXPIRIES) {
-            s->expiries = x->space;
+            s->expiries = x->keyspace;
             e->expiry.live = x->count;
             if (x->count) expiry_set_horizon(&e->expiry, INT64_MIN);
         } else if (x->definition == LISTED_MAP) {
             vel_collection *c = catalog_by_id(e, x->collection);
-            c->map = x->space;
+            c->map = x->keyspace;
             ids_close(c);  /* until take_ids */
             c->documents = x->count;
             status = parts_open(e, c, x->count);
@@ -202,7 +202,7 @@ static vel_status take_maps(vel_engine *e) {
 
 /* A staged list is the newer one. It does not fit until the manifest has followed. */
 static vel_status load_list(vel_engine *e, vel_error *error) {
-    runs_listing *l = &e->spaces.listed;
+    runs_listing *l = &e->keyspaces.listed;
     uint32_t position;
     if (listing_load_staged(e->directory, l) && find_place(e, l, &position))
         return e->options.read_only ? VEL_OK : listing_take_staged(e->directory, error);
@@ -211,7 +211,7 @@ static vel_status load_list(vel_engine *e, vel_error *error) {
 }
 
 vel_status checkpoint_open(vel_engine *e) {
-    vel_spaces *s = &e->spaces;
+    vel_keyspaces *s = &e->keyspaces;
     const vel_log *log = &e->log;
     const runs_listing *l = &s->listed;
     vel_error error;
@@ -238,7 +238,7 @@ vel_status checkpoint_open(vel_engine *e) {
 }
 
 vel_status checkpoint_adopt_ids(vel_engine *e, vel_error *error) {
-    vel_spaces *s = &e->spaces;
+    vel_keyspaces *s = &e->keyspaces;
     if (s->tail) tail_sort(s->tail);
     clear(e, &s->listed, UINT64_MAX);
     s->opened_seq = e->log.seq;
@@ -249,7 +249,7 @@ vel_status checkpoint_adopt_ids(vel_engine *e, vel_error *error) {
                       catalog_by_id(e, s->listed.trees[i].collection) != NULL;
     vel_status status = take_ids(e);
     if (!status) status = expiries_bring(e, INT64_MIN, error);
-    if (s->journal.count) checkpoint_flush(e);
+    if (s->write_buffer.count) checkpoint_flush(e);
     /* Else the runs would bring documents in as they were. */
     if (!status && s->tail && s->lost) status = rebuild_nonresident(e, error);
     return status || s->waiting ? status : checkpoint_end_tail(e, error);
@@ -259,20 +259,20 @@ static void end_notes(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         vel_collection *c = e->collections[i];
         c->notes_map = false;
-        c->ids.journal = NULL;
+        c->ids.write_buffer = NULL;
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
-            c->indexes->at[n]->tree.journal = NULL;
+            c->indexes->at[n]->tree.write_buffer = NULL;
     }
 }
 
 vel_status checkpoint_end_tail(vel_engine *e, vel_error *error) {
     engine_requires_lock(e);
-    vel_spaces *s = &e->spaces;
+    vel_keyspaces *s = &e->keyspaces;
     if (!s->tail) return VEL_OK;
     tail_free(s->tail);
     s->tail = NULL;
-    if (s->journal.count) checkpoint_flush(e);
-    if (!spaces_note(e)) end_notes(e);
+    if (s->write_buffer.count) checkpoint_flush(e);
+    if (!keyspaces_is_recording(e)) end_notes(e);
     if (!s->lost) return VEL_OK;
     snprintf(error->what, sizeof error->what, "%s", s->text);
     return checkpoint_rebuild(e, error);  /* what the tail had is in no run */

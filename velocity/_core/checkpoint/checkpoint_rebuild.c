@@ -15,7 +15,7 @@ static vel_status empty(vel_engine *e, vel_index *ix, contents *old) {
     vel_btree tree;
     vel_status status = btree_open(&tree, &e->slab);
     if (status) return status;
-    spaces_add(e, &tree);
+    keyspaces_add(e, &tree);
     tree.shape = ix->tree.shape + 1;  /* ways in the old one are wrong */
     latch_close(&ix->latch);
     *old = (contents){ix->tree, ix->lists, index_state_of(ix)};
@@ -61,10 +61,10 @@ static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
 /* Write all of a tree to the journal, in a key space that the runs do not know. */
 static void rewrite_trees(vel_engine *e, vel_btree *t) {
     btree_cursor at;
-    spaces_add(e, t);
+    keyspaces_add(e, t);
     btree_seek(t, &at, NULL, 0, false);
-    while (t->journal && btree_next(&at)) {
-        journal_add(t->journal, t->space, at.key, at.size, true);
+    while (t->write_buffer && btree_next(&at)) {
+        write_buffer_add(t->write_buffer, t->keyspace, at.key, at.size, true);
         checkpoint_flush_if_full(e);
     }
 }
@@ -91,7 +91,7 @@ static vel_status write_map(vel_engine *e, vel_collection *c, vel_error *error) 
     vel_buffer cold = {0};
     vel_status status = slots ? VEL_OK : VEL_E_NOMEM;
     bool done = false;
-    spaces_add_map(e, c);
+    keyspaces_add_keydir(e, c);
     while (!status && !done) {
         size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < count && !status; i++)
@@ -106,18 +106,18 @@ static vel_status write_map(vel_engine *e, vel_collection *c, vel_error *error) 
 /* What the runs knew of all documents. After a failure nobody may open with them. */
 static vel_status write_maps(vel_engine *e, vel_error *error) {
     vel_status status = VEL_OK;
-    e->spaces.expiries = e->spaces.next++;
+    e->keyspaces.expiries = e->keyspaces.next++;
     for (uint32_t i = 0; i < e->alive_count && !status; i++)
         if (!e->alive[i]->dropped) status = write_map(e, e->alive[i], error);
     if (!status) expiry_set_horizon(&e->expiry, INT64_MAX);
-    else atomic_set_relaxed(&e->spaces.lost, true);
+    else atomic_set_relaxed(&e->keyspaces.lost, true);
     return status;
 }
 
 vel_status checkpoint_rebuild(vel_engine *e, vel_error *error) {
     engine_requires_lock(e);
-    vel_spaces *s = &e->spaces;
-    uint32_t first_space = s->next;
+    vel_keyspaces *s = &e->keyspaces;
+    uint32_t first_keyspace = s->next;
     uint64_t first_run = atomic_get_relaxed(&s->next_run);
     snprintf(s->text, sizeof s->text, "indexes were built anew, for a run cannot be used: %.200s",
              error->what);
@@ -134,13 +134,13 @@ vel_status checkpoint_rebuild(vel_engine *e, vel_error *error) {
     for (uint32_t i = 0; i < e->alive_count; i++) {
         vel_collection *c = e->alive[i];
         if (c->dropped) continue;
-        if (c->ids.root && c->ids.space < first_space) rewrite_trees(e, &c->ids);
+        if (c->ids.root && c->ids.keyspace < first_keyspace) rewrite_trees(e, &c->ids);
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
-            if (c->indexes->at[n]->tree.space < first_space)
+            if (c->indexes->at[n]->tree.keyspace < first_keyspace)
                 rewrite_trees(e, &c->indexes->at[n]->tree);
     }
     atomic_set_release(&s->waiting, 0);
-    spaces_close_readers(s);
+    keyspaces_close_readers(s);
     for (vel_runs *runs = s->runs; runs < s->runs + RUN_FAMILIES; runs++) {
         if (e->options.read_only) runs_forget(runs);
         else runs_drop(runs, e->directory, first_run);

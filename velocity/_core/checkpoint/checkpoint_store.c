@@ -9,7 +9,7 @@
 
 static void describe_index(const vel_index *ix, listed_tree *to) {
     *to = (listed_tree){.definition = ix->definition, .count = ix->tree.count,
-                        .documents = ix->lists.documents, .space = ix->tree.space,
+                        .documents = ix->lists.documents, .keyspace = ix->tree.keyspace,
                         .collection = ix->collection->id, .fields = (uint32_t)ix->lists.fields,
                         .ever = ix->lists.ever};
 }
@@ -25,7 +25,7 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
     vel_status status = buffer_reserve(trees, sizeof(listed_tree));
     if (status) return status;
     *(listed_tree *)(void *)trees->data =
-        (listed_tree){LISTED_EXPIRIES, e->expiry.live, 0, e->spaces.expiries, 0, 0, 0};
+        (listed_tree){LISTED_EXPIRIES, e->expiry.live, 0, e->keyspaces.expiries, 0, 0, 0};
     trees->size = sizeof(listed_tree);
     for (uint32_t i = 0; i < e->collection_count; i++) {
         const vel_collection *c = e->collections[i];
@@ -38,7 +38,7 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
         listed_tree *to = (listed_tree *)(void *)(trees->data + trees->size);
         *to++ = (listed_tree){LISTED_MAP, c->documents, 0, c->map, c->id, 0, 0};
         if (c->ids_complete || ids_noted(c))
-            *to++ = (listed_tree){LISTED_IDS, c->documents, 0, c->ids.space, c->id, 0, 0};
+            *to++ = (listed_tree){LISTED_IDS, c->documents, 0, c->ids.keyspace, c->id, 0, 0};
         for (uint32_t n = 0; n < count; n++)
             if (is_whole(c->indexes->at[n])) describe_index(c->indexes->at[n], to++);
         trees->size = (size_t)((uint8_t *)to - trees->data);
@@ -48,11 +48,11 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
 
 vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     engine_requires_lock(e);
-    vel_spaces *s = &e->spaces;
+    vel_keyspaces *s = &e->keyspaces;
     memset(m, 0, sizeof *m);
     m->seq = e->log.seq;
     m->withheld = e->log.withholds;
-    m->l.next_space = s->next;
+    m->l.next_keyspace = s->next;
     uint64_t hash = 0;
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *x = e->log.list[i];
@@ -78,7 +78,7 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
 
 static void sweep_runs(vel_engine *e) {
     for (uint32_t family = 0; family < RUN_FAMILIES; family++)
-        runs_sweep(&e->spaces.runs[family], e->directory);
+        runs_sweep(&e->keyspaces.runs[family], e->directory);
 }
 
 /* A list fits only the segments that it was made for. So a manifest with others is stored between
@@ -97,7 +97,7 @@ vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status st
                             vel_error *error) {
     run_info infos[RUN_FAMILIES * RUNS_MAX];
     bool named = true;
-    if (!status && atomic_get_relaxed(&e->spaces.lost)) status = VEL_E_CORRUPT;
+    if (!status && atomic_get_relaxed(&e->keyspaces.lost)) status = VEL_E_CORRUPT;
     for (uint32_t i = 0; i < m->count && !status; i++) {
         infos[i] = m->runs[i]->info;
         named &= m->runs[i]->synced;
@@ -105,7 +105,7 @@ vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status st
     }
     /* Else power loss could leave the list without a run. */
     if (!status && !named) status = directory_sync(e->directory, error);
-    m->l.next_run = atomic_get_relaxed(&e->spaces.next_run);
+    m->l.next_run = atomic_get_relaxed(&e->keyspaces.next_run);
     m->l.run_count = m->count;
     m->l.runs = infos;
     m->l.tree_count = (uint32_t)(m->trees.size / sizeof(listed_tree));
@@ -120,7 +120,7 @@ vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status st
 }
 
 void checkpoint_close(vel_engine *e) {
-    vel_spaces *s = &e->spaces;
+    vel_keyspaces *s = &e->keyspaces;
     checkpoint_snapshot m;
     vel_error error;
     pthread_mutex_lock(&e->commit_lock);

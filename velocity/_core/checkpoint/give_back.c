@@ -23,7 +23,7 @@ typedef struct {
 } survey;
 
 static int64_t excess(const survey *s) {
-    return (int64_t)(shed_used(s->e) - spaces_sorted_memory(&s->e->spaces) - s->limit);
+    return (int64_t)(shed_used(s->e) - keyspaces_memtable_memory(&s->e->keyspaces) - s->limit);
 }
 
 static bool leaves(survey *s, uint64_t bytes) {
@@ -66,8 +66,8 @@ static void survey_all(survey *s) {
 }
 
 static bool may_leave(const vel_engine *e) {
-    const vel_spaces *s = &e->spaces;
-    return !s->lost && !s->journal.lost && !s->waiting && !atomic_get_relaxed(&e->closing);
+    const vel_keyspaces *s = &e->keyspaces;
+    return !s->lost && !s->write_buffer.lost && !s->waiting && !atomic_get_relaxed(&e->closing);
 }
 
 void checkpoint_evict(vel_engine *e) {
@@ -85,5 +85,5 @@ void checkpoint_evict(vel_engine *e) {
         survey_all(&s);
     }
     if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_leave(e)) repack(e, step);
-    e->spaces.shed_at = shed_used(e) + step;
+    e->keyspaces.shed_at = shed_used(e) + step;
 }

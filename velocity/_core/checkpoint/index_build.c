@@ -28,8 +28,8 @@ static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_er
     if (status) index_remove(e, ix);
     else atomic_set_release(&ix->state, INDEX_READY);
     /* An opening after a kill would build it again, unless the list of runs has it. */
-    bool lists = !status && ix->tree.journal && ix->tree.count >= LISTED_AT_ONCE;
-    if (lists) atomic_set_relaxed(&e->spaces.stale, true);
+    bool lists = !status && ix->tree.write_buffer && ix->tree.count >= LISTED_AT_ONCE;
+    if (lists) atomic_set_relaxed(&e->keyspaces.stale, true);
     shed_soon(e);
     shed(e);
     pthread_mutex_unlock(&e->commit_lock);
@@ -66,25 +66,25 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
 
 /* Take an index over from the runs, if they have it. */
 static bool take(vel_engine *e, vel_index *ix) {
-    const listed_tree *x = spaces_take(e, &ix->tree, ix->collection->id, ix->definition);
+    const listed_tree *x = keyspaces_adopt(e, &ix->tree, ix->collection->id, ix->definition);
     vel_error error;
     /* After a crash, the old hash could be that of another index, which was dropped. */
-    if (!x && e->spaces.closed_cleanly)
-        x = spaces_take(e, &ix->tree, ix->collection->id, ix->old_definition);
+    if (!x && e->keyspaces.closed_cleanly)
+        x = keyspaces_adopt(e, &ix->tree, ix->collection->id, ix->old_definition);
     if (!x) return false;
     uint64_t count = x->count;
     ix->lists = (index_lists){x->fields, x->documents, x->ever, false};
     atomic_set_release(&ix->state, INDEX_READY);
-    e->spaces.replaying = e->spaces.tail != NULL;
-    vel_status status = e->spaces.tail ? tail_index(e, ix, &count, &error) : VEL_OK;
-    e->spaces.replaying = false;
+    e->keyspaces.replaying = e->keyspaces.tail != NULL;
+    vel_status status = e->keyspaces.tail ? tail_index(e, ix, &count, &error) : VEL_OK;
+    e->keyspaces.replaying = false;
     if (!status) {
         btree_begin_gap(&ix->tree, count);
         return true;
     }
     ix->lists = (index_lists){0};
     atomic_set_release(&ix->state, INDEX_BUILDING);
-    spaces_add(e, &ix->tree);
+    keyspaces_add(e, &ix->tree);
     return false;
 }
 
@@ -101,8 +101,8 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
     size_t taken = 0;
     for (size_t i = 0; !status && i < begun; i++) taken += take(e, made[i]);
     if (!status && taken < begun) status = index_fill(e, c, error);
-    spaces_taken(e, c->id);
-    if (!status && !e->spaces.waiting) status = checkpoint_end_tail(e, error);
+    keyspaces_adopted(e, c->id);
+    if (!status && !e->keyspaces.waiting) status = checkpoint_end_tail(e, error);
     pthread_mutex_unlock(&e->commit_lock);
     for (size_t i = 0; i < begun; i++) {
         if (status || index_state_of(made[i]) != INDEX_READY)

@@ -71,12 +71,12 @@ static vel_status gather_document(grower *g, uint64_t slot) {
     return bulk_load_add(&g->entries, g->ix, &g->keys, engine_hash(g->e, r.id, r.id_size));
 }
 
-/* A gap changes blindly only while the journal is read (db/spaces.h). */
+/* A gap changes blindly only while the journal is read (db/keyspaces.h). */
 static vel_status allow_changes(grower *g) {
     btree_gap gap = {0};
     vel_status status = VEL_OK;
-    while (!status && g->ix->tree.gaps && !g->e->spaces.read)
-        status = spaces_bring_some(g->e, &g->ix->tree, &g->ix->latch, &gap, g->error);
+    while (!status && g->ix->tree.gaps && !g->e->keyspaces.read)
+        status = keyspaces_fault_in_some(g->e, &g->ix->tree, &g->ix->latch, &gap, g->error);
     return status == VEL_BUSY ? VEL_OK : status;  /* after damage the tree has all */
 }
 

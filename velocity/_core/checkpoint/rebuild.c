@@ -46,7 +46,8 @@ static vel_status rebuild_document(recovery *r, vel_segment *s, vel_collection *
     s->live_count++;
     map_note(e, c, x->hash, header, true);
     if (ids_noted(c))
-        journal_add(c->ids.journal, c->ids.space, record_id(record), record_id_size(record), true);
+        write_buffer_add(c->ids.write_buffer, c->ids.keyspace, record_id(record),
+                         record_id_size(record), true);
     if (x->expiry) {
         e->expiry.live++;
         expiry_push(&e->expiry, x->expiry, c->id, x->hash);
@@ -190,7 +191,7 @@ static vel_status sort_tags(vel_buffer *tags, size_t *count) {
 
 vel_status rebuild_changed(recovery *r) {
     vel_engine *e = r->e;
-    const runs_tail *tail = e->spaces.tail;
+    const runs_tail *tail = e->keyspaces.tail;
     vel_buffer tags = {0};
     size_t count = 0;
     vel_status status = VEL_OK;

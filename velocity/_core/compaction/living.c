@@ -61,7 +61,7 @@ static vel_status settle_some(living *l, const radix_item *items, size_t count, 
         if ((status = settle_tag(l, &m, items + *at, next - *at))) break;
         *at = next;
     }
-    status = spaces_mend(l->e, status, error);
+    status = keyspaces_repair(l->e, status, error);
     pthread_mutex_unlock(&l->e->commit_lock);
     return status == VEL_BUSY ? VEL_OK : status;
 }

@@ -28,7 +28,7 @@ vel_status replaced_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
         with->live_bytes = live_bytes;
         with->live_count = live_count;
     }
-    atomic_set_relaxed(&e->spaces.stale, true);
+    atomic_set_relaxed(&e->keyspaces.stale, true);
     return VEL_OK;
 }
 

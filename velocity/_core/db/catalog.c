@@ -72,8 +72,8 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
     c->name[name_size] = 0;
     c->listed = true;
     c->names->read_only = e->options.read_only;
-    spaces_add_map(e, c);
-    if (engine_reads_journals(e)) spaces_add(e, &c->ids);
+    keyspaces_add_keydir(e, c);
+    if (engine_uses_memtables(e)) keyspaces_add(e, &c->ids);
     e->collections[e->collection_count++] = c;
     e->alive_hashes[e->alive_count] = (uint32_t)xxh3_64(name, name_size, 0);
     e->alive[e->alive_count++] = c;

@@ -36,8 +36,8 @@
 #include "db/changes.h"
 #include "db/collection.h"
 #include "db/expiry.h"
+#include "db/keyspaces.h"
 #include "db/options.h"
-#include "db/spaces.h"
 #include "db/stamp.h"
 #include "heap/epoch.h"
 #include "heap/slab.h"
@@ -104,7 +104,7 @@ struct vel_engine {
     vel_undo *undo;
     uint64_t undo_count, undo_capacity;
     struct index_batch *index_batch;  /* owned: what the batch being planned changes in indexes */
-    vel_spaces spaces;        /* the trees' runs */
+    vel_keyspaces keyspaces;        /* the trees' runs */
     uint64_t expired_count, write_count;  /* since open */
 
     vel_log log;
@@ -165,9 +165,9 @@ VEL_INLINE bool engine_drops(const vel_engine *e) {
 VEL_INLINE bool engine_sheds(const vel_engine *e) {
     return e->options.bounded && e->directory && !e->options.read_only;
 }
-/* Whether the reader of the runs adds the journals (spaces.h). That takes memory, which max_memory
- * might refuse. */
-VEL_INLINE bool engine_reads_journals(const vel_engine *e) {
+/* Whether the reader of the runs adds the journals (keyspaces.h). That takes memory, which
+ * max_memory might refuse. */
+VEL_INLINE bool engine_uses_memtables(const vel_engine *e) {
     return e->directory && !e->options.read_only && !e->slab.budget;
 }
 /* Announce a call that may wait inside; close waits for it. engine_enter fails as engine_usable

@@ -12,7 +12,7 @@
 #include "write/ids.h"
 #include "write/mark.h"
 
-/* --- the manifest --------------------------------------------------------------------------- */
+/* --- the manifest ----------------------------------------------------------------------------- */
 
 static vel_status describe_collection(const vel_collection *c, manifest_collection *m) {
     vel_buffer names = {0};
@@ -212,7 +212,7 @@ static vel_status list_collection(vel_engine *e, vel_collection *c, bool listed,
     return change_store(e, &x, error);
 }
 
-/* --- metadata ------------------------------------------------------------------------------- */
+/* --- metadata --------------------------------------------------------------------------------- */
 
 static vel_status metadata_check(size_t size, vel_error *error) {
     if (size <= METADATA_SIZE_MAX) return VEL_OK;
@@ -235,7 +235,7 @@ vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t 
     return status;
 }
 
-/* --- create and drop ------------------------------------------------------------------------ */
+/* --- create and drop -------------------------------------------------------------------------- */
 
 /* Take catalog_lock, which compaction gives up where it is wanted. */
 static void take_turn(vel_engine *e) {
@@ -345,7 +345,7 @@ void catalog_mark_dropped(vel_engine *e, vel_collection *c) {
     engine_requires_lock(e);
     atomic_set_release(&c->dropped, 1);
     catalog_remove(e, c);
-    atomic_set_relaxed(&e->spaces.stale, true);
+    atomic_set_relaxed(&e->keyspaces.stale, true);
 }
 
 void catalog_clear(vel_engine *e, vel_collection *c) {

@@ -4,7 +4,7 @@
 
 #define MERGE_REST 4u  /* a node of which less than this part is used looks for a neighbour */
 
-/* --- nodes ---------------------------------------------------------------------------------- */
+/* --- nodes ------------------------------------------------------------------------------------ */
 
 #define SMALL_LEVELS 2u  /* so many of the lowest have small nodes */
 
@@ -120,7 +120,7 @@ vel_status btree_reserve(vel_btree *t, size_t inserts) {
     return status;
 }
 
-/* --- inserting ------------------------------------------------------------------------------ */
+/* --- inserting -------------------------------------------------------------------------------- */
 
 VEL_INLINE uint32_t way_down(const vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size) {
     uint32_t ref = t->root;
@@ -215,20 +215,20 @@ void btree_link(vel_btree *t, btree_way *w, uint32_t level, node_entry right) {
 }
 
 /* A key has come or gone. Returns true. */
-VEL_INLINE bool note_change(vel_btree *t, const uint8_t *key, uint32_t size, bool comes) {
-    atomic_set_relaxed(&t->count, comes ? t->count + 1 : t->count - 1);
-    if (t->journal) journal_add(t->journal, t->space, key, size, comes);
+VEL_INLINE bool note_change(vel_btree *t, const uint8_t *key, uint32_t size, bool inserted) {
+    atomic_set_relaxed(&t->count, inserted ? t->count + 1 : t->count - 1);
+    if (t->write_buffer) write_buffer_add(t->write_buffer, t->keyspace, key, size, inserted);
     return true;
 }
 
 static bool change_gap(vel_btree *t, const btree_way *w, const uint8_t *key, uint32_t size,
-                       bool comes) {
+                       bool inserted) {
     btree_node *gap = node_at(t, w->node[0]);
-    uint64_t by = comes ? 1 : UINT64_MAX;
-    vel_assert(t->journal && (comes || node_entries(gap)));
+    uint64_t by = inserted ? 1 : UINT64_MAX;
+    vel_assert(t->write_buffer && (inserted || node_entries(gap)));
     store_u64(gap->below, load_u64(gap->below) + by);
     count_above(t, w, by);
-    return note_change(t, key, size, comes);
+    return note_change(t, key, size, inserted);
 }
 
 bool btree_insert_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size) {
@@ -266,7 +266,7 @@ bool btree_has(const vel_btree *t, const uint8_t *key, uint32_t size) {
     return equal;
 }
 
-/* --- removing ------------------------------------------------------------------------------- */
+/* --- removing --------------------------------------------------------------------------------- */
 
 /* Take a child out of its parent, with the key that parts it from its left neighbour, or the first
  * one from its right. */

@@ -24,8 +24,8 @@
 #define VEL_BTREE_H
 
 #include "base/base.h"
-#include "heap/journal.h"
 #include "heap/slab.h"
+#include "heap/write_buffer.h"
 
 #define BTREE_KEY_MAX 1100u   /* bytes; three such keys always fit a node */
 #define BTREE_HEIGHT_MAX 28   /* levels; enough, as a slab has at most 2^27 blocks */
@@ -43,8 +43,8 @@ typedef struct {
     uint32_t shape;        /* changes with every split, merge and freed node */
     uint32_t gaps;         /* leaves that are gaps */
     bool begun_as_gap;     /* some of its leaves may be empty */
-    uint32_t space;        /* its number in the journal */
-    vel_journal *journal;  /* gets every change; NULL: none does */
+    uint32_t keyspace;        /* its number in the journal */
+    vel_write_buffer *write_buffer;  /* gets every change; NULL: none does */
 } vel_btree;
 VEL_INLINE uint32_t btree_spares(const vel_btree *t) {
     return t->spares[0].count + t->spares[1].count;
@@ -110,7 +110,7 @@ bool btree_next(btree_cursor *c);
  * counts, rounded up: see btree_bound_in_gap. */
 uint64_t btree_count_range(const vel_btree *t, const uint8_t *from, uint32_t from_size,
                            const uint8_t *to, uint32_t to_size);
-/* --- btree_gap.c ----------------------------------------------------------------------------- */
+/* --- btree_gap.c ------------------------------------------------------------------------------ */
 
 /* A gap: its keys k are low <= k < high. */
 typedef struct {

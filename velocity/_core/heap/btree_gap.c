@@ -17,8 +17,8 @@ vel_status btree_open_gap(vel_btree *t, vel_slab *slab, const vel_btree *former,
     vel_status status = btree_open(t, slab);
     if (status) return status;
     btree_begin_gap(t, count);
-    t->space = former->space;
-    t->journal = former->journal;
+    t->keyspace = former->keyspace;
+    t->write_buffer = former->write_buffer;
     t->shape = former->shape + 1;  /* ways in that one are wrong */
     return VEL_OK;
 }

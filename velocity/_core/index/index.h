@@ -114,7 +114,7 @@ VEL_INLINE uint64_t index_bytes(const vel_index *ix) {
     return atomic_get_relaxed(&ix->tree.memory);
 }
 
-/* --- index_list.c: the list of a collection ------------------------------------------------- */
+/* --- index_list.c: the list of a collection --------------------------------------------------- */
 
 typedef struct { const uint8_t *path; uint32_t size; bool descending; } index_field;
 
@@ -153,7 +153,7 @@ void index_drop_all(vel_engine *e, vel_collection *c);
 /* Bytes of trees. Requires commit_lock. */
 uint64_t index_memory(const vel_collection *c);
 
-/* --- index_keys.c: makes keys of documents --------------------------------------------------- */
+/* --- index_keys.c: makes keys of documents ---------------------------------------------------- */
 
 /* The keys of one document in one index: distinct, in order, without the hash. */
 typedef struct { uint32_t at, size; } index_spot;
@@ -182,7 +182,7 @@ bool index_takes(const vel_index *ix, index_body b, const index_value *values);
 vel_status index_keys_found(vel_index *ix, index_body b, const index_value *values, index_keys *k,
                             vel_error *error);
 
-/* --- index_lists.c: which fields have lists. All require commit_lock ------------------------- */
+/* --- index_lists.c: which fields have lists. All require commit_lock -------------------------- */
 
 /* Count a document that has lists at these fields, before its entries come. Stop counting it after
  * they have gone. */
@@ -193,7 +193,7 @@ void index_lists_mark(vel_index *ix, uint32_t fields);
 /* Call it when writes are undone. Documents may have lists again wherever there were any. */
 void index_lists_restore(vel_collection *c);
 
-/* --- index_apply.c: changes indexes together with the writes of a batch ---------------------- */
+/* --- index_apply.c: changes indexes together with the writes of a batch ----------------------- */
 
 /* One entry that comes or goes. */
 typedef struct {
@@ -298,7 +298,7 @@ vel_status index_find_twin(vel_engine *e, vel_index *ix, const index_write *w, c
                            uint32_t size, int64_t now, bool nonblock, index_twin *out,
                            vel_error *error);
 
-/* --- index_scan.c: reading ------------------------------------------------------------------- */
+/* --- index_scan.c: reading -------------------------------------------------------------------- */
 
 /* A walk over the entries in [from, to). `from` and `to` are the caller's for the time of the walk:
  * whole or partial keys; to NULL: no end. */
@@ -342,7 +342,7 @@ vel_status index_scan(index_cursor *c, uint64_t *hashes, size_t capacity, size_t
 vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_size,
                              const uint8_t *to, uint32_t to_size, uint64_t *count);
 
-/* --- index_bring.c: what is on disk only (db/spaces.h) ---------------------------------------- */
+/* --- index_bring.c: what is on disk only (db/keyspaces.h) ------------------------------------- */
 
 /* Bring in what a walk needs next, or what a count needs at its bounds. Without the GIL. locked:
  * the caller holds commit_lock. Then repeat the call that returned VEL_BUSY. VEL_OK or VEL_BUSY;
@@ -350,12 +350,14 @@ vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_s
 vel_status index_bring_next(vel_engine *e, const index_cursor *c, bool locked, vel_error *error);
 vel_status index_bring_bounds(vel_engine *e, vel_index *ix, const uint8_t *from, uint32_t from_size,
                               const uint8_t *to, uint32_t to_size, vel_error *error);
-/* Get the part of the tree that an entry, a key with a hash behind it, belongs to. As spaces_bring.
+/* Get the part of the tree that an entry, a key with a hash behind it, belongs to. As
+ * keyspaces_fault_in.
  * Requires: commit_lock. */
 vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_t size,
                        uint64_t hash, bool nonblock, vel_error *error);
-/* Let a unique index go on at a gap, as spaces_go_on. VEL_END: no entry has the key that the cursor
- * was sought by. An index that is too large for memory finds that out without bringing a part. */
+/* Let a unique index go on at a gap, as keyspaces_fault_in_next. VEL_END: no entry has the key that
+ * the cursor was sought by. An index that is too large for memory finds that out without bringing a
+ * part. */
 vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor *at, bool nonblock,
                                vel_error *error);
 

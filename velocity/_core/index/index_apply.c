@@ -40,7 +40,7 @@ void index_batch_free(index_batch *b) {
     if (b->undos) index_batch_clear(b);
 }
 
-/* --- noting ---------------------------------------------------------------------------------- */
+/* --- noting ----------------------------------------------------------------------------------- */
 
 static uint32_t *place_of(const index_batch *b, const vel_index *ix, const uint8_t *key,
                           uint32_t size) {
@@ -124,7 +124,7 @@ VEL_INLINE vel_status add_change(index_batch *b, vel_index *ix, const index_writ
     return VEL_OK;
 }
 
-/* --- uniqueness ------------------------------------------------------------------------------ */
+/* --- uniqueness ------------------------------------------------------------------------------- */
 
 vel_status index_conflict_make(const uint8_t *key, size_t key_size, const uint8_t *id,
                                size_t id_size, const uint8_t *other, size_t other_size,
@@ -234,7 +234,7 @@ static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *
     return status == VEL_END ? VEL_OK : status;
 }
 
-/* --- planning -------------------------------------------------------------------------------- */
+/* --- planning --------------------------------------------------------------------------------- */
 
 static int compare_spots(const index_keys *a, size_t i, const index_keys *b, size_t j) {
     if (i == a->count) return 1;
@@ -267,7 +267,7 @@ static vel_status note_difference(vel_engine *e, vel_index *ix, const index_writ
         }
         /* A change may be blind if it is sure to change something. */
         if (vel_unlikely(ix->tree.gaps) && !status &&
-            (order ? !e->spaces.read || w->twin || other.id : comes))
+            (order ? !e->keyspaces.read || w->twin || other.id : comes))
             status = index_bring(e, ix, key, spot->size, w->hash, nonblock, error);
         if (!status && (order || comes))
             status = add_change(e->index_batch, ix, w, key, spot->size, comes, !comes && other.id);
@@ -342,7 +342,7 @@ vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
     return status;
 }
 
-/* --- reserving ------------------------------------------------------------------------------- */
+/* --- reserving -------------------------------------------------------------------------------- */
 
 static vel_status make_undo(const index_batch *b, size_t from, size_t to, index_undo **out) {
     size_t head = sizeof(index_undo) + (to - from) * sizeof(*out)->items[0];
@@ -419,7 +419,7 @@ vel_status index_reserve(vel_engine *e) {
     return status;
 }
 
-/* --- publishing ------------------------------------------------------------------------------ */
+/* --- publishing ------------------------------------------------------------------------------- */
 
 index_undo *index_publish(vel_engine *e, size_t write) {
     engine_requires_lock(e);

@@ -10,23 +10,24 @@ vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_
     uint8_t entry[INDEX_ENTRY_MAX];
     memcpy(entry, key, size);
     index_store_hash(entry + size, hash);
-    return spaces_bring(e, &ix->tree, &ix->latch, entry, size + INDEX_HASH_SIZE, nonblock, error);
+    return keyspaces_fault_in(e, &ix->tree, &ix->latch, entry, size + INDEX_HASH_SIZE, nonblock,
+                              error);
 }
 
 vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor *at, bool nonblock,
                                vel_error *error) {
     engine_requires_lock(e);
-    const sum_cursor *in = spaces_reader(&e->spaces, ix->tree.space);
+    const sum_cursor *in = keyspaces_reader(&e->keyspaces, ix->tree.keyspace);
     bool large = engine_sheds(e) && ix->tree.count * ENTRY_BYTES > e->cache.budget / SHED_SHARE;
-    if (large && e->spaces.read && !nonblock) {
-        vel_status status = spaces_seek(e, ix->tree.space, at->from, at->from_size, error);
-        if (!status) status = spaces_next(e, ix->tree.space, error);
-        if (status) return spaces_mend(e, status, error);
-        if (in->size < JOURNAL_SPACE_SIZE + at->from_size ||
-            memcmp(in->key + JOURNAL_SPACE_SIZE, at->from, at->from_size))
+    if (large && e->keyspaces.read && !nonblock) {
+        vel_status status = keyspaces_seek(e, ix->tree.keyspace, at->from, at->from_size, error);
+        if (!status) status = keyspaces_next(e, ix->tree.keyspace, error);
+        if (status) return keyspaces_repair(e, status, error);
+        if (in->size < KEYSPACE_ID_SIZE + at->from_size ||
+            memcmp(in->key + KEYSPACE_ID_SIZE, at->from, at->from_size))
             return VEL_END;
     }
-    return spaces_go_on(e, &ix->tree, &ix->latch, at, nonblock, error);
+    return keyspaces_fault_in_next(e, &ix->tree, &ix->latch, at, nonblock, error);
 }
 
 vel_status index_bring_next(vel_engine *e, const index_cursor *c, bool locked, vel_error *error) {
@@ -43,7 +44,7 @@ vel_status index_bring_next(vel_engine *e, const index_cursor *c, bool locked, v
             bytes_order(at.key, at.size, c->last, c->last_size) == 0)
             more = btree_next(&at);
         if (more || !at.gap) break;
-        status = spaces_go_on(e, &ix->tree, &ix->latch, &at, false, error);
+        status = keyspaces_fault_in_next(e, &ix->tree, &ix->latch, &at, false, error);
     }
     if (!locked) pthread_mutex_unlock(&e->commit_lock);
     return status;
@@ -56,9 +57,9 @@ vel_status index_bring_bounds(vel_engine *e, vel_index *ix, const uint8_t *from,
     shed(e);
     if (index_state_of(ix) != INDEX_GONE) {
         if (from_size)
-            status = spaces_bring(e, &ix->tree, &ix->latch, from, from_size, false, error);
+            status = keyspaces_fault_in(e, &ix->tree, &ix->latch, from, from_size, false, error);
         if (!status && to)
-            status = spaces_bring(e, &ix->tree, &ix->latch, to, to_size, false, error);
+            status = keyspaces_fault_in(e, &ix->tree, &ix->latch, to, to_size, false, error);
     }
     pthread_mutex_unlock(&e->commit_lock);
     return status;

@@ -69,7 +69,7 @@ static bool bring_all(vel_engine *e, vel_index *ix) {
     vel_error error;
     btree_gap at;
     at.low_size = 0;
-    while (!spaces_bring_some(e, &ix->tree, &ix->latch, &at, &error)) {}
+    while (!keyspaces_fault_in_some(e, &ix->tree, &ix->latch, &at, &error)) {}
     return !ix->tree.gaps;
 }
 

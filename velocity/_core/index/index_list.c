@@ -106,7 +106,7 @@ vel_status index_enlist(vel_engine *e, vel_collection *c, vel_index *ix) {
     if (find_named(c, ix->name)) return VEL_MISMATCH;
     status = btree_open(&ix->tree, &e->slab);
     if (status) return status;
-    spaces_add(e, &ix->tree);
+    keyspaces_add(e, &ix->tree);
     if (!(status = list_add(c, ix))) atomic_add_relaxed(&ix->holds, 1);
     else btree_close(&ix->tree);
     return status;

@@ -2,38 +2,38 @@
 #include "keydir/map.h"
 
 static sum_cursor *reader_of(const map_cursor *m) {
-    return spaces_reader(&m->e->spaces, m->c->map);
+    return keyspaces_reader(&m->e->keyspaces, m->c->map);
 }
 
 vel_status map_next(map_cursor *m) {
     engine_requires_lock(m->e);
     const sum_cursor *in = reader_of(m);
-    vel_status status = spaces_next(m->e, m->c->map, m->error);
+    vel_status status = keyspaces_next(m->e, m->c->map, m->error);
     m->tag = TABLE_TAGS;
     if (status) return status == VEL_END ? VEL_OK : status;
-    uint64_t tag = __builtin_bswap32(load_u32(in->key + JOURNAL_SPACE_SIZE));
-    if (in->size != JOURNAL_SPACE_SIZE + MAP_KEY_SIZE || tag >= TABLE_TAGS)
+    uint64_t tag = __builtin_bswap32(load_u32(in->key + KEYSPACE_ID_SIZE));
+    if (in->size != KEYSPACE_ID_SIZE + MAP_KEY_SIZE || tag >= TABLE_TAGS)
         return vel_fail(m->error, VEL_E_CORRUPT, 0, NULL, 0, "runs have an impossible key");
     m->tag = tag;
-    m->place = __builtin_bswap64(load_u64(in->key + JOURNAL_SPACE_SIZE + 4));
+    m->place = __builtin_bswap64(load_u64(in->key + KEYSPACE_ID_SIZE + 4));
     return VEL_OK;
 }
 
 vel_status map_skip(map_cursor *m, uint64_t tag) {
     engine_requires_lock(m->e);
-    uint8_t key[JOURNAL_SPACE_SIZE + 4];
+    uint8_t key[KEYSPACE_ID_SIZE + 4];
     if (m->begun && m->tag >= tag) return VEL_OK;
     store_u64(key, __builtin_bswap64((uint64_t)m->c->map << 32 | tag));
     vel_status status = m->begun
         ? sum_skip(reader_of(m), key, sizeof key, m->error)
-        : spaces_seek(m->e, m->c->map, key + JOURNAL_SPACE_SIZE, 4, m->error);
+        : keyspaces_seek(m->e, m->c->map, key + KEYSPACE_ID_SIZE, 4, m->error);
     m->begun = true;
     return status ? status : map_next(m);
 }
 
 vel_status map_find(map_cursor *m, uint64_t tag) {
     engine_requires_lock(m->e);
-    vel_status status = spaces_find(m->e, m->c->map, (uint32_t)tag, m->error);
+    vel_status status = keyspaces_find(m->e, m->c->map, (uint32_t)tag, m->error);
     return status ? status : map_next(m);
 }
 
@@ -47,9 +47,9 @@ vel_status map_check(const map_cursor *m) {
     return runs_unsound(m->error);
 }
 
-vel_status map_list(sum_cursor *in, uint32_t space, vel_buffer *out, vel_error *error) {
-    uint8_t first[JOURNAL_SPACE_SIZE];
-    store_u32(first, __builtin_bswap32(space));
+vel_status map_list(sum_cursor *in, uint32_t keyspace, vel_buffer *out, vel_error *error) {
+    uint8_t first[KEYSPACE_ID_SIZE];
+    store_u32(first, __builtin_bswap32(keyspace));
     vel_status status = sum_seek(in, first, sizeof first, NULL, error);
     while (!status && !(status = sum_next(in, error)) && !memcmp(in->key, first, sizeof first)) {
         radix_item item = {__builtin_bswap64(load_u64(in->key + sizeof first + 4)),
@@ -68,7 +68,7 @@ static void store_time(uint8_t *to, int64_t time) {
 }
 
 void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
-                   int64_t expiry, bool comes) {
+                   int64_t expiry, bool inserted) {
     engine_requires_lock(e);
     uint8_t key[EXPIRIES_KEY_SIZE];
     if (!c->notes_map) return;
@@ -76,20 +76,20 @@ void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64
     store_u32(key + 8, __builtin_bswap32(c->id));
     store_u64(key + 12, __builtin_bswap64(hash));
     store_u64(key + 20, __builtin_bswap64(header & BLOCK_PLACE));
-    journal_add(&e->spaces.journal, e->spaces.expiries, key, sizeof key, comes);
+    write_buffer_add(&e->keyspaces.write_buffer, e->keyspaces.expiries, key, sizeof key, inserted);
 }
 
 /* Those that come first of what the heap lacks, and all of the same time. */
 static vel_status bring_expiries(vel_engine *e, vel_error *error) {
     uint8_t first[8];
-    const sum_cursor *in = spaces_reader(&e->spaces, e->spaces.expiries);
+    const sum_cursor *in = keyspaces_reader(&e->keyspaces, e->keyspaces.expiries);
     int64_t last = e->expiry.horizon, next = INT64_MAX;
     size_t count = 0;
     store_time(first, last);
-    vel_status status = spaces_seek(e, e->spaces.expiries, first, sizeof first, error);
-    while (!status && !(status = spaces_next(e, e->spaces.expiries, error))) {
-        const uint8_t *key = in->key + JOURNAL_SPACE_SIZE;
-        if (in->size != JOURNAL_SPACE_SIZE + EXPIRIES_KEY_SIZE)
+    vel_status status = keyspaces_seek(e, e->keyspaces.expiries, first, sizeof first, error);
+    while (!status && !(status = keyspaces_next(e, e->keyspaces.expiries, error))) {
+        const uint8_t *key = in->key + KEYSPACE_ID_SIZE;
+        if (in->size != KEYSPACE_ID_SIZE + EXPIRIES_KEY_SIZE)
             return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs have an impossible key");
         int64_t time = (int64_t)(__builtin_bswap64(load_u64(key)) ^ (uint64_t)1 << 63);
         if (time != last && count >= EXPIRIES_SLICE) {
@@ -114,7 +114,7 @@ vel_status expiries_bring(vel_engine *e, int64_t now, vel_error *error) {
     engine_requires_lock(e);
     while (!status && e->expiry.horizon <= now && e->expiry.horizon != INT64_MAX) {
         status = bring_expiries(e, error);
-        if (status == VEL_E_CORRUPT || status == VEL_E_IO) status = e->spaces.rebuild(e, error);
+        if (status == VEL_E_CORRUPT || status == VEL_E_IO) status = e->keyspaces.rebuild(e, error);
     }
     return status;
 }

@@ -21,14 +21,14 @@
 
 /* Note in the journal that a document came to a place, or went. */
 VEL_INLINE void map_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
-                         bool comes) {
+                         bool inserted) {
     if (!c->notes_map) return;
-    uint8_t *key = journal_begin(&e->spaces.journal, c->map, MAP_KEY_SIZE, comes);
+    uint8_t *key = write_buffer_begin(&e->keyspaces.write_buffer, c->map, MAP_KEY_SIZE, inserted);
     if (!key) return;
     uint64_t reads = c->documents > MAP_LARGE;
-    if (!comes && (header & BLOCK_LOCATION) < e->log.packed_end) reads += MAP_UNPACKING;
+    if (!inserted && (header & BLOCK_LOCATION) < e->log.packed_end) reads += MAP_UNPACKING;
     if (vel_unlikely(reads))
-        atomic_set_relaxed(&e->spaces.tail_reads, e->spaces.tail_reads + reads);
+        atomic_set_relaxed(&e->keyspaces.tail_reads, e->keyspaces.tail_reads + reads);
     store_u32(key, __builtin_bswap32((uint32_t)table_tag(hash)));
     store_u64(key + 4, __builtin_bswap64(header & BLOCK_PLACE));
 }
@@ -51,10 +51,10 @@ vel_status map_find(map_cursor *m, uint64_t tag);
 vel_status map_check(const map_cursor *m);
 
 /* Append place and tag of each document of a map to *out, as radix_item. VEL_OK, VEL_E_*. */
-vel_status map_list(sum_cursor *in, uint32_t space, vel_buffer *out, vel_error *error);
+vel_status map_list(sum_cursor *in, uint32_t keyspace, vel_buffer *out, vel_error *error);
 
 void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
-                   int64_t expiry, bool comes);
+                   int64_t expiry, bool inserted);
 /* Bring in what expires next, until the heap has all that is due at `now`. */
 vel_status expiries_bring(vel_engine *e, int64_t now, vel_error *error);
 

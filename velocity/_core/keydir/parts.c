@@ -165,17 +165,17 @@ vel_status parts_bring(vel_engine *e, vel_collection *c, uint64_t hash, bool non
                        vel_error *error) {
     engine_requires_lock(e);
     vel_error own;
-    if (vel_likely(!parts_away(c, hash)) || e->spaces.replaying) return VEL_OK;
+    if (vel_likely(!parts_away(c, hash)) || e->keyspaces.replaying) return VEL_OK;
     uint64_t tag = table_tag(hash), part = tag >> c->parts->shift;
     /* A part may change while it is away if the reader sees that. */
-    bool by_tag = e->spaces.read && !(c->turn & TURN_RESTORING);
+    bool by_tag = e->keyspaces.read && !(c->turn & TURN_RESTORING);
     if (by_tag && (table_has_tag(&c->table, hash) || tag_filter_denies(c->filter, tag)))
         return VEL_OK;
     if (nonblock) return VEL_BUSY;
     if (!error) error = &own;
     vel_status status = by_tag && c->parts->sparse ? bring_tag(e, c, tag, error)
                                                    : bring_parts(e, c, &part, 1, error);
-    return spaces_mend(e, status, error);
+    return keyspaces_repair(e, status, error);
 }
 
 /* The first part from `at` on that is away; p->count: there is none. */
@@ -196,7 +196,7 @@ vel_status parts_bring_next(vel_engine *e, vel_collection *c, uint64_t *tag, vel
     uint64_t part = *tag >> p->shift, at = next_away(p, part);
     vel_status status = at == part ? bring_parts(e, c, &at, SLICE_DOCUMENTS, error) : VEL_OK;
     if (!status) *tag = at << p->shift;
-    return spaces_mend(e, status, error);
+    return keyspaces_repair(e, status, error);
 }
 
 vel_status parts_bring_all(vel_engine *e, vel_collection *c, vel_error *error) {

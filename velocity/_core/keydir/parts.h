@@ -66,7 +66,7 @@ void parts_forget(vel_collection *c);
 void parts_end(vel_engine *e);
 
 /* Let the table have all documents with this tag, until commit_lock is given up. Returns VEL_OK;
- * VEL_BUSY if the disk must be read and `nonblock` is set; else as spaces_mend. */
+ * VEL_BUSY if the disk must be read and `nonblock` is set; else as keyspaces_repair. */
 vel_status parts_bring(vel_engine *e, vel_collection *c, uint64_t hash, bool nonblock,
                        vel_error *error);
 /* Bring in the documents of some tags alone: the keys of `tags`, in order and each once. Opening
@@ -75,9 +75,9 @@ vel_status parts_bring(vel_engine *e, vel_collection *c, uint64_t hash, bool non
 vel_status parts_bring_tags(vel_engine *e, vel_collection *c, const radix_item *tags, size_t count,
                             vel_error *error);
 /* Bring in some thousand documents from the tag *tag on. The table then has all from there to
- * below the new *tag. As spaces_mend. */
+ * below the new *tag. As keyspaces_repair. */
 vel_status parts_bring_next(vel_engine *e, vel_collection *c, uint64_t *tag, vel_error *error);
-/* Bring in all that is away. As spaces_mend. */
+/* Bring in all that is away. As keyspaces_repair. */
 vel_status parts_bring_all(vel_engine *e, vel_collection *c, vel_error *error);
 
 /* --- parts_read.c: for readers. Without the GIL, not pinned, and without commit_lock. --------- */
@@ -100,9 +100,9 @@ VEL_INLINE void parts_let(vel_collection *c) {
 size_t parts_walk(const vel_collection *c, uint64_t *cursor, uint64_t end, uint64_t *slots,
                   bool *done);
 
-/* --- parts_leave.c --------------------------------------------------------------------------- */
+/* --- parts_leave.c ---------------------------------------------------------------------------- */
 
-/* Take documents on disk out of a table until about `bytes` are free. Requires: spaces.read. */
+/* Take documents on disk out of a table until about `bytes` are free. Requires: keyspaces.read. */
 void parts_leave(vel_engine *e, vel_collection *c, uint64_t bytes);
 
 #endif

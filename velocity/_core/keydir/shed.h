@@ -1,7 +1,7 @@
 /* shed.h: bounds the memory of tables, trees and expiries in the bounded modes.
  *
  * They may take what the cache leaves free of its budget, and a share more. Beyond that the largest
- * leave memory; the runs and the journals have all of them (spaces.h). Whoever makes them grow
+ * leave memory; the runs and the journals have all of them (keyspaces.h). Whoever makes them grow
  * calls shed, so no thread can fall behind.
  *
  * Threads: commit_lock.
@@ -20,12 +20,12 @@ VEL_INLINE uint64_t shed_used(const vel_engine *e) {
 /* Requires: the caller needs nothing that it has brought in, and no batch is being applied. */
 VEL_INLINE void shed(vel_engine *e) {
     engine_requires_lock(e);
-    if (vel_unlikely(shed_used(e) > e->spaces.shed_at)) e->spaces.give_back(e);
+    if (vel_unlikely(shed_used(e) > e->keyspaces.shed_at)) e->keyspaces.give_back(e);
 }
 /* Let the next call of shed look, whether memory has grown or not. */
 VEL_INLINE void shed_soon(vel_engine *e) {
     engine_requires_lock(e);
-    if (e->spaces.read && engine_sheds(e)) e->spaces.shed_at = 0;
+    if (e->keyspaces.read && engine_sheds(e)) e->keyspaces.shed_at = 0;
 }
 
 #endif

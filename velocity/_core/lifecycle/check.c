@@ -88,7 +88,7 @@ static vel_status check_collection(vel_engine *e, vel_collection *c, uint64_t *s
 }
 
 static vel_status check_totals(const vel_engine *e, const totals *t, const char **why) {
-    uint64_t used = t->block_bytes + e->limbo.bytes + spaces_sorted_memory(&e->spaces) +
+    uint64_t used = t->block_bytes + e->limbo.bytes + keyspaces_memtable_memory(&e->keyspaces) +
                     (e->cache.small.runs + e->cache.main.runs) * CACHE_RUN_SIZE;
     for (uint64_t i = 0; i < e->undo_count; i++)
         if (e->undo[i].old_ref) used += slab_block_size(&e->slab, e->undo[i].old_ref);
@@ -113,7 +113,7 @@ static bool bring_tables(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         vel_collection *c = e->collections[i];
         if (!c->parts || !c->parts->left || !c->table.directory) continue;
-        if (!spaces_most_runs(&e->spaces) || parts_bring_all(e, c, NULL)) return false;
+        if (!keyspaces_most_runs(&e->keyspaces) || parts_bring_all(e, c, NULL)) return false;
     }
     return true;
 }

@@ -68,18 +68,18 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
 }
 
 /* A part of max_memory is for the journal of runs. What is there already may take it. */
-static void leave_room_for_journal(vel_engine *e) {
+static void reserve_write_buffer(vel_engine *e) {
     if (!e->slab.budget || !e->directory) return;
     uint64_t part = e->options.max_memory / 16;
-    e->spaces.room = part < JOURNAL_FULL ? part : JOURNAL_FULL;
-    e->slab.budget -= e->spaces.room;
+    e->keyspaces.room = part < WRITE_BUFFER_FULL ? part : WRITE_BUFFER_FULL;
+    e->slab.budget -= e->keyspaces.room;
 }
 
-static void read_journals(vel_engine *e) {
-    if (!engine_reads_journals(e)) return;
+static void enable_memtables(vel_engine *e) {
+    if (!engine_uses_memtables(e)) return;
     pthread_mutex_lock(&e->commit_lock);
-    if (engine_sheds(e)) e->spaces.room = JOURNAL_ROOM;
-    e->spaces.read = !e->spaces.lost;
+    if (engine_sheds(e)) e->keyspaces.room = WRITE_BUFFER_LIMIT;
+    e->keyspaces.read = !e->keyspaces.lost;
     shed_soon(e);
     pthread_mutex_unlock(&e->commit_lock);
 }
@@ -102,8 +102,8 @@ static void release(vel_engine *e) {
         column_cache_close(e->collections[i]);
         if (e->collections[i]->table.directory) table_close(&e->collections[i]->table);
     }
-    tail_free(e->spaces.tail);
-    spaces_close(&e->spaces);
+    tail_free(e->keyspaces.tail);
+    keyspaces_close(&e->keyspaces);
     epoch_limbo_free(&e->limbo);
     cache_close(&e->cache);
     expiry_close(&e->expiry);
@@ -151,12 +151,12 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     pthread_mutex_init(&e->watch_lock, NULL);
     cond_init(&e->watch_wake);
     expiry_open(&e->expiry);
-    spaces_begin(&e->spaces);
-    e->spaces.rebuild = checkpoint_rebuild;
-    e->spaces.make_room = checkpoint_relieve_stall;
-    e->spaces.give_back = checkpoint_evict;
-    e->spaces.refused = *refused;
-    memcpy(e->spaces.text, refused, sizeof e->spaces.text);
+    keyspaces_begin(&e->keyspaces);
+    e->keyspaces.rebuild = checkpoint_rebuild;
+    e->keyspaces.make_room = checkpoint_relieve_stall;
+    e->keyspaces.give_back = checkpoint_evict;
+    e->keyspaces.refused = *refused;
+    memcpy(e->keyspaces.text, refused, sizeof e->keyspaces.text);
     e->index_batch = calloc(1, sizeof *e->index_batch);
     bool room = e->index_batch && (e->directory || !options->data_dir);
     vel_status status = room ? log_open(&e->log, e->directory) : VEL_E_NOMEM;
@@ -168,7 +168,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     /* Whether there is room for all is said at once. */
     if (!status && e->options.max_memory && warm_up_is_due(e)) status = warm_up_all(e, NULL, error);
     if (status) {
-        if (e->spaces.replaying && (status == VEL_E_CORRUPT || status == VEL_E_IO))
+        if (e->keyspaces.replaying && (status == VEL_E_CORRUPT || status == VEL_E_IO))
             snprintf(refused, VEL_WHAT_MAX, "indexes were built anew: %.250s", error->what);
         e->closing = 1;
         background_stop(e);
@@ -177,8 +177,8 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
         engine_free(e);
         return status;
     }
-    leave_room_for_journal(e);
-    read_journals(e);
+    reserve_write_buffer(e);
+    enable_memtables(e);
     catalog_let_stamps_back(e);
     compaction_begin(e);
     e->opened = true;

@@ -77,10 +77,10 @@ static PyObject *set_segment_size(PyObject *module, PyObject *size) {
     Py_RETURN_NONE;
 }
 
-static PyObject *set_journal_size(PyObject *module, PyObject *size) {
+static PyObject *set_write_buffer_size(PyObject *module, PyObject *size) {
     unsigned long long bytes = PyLong_AsUnsignedLongLong(size);
     if (PyErr_Occurred()) return NULL;
-    journal_full_set(bytes);
+    write_buffer_full_set(bytes);
     Py_RETURN_NONE;
 }
 
@@ -110,8 +110,8 @@ static PyMethodDef METHODS[] = {
     {"segment_size_set", set_segment_size, METH_O,
      "segment_size_set($module, size_min)\n--\n\n"
      "Let segments of the log be this small; 0: as usual."},
-    {"journal_size_set", set_journal_size, METH_O,
-     "journal_size_set($module, size)\n--\n\n"
+    {"write_buffer_size_set", set_write_buffer_size, METH_O,
+     "write_buffer_size_set($module, size)\n--\n\n"
      "Have a run written for so many bytes of changes; 0: as usual."},
     {"clock_shift", shift_clock, METH_O,
      "clock_shift($module, seconds)\n--\n\n"

@@ -350,13 +350,13 @@ static vel_status rebuild_all(recovery *r) {
 /* Take up the runs, and apply what the log has behind them. */
 static vel_status recover_from_runs(recovery *r) {
     vel_engine *e = r->e;
-    const runs_tail *tail = e->spaces.tail;
+    const runs_tail *tail = e->keyspaces.tail;
     vel_status status = rebuild_defines(r);
     if (!status) status = rebuild_names(r);
-    e->spaces.replaying = true;
+    e->keyspaces.replaying = true;
     if (!status && tail) status = rebuild_changed(r);
     if (!status && tail) status = replay_from(e, tail->position, tail->offset, r->error);
-    if (!status) e->spaces.replaying = false;
+    if (!status) e->keyspaces.replaying = false;
     return status ? status : checkpoint_adopt_ids(e, r->error);
 }
 
@@ -389,7 +389,7 @@ static vel_status recover(recovery *r) {
         vel_report(REPORT_WARNING, NULL, "%s, %llu bytes that were not synced", e->torn_text,
                    (unsigned long long)e->torn_bytes);
     if (status) return status;
-    e->spaces.closed_cleanly = r->m.clean;
+    e->keyspaces.closed_cleanly = r->m.clean;
     status = checkpoint_open(e);
     if (status == VEL_NOT_FOUND) status = rebuild_all(r);
     else if (!status) status = recover_from_runs(r);

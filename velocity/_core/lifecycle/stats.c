@@ -40,10 +40,11 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     out->memory_usage = e->slab.memory + e->slab.charged + e->scratch.capacity +
                         e->undo_capacity * sizeof *e->undo +
                         (e->collection_count - e->alive_count) * sizeof(vel_collection) +
-                        e->limbo.capacity * sizeof *e->limbo.items + e->spaces.journal.bytes;
+                        e->limbo.capacity * sizeof *e->limbo.items +
+                        e->keyspaces.write_buffer.bytes;
     /* Tables and trees live in the slab, too. */
     out->record_memory = e->slab.used - out->table_memory - out->index_memory -
-                         spaces_sorted_memory(&e->spaces);
+                         keyspaces_memtable_memory(&e->keyspaces);
     out->index_memory += e->expiry.capacity * sizeof *e->expiry.entries;
     out->cache_memory = cache_memory(&e->cache);
     out->column_memory = e->column_memory;
@@ -86,6 +87,6 @@ void engine_health(vel_engine *e, vel_health *out) {
     if (e->torn_bytes)
         snprintf(out->recovery, sizeof out->recovery, "%llu bytes: %.280s",
                  (unsigned long long)e->torn_bytes, e->torn_text);
-    else snprintf(out->recovery, sizeof out->recovery, "%s", e->spaces.text);
+    else snprintf(out->recovery, sizeof out->recovery, "%s", e->keyspaces.text);
     pthread_mutex_unlock(&e->commit_lock);
 }

@@ -33,7 +33,7 @@ query_merge *query_merge_new(const query_source *s) {
     return m;
 }
 
-/* --- one range ------------------------------------------------------------------------------- */
+/* --- one range -------------------------------------------------------------------------------- */
 
 static bool head_next(merge_head *h, bool reverse) {
     const query_range *r = h->range;
@@ -68,7 +68,7 @@ static bool head_seek(merge_head *h, const index_cursor *c) {
     return head_next(h, c->reverse);
 }
 
-/* --- the heap -------------------------------------------------------------------------------- */
+/* --- the heap --------------------------------------------------------------------------------- */
 
 static bool comes_before(const merge_head *a, const merge_head *b, bool reverse) {
     int order = bytes_order(a->key, a->size, b->key, b->size);
@@ -149,7 +149,7 @@ vel_status query_merge_bring(query_merge *m, vel_engine *e, const index_cursor *
             bytes_order(h->key, h->size, c->last, c->last_size) == 0)
             more = head_next(h, false);
         if (more || !h->at.gap) i++;
-        else status = spaces_go_on(e, &ix->tree, &ix->latch, &h->at, false, error);
+        else status = keyspaces_fault_in_next(e, &ix->tree, &ix->latch, &h->at, false, error);
     }
     if (!locked) pthread_mutex_unlock(&e->commit_lock);
     return status;

@@ -95,8 +95,9 @@ static vel_status replay_document(vel_engine *e, uint64_t location, vel_collecti
                 x.plan.deletes ? WRITE_DELETE : WRITE_PUT, REQUIRE_NONE);
     vel_status status = find_before(&x);
     if (status || (x.plan.deletes && !x.before)) return status;
-    if (vel_unlikely(e->spaces.tail != NULL)) {
-        status = tail_note(e->spaces.tail, &x.write, x.before, x.plan.deletes ? NULL : op->payload);
+    if (vel_unlikely(e->keyspaces.tail != NULL)) {
+        status =
+            tail_note(e->keyspaces.tail, &x.write, x.before, x.plan.deletes ? NULL : op->payload);
         if (status) return status;
     }
     if (!(status = reserve(&x))) {

@@ -27,7 +27,7 @@ void tail_free(runs_tail *t) {
     free(t);
 }
 
-/* --- noting ---------------------------------------------------------------------------------- */
+/* --- noting ----------------------------------------------------------------------------------- */
 
 /* The place of a document, or the empty one where it belongs. */
 static uint32_t *place_of(const runs_tail *t, uint32_t collection, uint64_t hash, uint32_t check) {
@@ -92,7 +92,7 @@ void tail_sort(runs_tail *t) {
     t->places = NULL;
 }
 
-/* --- what is lacking ------------------------------------------------------------------------- */
+/* --- what is lacking -------------------------------------------------------------------------- */
 
 /* The documents of a collection: [first, *end). */
 static const tail_document *documents_of(const runs_tail *t, uint32_t collection,
@@ -120,18 +120,18 @@ static vel_status keys_of(lacking *l, size_t at, index_keys *k) {
     vel_record r;
     k->count = k->lists = 0;
     if (!at) return VEL_OK;
-    record_read(l->e->spaces.tail->records.data + at - 1, &r);
+    record_read(l->e->keyspaces.tail->records.data + at - 1, &r);
     return index_keys_of(l->ix, r.body, r.body_size, k, l->error);
 }
 
 static vel_status add_entry(lacking *l, const tail_document *d, const uint8_t *key, uint32_t size,
-                            bool comes) {
+                            bool inserted) {
     vel_btree *t = &l->ix->tree;
     uint8_t entry[INDEX_ENTRY_MAX];
     vel_record r;
     index_twin other = {0};
-    if (!comes) {  /* another document of the hash may keep the entry */
-        record_read(l->e->spaces.tail->records.data + d->before - 1, &r);
+    if (!inserted) {  /* another document of the hash may keep the entry */
+        record_read(l->e->keyspaces.tail->records.data + d->before - 1, &r);
         const index_write w = {.collection = l->ix->collection, .hash = d->hash, .id = r.id,
                                .id_size = r.id_size, .in_table = d->after != 0};
         vel_status status = index_find_twin(l->e, l->ix, &w, key, size, INT64_MIN, false, &other,
@@ -141,8 +141,8 @@ static vel_status add_entry(lacking *l, const tail_document *d, const uint8_t *k
     }
     memcpy(entry, key, size);
     index_store_hash(entry + size, d->hash);
-    journal_add(t->journal, t->space, entry, size + INDEX_HASH_SIZE, comes);
-    *l->count += comes ? 1 : UINT64_MAX;
+    write_buffer_add(t->write_buffer, t->keyspace, entry, size + INDEX_HASH_SIZE, inserted);
+    *l->count += inserted ? 1 : UINT64_MAX;
     return VEL_OK;
 }
 
@@ -165,7 +165,7 @@ static vel_status add_difference(lacking *l, const tail_document *d) {
 
 vel_status tail_index(vel_engine *e, vel_index *ix, uint64_t *count, vel_error *error) {
     engine_requires_lock(e);
-    const tail_document *end, *d = documents_of(e->spaces.tail, ix->collection->id, &end);
+    const tail_document *end, *d = documents_of(e->keyspaces.tail, ix->collection->id, &end);
     lacking l = {.e = e, .ix = ix, .count = count, .error = error};
     vel_status status = VEL_OK;
     index_keys_open(&l.before);
@@ -185,13 +185,13 @@ vel_status tail_index(vel_engine *e, vel_index *ix, uint64_t *count, vel_error *
 
 void tail_ids(vel_engine *e, vel_collection *c, uint64_t *count) {
     engine_requires_lock(e);
-    const runs_tail *t = e->spaces.tail;
+    const runs_tail *t = e->keyspaces.tail;
     const tail_document *end, *d = documents_of(t, c->id, &end);
     for (; d < end; d++) {
         if (!d->before == !d->after) continue;
         const uint8_t *record = t->records.data + (d->before ? d->before : d->after) - 1;
-        journal_add(c->ids.journal, c->ids.space, record_id(record), record_id_size(record),
-                    d->after != 0);
+        write_buffer_add(c->ids.write_buffer, c->ids.keyspace, record_id(record),
+                         record_id_size(record), d->after != 0);
         *count += d->after ? 1 : UINT64_MAX;
     }
 }

@@ -126,11 +126,11 @@ void runs_forget_seeks(vel_runs *r) {
     pthread_mutex_unlock(&r->lock);
 }
 
-/* --- joining --------------------------------------------------------------------------------- */
+/* --- joining ---------------------------------------------------------------------------------- */
 
 static vel_status join(sum_cursor *c, bool oldest, const runs_asks *asks, run_writer *w,
                        vel_error *error) {
-    uint32_t space = 0, source = 0, in_a_row = 0, unasked = 0;
+    uint32_t keyspace = 0, source = 0, in_a_row = 0, unasked = 0;
     bool there = false;
     vel_status status = sum_seek(c, NULL, 0, NULL, error);
     while (!status) {
@@ -146,8 +146,8 @@ static vel_status join(sum_cursor *c, bool oldest, const runs_asks *asks, run_wr
             continue;
         }
         if ((status = sum_next(c, error))) break;
-        if (vel_unlikely(run_key_space(c->key) != space))
-            there = asks->is_there(asks->context, space = run_key_space(c->key));
+        if (vel_unlikely(run_keyspace(c->key) != keyspace))
+            there = asks->is_there(asks->context, keyspace = run_keyspace(c->key));
         if (!there) continue;
         if (c->sum > 1 || c->sum < (oldest ? 1 : -1)) return runs_unsound(error);
         status = run_write(w, c->key, c->size, c->sum > 0, error);

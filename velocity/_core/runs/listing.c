@@ -29,7 +29,7 @@ static const char *read_header(const uint8_t *p, size_t size, runs_listing *out)
     out->segment = load_u64(p + 24);
     out->offset = load_u64(p + 32);
     out->next_run = load_u64(p + 40);
-    out->next_space = load_u32(p + 48);
+    out->next_keyspace = load_u32(p + 48);
     out->run_count = load_u32(p + 52);
     out->tree_count = load_u32(p + 56);
     out->segment_count = load_u32(p + 60);
@@ -51,10 +51,11 @@ static bool items_fit(const runs_listing *l) {
             return false;
     }
     for (uint32_t i = 0; i < l->tree_count; i++) {
-        uint32_t space = l->trees[i].space ^ (l->trees[i].definition == LISTED_MAP) * SPACE_OF_MAP;
-        if (space >= l->next_space || !space) return false;
+        uint32_t keyspace = l->trees[i].keyspace ^
+                            (l->trees[i].definition == LISTED_MAP) * KEYSPACE_KEYDIR;
+        if (keyspace >= l->next_keyspace || !keyspace) return false;
     }
-    return l->next_space < SPACE_OF_MAP;
+    return l->next_keyspace < KEYSPACE_KEYDIR;
 }
 
 uint32_t listing_most_runs(const runs_listing *l) {
@@ -113,7 +114,7 @@ vel_status listing_stage(const vel_directory *in, const runs_listing *l, vel_err
     store_u64(p + 24, l->segment);
     store_u64(p + 32, l->offset);
     store_u64(p + 40, l->next_run);
-    store_u32(p + 48, l->next_space);
+    store_u32(p + 48, l->next_keyspace);
     store_u32(p + 52, l->run_count);
     store_u32(p + 56, l->tree_count);
     store_u32(p + 60, l->segment_count);

@@ -9,7 +9,7 @@
  *     16  8  listing_hash of the segments up to that place
  *     24  8  id of the last of them    32  8  bytes of it that the runs know
  *     40  8  next run id: every listed one is lower
- *     48  4  next key space, likewise; SPACE_OF_MAP does not count
+ *     48  4  next key space, likewise; KEYSPACE_KEYDIR does not count
  *     52  4  count of runs     56  4  count of trees     60  4  count of segments
  *     64     run_info of each run, in each family the oldest first; listed_tree of each tree, by
  *            rising collection; listed_segment of each segment up to the place; XXH3-64 of
@@ -34,11 +34,11 @@ typedef struct {
     uint64_t definition;      /* of the index (index.h), or as above */
     uint64_t count;           /* of keys */
     uint64_t documents;       /* with lists, as index_lists has it and the following */
-    uint32_t space, collection;
+    uint32_t keyspace, collection;
     uint32_t fields, ever;
 } listed_tree;
 
-/* Whether a tree is taken up only when the collection's indexes are made (db/spaces.h). */
+/* Whether a tree is taken up only when the collection's indexes are made (db/keyspaces.h). */
 VEL_INLINE bool listed_waits(const listed_tree *t) {
     return t->definition != LISTED_MAP && t->definition != LISTED_EXPIRIES &&
            t->definition != LISTED_IDS;
@@ -59,7 +59,7 @@ VEL_INLINE uint64_t listing_hash(uint64_t before, uint64_t id, uint64_t salt) {
 typedef struct {
     uint64_t segments, segment, offset;
     uint64_t next_run;
-    uint32_t next_space;
+    uint32_t next_keyspace;
     uint32_t run_count, tree_count, segment_count;
     const run_info *runs;     /* in `data`, or the writer's */
     const listed_tree *trees;

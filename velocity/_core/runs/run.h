@@ -2,8 +2,8 @@
  * the key came or went.
  *
  * A run holds what changed in all trees during some time. A key begins with the number of its tree,
- * big-endian (journal.h). The sum over all runs is what the trees hold. Opposite signs cancel, so
- * the order of the runs does not matter (sum.h).
+ * big-endian (write_buffer.h). The sum over all runs is what the trees hold. Opposite signs cancel,
+ * so the order of the runs does not matter (sum.h).
  *
  * There are two families of runs, and the highest bit of a tree's number says which has the tree.
  * Each read of a document on disk asks all runs with maps, so these are joined soon. The other
@@ -45,7 +45,7 @@
 #define RUN_RESTARTS 7u
 #define RUN_RESTART_SIZE 12u
 #define RUN_RESTARTS_AT (RUN_PAGE_SIZE - RUN_RESTARTS * RUN_RESTART_SIZE)
-#define RUN_KEY_MAX (JOURNAL_SPACE_SIZE + BTREE_KEY_MAX)
+#define RUN_KEY_MAX (KEYSPACE_ID_SIZE + BTREE_KEY_MAX)
 #define RUN_HEIGHT_MAX 12u
 #define RUN_SLACK 16u  /* bytes behind a key that may be read and written: keys go by words */
 #define RUN_KEY_ROOM (RUN_KEY_MAX + RUN_SLACK)
@@ -54,9 +54,9 @@
 #define RUN_FILTER_WORDS (RUN_PAGE_SIZE / 8 - 1)
 
 enum { FAMILY_TREES, FAMILY_MAPS, RUN_FAMILIES };
-#define SPACE_OF_MAP (1u << 31)
-VEL_INLINE uint32_t space_family(uint32_t space) { return space / SPACE_OF_MAP; }
-VEL_INLINE uint32_t run_key_space(const uint8_t *key) { return __builtin_bswap32(load_u32(key)); }
+#define KEYSPACE_KEYDIR (1u << 31)
+VEL_INLINE uint32_t keyspace_group(uint32_t keyspace) { return keyspace / KEYSPACE_KEYDIR; }
+VEL_INLINE uint32_t run_keyspace(const uint8_t *key) { return __builtin_bswap32(load_u32(key)); }
 
 VEL_INLINE uint64_t run_key_head(const uint8_t *key) { return __builtin_bswap64(load_u64(key)); }
 /* The word of a filter that has a head. Tags have 30 bits; their words are in their order. */
@@ -115,14 +115,14 @@ void run_release(vel_run *r);
 /* Sync the file. Its name in the directory is not synced. */
 vel_status run_sync(vel_run *r, vel_error *error);
 
-/* --- run_read.c ------------------------------------------------------------------------------ */
+/* --- run_read.c ------------------------------------------------------------------------------- */
 
 /* A node that a cursor is in, and the cursor's place in it. */
 typedef struct {
     uint32_t number;          /* of the page; 0: none was read */
     uint32_t at, left;        /* the next entry, and how many are still to come */
     bool again;               /* the entry at hand is yet to be given */
-    bool went;                /* the entry: its sign, */
+    bool deleted;                /* the entry: its sign, */
     uint32_t child;           /* in inner nodes its child */
     int64_t sum;
     uint32_t size, shared;    /* of its key; bytes that the page takes of the key before */
@@ -185,7 +185,7 @@ vel_status run_pass_leaf(run_cursor *c, const uint8_t *key, uint32_t size, vel_e
 /* Read all keys of a run, and ask its filter for each. VEL_OK, VEL_E_*. */
 vel_status run_verify(vel_run *r, vel_error *error);
 
-/* --- run_write.c ----------------------------------------------------------------------------- */
+/* --- run_write.c ------------------------------------------------------------------------------ */
 
 typedef struct {
     uint8_t *page;            /* being filled; NULL: none was begun */
@@ -213,7 +213,7 @@ typedef struct {
 vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64_t keys,
                            run_writer **out);
 /* Add a key. It must be greater than the key before, and have RUN_SLACK. */
-vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool comes,
+vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool inserted,
                      vel_error *error);
 /* The same for all keys of the leaf that run_pass_leaf has passed. `first` is its first key.
  * Requires: the run gets no filter. */
@@ -226,12 +226,12 @@ vel_status run_write_end(run_writer *w, vel_status status, vel_run **out, vel_er
 /* Remove the file of a run, and give up a hold. */
 void run_discard(const vel_directory *in, vel_run *r);
 
-/* --- run_journal.c --------------------------------------------------------------------------- */
+/* --- run_flush.c --------------------------------------------------------------------------- */
 
 /* Write the net changes of a journal that is not empty: a run for each family, as run_write_begin
  * and run_write_end do. After a failure there is none. */
-vel_status runs_of_journal(const vel_journal *j, const vel_directory *in,
-                           const run_info infos[RUN_FAMILIES], vel_run *out[RUN_FAMILIES],
-                           vel_error *error);
+vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
+                      const run_info infos[RUN_FAMILIES], vel_run *out[RUN_FAMILIES],
+                      vel_error *error);
 
 #endif

@@ -116,13 +116,13 @@ VEL_INLINE uint32_t varint_read(const uint8_t *bytes, uint32_t *at) {
 }
 
 /* An entry as it lies in a page. */
-typedef struct { uint32_t shared, rest, at, end; bool went; } entry;
+typedef struct { uint32_t shared, rest, at, end; bool deleted; } entry;
 
 /* Read the entry at a place. `before`: the size of the key before. False: it is damaged. */
 VEL_INLINE bool entry_read(const run_node *n, bool inner, uint32_t at, uint32_t before, entry *x) {
     x->shared = varint_read(n->bytes, &at);
     uint32_t rest = varint_read(n->bytes, &at);
-    x->went = rest & 1;
+    x->deleted = rest & 1;
     x->rest = rest / 2;
     x->at = at;
     x->end = at + x->rest + (inner ? 12 : 0);
@@ -132,7 +132,7 @@ VEL_INLINE bool entry_read(const run_node *n, bool inner, uint32_t at, uint32_t 
 
 /* Make an entry the one at hand, but for the bytes of its key. */
 VEL_INLINE vel_status node_take(run_cursor *c, run_node *n, const entry *x, vel_error *error) {
-    n->went = x->went;
+    n->deleted = x->deleted;
     n->size = x->shared + x->rest;
     n->at = x->end;
     if (n == c->nodes) return VEL_OK;
@@ -184,7 +184,7 @@ static void node_jump(run_cursor *c, run_node *n, const uint8_t *key, uint32_t s
 VEL_INLINE vel_status node_pass(run_cursor *c, run_node *n, bool inner, const uint8_t *key,
                                 uint32_t size, bool equal, vel_error *error) {
     uint32_t matched = run_keys_share(n->key, n->size, key, size), left = n->left;
-    entry x, last = {.shared = n->size, .end = n->at, .went = n->went};
+    entry x, last = {.shared = n->size, .end = n->at, .deleted = n->deleted};
     uint64_t before = 0;
     for (; left; left--, last = x) {
         if (!entry_read(n, inner, last.end, last.shared + last.rest, &x))
@@ -196,7 +196,7 @@ VEL_INLINE vel_status node_pass(run_cursor *c, run_node *n, bool inner, const ui
             matched = x.shared + more;
         }
         run_key_copy(n->key + x.shared, rest, x.rest);
-        before += inner ? load_u64(n->bytes + last.end - 8) : 1 - 2 * (uint64_t)last.went;
+        before += inner ? load_u64(n->bytes + last.end - 8) : 1 - 2 * (uint64_t)last.deleted;
     }
     c->before = (int64_t)((uint64_t)c->before + before);
     n->left = left;
@@ -232,7 +232,7 @@ static vel_status go_down(run_cursor *c, uint32_t level, uint32_t number, const 
     if (status) return status == VEL_END ? VEL_OK : status;
     if ((leaf->again = bytes_order(leaf->key, leaf->size, key, size) >= 0)) return VEL_OK;
     status = node_pass(c, leaf, false, key, size, false, error);
-    c->before += leaf->went ? -1 : 1;
+    c->before += leaf->deleted ? -1 : 1;
     return status;
 }
 

@@ -29,7 +29,7 @@ static void header_make(const run_info *info, uint8_t *to) {
     store_u64(to + 32, xxh3_64(to, 32, 0));
 }
 
-/* --- opening --------------------------------------------------------------------------------- */
+/* --- opening ---------------------------------------------------------------------------------- */
 
 static vel_run *run_new(const vel_directory *in, const run_info *info) {
     vel_run *r = calloc(1, sizeof *r);
@@ -78,7 +78,7 @@ vel_status run_open_listed(const vel_directory *in, const run_info *info, vel_ru
     return status;
 }
 
-/* --- writing --------------------------------------------------------------------------------- */
+/* --- writing ---------------------------------------------------------------------------------- */
 
 vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64_t keys,
                            run_writer **out) {
@@ -152,7 +152,7 @@ static vel_status node_write(run_writer *w, uint32_t level, uint32_t *number, ve
 typedef struct {
     const uint8_t *key;
     uint32_t size;
-    bool went;
+    bool deleted;
     uint32_t child;           /* of an inner node */
     int64_t sum;
 } run_entry;
@@ -187,7 +187,7 @@ static vel_status level_begin(run_writer *w, uint32_t level, const uint8_t *key,
 /* Returns where the entry goes on. */
 VEL_INLINE uint8_t *entry_write(run_level *l, const run_entry *x, uint32_t shared) {
     uint32_t rest = x->size - shared;
-    uint8_t *to = varint_write(varint_write(l->page + l->used, shared), 2 * rest + x->went);
+    uint8_t *to = varint_write(varint_write(l->page + l->used, shared), 2 * rest + x->deleted);
     l->used = (uint32_t)(to + rest - l->page);
     l->count++;
     l->sum += x->sum;
@@ -227,9 +227,12 @@ static vel_status level_add(run_writer *w, uint32_t level, const run_entry *x, v
     return VEL_OK;
 }
 
-vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool comes,
+vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool inserted,
                      vel_error *error) {
-    const run_entry entry = {.key = key, .size = size, .went = !comes, .sum = comes ? 1 : -1};
+    const run_entry entry = {.key = key,
+                             .size = size,
+                             .deleted = !inserted,
+                             .sum = inserted ? 1 : -1};
     run_level *l = w->levels;
     uint32_t shared = run_keys_share(l->last, l->last_size, key, size);
     vel_assert(size <= RUN_KEY_MAX);
@@ -239,7 +242,7 @@ vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool come
         store_u64(word, load_u64(word) | bloom_bits(run_key_head(key)));
     }
     if (vel_unlikely(l->used + SIZES_MAX + size - shared > l->plain))
-        return level_add(w, 0, &(run_entry){key, size, entry.went, 0, entry.sum}, error);
+        return level_add(w, 0, &(run_entry){key, size, entry.deleted, 0, entry.sum}, error);
     entry_write(l, &entry, shared);
     return VEL_OK;
 }

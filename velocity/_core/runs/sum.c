@@ -23,7 +23,7 @@ vel_status runs_unsound(vel_error *error) {
     return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs contradict one another");
 }
 
-/* --- cursors --------------------------------------------------------------------------------- */
+/* --- cursors ---------------------------------------------------------------------------------- */
 
 vel_status sum_open(sum_cursor *c, vel_runs *r, uint32_t from, uint32_t to) {
     vel_status status = VEL_OK;
@@ -110,7 +110,7 @@ static vel_status begin_tournament(sum_cursor *c, vel_status status) {
     return status;
 }
 
-/* --- reading --------------------------------------------------------------------------------- */
+/* --- reading ---------------------------------------------------------------------------------- */
 
 VEL_INLINE vel_status source_next(sum_source *s, vel_error *error) {
     if (vel_unlikely(!s->run)) {
@@ -121,7 +121,7 @@ VEL_INLINE vel_status source_next(sum_source *s, vel_error *error) {
     vel_status status = run_next(s->run, error);
     s->key = status ? NULL : s->run->nodes->key;
     s->size = s->run->nodes->size;
-    s->sign = s->run->nodes->went ? -1 : 1;
+    s->sign = s->run->nodes->deleted ? -1 : 1;
     return status == VEL_END ? VEL_OK : status;
 }
 
@@ -223,9 +223,9 @@ vel_status sum_copy_leaf(sum_cursor *c, bool came, run_writer *to, vel_error *er
     if (c->matches[0] >= CODE_ENDED || to->filter_pages) return VEL_MISMATCH;
     sum_source *s = &c->sources[sum_ahead(c)];
     if (!s->run || !run_begins_leaf(s->run)) return VEL_MISMATCH;
-    uint8_t next_space[JOURNAL_SPACE_SIZE + RUN_SLACK] = {0};
-    store_u32(next_space, __builtin_bswap32(run_key_space(c->key) + 1));
-    const sum_source *end = &(sum_source){.key = next_space, .size = JOURNAL_SPACE_SIZE};
+    uint8_t next_keyspace[KEYSPACE_ID_SIZE + RUN_SLACK] = {0};
+    store_u32(next_keyspace, __builtin_bswap32(run_keyspace(c->key) + 1));
+    const sum_source *end = &(sum_source){.key = next_keyspace, .size = KEYSPACE_ID_SIZE};
     if (!is_before(s, end->key, end->size)) return VEL_MISMATCH;
     for (const sum_source *other = c->sources; other < c->sources + c->count + c->trees; other++)
         if (other != s && is_before(other, end->key, end->size)) end = other;

@@ -54,7 +54,7 @@ void runs_forget_seeks(vel_runs *r);
 /* What runs_join asks its caller: whether a key space still exists, and now and then whether to go
  * on. */
 typedef struct {
-    bool (*is_there)(void *context, uint32_t space);
+    bool (*is_there)(void *context, uint32_t keyspace);
     bool (*goes_on)(void *context);
     void *context;
 } runs_asks;
@@ -113,7 +113,7 @@ VEL_INLINE uint32_t sum_ahead(const sum_cursor *c) { return c->matches[0] & 0xFF
  * are not; VEL_E_*. */
 vel_status sum_copy_leaf(sum_cursor *c, bool came, run_writer *to, vel_error *error);
 
-/* --- sum_part.c ------------------------------------------------------------------------------ */
+/* --- sum_part.c ------------------------------------------------------------------------------- */
 
 /* A part of a tree, in the form that btree_fill takes. */
 typedef struct {
@@ -126,7 +126,7 @@ typedef struct {
  * behind it; size 0 then means the last part. Returns VEL_OK; VEL_E_CORRUPT if there is damage, or
  * if the runs do not have what the gap stands for; VEL_E_IO, VEL_E_NOMEM. The caller frees
  * out->keys by buffer_free. */
-vel_status sum_read_part(sum_cursor *c, uint32_t space, const btree_gap *gap, const uint8_t *key,
+vel_status sum_read_part(sum_cursor *c, uint32_t keyspace, const btree_gap *gap, const uint8_t *key,
                          uint32_t size, bool below, uint64_t count, sum_part *out,
                          vel_error *error);
 

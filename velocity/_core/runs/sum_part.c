@@ -6,10 +6,10 @@ typedef struct {
     uint8_t key[RUN_KEY_ROOM];
 } bound;
 
-static bound bound_of(uint32_t space, const uint8_t *key, uint32_t size) {
-    bound b = {.size = JOURNAL_SPACE_SIZE + size};
-    store_u32(b.key, __builtin_bswap32(space));
-    if (size) memcpy(b.key + JOURNAL_SPACE_SIZE, key, size);
+static bound bound_of(uint32_t keyspace, const uint8_t *key, uint32_t size) {
+    bound b = {.size = KEYSPACE_ID_SIZE + size};
+    store_u32(b.key, __builtin_bswap32(keyspace));
+    if (size) memcpy(b.key + KEYSPACE_ID_SIZE, key, size);
     return b;
 }
 
@@ -36,12 +36,12 @@ static vel_status read_keys(sum_cursor *c, const bound *end, const bound *key, u
                             sum_part *out, bool *ended, vel_error *error) {
     vel_status status;
     while (!(status = sum_next(c, error)) && order_of(end, c->key, c->size) > 0) {
-        uint32_t size = c->size - JOURNAL_SPACE_SIZE;
+        uint32_t size = c->size - KEYSPACE_ID_SIZE;
         if (c->sum != 1) return runs_unsound(error);
         if (out->part.count >= count && order_of(key, c->key, c->size) < 0) return VEL_OK;
         if ((status = buffer_reserve(&out->keys, 4 + size))) return status;
         store_u32(out->keys.data + out->keys.size, size);
-        memcpy(out->keys.data + out->keys.size + 4, c->key + JOURNAL_SPACE_SIZE, size);
+        memcpy(out->keys.data + out->keys.size + 4, c->key + KEYSPACE_ID_SIZE, size);
         out->keys.size += 4 + size;
         out->part.count++;
     }
@@ -49,13 +49,13 @@ static vel_status read_keys(sum_cursor *c, const bound *end, const bound *key, u
     return status == VEL_END ? VEL_OK : status;
 }
 
-vel_status sum_read_part(sum_cursor *c, uint32_t space, const btree_gap *gap, const uint8_t *key,
+vel_status sum_read_part(sum_cursor *c, uint32_t keyspace, const btree_gap *gap, const uint8_t *key,
                          uint32_t size, bool below, uint64_t count, sum_part *out,
                          vel_error *error) {
-    bound low = bound_of(space, gap->low, gap->low_size), first = low;
-    bound high = gap->ends ? bound_of(space + 1, NULL, 0)
-                           : bound_of(space, gap->high, gap->high_size);
-    bound at = below && !size ? high : bound_of(space, key, size);
+    bound low = bound_of(keyspace, gap->low, gap->low_size), first = low;
+    bound high = gap->ends ? bound_of(keyspace + 1, NULL, 0)
+                           : bound_of(keyspace, gap->high, gap->high_size);
+    bound at = below && !size ? high : bound_of(keyspace, key, size);
     bool whole = !below || order_of(&at, high.key, high.size) >= 0, ended = false;
     int64_t gap_at, part_at;
     memset(&out->part, 0, sizeof out->part);
@@ -71,10 +71,10 @@ vel_status sum_read_part(sum_cursor *c, uint32_t space, const btree_gap *gap, co
     if (part_at < gap_at || all > gap->count || (ended && whole && all != gap->count))
         return runs_unsound(error);
     const uint8_t *end = ended ? at.key : c->key;
-    out->part.high_size = (ended ? at.size : c->size) - JOURNAL_SPACE_SIZE;
-    memcpy(out->high, end + JOURNAL_SPACE_SIZE, out->part.high_size);
-    out->part.low_size = low.size - JOURNAL_SPACE_SIZE;
-    memcpy(out->low, low.key + JOURNAL_SPACE_SIZE, out->part.low_size);
+    out->part.high_size = (ended ? at.size : c->size) - KEYSPACE_ID_SIZE;
+    memcpy(out->high, end + KEYSPACE_ID_SIZE, out->part.high_size);
+    out->part.low_size = low.size - KEYSPACE_ID_SIZE;
+    memcpy(out->low, low.key + KEYSPACE_ID_SIZE, out->part.low_size);
     out->part.low = out->low;
     out->part.high = out->high;
     out->part.before = before;

@@ -17,7 +17,7 @@ static void note_brought(vel_collection *c) {
 void ids_close(vel_collection *c) {
     note_brought(c);
     btree_close(&c->ids);
-    c->ids.journal = NULL;
+    c->ids.write_buffer = NULL;
     c->ids_complete = false;
 }
 
@@ -31,7 +31,7 @@ vel_status ids_open(vel_engine *e, vel_collection *c) {
     return VEL_OK;
 }
 
-/* --- writers -------------------------------------------------------------------------------- */
+/* --- writers ---------------------------------------------------------------------------------- */
 
 /* Replaced records may make room. */
 static vel_status tree_reserve(vel_engine *e, vel_collection *c, size_t inserts) {
@@ -88,7 +88,7 @@ void ids_change(vel_collection *c, const vel_write *w, bool deletes) {
     if (!deletes) note_brought(c);
 }
 
-/* --- building ------------------------------------------------------------------------------- */
+/* --- building --------------------------------------------------------------------------------- */
 
 typedef struct {
     vel_engine *e;
@@ -197,7 +197,7 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
     vel_status status = engine_readable(e, c);
     if (!status) status = btree_open(&c->ids, &e->slab);
-    if (!status) spaces_add(e, &c->ids);
+    if (!status) keyspaces_add(e, &c->ids);
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = fill(&b, error);
     pthread_mutex_lock(&e->commit_lock);
@@ -225,7 +225,7 @@ static vel_status complete(vel_engine *e, vel_collection *c, vel_error *error) {
     return status;
 }
 
-/* --- reading -------------------------------------------------------------------------------- */
+/* --- reading ---------------------------------------------------------------------------------- */
 
 static bool beyond(const vel_range *r, const btree_cursor *at) {
     const uint8_t *bound = at->reverse ? r->from : r->to;
@@ -261,14 +261,15 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
         if (!attached) pthread_mutex_lock(&e->commit_lock);
         else if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
         status = engine_readable(e, c);
-        if (!status && ids_noted(c) && e->spaces.read && !e->spaces.lost) status = ids_open(e, c);
+        if (!status && ids_noted(c) && e->keyspaces.read && !e->keyspaces.lost)
+            status = ids_open(e, c);
         if (!status && !c->ids_complete) status = VEL_BUSY;
         if (!status && !attached) shed(e);
         btree_cursor at;
         /* VEL_BUSY also where the tree has been forgotten, since its run is damaged. */
         while (!status &&
                (status = copy_slice(c, range, reverse, limit, ids, count, arena, &at)) == VEL_END)
-            status = spaces_go_on(e, &c->ids, NULL, &at, attached, error);
+            status = keyspaces_fault_in_next(e, &c->ids, NULL, &at, attached, error);
         pthread_mutex_unlock(&e->commit_lock);
         if (attached || status != VEL_BUSY) return status;
         vel_status built = complete(e, c, error);

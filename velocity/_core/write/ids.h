@@ -41,19 +41,19 @@ void ids_close(vel_collection *c);
 
 VEL_INLINE bool ids_kept(const vel_collection *c) { return c->ids.root != 0; }
 /* Whether there is no tree yet, but the runs and the journal get all ids. */
-VEL_INLINE bool ids_noted(const vel_collection *c) { return c->ids.journal && !c->ids.root; }
+VEL_INLINE bool ids_noted(const vel_collection *c) { return c->ids.write_buffer && !c->ids.root; }
 /* Make the tree of noted ids: one gap. VEL_OK, VEL_E_NOMEM, VEL_E_MEMORY_LIMIT. */
 vel_status ids_open(vel_engine *e, vel_collection *c);
 
-/* Bring in the part of the tree that an operation may change, as spaces_bring does. A change can be
- * blind, unless a batch has the id twice. */
+/* Bring in the part of the tree that an operation may change, as keyspaces_fault_in does. A change
+ * can be blind, unless a batch has the id twice. */
 VEL_INLINE vel_status ids_bring(vel_engine *e, const vel_write *w, const write_plan *p,
                                 bool nonblock, vel_error *error) {
     vel_btree *t = &w->collection->ids;
     if (vel_likely(!t->gaps) || (p->old.ref && w->kind != WRITE_DELETE) ||
-        (e->spaces.read && !p->previous))
+        (e->keyspaces.read && !p->previous))
         return VEL_OK;
-    return spaces_bring(e, t, NULL, w->id, w->id_size, nonblock, error);
+    return keyspaces_fault_in(e, t, NULL, w->id, w->id_size, nonblock, error);
 }
 
 VEL_INLINE vel_status ids_reserve(vel_engine *e, const vel_write *writes, const write_plan *plans,
@@ -74,7 +74,8 @@ VEL_INLINE void ids_release(const vel_write *writes, const write_plan *plans, si
 VEL_INLINE void ids_publish(const vel_write *w, const write_plan *p, bool existed) {
     vel_collection *c = w->collection;
     if (existed != p->deletes) return;
-    if (ids_noted(c)) journal_add(c->ids.journal, c->ids.space, w->id, w->id_size, !existed);
+    if (ids_noted(c))
+        write_buffer_add(c->ids.write_buffer, c->ids.keyspace, w->id, w->id_size, !existed);
     else if (vel_unlikely(ids_kept(c)) && (existed || p->previous)) ids_change(c, w, p->deletes);
 }
 

@@ -119,9 +119,9 @@ vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error)
     *more = false;
     if (e->options.dictated && !clock_is_held()) return VEL_OK;  /* an entry says when */
     if (!engine_is_due(e, now) || atomic_get_relaxed(&e->log.failed)) return VEL_OK;
-    if (vel_unlikely(atomic_get_acquire(&e->spaces.waiting))) {
+    if (vel_unlikely(atomic_get_acquire(&e->keyspaces.waiting))) {
         pthread_mutex_lock(&e->commit_lock);
-        bool waits = spaces_wait(e);
+        bool waits = keyspaces_adoption_pending(e);
         pthread_mutex_unlock(&e->commit_lock);
         if (waits) return VEL_BUSY;
     }

@@ -36,7 +36,8 @@ void engine_undo(vel_engine *e) {
     engine_requires_lock(e);
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
     engine_undo_trim(e);
-    if (e->undo_count && engine_reads_journals(e)) e->spaces.read = true;  /* it may change gaps */
+    if (e->undo_count && engine_uses_memtables(e)) e->keyspaces.read = true;  /* it may change
+                                                                               * gaps */
     engine_turn_indexes(e);
     while (e->undo_count && e->undo[e->undo_count - 1].seq > durable) {
         vel_undo *u = &e->undo[--e->undo_count];

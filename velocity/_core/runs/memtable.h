@@ -1,4 +1,4 @@
-/* unwritten.h: reads a journal as if it were a run, until it is one.
+/* memtable.h: reads a journal as if it were a run, until it is one.
  *
  * A journal has its entries in the order of time. A reader of a key space first puts the new
  * entries of that space into two trees, one for each sign. So writers pay nothing, and spaces that
@@ -7,33 +7,34 @@
  *
  * Threads: the commit lock of the slab.
  */
-#ifndef VEL_UNWRITTEN_H
-#define VEL_UNWRITTEN_H
+#ifndef VEL_MEMTABLE_H
+#define VEL_MEMTABLE_H
 
 #include "runs/sum.h"
 
-#define UNWRITTEN_SPACES 15u  /* are sorted in one by one; all further ones together */
+#define MEMTABLE_KEYSPACES 15u  /* are sorted in one by one; all further ones together */
 
 /* A place in a journal. Zeroed: its beginning. */
-typedef struct { const journal_piece *piece; uint32_t at; } journal_place;
+typedef struct { const write_buffer_chunk *piece; uint32_t at; } write_buffer_position;
 
 typedef struct {
     vel_btree keys[2];        /* that went; that came */
     btree_cursor at[2];
-    uint32_t count, spaces[UNWRITTEN_SPACES];
-    journal_place next[UNWRITTEN_SPACES + 1];  /* of each space: the first entry not looked at */
+    uint32_t count, keyspaces[MEMTABLE_KEYSPACES];
+    write_buffer_position next[MEMTABLE_KEYSPACES + 1];  /* of each space: the first entry not
+                                                          * looked at */
     uint64_t *heads;          /* owned: the filter, of the keys of maps; NULL: nobody has asked */
-    journal_place next_head;  /* the first entry that it lacks */
-} vel_unwritten;
+    write_buffer_position next_head;  /* the first entry that it lacks */
+} vel_memtable;
 
 /* Let a cursor count what a journal has of a key space, or with `head` of the keys that begin so
  * (sum_find). *u is NULL at first. The cursor must seek before it reads, and again after each such
- * call. VEL_OK, VEL_E_NOMEM. The caller calls unwritten_free. */
-vel_status unwritten_add(vel_unwritten **u, const vel_journal *j, uint32_t space,
-                         const uint64_t *head, vel_slab *slab, sum_cursor *to);
-void unwritten_free(vel_unwritten *u);
+ * call. VEL_OK, VEL_E_NOMEM. The caller calls memtable_free. */
+vel_status memtable_add(vel_memtable **u, const vel_write_buffer *j, uint32_t keyspace,
+                        const uint64_t *head, vel_slab *slab, sum_cursor *to);
+void memtable_free(vel_memtable *u);
 /* Bytes in the slab. */
-VEL_INLINE uint64_t unwritten_memory(const vel_unwritten *u) {
+VEL_INLINE uint64_t memtable_memory(const vel_memtable *u) {
     return u ? u->keys[0].memory + u->keys[1].memory : 0;
 }
 

@@ -1,4 +1,4 @@
-/* run_journal.c: sorts a journal into a run. See run.h. */
+/* run_flush.c: sorts a journal into a run. See run.h. */
 #include "base/radix.h"
 #include "base/xxh3.h"
 #include "runs/run.h"
@@ -8,27 +8,29 @@
 #define RECENT_MAX 65536u   /* keys that came, which are looked for when one goes */
 #define TRIED 32768u        /* entries, after which it is known whether that pays */
 
-_Static_assert(JOURNAL_SLACK >= RUN_SLACK && JOURNAL_SLACK >= STRING_SLACK, "read in place");
+_Static_assert(WRITE_BUFFER_SLACK >= RUN_SLACK && WRITE_BUFFER_SLACK >= STRING_SLACK,
+               "read in place");
 
 VEL_INLINE bool are_equal(const uint8_t *a, const uint8_t *b) {
     uint32_t size = load_u32(a);
     return load_u32(b) == size && run_keys_share(a + 4, size, b + 4, size) == size;
 }
 
-typedef struct { size_t maps, went; } counts;  /* of entries */
+typedef struct { size_t maps, deleted; } counts;  /* of entries */
 
 /* An item for each entry: its key space, and the address of its string. With the family in the
  * lowest bit, a few key spaces differ in one byte. */
-static counts gather(const vel_journal *j, radix_item *item) {
+static counts gather(const vel_write_buffer *j, radix_item *item) {
     counts met = {0};
-    for (const journal_piece *piece = j->first; piece; piece = piece->next) {
+    for (const write_buffer_chunk *piece = j->first; piece; piece = piece->next) {
         for (uint32_t at = 0; at < piece->used; at += 5 + load_u32(piece->bytes + at + 1)) {
             const uint8_t *entry = piece->bytes + at;
-            uint32_t space = run_key_space(entry + 5);
+            uint32_t keyspace = run_keyspace(entry + 5);
             __builtin_prefetch(entry + GATHER_AHEAD);
-            *item++ = (radix_item){space << 1 | space_family(space), (uintptr_t)(entry + 1)};
-            met.maps += space_family(space) == FAMILY_MAPS;
-            met.went += !*entry;
+            *item++ =
+                (radix_item){keyspace << 1 | keyspace_group(keyspace), (uintptr_t)(entry + 1)};
+            met.maps += keyspace_group(keyspace) == FAMILY_MAPS;
+            met.deleted += !*entry;
         }
     }
     return met;
@@ -86,26 +88,26 @@ static vel_status write_family(run_writer *w, radix_item *items, size_t count, r
                                vel_error *error) {
     vel_status status = VEL_OK;
     for (size_t from = 0, to; from < count && !status; from = to) {
-        uint64_t space = items[from].key;
-        for (to = from + 1; to < count && items[to].key == space;) to++;
-        if (space % 2 != w->run->info.family) continue;
-        radix_sort_strings(NULL, items + from, spare, to - from, JOURNAL_SPACE_SIZE);
+        uint64_t keyspace = items[from].key;
+        for (to = from + 1; to < count && items[to].key == keyspace;) to++;
+        if (keyspace % 2 != w->run->info.family) continue;
+        radix_sort_strings(NULL, items + from, spare, to - from, KEYSPACE_ID_SIZE);
         status = write_sums(w, items + from, to - from, error);
-        for (size_t i = from; i < to; i++) items[i].key = space;
+        for (size_t i = from; i < to; i++) items[i].key = keyspace;
     }
     return status;
 }
 
-vel_status runs_of_journal(const vel_journal *j, const vel_directory *in,
-                           const run_info infos[RUN_FAMILIES], vel_run *out[RUN_FAMILIES],
-                           vel_error *error) {
+vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
+                      const run_info infos[RUN_FAMILIES], vel_run *out[RUN_FAMILIES],
+                      vel_error *error) {
     vel_buffer room = {0};
     vel_status status = buffer_reserve(&room, 2 * j->count * sizeof(radix_item));
     memset(out, 0, RUN_FAMILIES * sizeof *out);
     if (status) return status;
     radix_item *items = (radix_item *)(void *)room.data;
     counts met = gather(j, items);
-    size_t count = met.went ? cancel_pairs(items, items + j->count, j->count) : j->count;
+    size_t count = met.deleted ? cancel_pairs(items, items + j->count, j->count) : j->count;
     radix_sort(items, items + count, count);
     for (uint32_t family = 0; family < RUN_FAMILIES && !status; family++) {
         run_writer *w;

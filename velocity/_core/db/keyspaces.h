@@ -1,4 +1,4 @@
-/* spaces.h: connects the trees of an engine with the runs on disk. It notes what changes in the
+/* keyspaces.h: connects the trees of an engine with the runs on disk. It notes what changes in the
  * trees, and reads parts of them back.
  *
  * Each index has a key space, and so have the ordered ids of each collection. A key space is a
@@ -12,36 +12,38 @@
  *
  * Threads: commit_lock guards everything except `runs`, which have locks of their own.
  */
-#ifndef VEL_SPACES_H
-#define VEL_SPACES_H
+#ifndef VEL_KEYSPACES_H
+#define VEL_KEYSPACES_H
 
 #include "base/latch.h"
 #include "runs/listing.h"
-#include "runs/unwritten.h"
+#include "runs/memtable.h"
 
 struct vel_collection;
 struct vel_engine;
 
 /* A journal that was taken to be written. */
 typedef struct {
-    vel_journal journal;
-    vel_unwritten *sorted;    /* owned */
-} taken_journal;
-void taken_journal_free(taken_journal *t);
+    vel_write_buffer write_buffer;
+    vel_memtable *memtable;    /* owned */
+} immutable_buffer;
+void immutable_buffer_free(immutable_buffer *t);
 /* There are four at most: the keeper's, a writer's, one that was begun when neither could be
  * written, and that of an undo. */
-#define TAKEN_MAX 4u
-_Static_assert(2 * (TAKEN_MAX + 1) <= SUM_TREES_MAX, "the reader has two trees of each journal");
+#define IMMUTABLE_MAX 4u
+_Static_assert(2 * (IMMUTABLE_MAX + 1) <= SUM_TREES_MAX,
+               "the reader has two trees of each journal");
 
 typedef struct {
-    vel_journal journal;
-    bool read;                /* the reader adds `journal` to the runs */
-    vel_unwritten *sorted;    /* owned: of `journal` */
-    taken_journal taken[TAKEN_MAX];  /* it adds these, too; those that cannot be written stay */
+    vel_write_buffer write_buffer;
+    bool read;                /* the reader adds `write_buffer` to the runs */
+    vel_memtable *memtable;    /* owned: of `write_buffer` */
+    immutable_buffer immutable[IMMUTABLE_MAX];  /* it adds these, too; those that cannot be written
+                                                 * stay */
     vel_runs runs[RUN_FAMILIES];
     sum_cursor readers[RUN_FAMILIES];  /* over all runs of each */
     run_pages *pages;         /* owned: the readers' */
-    uint32_t next;            /* key space, without SPACE_OF_MAP */
+    uint32_t next;            /* key space, without KEYSPACE_KEYDIR */
     uint32_t expiries;        /* key space of what expires, in all collections (keydir/map.h) */
     uint64_t first_run;       /* where the log was read instead: older ones are of no use */
     uint64_t next_run;        /* id; who writes runs */
@@ -69,74 +71,74 @@ typedef struct {
     bool stale;               /* the file RUNS does not fit the log, or hardly; read relaxed */
     bool listing;             /* atomic: it is being written */
     bool checkpointer_notified;         /* that the journal is short of room */
-    bool wants_all;           /* the keeper was told that gaps are in use; read relaxed */
-} vel_spaces;
+    bool load_all_requested;           /* the keeper was told that gaps are in use; read relaxed */
+} vel_keyspaces;
 
 /* The reader of a key space. */
-VEL_INLINE sum_cursor *spaces_reader(vel_spaces *s, uint32_t space) {
-    return &s->readers[space_family(space)];
+VEL_INLINE sum_cursor *keyspaces_reader(vel_keyspaces *s, uint32_t keyspace) {
+    return &s->readers[keyspace_group(keyspace)];
 }
 /* The count of runs in the family that has most. Takes no lock. */
-VEL_INLINE uint32_t spaces_most_runs(const vel_spaces *s) {
+VEL_INLINE uint32_t keyspaces_most_runs(const vel_keyspaces *s) {
     uint32_t trees = atomic_get_relaxed(&s->runs[FAMILY_TREES].count);
     uint32_t maps = atomic_get_relaxed(&s->runs[FAMILY_MAPS].count);
     return trees > maps ? trees : maps;
 }
 /* Whether the journal should be written now, before it has used up its room. Takes no lock. */
-VEL_INLINE bool spaces_room_is_short(const vel_spaces *s) {
-    return atomic_get_relaxed(&s->journal.bytes) >= s->room / 8 * 5;
+VEL_INLINE bool keyspaces_should_flush(const vel_keyspaces *s) {
+    return atomic_get_relaxed(&s->write_buffer.bytes) >= s->room / 8 * 5;
 }
 /* Let the readers give up their runs. Requires: commit_lock. */
-void spaces_close_readers(vel_spaces *s);
+void keyspaces_close_readers(vel_keyspaces *s);
 
 /* Give a new tree the key space that it has in the runs. `definition` is that of listed_tree.
  * Returns the tree's item of the list, or NULL if the tree must be built, as when several items
  * match. Requires: commit_lock, or the engine is being opened. */
-const listed_tree *spaces_take(struct vel_engine *e, vel_btree *t, uint32_t collection,
-                               uint64_t definition);
+const listed_tree *keyspaces_adopt(struct vel_engine *e, vel_btree *t, uint32_t collection,
+                                   uint64_t definition);
 /* Whether documents must stay as they are until all indexes are made. Requires: commit_lock. */
-bool spaces_wait(const struct vel_engine *e);
+bool keyspaces_adoption_pending(const struct vel_engine *e);
 /* Note that the indexes of a collection are made. Requires: commit_lock. */
-void spaces_taken(struct vel_engine *e, uint32_t collection);
+void keyspaces_adopted(struct vel_engine *e, uint32_t collection);
 
-/* Put its reader before the first key of a key space that is not less than this one. spaces_next
+/* Put its reader before the first key of a key space that is not less than this one. keyspaces_next
  * then goes to the next key of that space, or returns VEL_END. Both return VEL_OK or VEL_E_*.
  * Require: commit_lock throughout. */
-vel_status spaces_seek(struct vel_engine *e, uint32_t space, const uint8_t *key, uint32_t size,
-                       vel_error *error);
-vel_status spaces_next(struct vel_engine *e, uint32_t space, vel_error *error);
-/* As spaces_seek, for the keys of a map that begin with a tag, and no others (sum_find). */
-vel_status spaces_find(struct vel_engine *e, uint32_t space, uint32_t tag, vel_error *error);
+vel_status keyspaces_seek(struct vel_engine *e, uint32_t keyspace, const uint8_t *key,
+                          uint32_t size, vel_error *error);
+vel_status keyspaces_next(struct vel_engine *e, uint32_t keyspace, vel_error *error);
+/* As keyspaces_seek, for the keys of a map that begin with a tag, and no others (sum_find). */
+vel_status keyspaces_find(struct vel_engine *e, uint32_t keyspace, uint32_t tag, vel_error *error);
 /* Call it with the status of a read of the runs. After damage it builds all trees anew and returns
  * VEL_BUSY: the caller begins again. Requires: commit_lock. */
-vel_status spaces_mend(struct vel_engine *e, vel_status status, vel_error *error);
+vel_status keyspaces_repair(struct vel_engine *e, vel_status status, vel_error *error);
 /* Bytes in the slab that the reader has sorted journals into. Requires: commit_lock. */
-uint64_t spaces_sorted_memory(const vel_spaces *s);
+uint64_t keyspaces_memtable_memory(const vel_keyspaces *s);
 
-void spaces_begin(vel_spaces *s);
-void spaces_close(vel_spaces *s);
+void keyspaces_begin(vel_keyspaces *s);
+void keyspaces_close(vel_keyspaces *s);
 /* Whether the journal gets what changes. A read-only engine needs it while opening applies the
  * log. */
-bool spaces_note(const struct vel_engine *e);
+bool keyspaces_is_recording(const struct vel_engine *e);
 /* Give an empty tree a new key space, if the journal gets what changes. */
-void spaces_add(struct vel_engine *e, vel_btree *t);
+void keyspaces_add(struct vel_engine *e, vel_btree *t);
 /* Give a new collection a key space for its map, if the engine keeps runs. */
-void spaces_add_map(struct vel_engine *e, struct vel_collection *c);
+void keyspaces_add_keydir(struct vel_engine *e, struct vel_collection *c);
 
 /* Bring the part of a tree that a key belongs to into memory, unless it is there. `latch` is the
  * one that the tree's readers use; it is NULL if they hold commit_lock. Returns VEL_OK; VEL_BUSY if
  * the disk must be read and `nonblock` is set; VEL_E_*. After damage all trees are built anew: then
  * VEL_BUSY comes without `nonblock`, too, and the caller begins again. Requires: commit_lock. */
-vel_status spaces_bring(struct vel_engine *e, vel_btree *t, vel_latch *latch, const uint8_t *key,
-                        uint32_t size, bool nonblock, vel_error *error);
+vel_status keyspaces_fault_in(struct vel_engine *e, vel_btree *t, vel_latch *latch,
+                              const uint8_t *key, uint32_t size, bool nonblock, vel_error *error);
 /* Bring in the part that a cursor has stopped before. The caller then seeks again. Returns as
- * spaces_bring. */
-vel_status spaces_go_on(struct vel_engine *e, vel_btree *t, vel_latch *latch, const btree_cursor *c,
-                        bool nonblock, vel_error *error);
+ * keyspaces_fault_in. */
+vel_status keyspaces_fault_in_next(struct vel_engine *e, vel_btree *t, vel_latch *latch,
+                                   const btree_cursor *c, bool nonblock, vel_error *error);
 /* Bring in some keys that a tree has only on disk. *at is the gap that the call before has found;
  * it is zeroed for the first call. Returns VEL_END if there is no gap left, else as
- * spaces_bring. */
-vel_status spaces_bring_some(struct vel_engine *e, vel_btree *t, vel_latch *latch, btree_gap *at,
-                             vel_error *error);
+ * keyspaces_fault_in. */
+vel_status keyspaces_fault_in_some(struct vel_engine *e, vel_btree *t, vel_latch *latch,
+                                   btree_gap *at, vel_error *error);
 
 #endif

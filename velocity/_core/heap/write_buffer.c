@@ -1,29 +1,29 @@
-/* journal.c: see journal.h. */
-#include "heap/journal.h"
+/* write_buffer.c: see write_buffer.h. */
+#include "heap/write_buffer.h"
 
 #define PIECE_MIN 2048u
 #define PIECE_MAX 65536u
 
-void journal_free(vel_journal *j) {
+void write_buffer_free(vel_write_buffer *j) {
     while (j->first) {
-        journal_piece *next = j->first->next;
+        write_buffer_chunk *next = j->first->next;
         free(j->first);
         j->first = next;
     }
-    *j = (vel_journal){0};
+    *j = (vel_write_buffer){0};
 }
 
-bool journal_grow(vel_journal *j, uint32_t size) {
+bool write_buffer_grow(vel_write_buffer *j, uint32_t size) {
     uint32_t room = j->last && 2 * j->last->room < PIECE_MAX ? 2 * j->last->room
                     : j->last                                ? PIECE_MAX
                                                              : PIECE_MIN;
-    journal_piece *piece = j->lost ? NULL : malloc(sizeof *piece + room + JOURNAL_SLACK);
+    write_buffer_chunk *piece = j->lost ? NULL : malloc(sizeof *piece + room + WRITE_BUFFER_SLACK);
     vel_assert(size <= PIECE_MIN);
     if (!piece) {
         j->lost = true;
         return false;
     }
-    *piece = (journal_piece){.room = room};
+    *piece = (write_buffer_chunk){.room = room};
     if (j->last) j->last->next = piece;
     else j->first = piece;
     j->last = piece;

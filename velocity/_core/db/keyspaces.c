@@ -1,0 +1,237 @@
+/* keyspaces.c: see keyspaces.h. */
+#include "db/keyspaces.h"
+
+#include "db/engine.h"
+#include "db/wake.h"
+
+#define PART_KEYS 256u         /* brought in together */
+#define PART_KEYS_BEHIND 2048u /* likewise, when nobody waits for them */
+
+void keyspaces_begin(vel_keyspaces *s) {
+    memset(s, 0, sizeof *s);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_begin(&s->runs[family], family);
+    s->next_run = 1;
+    s->expiries = 1;
+    s->next = 2;
+    s->room = s->shed_at = UINT64_MAX;
+}
+
+void keyspaces_close(vel_keyspaces *s) {
+    buffer_free(&s->listed.data);
+    write_buffer_free(&s->write_buffer);
+    memtable_free(s->memtable);
+    s->memtable = NULL;
+    for (uint32_t i = 0; i < IMMUTABLE_MAX; i++) immutable_buffer_free(&s->immutable[i]);
+    keyspaces_close_readers(s);
+    free(s->pages);
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_close(&s->runs[family]);
+}
+
+void keyspaces_close_readers(vel_keyspaces *s) {
+    for (uint32_t family = 0; family < RUN_FAMILIES; family++) sum_close(&s->readers[family]);
+}
+
+void immutable_buffer_free(immutable_buffer *t) {
+    write_buffer_free(&t->write_buffer);
+    memtable_free(t->memtable);
+    t->memtable = NULL;
+}
+
+uint64_t keyspaces_memtable_memory(const vel_keyspaces *s) {
+    uint64_t memory = memtable_memory(s->memtable);
+    for (uint32_t i = 0; i < IMMUTABLE_MAX; i++)
+        memory += memtable_memory(s->immutable[i].memtable);
+    return memory;
+}
+
+bool keyspaces_is_recording(const vel_engine *e) {
+    return e->directory && (!e->options.read_only || e->keyspaces.tail);
+}
+
+void keyspaces_add(vel_engine *e, vel_btree *t) {
+    if (!keyspaces_is_recording(e)) return;
+    engine_requires_lock(e);
+    t->keyspace = e->keyspaces.next++;
+    t->write_buffer = &e->keyspaces.write_buffer;
+}
+
+void keyspaces_add_keydir(vel_engine *e, vel_collection *c) {
+    engine_requires_lock(e);
+    c->notes_map = keyspaces_is_recording(e);
+    if (c->notes_map) c->map = KEYSPACE_KEYDIR | e->keyspaces.next++;
+}
+
+/* The first listed tree of a collection; they are in the order of collections. */
+static uint32_t first_listed(const runs_listing *l, uint32_t collection) {
+    uint32_t low = 0, high = l->tree_count;
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+        if (l->trees[middle].collection < collection) low = middle + 1;
+        else high = middle;
+    }
+    return low;
+}
+
+bool keyspaces_adoption_pending(const vel_engine *e) {
+    engine_requires_lock(e);
+    return e->keyspaces.waiting && e->log.seq == e->keyspaces.opened_seq;
+}
+
+const listed_tree *keyspaces_adopt(vel_engine *e, vel_btree *t, uint32_t collection,
+                                   uint64_t definition) {
+    engine_requires_lock(e);
+    const runs_listing *l = &e->keyspaces.listed;
+    const listed_tree *found = NULL;
+    if (!keyspaces_adoption_pending(e)) return NULL;
+    for (uint32_t i = first_listed(l, collection); i < l->tree_count; i++) {
+        const listed_tree *x = &l->trees[i];
+        if (x->collection != collection) break;
+        if (x->definition != definition) continue;
+        if (found) return NULL;
+        found = x;
+    }
+    if (found) t->keyspace = found->keyspace;
+    return found;
+}
+
+void keyspaces_adopted(vel_engine *e, uint32_t collection) {
+    engine_requires_lock(e);
+    vel_keyspaces *s = &e->keyspaces;
+    uint32_t waiting = s->waiting;
+    if (!waiting) return;
+    for (uint32_t i = first_listed(&s->listed, collection);
+         i < s->listed.tree_count && s->listed.trees[i].collection == collection; i++)
+        waiting -= listed_waits(&s->listed.trees[i]);
+    atomic_set_release(&s->waiting, waiting);
+    if (waiting) return;
+    buffer_free(&s->listed.data);
+    background_wake_flusher(e);  /* documents may have expired */
+    if (!e->options.bounded) background_wake_checkpointer(e);  /* it reads them into memory */
+}
+
+static vel_status open_runs(vel_keyspaces *s, vel_runs *runs, sum_cursor *in) {
+    sum_close(in);
+    if (s->read && !s->pages) s->pages = calloc(1, sizeof *s->pages);  /* NULL: it does without */
+    vel_status status = sum_open(in, runs, 0, RUNS_MAX);
+    if (status) sum_close(in);
+    for (uint32_t i = 0; i < in->count; i++) in->sources[i].run->kept = s->pages;
+    return status;
+}
+
+static vel_status add_memtable(vel_engine *e, vel_memtable **sorted, const vel_write_buffer *j,
+                               uint32_t keyspace, const uint64_t *head, vel_error *error) {
+    if (j->lost) return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "changes found no memory");
+    return memtable_add(sorted, j, keyspace, head, &e->slab,
+                        keyspaces_reader(&e->keyspaces, keyspace));
+}
+
+/* Let the reader read a key space as it is now, or with `head` the keys that begin so. */
+static vel_status open_reader(vel_engine *e, uint32_t keyspace, const uint64_t *head,
+                              vel_error *error) {
+    engine_requires_lock(e);
+    vel_keyspaces *s = &e->keyspaces;
+    vel_runs *runs = &s->runs[keyspace_group(keyspace)];
+    sum_cursor *in = keyspaces_reader(s, keyspace);
+    bool same = in->count && in->changes == atomic_get_relaxed(&runs->changes);
+    vel_status status = same ? VEL_OK : open_runs(s, runs, in);
+    if ((atomic_add_relaxed(&runs->seeks, 1) + 1) % RUNS_SEEKS == 0 && e->opened && s->read)
+        background_wake_checkpointer(e);
+    in->trees = 0;
+    for (uint32_t i = 0; i < IMMUTABLE_MAX && !status; i++)
+        status = add_memtable(e, &s->immutable[i].memtable, &s->immutable[i].write_buffer, keyspace,
+                              head, error);
+    if (!status && s->read)
+        status = add_memtable(e, &s->memtable, &s->write_buffer, keyspace, head, error);
+    return status;
+}
+
+vel_status keyspaces_seek(vel_engine *e, uint32_t keyspace, const uint8_t *key, uint32_t size,
+                          vel_error *error) {
+    engine_requires_lock(e);
+    uint8_t whole[RUN_KEY_MAX];
+    store_u32(whole, __builtin_bswap32(keyspace));
+    memcpy(whole + KEYSPACE_ID_SIZE, key, size);
+    vel_status status = open_reader(e, keyspace, NULL, error);
+    sum_cursor *in = keyspaces_reader(&e->keyspaces, keyspace);
+    return status ? status : sum_seek(in, whole, KEYSPACE_ID_SIZE + size, NULL, error);
+}
+
+vel_status keyspaces_find(vel_engine *e, uint32_t keyspace, uint32_t tag, vel_error *error) {
+    engine_requires_lock(e);
+    uint64_t head = (uint64_t)keyspace << 32 | tag;
+    vel_status status = open_reader(e, keyspace, &head, error);
+    return status ? status : sum_find(keyspaces_reader(&e->keyspaces, keyspace), head, error);
+}
+
+vel_status keyspaces_next(vel_engine *e, uint32_t keyspace, vel_error *error) {
+    engine_requires_lock(e);
+    sum_cursor *in = keyspaces_reader(&e->keyspaces, keyspace);
+    vel_status status = sum_next(in, error);
+    return status || run_keyspace(in->key) == keyspace ? status : VEL_END;
+}
+
+vel_status keyspaces_repair(vel_engine *e, vel_status status, vel_error *error) {
+    engine_requires_lock(e);
+    bool damaged = status == VEL_E_CORRUPT || status == VEL_E_IO;
+    if (!damaged || e->closed || e->keyspaces.replaying) return status;
+    status = e->keyspaces.rebuild(e, error);
+    return status ? status : VEL_BUSY;
+}
+
+static vel_status bring(vel_engine *e, vel_btree *t, vel_latch *latch, const btree_gap *gap,
+                        const uint8_t *key, uint32_t size, bool below, uint64_t count,
+                        vel_error *error) {
+    vel_keyspaces *s = &e->keyspaces;
+    vel_error own;
+    if (!error) error = &own;
+    sum_part part = {.keys = {0}};
+    engine_requires_lock(e);
+    vel_status status = open_reader(e, t->keyspace, NULL, error);
+    if (!status)
+        status = sum_read_part(keyspaces_reader(s, t->keyspace), t->keyspace, gap, key, size, below,
+                               count, &part, error);
+    if (!status) {
+        if (latch) latch_close(latch);
+        status = btree_fill(t, gap, &part.part);
+        if (latch) latch_open(latch);
+    }
+    if (!e->options.bounded && !s->load_all_requested) {
+        atomic_set_relaxed(&s->load_all_requested, true);
+        background_wake_checkpointer(e);
+    }
+    buffer_free(&part.keys);
+    return keyspaces_repair(e, status, error);
+}
+
+vel_status keyspaces_fault_in(vel_engine *e, vel_btree *t, vel_latch *latch, const uint8_t *key,
+                              uint32_t size, bool nonblock, vel_error *error) {
+    engine_requires_lock(e);
+    btree_gap gap;
+    vel_status status = VEL_OK;
+    while (!status && btree_find_gap(t, key, size, &gap))
+        status = nonblock ? VEL_BUSY : bring(e, t, latch, &gap, key, size, false, PART_KEYS, error);
+    return status;
+}
+
+vel_status keyspaces_fault_in_next(vel_engine *e, vel_btree *t, vel_latch *latch,
+                                   const btree_cursor *c, bool nonblock, vel_error *error) {
+    engine_requires_lock(e);
+    btree_gap gap;
+    const uint8_t *key;
+    uint32_t size;
+    vel_assert(c->gap);
+    if (nonblock) return VEL_BUSY;
+    btree_cursor_gap(c, &gap, &key, &size);
+    return bring(e, t, latch, &gap, key, size, c->reverse, PART_KEYS, error);
+}
+
+vel_status keyspaces_fault_in_some(vel_engine *e, vel_btree *t, vel_latch *latch, btree_gap *at,
+                                   vel_error *error) {
+    engine_requires_lock(e);
+    btree_cursor c;
+    const uint8_t *key;
+    uint32_t size;
+    if (!btree_seek_gap(t, &c, at->low, at->low_size)) return VEL_END;
+    btree_cursor_gap(&c, at, &key, &size);
+    return bring(e, t, latch, at, at->low, at->low_size, false, PART_KEYS_BEHIND, error);
+}
