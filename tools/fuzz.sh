@@ -23,8 +23,8 @@ flags=(-std=gnu11 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-
     -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -Ivelocity/_core)
 core=(base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key
     value_order names record fileio descriptors faults mapped directory segment packed manifest
-    listing run_read backup_file path filter_build filter_match index_fields index_keys column group
-    sort rfc3339 schema frame hot mailbox spin plain_call value_spelled sent)
+    run_manifest run_read backup_file path filter_build filter_match index_fields index_keys column
+    group sort rfc3339 schema frame hot mailbox spin plain_call value_spelled sent)
 codec=(pynames pycodec pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then

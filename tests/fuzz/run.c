@@ -4,7 +4,7 @@
  * size and the bytes behind its checksum, the root last but for those of a filter. An odd one:
  * RUNS without its checksum. The target adds the checksums, and writes the file.
  */
-#include "runs/listing.h"
+#include "runs/run_manifest.h"
 #include "fuzz.h"
 
 #include <unistd.h>
@@ -13,7 +13,7 @@
 #define STEPS_MAX 5000  /* pages may name one child again and again */
 
 static vel_directory folder;
-static run_pages kept;
+static run_page_cache kept;
 static char folder_path[] = "/tmp/fuzz-run-XXXXXX", file_path[sizeof folder_path + 8];
 
 static void remove_folder(void) {
@@ -36,12 +36,12 @@ static FILE *new_file(void) {
 
 static void read_listing(FILE *file, const uint8_t *data, size_t size) {
     uint8_t checksum[8];
-    runs_listing l;
+    run_manifest l;
     store_u64(checksum, xxh3_64(data, size, 0));
     fwrite(data, 1, size, file);
     fwrite(checksum, 1, sizeof checksum, file);
     fflush(file);
-    vel_status status = listing_load(&folder, &l, NULL);
+    vel_status status = run_manifest_load(&folder, &l, NULL);
     CHECK(!status || status == VEL_E_CORRUPT || status == VEL_NOT_FOUND);
     if (!status) CHECK((const uint8_t *)(l.totals + l.segment_count) == l.data.data + size);
     for (uint32_t i = 0; !status && i < l.run_count; i++)
@@ -73,14 +73,14 @@ static run_info write_pages(FILE *file, const uint8_t *at, const uint8_t *end) {
 }
 
 static void read_run(FILE *file, const uint8_t *data, size_t size, bool below) {
-    uint8_t key[RUN_KEY_ROOM] = {0};
+    uint8_t key[RUN_KEY_CAPACITY] = {0};
     if (!size || data[0] >= size) return;
     uint32_t key_size = data[0];
     memcpy(key, data + 1, key_size);
     vel_run run = {.info = write_pages(file, data + 1 + key_size, data + size), .fd = fileno(file)};
     run_cursor *c;
     CHECK(run_cursor_new(&run, &c) == VEL_OK);
-    c->kept = memset(&kept, 0, offsetof(run_pages, bytes));
+    c->kept = memset(&kept, 0, offsetof(run_page_cache, bytes));
     vel_status status = run_may_have(c, run_key_head(key), NULL);
     if (status == VEL_NOT_FOUND || !status) status = run_seek(c, key, key_size, below, NULL);
     for (int step = 0; !status && step < STEPS_MAX; step++) {

@@ -31,16 +31,16 @@ bool checkpoint_is_due(const vel_engine *e) {
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
-static run_info next_run(vel_engine *e, uint32_t family) {
+static run_info next_run(vel_engine *e, uint32_t group) {
     uint64_t id = atomic_add_relaxed(&e->keyspaces.next_run, 1);
     uint64_t salt = xxh3_64(e->uuid, sizeof e->uuid, id ^ (uint64_t)clock_wall_ns());
-    return (run_info){.id = id, .salt = salt, .family = family};
+    return (run_info){.id = id, .salt = salt, .group = group};
 }
 
-static vel_status write_runs(vel_engine *e, const vel_write_buffer *j, vel_run *out[RUN_FAMILIES],
+static vel_status write_runs(vel_engine *e, const vel_write_buffer *j, vel_run *out[RUN_GROUPS],
                              vel_error *error) {
-    run_info infos[RUN_FAMILIES];
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++) infos[family] = next_run(e, family);
+    run_info infos[RUN_GROUPS];
+    for (uint32_t group = 0; group < RUN_GROUPS; group++) infos[group] = next_run(e, group);
     return runs_flush(j, e->directory, infos, out, error);
 }
 
@@ -55,8 +55,8 @@ static void note_lost(vel_engine *e, const vel_error *error) {
 typedef struct {
     vel_write_buffer write_buffer;
     immutable_buffer *read;      /* where the reader finds it meanwhile; NULL: it needs none */
-    uint32_t older[RUN_FAMILIES];  /* runs: a writer may add the next ones first */
-    vel_run *runs[RUN_FAMILIES];
+    uint32_t older[RUN_GROUPS];  /* runs: a writer may add the next ones first */
+    vel_run *runs[RUN_GROUPS];
     vel_status status;
     vel_error error;
 } flush;
@@ -66,8 +66,8 @@ static void flush_begin(vel_engine *e, flush *f) {
     vel_keyspaces *s = &e->keyspaces;
     vel_write_buffer *j = &s->write_buffer;
     *f = (flush){.write_buffer = *j};
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
-        f->older[family] = atomic_get_relaxed(&s->runs[family].count);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++)
+        f->older[group] = atomic_get_relaxed(&s->runs[group].count);
     if (s->read && (j->first || j->lost)) {
         for (f->read = s->immutable; f->read->write_buffer.first || f->read->write_buffer.lost;)
             f->read++;
@@ -96,9 +96,9 @@ static void flush_write(vel_engine *e, flush *f) {
 static void flush_end(vel_engine *e, flush *f) {
     engine_requires_lock(e);
     if (f->status < 0) note_lost(e, &f->error);
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
-        if (f->runs[family])
-            runs_add(&e->keyspaces.runs[family], f->runs[family], f->older[family]);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++)
+        if (f->runs[group])
+            runs_add(&e->keyspaces.runs[group], f->runs[group], f->older[group]);
     if (f->read && !f->status) immutable_buffer_free(f->read);
     keyspaces_close_readers(&e->keyspaces);  /* they would keep the files of runs that were
                                               * joined */
@@ -130,7 +130,7 @@ void checkpoint_relieve_stall(vel_engine *e) {
 }
 
 /* Who kills the process then finds little behind the runs. */
-static void write_and_list(vel_engine *e) {
+static void flush_and_store(vel_engine *e) {
     checkpoint_snapshot m;
     vel_error error;
     flush f;
@@ -140,14 +140,14 @@ static void write_and_list(vel_engine *e) {
         return;
     pthread_mutex_lock(&e->commit_lock);
     flush_begin(e, &f);
-    atomic_set_release(&e->keyspaces.listing, true);
+    atomic_set_release(&e->keyspaces.storing_manifest, true);
     atomic_set_release(&e->keyspaces.stale, false);
     vel_status status = checkpoint_capture(e, &m);
     if (status == VEL_BUSY) atomic_set_relaxed(&e->keyspaces.stale, true);
     pthread_mutex_unlock(&e->commit_lock);
     flush_write(e, &f);
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
-        if (f.runs[family]) checkpoint_hold_run(&m, f.runs[family]);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++)
+        if (f.runs[group]) checkpoint_hold_run(&m, f.runs[group]);
     pthread_mutex_lock(&e->commit_lock);
     flush_end(e, &f);
     pthread_mutex_unlock(&e->commit_lock);
@@ -156,39 +156,39 @@ static void write_and_list(vel_engine *e) {
     /* Else the old list holds on, and more lies behind it. */
     (void)checkpoint_store(e, &m, status, &error);
     pthread_mutex_lock(&e->wake_lock);
-    atomic_set_release(&e->keyspaces.listing, false);
+    atomic_set_release(&e->keyspaces.storing_manifest, false);
     pthread_cond_broadcast(&e->room_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
 
-static bool list_is_behind(const vel_engine *e) {
+static bool manifest_is_stale(const vel_engine *e) {
     return (atomic_get_acquire(&e->keyspaces.stale) && checkpoint_is_due(e)) ||
-           atomic_get_acquire(&e->keyspaces.listing);
+           atomic_get_acquire(&e->keyspaces.storing_manifest);
 }
 
 void checkpoint_await_manifest(vel_engine *e) {
     int64_t left, end = clock_monotonic_ns() + LIST_WAIT;
     background_wake_checkpointer(e);
     pthread_mutex_lock(&e->wake_lock);
-    while (!atomic_get_relaxed(&e->closing) && list_is_behind(e) &&
+    while (!atomic_get_relaxed(&e->closing) && manifest_is_stale(e) &&
            (left = end - clock_monotonic_ns()) > 0)
         cond_wait_ns(&e->room_wake, &e->wake_lock, left);
     pthread_mutex_unlock(&e->wake_lock);
 }
 
 static void checkpoint_if_due(vel_engine *e) {
-    if (checkpoint_is_due(e)) write_and_list(e);
+    if (checkpoint_is_due(e)) flush_and_store(e);
 }
 
 /* --- joining ---------------------------------------------------------------------------------- */
 
 typedef struct {
     vel_engine *e;
-    uint32_t busy[RUN_FAMILIES];  /* the runs up to there are being joined, or older */
+    uint32_t busy[RUN_GROUPS];  /* the runs up to there are being joined, or older */
     uint32_t *keyspaces;
     size_t count;
     bool closing;
-} joining;
+} merging;
 
 static int compare_numbers(const void *a, const void *b) {
     const uint32_t *x = a, *y = b;
@@ -196,7 +196,7 @@ static int compare_numbers(const void *a, const void *b) {
 }
 
 /* All key spaces in use, in order. */
-static vel_status list_keyspaces(joining *j) {
+static vel_status list_keyspaces(merging *j) {
     vel_engine *e = j->e;
     vel_buffer found = {0};
     vel_status status = VEL_OK;
@@ -217,7 +217,7 @@ static vel_status list_keyspaces(joining *j) {
         found.size += sizeof(uint32_t);
     }
     /* Those of indexes that are still to be made. */
-    const runs_listing *l = &e->keyspaces.listed;
+    const run_manifest *l = &e->keyspaces.manifest;
     for (uint32_t i = 0; e->keyspaces.waiting && i < l->tree_count && !status; i++) {
         if ((status = buffer_reserve(&found, sizeof(uint32_t)))) break;
         store_u32(found.data + found.size, l->trees[i].keyspace);
@@ -230,13 +230,13 @@ static vel_status list_keyspaces(joining *j) {
     return status;
 }
 
-static bool is_there(void *context, uint32_t keyspace) {
-    const joining *j = context;
+static bool keyspace_exists(void *context, uint32_t keyspace) {
+    const merging *j = context;
     return j->count && bsearch(&keyspace, j->keyspaces, j->count, sizeof keyspace, compare_numbers);
 }
 
 /* How many keys the runs of a family would have if nothing had gone. */
-static uint64_t count_living(vel_engine *e, uint32_t family) {
+static uint64_t count_live_keys(vel_engine *e, uint32_t group) {
     pthread_mutex_lock(&e->commit_lock);
     uint64_t maps = 0, trees = e->keyspaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
     for (uint32_t i = 0; i < e->alive_count; i++) {
@@ -247,41 +247,41 @@ static uint64_t count_living(vel_engine *e, uint32_t family) {
             trees += c->indexes->at[n]->tree.count;
     }
     pthread_mutex_unlock(&e->commit_lock);
-    return family == FAMILY_MAPS ? maps : trees;
+    return group == RUN_GROUP_KEYDIRS ? maps : trees;
 }
 
-static bool join_any(vel_engine *e, const uint32_t busy[RUN_FAMILIES], uint64_t pages_max);
+static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max);
 
 /* A long join does not hold up the journal, nor the joins of the runs that come meanwhile. */
-static bool goes_on(void *context) {
-    joining *j = context;
+static bool should_continue(void *context) {
+    merging *j = context;
     if (j->closing) return true;
     if (checkpoint_is_due(j->e)) {
-        write_and_list(j->e);
-        join_any(j->e, j->busy, UINT64_MAX);
+        flush_and_store(j->e);
+        merge_any(j->e, j->busy, UINT64_MAX);
     }
     return !atomic_get_relaxed(&j->e->closing);
 }
 
-static bool join_family(vel_engine *e, uint32_t family, const uint32_t busy[RUN_FAMILIES],
+static bool merge_group(vel_engine *e, uint32_t group, const uint32_t busy[RUN_GROUPS],
                         uint64_t pages_max) {
-    vel_runs *runs = &e->keyspaces.runs[family];
-    joining j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
-    runs_choice choice;
+    vel_runs *runs = &e->keyspaces.runs[group];
+    merging j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
+    merge_pick choice;
     vel_error error;
     if (atomic_get_relaxed(&e->keyspaces.lost) || e->options.read_only ||
-        !runs_choose(runs, busy[family], count_living(e, family), pages_max, &choice))
+        !runs_pick_merge(runs, busy[group], count_live_keys(e, group), pages_max, &choice))
         return false;
     memcpy(j.busy, busy, sizeof j.busy);
-    j.busy[family] = choice.to;
+    j.busy[group] = choice.to;
     error_begin(&error);
-    const run_info info = next_run(e, family);
-    const runs_asks asks = {is_there, goes_on, &j};
+    const run_info info = next_run(e, group);
+    const merge_callbacks callbacks = {keyspace_exists, should_continue, &j};
     vel_status status = list_keyspaces(&j);
-    if (!status) status = runs_join(runs, e->directory, &choice, &info, &asks, &error);
+    if (!status) status = runs_merge(runs, e->directory, &choice, &info, &callbacks, &error);
     free(j.keyspaces);
     if (!status || status == VEL_E_CLOSED) return !status;
-    runs_forget_seeks(runs);
+    runs_reset_seeks(runs);
     if (choice.sought && file_met_full_disk(&error)) return false;  /* the runs do as they are */
     pthread_mutex_lock(&e->commit_lock);
     note_lost(e, &error);
@@ -289,13 +289,13 @@ static bool join_family(vel_engine *e, uint32_t family, const uint32_t busy[RUN_
     return false;
 }
 
-static bool join_any(vel_engine *e, const uint32_t busy[RUN_FAMILIES], uint64_t pages_max) {
-    bool maps = join_family(e, FAMILY_MAPS, busy, pages_max);
-    return join_family(e, FAMILY_TREES, busy, pages_max) || maps;
+static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max) {
+    bool maps = merge_group(e, RUN_GROUP_KEYDIRS, busy, pages_max);
+    return merge_group(e, RUN_GROUP_TREES, busy, pages_max) || maps;
 }
 
 bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
-    return join_any(e, (uint32_t[RUN_FAMILIES]){0}, pages_max);
+    return merge_any(e, (uint32_t[RUN_GROUPS]){0}, pages_max);
 }
 
 /* --- bringing in ------------------------------------------------------------------------------ */
@@ -341,11 +341,11 @@ void checkpoint_run(vel_engine *e) {
     if (atomic_get_acquire(&e->keyspaces.waiting)) return;  /* opening is not done */
     if (warm_up_is_due(e)) e->stays_cold = warm_up_all(e, checkpoint_if_due, &error) != VEL_OK;
     parts_end(e);
-    bool behind = atomic_get_relaxed(&e->keyspaces.load_all_requested), joined = false;
+    bool behind = atomic_get_relaxed(&e->keyspaces.load_all_requested), merged = false;
     do {
-        if (joined || checkpoint_is_due(e)) write_and_list(e);
+        if (merged || checkpoint_is_due(e)) flush_and_store(e);
         if (behind) bring_all(e);
         behind = false;
-        joined = !atomic_get_relaxed(&e->closing) && checkpoint_merge(e, UINT64_MAX);
-    } while (joined || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e)));
+        merged = !atomic_get_relaxed(&e->closing) && checkpoint_merge(e, UINT64_MAX);
+    } while (merged || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e)));
 }

@@ -54,11 +54,11 @@ void checkpoint_evict(vel_engine *e);
 
 /* What is to be listed. */
 typedef struct {
-    runs_listing l;
+    run_manifest l;
     uint64_t seq;             /* up to where the log must be on disk */
     bool withheld;            /* the manifest has other segments yet (log.h) */
     uint32_t count;
-    vel_run *runs[RUN_FAMILIES * RUNS_MAX];  /* held */
+    vel_run *runs[RUN_GROUPS * RUNS_MAX];  /* held */
     vel_buffer trees, totals;
 } checkpoint_snapshot;
 /* Describe the present. VEL_OK, VEL_E_NOMEM; VEL_BUSY: not now. Requires: commit_lock, and the

@@ -4,15 +4,15 @@
 
 #ifdef VEL_DEBUG
 
-static vel_status check_tree(sum_cursor *c, const vel_btree *t, const char **why) {
+static vel_status check_tree(merge_iter *c, const vel_btree *t, const char **why) {
     uint8_t key[KEYSPACE_ID_SIZE];
     btree_cursor at;
     vel_error error;
     store_u32(key, __builtin_bswap32(t->keyspace));
-    if (t->gaps || sum_seek(c, key, sizeof key, NULL, &error)) return VEL_OK;
+    if (t->gaps || merge_iter_seek(c, key, sizeof key, NULL, &error)) return VEL_OK;
     btree_seek(t, &at, NULL, 0, false);
     while (btree_next(&at)) {
-        vel_status status = sum_next(c, &error);
+        vel_status status = merge_iter_next(c, &error);
         if (status < 0) return VEL_OK;  /* a disk that fails */
         *why = "the runs do not have what a tree has";
         if (status || c->sum != 1 || memcmp(c->key, key, sizeof key) ||
@@ -20,22 +20,22 @@ static vel_status check_tree(sum_cursor *c, const vel_btree *t, const char **why
             return VEL_E_CORRUPT;
     }
     *why = "the runs have keys that a tree does not have";
-    return !sum_next(c, &error) && !memcmp(c->key, key, sizeof key) ? VEL_E_CORRUPT : VEL_OK;
+    return !merge_iter_next(c, &error) && !memcmp(c->key, key, sizeof key) ? VEL_E_CORRUPT : VEL_OK;
 }
 
 vel_status checkpoint_check(vel_engine *e, const char **why) {
     vel_keyspaces *s = &e->keyspaces;
-    sum_cursor c;
+    merge_iter c;
     if (!keyspaces_most_runs(s) || s->lost || s->write_buffer.count || e->options.read_only)
         return VEL_OK;
-    vel_status status = sum_open(&c, &s->runs[FAMILY_TREES], 0, RUNS_MAX);
+    vel_status status = merge_iter_open(&c, &s->runs[RUN_GROUP_TREES], 0, RUNS_MAX);
     for (uint32_t i = 0; !status && i < e->alive_count; i++) {
         const vel_collection *x = e->alive[i];
         if (x->ids_complete) status = check_tree(&c, &x->ids, why);
         for (uint32_t n = 0; !status && x->indexes && n < x->indexes->count; n++)
             status = check_tree(&c, &x->indexes->at[n]->tree, why);
     }
-    sum_close(&c);
+    merge_iter_close(&c);
     return status;
 }
 

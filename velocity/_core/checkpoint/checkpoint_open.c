@@ -8,14 +8,14 @@
 #include "log/segment.h"
 #include "write/ids.h"
 
-static bool is_listed(const runs_listing *l, uint64_t id) {
+static bool is_listed(const run_manifest *l, uint64_t id) {
     for (uint32_t i = 0; i < l->run_count; i++)
         if (l->runs[i].id == id) return true;
     return false;
 }
 
 /* Remove runs that no list names: nothing else ever would. */
-static void clear(const vel_engine *e, const runs_listing *l, uint64_t below) {
+static void clear(const vel_engine *e, const run_manifest *l, uint64_t below) {
     char path[VEL_PATH_MAX];
     struct dirent *entry;
     uint64_t id;
@@ -32,8 +32,8 @@ static void clear(const vel_engine *e, const runs_listing *l, uint64_t below) {
 
 void checkpoint_clear(vel_engine *e) {
     if (e->options.read_only) return;
-    listing_remove(e->directory);
-    clear(e, &e->keyspaces.listed, e->keyspaces.first_run);
+    run_manifest_remove(e->directory);
+    clear(e, &e->keyspaces.manifest, e->keyspaces.first_run);
 }
 
 /* An id that no run in the directory has, nor a later one. */
@@ -49,12 +49,12 @@ static uint64_t free_run(const vel_engine *e) {
 }
 
 /* The position of the segment up to which the runs go, if the log has the same ones up to there. */
-static bool find_place(const vel_engine *e, const runs_listing *l, uint32_t *position) {
+static bool find_place(const vel_engine *e, const run_manifest *l, uint32_t *position) {
     uint64_t hash = 0;
     *position = 0;
     for (uint32_t i = 0; i < e->log.count && l->segment; i++) {
         const vel_segment *s = e->log.list[i];
-        hash = listing_hash(hash, s->id, s->salt);
+        hash = run_manifest_hash(hash, s->id, s->salt);
         if (s->id != l->segment) continue;
         *position = i;
         return hash == l->segments && l->offset <= s->tail;
@@ -63,10 +63,10 @@ static bool find_place(const vel_engine *e, const runs_listing *l, uint32_t *pos
 }
 
 /* Whether the log that a manifest lists has the same, too. */
-static bool fits(const vel_manifest *m, const runs_listing *l) {
+static bool fits(const vel_manifest *m, const run_manifest *l) {
     uint64_t hash = 0;
     for (uint32_t i = 0; i < m->segment_count; i++) {
-        hash = listing_hash(hash, m->segments[i].id, m->segments[i].salt);
+        hash = run_manifest_hash(hash, m->segments[i].id, m->segments[i].salt);
         if (m->segments[i].id == l->segment) return hash == l->segments;
     }
     return false;
@@ -79,30 +79,30 @@ static vel_status verify_run(const vel_directory *in, const run_info *info, vel_
     vel_status status = run_open_listed(in, info, &run, error);
     if (status) return status;
     status = run_verify(run, error);
-    if (info->family == FAMILY_MAPS) runs_add(maps, run, RUNS_MAX);
+    if (info->group == RUN_GROUP_KEYDIRS) runs_add(maps, run, RUNS_MAX);
     else run_release(run);
     return status;
 }
 
-static vel_status list_documents(vel_runs *maps, const runs_listing *l, vel_buffer *out,
+static vel_status list_documents(vel_runs *maps, const run_manifest *l, vel_buffer *out,
                                  vel_error *error) {
-    sum_cursor in;
-    vel_status status = sum_open(&in, maps, 0, RUNS_MAX);
+    merge_iter in;
+    vel_status status = merge_iter_open(&in, maps, 0, RUNS_MAX);
     for (uint32_t i = 0; i < l->tree_count && !status; i++)
-        if (l->trees[i].definition == LISTED_MAP)
+        if (l->trees[i].definition == TREE_KEYDIR)
             status = map_list(&in, l->trees[i].keyspace, out, error);
-    sum_close(&in);
+    merge_iter_close(&in);
     return status;
 }
 
 vel_status checkpoint_verify(const vel_directory *in, const vel_manifest *m, vel_buffer *documents,
                              vel_error *error) {
-    runs_listing l;
+    run_manifest l;
     vel_runs maps;
-    vel_status status = m->clean ? listing_load(in, &l, error) : VEL_NOT_FOUND;
+    vel_status status = m->clean ? run_manifest_load(in, &l, error) : VEL_NOT_FOUND;
     if (!m->clean) return VEL_OK;
-    runs_begin(&maps, FAMILY_MAPS);
-    if (!status && (!fits(m, &l) || listing_most_runs(&l) >= RUNS_MAX)) status = VEL_NOT_FOUND;
+    runs_begin(&maps, RUN_GROUP_KEYDIRS);
+    if (!status && (!fits(m, &l) || run_manifest_most_runs(&l) >= RUNS_MAX)) status = VEL_NOT_FOUND;
     for (uint32_t i = 0; !status && i < l.run_count; i++)
         status = verify_run(in, &l.runs[i], &maps, error);
     if (!status) status = list_documents(&maps, &l, documents, error);
@@ -111,24 +111,24 @@ vel_status checkpoint_verify(const vel_directory *in, const vel_manifest *m, vel
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
-static vel_status open_runs(vel_engine *e, const runs_listing *l, vel_error *error) {
+static vel_status open_runs(vel_engine *e, const run_manifest *l, vel_error *error) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < l->run_count && !status; i++) {
         vel_run *run;
         status = run_open_listed(e->directory, &l->runs[i], &run, error);
-        if (!status) runs_add(&e->keyspaces.runs[run->info.family], run, RUNS_MAX);
+        if (!status) runs_add(&e->keyspaces.runs[run->info.group], run, RUNS_MAX);
     }
     return status;
 }
 
 /* The ordered ids need no definition. */
 static vel_status take_ids(vel_engine *e) {
-    const runs_listing *l = &e->keyspaces.listed;
+    const run_manifest *l = &e->keyspaces.manifest;
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < l->tree_count && !status; i++) {
-        const listed_tree *x = &l->trees[i];
+        const run_manifest_tree *x = &l->trees[i];
         vel_collection *c =
-            x->definition == LISTED_IDS ? catalog_by_id(e, x->collection) : NULL;
+            x->definition == TREE_IDS ? catalog_by_id(e, x->collection) : NULL;
         uint64_t count = x->count;
         if (!c || e->slab.budget) continue;  /* max_memory is spent on them only by a scan */
         keyspaces_add(e, &c->ids);
@@ -148,17 +148,17 @@ static void forget(vel_engine *e, const vel_error *error) {
         snprintf(s->text, sizeof s->text, "indexes were built anew: %.250s", error->what);
         vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
     }
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_forget(&s->runs[family]);
-    buffer_free(&s->listed.data);
-    s->listed = (runs_listing){0};
+    for (uint32_t group = 0; group < RUN_GROUPS; group++) runs_clear(&s->runs[group]);
+    buffer_free(&s->manifest.data);
+    s->manifest = (run_manifest){0};
     s->stale = true;
     s->first_run = s->next_run = free_run(e);
 }
 
 /* Whether all collections are still there: else their documents count in the segments. */
-static bool has_collections(vel_engine *e, const runs_listing *l) {
+static bool has_collections(vel_engine *e, const run_manifest *l) {
     for (uint32_t i = 0; i < l->tree_count; i++)
-        if (l->trees[i].definition == LISTED_MAP && !catalog_by_id(e, l->trees[i].collection))
+        if (l->trees[i].definition == TREE_KEYDIR && !catalog_by_id(e, l->trees[i].collection))
             return false;
     return true;
 }
@@ -166,7 +166,7 @@ static bool has_collections(vel_engine *e, const runs_listing *l) {
 /* The documents of all collections are in the runs only. */
 static vel_status take_maps(vel_engine *e) {
     vel_keyspaces *s = &e->keyspaces;
-    const runs_listing *l = &s->listed;
+    const run_manifest *l = &s->manifest;
     vel_status status = VEL_OK;
     s->next = l->next_keyspace;
     s->next_run = l->next_run;
@@ -175,12 +175,12 @@ static vel_status take_maps(vel_engine *e) {
         if (ids_noted(e->collections[i])) keyspaces_add(e, &e->collections[i]->ids);
     }
     for (uint32_t i = 0; i < l->tree_count && !status; i++) {
-        const listed_tree *x = &l->trees[i];
-        if (x->definition == LISTED_EXPIRIES) {
+        const run_manifest_tree *x = &l->trees[i];
+        if (x->definition == TREE_EXPIRIES) {
             s->expiries = x->keyspace;
             e->expiry.live = x->count;
             if (x->count) expiry_set_horizon(&e->expiry, INT64_MIN);
-        } else if (x->definition == LISTED_MAP) {
+        } else if (x->definition == TREE_KEYDIR) {
             vel_collection *c = catalog_by_id(e, x->collection);
             c->map = x->keyspace;
             ids_close(c);  /* until take_ids */
@@ -201,27 +201,27 @@ static vel_status take_maps(vel_engine *e) {
 }
 
 /* A staged list is the newer one. It does not fit until the manifest has followed. */
-static vel_status load_list(vel_engine *e, vel_error *error) {
-    runs_listing *l = &e->keyspaces.listed;
+static vel_status load_manifest(vel_engine *e, vel_error *error) {
+    run_manifest *l = &e->keyspaces.manifest;
     uint32_t position;
-    if (listing_load_staged(e->directory, l) && find_place(e, l, &position))
-        return e->options.read_only ? VEL_OK : listing_take_staged(e->directory, error);
+    if (run_manifest_load_staged(e->directory, l) && find_place(e, l, &position))
+        return e->options.read_only ? VEL_OK : run_manifest_commit(e->directory, error);
     buffer_free(&l->data);
-    return listing_load(e->directory, l, error);
+    return run_manifest_load(e->directory, l, error);
 }
 
 vel_status checkpoint_open(vel_engine *e) {
     vel_keyspaces *s = &e->keyspaces;
     const vel_log *log = &e->log;
-    const runs_listing *l = &s->listed;
+    const run_manifest *l = &s->manifest;
     vel_error error;
     uint32_t position = 0;
     if (s->refused) {
         forget(e, NULL);
         return VEL_NOT_FOUND;
     }
-    vel_status status = load_list(e, &error);
-    if (!status && (!find_place(e, l, &position) || listing_most_runs(l) > RUNS_MAX * 3 / 4 ||
+    vel_status status = load_manifest(e, &error);
+    if (!status && (!find_place(e, l, &position) || run_manifest_most_runs(l) > RUNS_MAX * 3 / 4 ||
                     l->segment_count != (l->segment ? position + 1 : 0) || !has_collections(e, l)))
         status = VEL_NOT_FOUND;
     bool behind = log->count && (position + 1 < log->count ||
@@ -240,13 +240,13 @@ vel_status checkpoint_open(vel_engine *e) {
 vel_status checkpoint_adopt_ids(vel_engine *e, vel_error *error) {
     vel_keyspaces *s = &e->keyspaces;
     if (s->tail) tail_sort(s->tail);
-    clear(e, &s->listed, UINT64_MAX);
+    clear(e, &s->manifest, UINT64_MAX);
     s->opened_seq = e->log.seq;
     s->stale = s->tail != NULL;
     /* Nobody asks for those of collections that were dropped since. */
-    for (uint32_t i = 0; i < s->listed.tree_count; i++)
-        s->waiting += listed_waits(&s->listed.trees[i]) &&
-                      catalog_by_id(e, s->listed.trees[i].collection) != NULL;
+    for (uint32_t i = 0; i < s->manifest.tree_count; i++)
+        s->waiting += tree_awaits_adoption(&s->manifest.trees[i]) &&
+                      catalog_by_id(e, s->manifest.trees[i].collection) != NULL;
     vel_status status = take_ids(e);
     if (!status) status = expiries_bring(e, INT64_MIN, error);
     if (s->write_buffer.count) checkpoint_flush(e);

@@ -141,8 +141,8 @@ vel_status checkpoint_rebuild(vel_engine *e, vel_error *error) {
     }
     atomic_set_release(&s->waiting, 0);
     keyspaces_close_readers(s);
-    for (vel_runs *runs = s->runs; runs < s->runs + RUN_FAMILIES; runs++) {
-        if (e->options.read_only) runs_forget(runs);
+    for (vel_runs *runs = s->runs; runs < s->runs + RUN_GROUPS; runs++) {
+        if (e->options.read_only) runs_clear(runs);
         else runs_drop(runs, e->directory, first_run);
     }
     return VEL_OK;

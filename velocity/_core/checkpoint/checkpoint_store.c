@@ -5,13 +5,16 @@
 #include "log/segment.h"
 #include "write/ids.h"
 
-#define JOINED_AT_CLOSE 4096u  /* pages: more are left to the next time */
+#define MERGED_AT_CLOSE 4096u  /* pages: more are left to the next time */
 
-static void describe_index(const vel_index *ix, listed_tree *to) {
-    *to = (listed_tree){.definition = ix->definition, .count = ix->tree.count,
-                        .documents = ix->lists.documents, .keyspace = ix->tree.keyspace,
-                        .collection = ix->collection->id, .fields = (uint32_t)ix->lists.fields,
-                        .ever = ix->lists.ever};
+static void describe_index(const vel_index *ix, run_manifest_tree *to) {
+    *to = (run_manifest_tree){.definition = ix->definition,
+                              .count = ix->tree.count,
+                              .documents = ix->lists.documents,
+                              .keyspace = ix->tree.keyspace,
+                              .collection = ix->collection->id,
+                              .fields = (uint32_t)ix->lists.fields,
+                              .ever = ix->lists.ever};
 }
 
 /* Whether an index may be taken over: what is not known of its lists is found out by building it
@@ -22,23 +25,23 @@ static bool is_whole(const vel_index *ix) {
 
 /* Every tree that is whole. */
 static vel_status describe(vel_engine *e, vel_buffer *trees) {
-    vel_status status = buffer_reserve(trees, sizeof(listed_tree));
+    vel_status status = buffer_reserve(trees, sizeof(run_manifest_tree));
     if (status) return status;
-    *(listed_tree *)(void *)trees->data =
-        (listed_tree){LISTED_EXPIRIES, e->expiry.live, 0, e->keyspaces.expiries, 0, 0, 0};
-    trees->size = sizeof(listed_tree);
+    *(run_manifest_tree *)(void *)trees->data =
+        (run_manifest_tree){TREE_EXPIRIES, e->expiry.live, 0, e->keyspaces.expiries, 0, 0, 0};
+    trees->size = sizeof(run_manifest_tree);
     for (uint32_t i = 0; i < e->collection_count; i++) {
         const vel_collection *c = e->collections[i];
         uint32_t count = c->indexes ? c->indexes->count : 0;
         /* While one that was dropped is being cleared, its documents count in the segments. */
         if (c->dropped && c->documents && c->table.directory) return VEL_BUSY;
         if (c->dropped) continue;
-        status = buffer_reserve(trees, (count + 2) * sizeof(listed_tree));
+        status = buffer_reserve(trees, (count + 2) * sizeof(run_manifest_tree));
         if (status) return status;
-        listed_tree *to = (listed_tree *)(void *)(trees->data + trees->size);
-        *to++ = (listed_tree){LISTED_MAP, c->documents, 0, c->map, c->id, 0, 0};
+        run_manifest_tree *to = (run_manifest_tree *)(void *)(trees->data + trees->size);
+        *to++ = (run_manifest_tree){TREE_KEYDIR, c->documents, 0, c->map, c->id, 0, 0};
         if (c->ids_complete || ids_noted(c))
-            *to++ = (listed_tree){LISTED_IDS, c->documents, 0, c->ids.keyspace, c->id, 0, 0};
+            *to++ = (run_manifest_tree){TREE_IDS, c->documents, 0, c->ids.keyspace, c->id, 0, 0};
         for (uint32_t n = 0; n < count; n++)
             if (is_whole(c->indexes->at[n])) describe_index(c->indexes->at[n], to++);
         trees->size = (size_t)((uint8_t *)to - trees->data);
@@ -57,18 +60,18 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *x = e->log.list[i];
         if (x->tail == SEGMENT_HEADER_SIZE) break;  /* one without frames may not stay */
-        m->l.segments = hash = listing_hash(hash, x->id, x->salt);
+        m->l.segments = hash = run_manifest_hash(hash, x->id, x->salt);
         m->l.segment = x->id;
         m->l.offset = x->tail;
         m->l.segment_count++;
-        listed_segment item = {x->put_bytes, x->live_bytes, x->tombstone_bytes, x->live_count,
-                               x->max_stamp};
+        run_manifest_segment item = {x->put_bytes, x->live_bytes, x->tombstone_bytes, x->live_count,
+                                     x->max_stamp};
         vel_status status = buffer_reserve(&m->totals, sizeof item);
         if (status) return status;
         memcpy(m->totals.data + m->totals.size, &item, sizeof item);
         m->totals.size += sizeof item;
     }
-    for (vel_runs *runs = s->runs; runs < s->runs + RUN_FAMILIES; runs++) {
+    for (vel_runs *runs = s->runs; runs < s->runs + RUN_GROUPS; runs++) {
         pthread_mutex_lock(&runs->lock);
         for (uint32_t i = 0; i < runs->count; i++) checkpoint_hold_run(m, runs->at[i]);
         pthread_mutex_unlock(&runs->lock);
@@ -76,26 +79,26 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     return describe(e, &m->trees);
 }
 
-static void sweep_runs(vel_engine *e) {
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
-        runs_sweep(&e->keyspaces.runs[family], e->directory);
+static void remove_obsolete_runs(vel_engine *e) {
+    for (uint32_t group = 0; group < RUN_GROUPS; group++)
+        runs_remove_obsolete(&e->keyspaces.runs[group], e->directory);
 }
 
 /* A list fits only the segments that it was made for. So a manifest with others is stored between
  * the list's two steps: whenever the process ends, the old list or the staged one fits. */
 static vel_status store(vel_engine *e, const checkpoint_snapshot *m, vel_error *error) {
-    vel_status status = listing_stage(e->directory, &m->l, error);
+    vel_status status = run_manifest_stage(e->directory, &m->l, error);
     if (status) return status == VEL_END ? VEL_OK : status;
     if (m->withheld) {
         log_end_withholding(&e->log, &e->commit_lock);
         (void)catalog_store(e, error);  /* compaction stores one, too, and tells of a failure */
     }
-    return listing_take_staged(e->directory, error);
+    return run_manifest_commit(e->directory, error);
 }
 
 vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status status,
                             vel_error *error) {
-    run_info infos[RUN_FAMILIES * RUNS_MAX];
+    run_info infos[RUN_GROUPS * RUNS_MAX];
     bool named = true;
     if (!status && atomic_get_relaxed(&e->keyspaces.lost)) status = VEL_E_CORRUPT;
     for (uint32_t i = 0; i < m->count && !status; i++) {
@@ -108,11 +111,11 @@ vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status st
     m->l.next_run = atomic_get_relaxed(&e->keyspaces.next_run);
     m->l.run_count = m->count;
     m->l.runs = infos;
-    m->l.tree_count = (uint32_t)(m->trees.size / sizeof(listed_tree));
-    m->l.trees = (const listed_tree *)(const void *)m->trees.data;
-    m->l.totals = (const listed_segment *)(const void *)m->totals.data;
+    m->l.tree_count = (uint32_t)(m->trees.size / sizeof(run_manifest_tree));
+    m->l.trees = (const run_manifest_tree *)(const void *)m->trees.data;
+    m->l.totals = (const run_manifest_segment *)(const void *)m->totals.data;
     if (!status) status = store(e, m, error);
-    if (!status) sweep_runs(e);
+    if (!status) remove_obsolete_runs(e);
     for (uint32_t i = 0; i < m->count; i++) run_release(m->runs[i]);
     buffer_free(&m->trees);
     buffer_free(&m->totals);
@@ -126,15 +129,15 @@ void checkpoint_close(vel_engine *e) {
     pthread_mutex_lock(&e->commit_lock);
     checkpoint_flush(e);
     pthread_mutex_unlock(&e->commit_lock);
-    while (checkpoint_merge(e, JOINED_AT_CLOSE)) {}
+    while (checkpoint_merge(e, MERGED_AT_CLOSE)) {}
     pthread_mutex_lock(&e->commit_lock);
     vel_status status = s->waiting ? VEL_BUSY : checkpoint_capture(e, &m);
     pthread_mutex_unlock(&e->commit_lock);
     if (status == VEL_BUSY) return;  /* nobody has used it: what is listed still holds */
     if (!m.count && !status) status = VEL_NOT_FOUND;
     if (!checkpoint_store(e, &m, status, &error)) return;
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++)
-        runs_drop(&s->runs[family], e->directory, UINT64_MAX);
-    listing_remove(e->directory);
-    sweep_runs(e);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++)
+        runs_drop(&s->runs[group], e->directory, UINT64_MAX);
+    run_manifest_remove(e->directory);
+    remove_obsolete_runs(e);
 }

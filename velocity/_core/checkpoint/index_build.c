@@ -66,7 +66,7 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
 
 /* Take an index over from the runs, if they have it. */
 static bool take(vel_engine *e, vel_index *ix) {
-    const listed_tree *x = keyspaces_adopt(e, &ix->tree, ix->collection->id, ix->definition);
+    const run_manifest_tree *x = keyspaces_adopt(e, &ix->tree, ix->collection->id, ix->definition);
     vel_error error;
     /* After a crash, the old hash could be that of another index, which was dropped. */
     if (!x && e->keyspaces.closed_cleanly)

@@ -33,7 +33,7 @@
 #define REREAD_DELAY (3 * DELAY_MIN)          /* after a read error; passes skip the segment */
 #define WAY_US 100                            /* between looks at whether another still waits */
 #define WAY_LOOKS 100                         /* then it is this pass's turn again */
-#define JOINS_AT_OPEN 128                     /* see compaction_begin */
+#define MERGES_AT_OPEN 128                     /* see compaction_begin */
 
 typedef struct {
     vel_engine *e;
@@ -383,7 +383,7 @@ void compaction_begin(vel_engine *e) {
     vel_error error;
     if (!e->directory || e->options.read_only) return;
     pthread_mutex_lock(&e->commit_lock);
-    bool at_once = compaction_joins(&e->log) > JOINS_AT_OPEN, pays = compaction_pays(e);
+    bool at_once = compaction_merges(&e->log) > MERGES_AT_OPEN, pays = compaction_pays(e);
     pthread_mutex_unlock(&e->commit_lock);
     /* A failure is kept for health. */
     if (at_once) (void)engine_compact(e, COMPACT_SMALL, &given_back, &error);

@@ -5,7 +5,7 @@
 
 #define GARBAGE_MIN ((uint64_t)1 << 20)       /* bytes: below this nobody is woken */
 #define GARBAGE_RATIO 4                       /* one part in this many of the files */
-#define JOINS_MAX 32                          /* more files than this that could be a part of the
+#define MERGES_MAX 32                          /* more files than this that could be a part of the
                                                * one before are merged */
 
 static uint64_t dead_puts(const vel_segment *s) { return s->put_bytes - s->live_bytes; }
@@ -15,15 +15,15 @@ static uint64_t garbage_of(const vel_segment *s) { return dead_puts(s) + s->tomb
 /* What an output takes of it, at most, but for the headers of frames. */
 static uint64_t kept(const vel_segment *s) { return s->live_bytes + s->tombstone_bytes; }
 
-uint32_t compaction_joins(const vel_log *log) {
+uint32_t compaction_merges(const vel_log *log) {
     log_requires_lock(log);
     uint64_t most = log_merged_size(log);
-    uint32_t joins = 0;
+    uint32_t merges = 0;
     for (uint32_t i = 1; i < log->count; i++) {
         const vel_segment *a = log->list[i - 1], *b = log->list[i];
-        joins += a->sealed && b->sealed && !a->damaged && !b->damaged && kept(a) + kept(b) <= most;
+        merges += a->sealed && b->sealed && !a->damaged && !b->damaged && kept(a) + kept(b) <= most;
     }
-    return joins;
+    return merges;
 }
 
 bool compaction_pays(vel_engine *e) {
@@ -37,7 +37,7 @@ bool compaction_pays(vel_engine *e) {
         used += s->tail;
     }
     return (garbage > GARBAGE_MIN && garbage > used / GARBAGE_RATIO) ||
-           compaction_joins(&e->log) > JOINS_MAX || e->log.replaced_bytes;
+           compaction_merges(&e->log) > MERGES_MAX || e->log.replaced_bytes;
 }
 
 bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stamp) {
@@ -69,7 +69,7 @@ void compaction_choose(compaction_choice *c) {
     }
     /* Many tombstones can only go when nothing dead is left before them. */
     if (c->extent == COMPACT_PAYING && tombstones > used / 8) c->extent = COMPACT_ALL;
-    c->merge = compaction_joins(log) > (c->extent == COMPACT_ALL ? 0 : JOINS_MAX);
+    c->merge = compaction_merges(log) > (c->extent == COMPACT_ALL ? 0 : MERGES_MAX);
 }
 
 static bool can_go(const compaction_choice *c, const vel_segment *s) {

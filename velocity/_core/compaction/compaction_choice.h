@@ -21,7 +21,7 @@ bool compaction_is_dead(const compaction_choice *c, uint32_t position);
  * as they are. */
 bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stamp);
 /* How many segments could be merged into the one before. */
-uint32_t compaction_joins(const vel_log *log);
+uint32_t compaction_merges(const vel_log *log);
 /* Set `merge`, and `extent` to all where tombstones can go in no other way. */
 void compaction_choose(compaction_choice *c);
 /* The end of the run of neighbours that begins at `position`. One output has room for all that may

@@ -9,7 +9,7 @@
 
 void keyspaces_begin(vel_keyspaces *s) {
     memset(s, 0, sizeof *s);
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_begin(&s->runs[family], family);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++) runs_begin(&s->runs[group], group);
     s->next_run = 1;
     s->expiries = 1;
     s->next = 2;
@@ -17,18 +17,18 @@ void keyspaces_begin(vel_keyspaces *s) {
 }
 
 void keyspaces_close(vel_keyspaces *s) {
-    buffer_free(&s->listed.data);
+    buffer_free(&s->manifest.data);
     write_buffer_free(&s->write_buffer);
     memtable_free(s->memtable);
     s->memtable = NULL;
     for (uint32_t i = 0; i < IMMUTABLE_MAX; i++) immutable_buffer_free(&s->immutable[i]);
     keyspaces_close_readers(s);
     free(s->pages);
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++) runs_close(&s->runs[family]);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++) runs_close(&s->runs[group]);
 }
 
 void keyspaces_close_readers(vel_keyspaces *s) {
-    for (uint32_t family = 0; family < RUN_FAMILIES; family++) sum_close(&s->readers[family]);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++) merge_iter_close(&s->readers[group]);
 }
 
 void immutable_buffer_free(immutable_buffer *t) {
@@ -62,7 +62,7 @@ void keyspaces_add_keydir(vel_engine *e, vel_collection *c) {
 }
 
 /* The first listed tree of a collection; they are in the order of collections. */
-static uint32_t first_listed(const runs_listing *l, uint32_t collection) {
+static uint32_t first_listed(const run_manifest *l, uint32_t collection) {
     uint32_t low = 0, high = l->tree_count;
     while (low < high) {
         uint32_t middle = (low + high) / 2;
@@ -77,14 +77,14 @@ bool keyspaces_adoption_pending(const vel_engine *e) {
     return e->keyspaces.waiting && e->log.seq == e->keyspaces.opened_seq;
 }
 
-const listed_tree *keyspaces_adopt(vel_engine *e, vel_btree *t, uint32_t collection,
-                                   uint64_t definition) {
+const run_manifest_tree *keyspaces_adopt(vel_engine *e, vel_btree *t, uint32_t collection,
+                                         uint64_t definition) {
     engine_requires_lock(e);
-    const runs_listing *l = &e->keyspaces.listed;
-    const listed_tree *found = NULL;
+    const run_manifest *l = &e->keyspaces.manifest;
+    const run_manifest_tree *found = NULL;
     if (!keyspaces_adoption_pending(e)) return NULL;
     for (uint32_t i = first_listed(l, collection); i < l->tree_count; i++) {
-        const listed_tree *x = &l->trees[i];
+        const run_manifest_tree *x = &l->trees[i];
         if (x->collection != collection) break;
         if (x->definition != definition) continue;
         if (found) return NULL;
@@ -99,22 +99,22 @@ void keyspaces_adopted(vel_engine *e, uint32_t collection) {
     vel_keyspaces *s = &e->keyspaces;
     uint32_t waiting = s->waiting;
     if (!waiting) return;
-    for (uint32_t i = first_listed(&s->listed, collection);
-         i < s->listed.tree_count && s->listed.trees[i].collection == collection; i++)
-        waiting -= listed_waits(&s->listed.trees[i]);
+    for (uint32_t i = first_listed(&s->manifest, collection);
+         i < s->manifest.tree_count && s->manifest.trees[i].collection == collection; i++)
+        waiting -= tree_awaits_adoption(&s->manifest.trees[i]);
     atomic_set_release(&s->waiting, waiting);
     if (waiting) return;
-    buffer_free(&s->listed.data);
+    buffer_free(&s->manifest.data);
     background_wake_flusher(e);  /* documents may have expired */
     if (!e->options.bounded) background_wake_checkpointer(e);  /* it reads them into memory */
 }
 
-static vel_status open_runs(vel_keyspaces *s, vel_runs *runs, sum_cursor *in) {
-    sum_close(in);
+static vel_status open_runs(vel_keyspaces *s, vel_runs *runs, merge_iter *in) {
+    merge_iter_close(in);
     if (s->read && !s->pages) s->pages = calloc(1, sizeof *s->pages);  /* NULL: it does without */
-    vel_status status = sum_open(in, runs, 0, RUNS_MAX);
-    if (status) sum_close(in);
-    for (uint32_t i = 0; i < in->count; i++) in->sources[i].run->kept = s->pages;
+    vel_status status = merge_iter_open(in, runs, 0, RUNS_MAX);
+    if (status) merge_iter_close(in);
+    for (uint32_t i = 0; i < in->count; i++) in->sources[i].run->cache = s->pages;
     return status;
 }
 
@@ -131,7 +131,7 @@ static vel_status open_reader(vel_engine *e, uint32_t keyspace, const uint64_t *
     engine_requires_lock(e);
     vel_keyspaces *s = &e->keyspaces;
     vel_runs *runs = &s->runs[keyspace_group(keyspace)];
-    sum_cursor *in = keyspaces_reader(s, keyspace);
+    merge_iter *in = keyspaces_reader(s, keyspace);
     bool same = in->count && in->changes == atomic_get_relaxed(&runs->changes);
     vel_status status = same ? VEL_OK : open_runs(s, runs, in);
     if ((atomic_add_relaxed(&runs->seeks, 1) + 1) % RUNS_SEEKS == 0 && e->opened && s->read)
@@ -152,21 +152,22 @@ vel_status keyspaces_seek(vel_engine *e, uint32_t keyspace, const uint8_t *key, 
     store_u32(whole, __builtin_bswap32(keyspace));
     memcpy(whole + KEYSPACE_ID_SIZE, key, size);
     vel_status status = open_reader(e, keyspace, NULL, error);
-    sum_cursor *in = keyspaces_reader(&e->keyspaces, keyspace);
-    return status ? status : sum_seek(in, whole, KEYSPACE_ID_SIZE + size, NULL, error);
+    merge_iter *in = keyspaces_reader(&e->keyspaces, keyspace);
+    return status ? status : merge_iter_seek(in, whole, KEYSPACE_ID_SIZE + size, NULL, error);
 }
 
 vel_status keyspaces_find(vel_engine *e, uint32_t keyspace, uint32_t tag, vel_error *error) {
     engine_requires_lock(e);
     uint64_t head = (uint64_t)keyspace << 32 | tag;
     vel_status status = open_reader(e, keyspace, &head, error);
-    return status ? status : sum_find(keyspaces_reader(&e->keyspaces, keyspace), head, error);
+    return status ? status
+                  : merge_iter_find(keyspaces_reader(&e->keyspaces, keyspace), head, error);
 }
 
 vel_status keyspaces_next(vel_engine *e, uint32_t keyspace, vel_error *error) {
     engine_requires_lock(e);
-    sum_cursor *in = keyspaces_reader(&e->keyspaces, keyspace);
-    vel_status status = sum_next(in, error);
+    merge_iter *in = keyspaces_reader(&e->keyspaces, keyspace);
+    vel_status status = merge_iter_next(in, error);
     return status || run_keyspace(in->key) == keyspace ? status : VEL_END;
 }
 
@@ -184,12 +185,12 @@ static vel_status bring(vel_engine *e, vel_btree *t, vel_latch *latch, const btr
     vel_keyspaces *s = &e->keyspaces;
     vel_error own;
     if (!error) error = &own;
-    sum_part part = {.keys = {0}};
+    merge_range part = {.keys = {0}};
     engine_requires_lock(e);
     vel_status status = open_reader(e, t->keyspace, NULL, error);
     if (!status)
-        status = sum_read_part(keyspaces_reader(s, t->keyspace), t->keyspace, gap, key, size, below,
-                               count, &part, error);
+        status = merge_iter_read_range(keyspaces_reader(s, t->keyspace), t->keyspace, gap, key,
+                                       size, below, count, &part, error);
     if (!status) {
         if (latch) latch_close(latch);
         status = btree_fill(t, gap, &part.part);

@@ -16,8 +16,8 @@
 #define VEL_KEYSPACES_H
 
 #include "base/latch.h"
-#include "runs/listing.h"
 #include "runs/memtable.h"
+#include "runs/run_manifest.h"
 
 struct vel_collection;
 struct vel_engine;
@@ -31,7 +31,7 @@ void immutable_buffer_free(immutable_buffer *t);
 /* There are four at most: the keeper's, a writer's, one that was begun when neither could be
  * written, and that of an undo. */
 #define IMMUTABLE_MAX 4u
-_Static_assert(2 * (IMMUTABLE_MAX + 1) <= SUM_TREES_MAX,
+_Static_assert(2 * (IMMUTABLE_MAX + 1) <= MERGE_TREES_MAX,
                "the reader has two trees of each journal");
 
 typedef struct {
@@ -40,9 +40,9 @@ typedef struct {
     vel_memtable *memtable;    /* owned: of `write_buffer` */
     immutable_buffer immutable[IMMUTABLE_MAX];  /* it adds these, too; those that cannot be written
                                                  * stay */
-    vel_runs runs[RUN_FAMILIES];
-    sum_cursor readers[RUN_FAMILIES];  /* over all runs of each */
-    run_pages *pages;         /* owned: the readers' */
+    vel_runs runs[RUN_GROUPS];
+    merge_iter readers[RUN_GROUPS];  /* over all runs of each */
+    run_page_cache *pages;         /* owned: the readers' */
     uint32_t next;            /* key space, without KEYSPACE_KEYDIR */
     uint32_t expiries;        /* key space of what expires, in all collections (keydir/map.h) */
     uint64_t first_run;       /* where the log was read instead: older ones are of no use */
@@ -61,7 +61,7 @@ typedef struct {
     /* The trees that the runs had at the last closing. They are needed until the indexes of every
      * collection are made, and no document may change before that. `waiting` counts those that are
      * not taken yet. */
-    runs_listing listed;
+    run_manifest manifest;
     bool closed_cleanly;      /* so the list has no tree of an index that was dropped */
     uint64_t opened_seq;      /* the log's sequence at opening */
     struct runs_tail *tail;   /* documents that the runs do not know as they are; replay/tail.h */
@@ -69,19 +69,19 @@ typedef struct {
     bool replaying;           /* opening applies the log to what the runs have */
     bool refused;             /* opening has failed with them, and does without; `text` says why */
     bool stale;               /* the file RUNS does not fit the log, or hardly; read relaxed */
-    bool listing;             /* atomic: it is being written */
+    bool storing_manifest;             /* atomic: it is being written */
     bool checkpointer_notified;         /* that the journal is short of room */
     bool load_all_requested;           /* the keeper was told that gaps are in use; read relaxed */
 } vel_keyspaces;
 
 /* The reader of a key space. */
-VEL_INLINE sum_cursor *keyspaces_reader(vel_keyspaces *s, uint32_t keyspace) {
+VEL_INLINE merge_iter *keyspaces_reader(vel_keyspaces *s, uint32_t keyspace) {
     return &s->readers[keyspace_group(keyspace)];
 }
 /* The count of runs in the family that has most. Takes no lock. */
 VEL_INLINE uint32_t keyspaces_most_runs(const vel_keyspaces *s) {
-    uint32_t trees = atomic_get_relaxed(&s->runs[FAMILY_TREES].count);
-    uint32_t maps = atomic_get_relaxed(&s->runs[FAMILY_MAPS].count);
+    uint32_t trees = atomic_get_relaxed(&s->runs[RUN_GROUP_TREES].count);
+    uint32_t maps = atomic_get_relaxed(&s->runs[RUN_GROUP_KEYDIRS].count);
     return trees > maps ? trees : maps;
 }
 /* Whether the journal should be written now, before it has used up its room. Takes no lock. */
@@ -91,11 +91,11 @@ VEL_INLINE bool keyspaces_should_flush(const vel_keyspaces *s) {
 /* Let the readers give up their runs. Requires: commit_lock. */
 void keyspaces_close_readers(vel_keyspaces *s);
 
-/* Give a new tree the key space that it has in the runs. `definition` is that of listed_tree.
+/* Give a new tree the key space that it has in the runs. `definition` is that of run_manifest_tree.
  * Returns the tree's item of the list, or NULL if the tree must be built, as when several items
  * match. Requires: commit_lock, or the engine is being opened. */
-const listed_tree *keyspaces_adopt(struct vel_engine *e, vel_btree *t, uint32_t collection,
-                                   uint64_t definition);
+const run_manifest_tree *keyspaces_adopt(struct vel_engine *e, vel_btree *t, uint32_t collection,
+                                         uint64_t definition);
 /* Whether documents must stay as they are until all indexes are made. Requires: commit_lock. */
 bool keyspaces_adoption_pending(const struct vel_engine *e);
 /* Note that the indexes of a collection are made. Requires: commit_lock. */
@@ -107,7 +107,8 @@ void keyspaces_adopted(struct vel_engine *e, uint32_t collection);
 vel_status keyspaces_seek(struct vel_engine *e, uint32_t keyspace, const uint8_t *key,
                           uint32_t size, vel_error *error);
 vel_status keyspaces_next(struct vel_engine *e, uint32_t keyspace, vel_error *error);
-/* As keyspaces_seek, for the keys of a map that begin with a tag, and no others (sum_find). */
+/* As keyspaces_seek, for the keys of a map that begin with a tag, and no others
+ * (merge_iter_find). */
 vel_status keyspaces_find(struct vel_engine *e, uint32_t keyspace, uint32_t tag, vel_error *error);
 /* Call it with the status of a read of the runs. After damage it builds all trees anew and returns
  * VEL_BUSY: the caller begins again. Requires: commit_lock. */

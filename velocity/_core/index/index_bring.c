@@ -17,7 +17,7 @@ vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_
 vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor *at, bool nonblock,
                                vel_error *error) {
     engine_requires_lock(e);
-    const sum_cursor *in = keyspaces_reader(&e->keyspaces, ix->tree.keyspace);
+    const merge_iter *in = keyspaces_reader(&e->keyspaces, ix->tree.keyspace);
     bool large = engine_sheds(e) && ix->tree.count * ENTRY_BYTES > e->cache.budget / SHED_SHARE;
     if (large && e->keyspaces.read && !nonblock) {
         vel_status status = keyspaces_seek(e, ix->tree.keyspace, at->from, at->from_size, error);

@@ -1,13 +1,13 @@
 /* map.c: see map.h. */
 #include "keydir/map.h"
 
-static sum_cursor *reader_of(const map_cursor *m) {
+static merge_iter *reader_of(const map_cursor *m) {
     return keyspaces_reader(&m->e->keyspaces, m->c->map);
 }
 
 vel_status map_next(map_cursor *m) {
     engine_requires_lock(m->e);
-    const sum_cursor *in = reader_of(m);
+    const merge_iter *in = reader_of(m);
     vel_status status = keyspaces_next(m->e, m->c->map, m->error);
     m->tag = TABLE_TAGS;
     if (status) return status == VEL_END ? VEL_OK : status;
@@ -25,7 +25,7 @@ vel_status map_skip(map_cursor *m, uint64_t tag) {
     if (m->begun && m->tag >= tag) return VEL_OK;
     store_u64(key, __builtin_bswap64((uint64_t)m->c->map << 32 | tag));
     vel_status status = m->begun
-        ? sum_skip(reader_of(m), key, sizeof key, m->error)
+        ? merge_iter_skip(reader_of(m), key, sizeof key, m->error)
         : keyspaces_seek(m->e, m->c->map, key + KEYSPACE_ID_SIZE, 4, m->error);
     m->begun = true;
     return status ? status : map_next(m);
@@ -44,14 +44,15 @@ vel_status map_check(const map_cursor *m) {
     if (reader_of(m)->sum == 1 && !(m->place & ~BLOCK_PLACE) && log->count &&
         address > log->list[0]->first && address < log->next_address)
         return VEL_OK;
-    return runs_unsound(m->error);
+    return runs_corrupt(m->error);
 }
 
-vel_status map_list(sum_cursor *in, uint32_t keyspace, vel_buffer *out, vel_error *error) {
+vel_status map_list(merge_iter *in, uint32_t keyspace, vel_buffer *out, vel_error *error) {
     uint8_t first[KEYSPACE_ID_SIZE];
     store_u32(first, __builtin_bswap32(keyspace));
-    vel_status status = sum_seek(in, first, sizeof first, NULL, error);
-    while (!status && !(status = sum_next(in, error)) && !memcmp(in->key, first, sizeof first)) {
+    vel_status status = merge_iter_seek(in, first, sizeof first, NULL, error);
+    while (!status && !(status = merge_iter_next(in, error)) &&
+           !memcmp(in->key, first, sizeof first)) {
         radix_item item = {__builtin_bswap64(load_u64(in->key + sizeof first + 4)),
                            __builtin_bswap32(load_u32(in->key + sizeof first))};
         if ((status = buffer_reserve(out, sizeof item))) break;
@@ -82,7 +83,7 @@ void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64
 /* Those that come first of what the heap lacks, and all of the same time. */
 static vel_status bring_expiries(vel_engine *e, vel_error *error) {
     uint8_t first[8];
-    const sum_cursor *in = keyspaces_reader(&e->keyspaces, e->keyspaces.expiries);
+    const merge_iter *in = keyspaces_reader(&e->keyspaces, e->keyspaces.expiries);
     int64_t last = e->expiry.horizon, next = INT64_MAX;
     size_t count = 0;
     store_time(first, last);

@@ -51,7 +51,7 @@ vel_status map_find(map_cursor *m, uint64_t tag);
 vel_status map_check(const map_cursor *m);
 
 /* Append place and tag of each document of a map to *out, as radix_item. VEL_OK, VEL_E_*. */
-vel_status map_list(sum_cursor *in, uint32_t keyspace, vel_buffer *out, vel_error *error);
+vel_status map_list(merge_iter *in, uint32_t keyspace, vel_buffer *out, vel_error *error);
 
 void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
                    int64_t expiry, bool inserted);

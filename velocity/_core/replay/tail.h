@@ -1,4 +1,4 @@
-/* tail.h: finds the documents that were changed after the runs were listed (runs/listing.h).
+/* tail.h: finds the documents that were changed after the runs were listed (runs/run_manifest.h).
  *
  * Opening applies the operations behind the place that the runs reach. For each document that they
  * change, it notes the record as it was at that place, and as it is now. The difference of their

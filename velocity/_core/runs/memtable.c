@@ -63,7 +63,7 @@ static bool lacks_head(vel_memtable *u, const vel_write_buffer *j, uint64_t head
     if (!u->heads && !(u->heads = calloc(HEADS_PAGES, RUN_PAGE_SIZE))) return false;
     for (const uint8_t *entry; (entry = entry_at(j, p)); p->at += 5 + load_u32(entry + 1)) {
         __builtin_prefetch(entry + 2 * WRITE_BUFFER_PREFETCH);
-        if (keyspace_group(run_keyspace(entry + 5)) != FAMILY_MAPS) continue;
+        if (keyspace_group(run_keyspace(entry + 5)) != RUN_GROUP_KEYDIRS) continue;
         uint64_t its = run_key_head(entry + 5);
         u->heads[run_filter_word(its, HEADS_PAGES)] |= bloom_bits(its);
     }
@@ -71,13 +71,13 @@ static bool lacks_head(vel_memtable *u, const vel_write_buffer *j, uint64_t head
 }
 
 vel_status memtable_add(vel_memtable **u, const vel_write_buffer *j, uint32_t keyspace,
-                        const uint64_t *head, vel_slab *slab, sum_cursor *to) {
+                        const uint64_t *head, vel_slab *slab, merge_iter *to) {
     if (!j->first) return VEL_OK;
     if (!*u && !(*u = memtable_new(slab))) return VEL_E_NOMEM;
     if (head && lacks_head(*u, j, *head)) return VEL_OK;
     vel_status status = catch_up(*u, j, keyspace);
     for (int inserted = 0; inserted < 2 && !status; inserted++)
         if ((*u)->keys[inserted].count)
-            sum_add_tree(to, &(*u)->keys[inserted], &(*u)->at[inserted], inserted ? 1 : -1);
+            merge_iter_add_tree(to, &(*u)->keys[inserted], &(*u)->at[inserted], inserted ? 1 : -1);
     return status;
 }

@@ -10,7 +10,7 @@
 #ifndef VEL_MEMTABLE_H
 #define VEL_MEMTABLE_H
 
-#include "runs/sum.h"
+#include "runs/merge_iter.h"
 
 #define MEMTABLE_KEYSPACES 15u  /* are sorted in one by one; all further ones together */
 
@@ -28,10 +28,10 @@ typedef struct {
 } vel_memtable;
 
 /* Let a cursor count what a journal has of a key space, or with `head` of the keys that begin so
- * (sum_find). *u is NULL at first. The cursor must seek before it reads, and again after each such
- * call. VEL_OK, VEL_E_NOMEM. The caller calls memtable_free. */
+ * (merge_iter_find). *u is NULL at first. The cursor must seek before it reads, and again after
+ * each such call. VEL_OK, VEL_E_NOMEM. The caller calls memtable_free. */
 vel_status memtable_add(vel_memtable **u, const vel_write_buffer *j, uint32_t keyspace,
-                        const uint64_t *head, vel_slab *slab, sum_cursor *to);
+                        const uint64_t *head, vel_slab *slab, merge_iter *to);
 void memtable_free(vel_memtable *u);
 /* Bytes in the slab. */
 VEL_INLINE uint64_t memtable_memory(const vel_memtable *u) {

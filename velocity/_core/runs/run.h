@@ -3,7 +3,7 @@
  *
  * A run holds what changed in all trees during some time. A key begins with the number of its tree,
  * big-endian (write_buffer.h). The sum over all runs is what the trees hold. Opposite signs cancel,
- * so the order of the runs does not matter (sum.h).
+ * so the order of the runs does not matter (merge_iter.h).
  *
  * There are two families of runs, and the highest bit of a tree's number says which has the tree.
  * Each read of a document on disk asks all runs with maps, so these are joined soon. The other
@@ -48,12 +48,12 @@
 #define RUN_KEY_MAX (KEYSPACE_ID_SIZE + BTREE_KEY_MAX)
 #define RUN_HEIGHT_MAX 12u
 #define RUN_SLACK 16u  /* bytes behind a key that may be read and written: keys go by words */
-#define RUN_KEY_ROOM (RUN_KEY_MAX + RUN_SLACK)
+#define RUN_KEY_CAPACITY (RUN_KEY_MAX + RUN_SLACK)
 #define RUN_HEAD 8u    /* bytes: the key space and the tag of a map's key */
 #define RUN_FILTER_LEVEL 0xFFFFu
 #define RUN_FILTER_WORDS (RUN_PAGE_SIZE / 8 - 1)
 
-enum { FAMILY_TREES, FAMILY_MAPS, RUN_FAMILIES };
+enum { RUN_GROUP_TREES, RUN_GROUP_KEYDIRS, RUN_GROUPS };
 #define KEYSPACE_KEYDIR (1u << 31)
 VEL_INLINE uint32_t keyspace_group(uint32_t keyspace) { return keyspace / KEYSPACE_KEYDIR; }
 VEL_INLINE uint32_t run_keyspace(const uint8_t *key) { return __builtin_bswap32(load_u32(key)); }
@@ -93,7 +93,7 @@ typedef struct {
     uint64_t id, salt;
     uint64_t entries;
     uint32_t pages;       /* with the header */
-    uint32_t root, height, family;
+    uint32_t root, height, group;
 } run_info;
 
 typedef struct {
@@ -101,7 +101,7 @@ typedef struct {
     int fd;
     bool synced;
     uint32_t holds;       /* atomic: run_hold, run_release */
-    uint64_t seeks;       /* atomic: of cursors over several runs (sum.h) */
+    uint64_t seeks;       /* atomic: of cursors over several runs (merge_iter.h) */
     char path[VEL_PATH_MAX];
 } vel_run;
 
@@ -126,13 +126,13 @@ typedef struct {
     uint32_t child;           /* in inner nodes its child */
     int64_t sum;
     uint32_t size, shared;    /* of its key; bytes that the page takes of the key before */
-    uint8_t key[RUN_KEY_ROOM];
+    uint8_t key[RUN_KEY_CAPACITY];
     uint8_t bytes[RUN_PAGE_SIZE + RUN_SLACK];
 } run_node;
 
 /* Inner pages and pages of filters that were read and checked, so that a seek reads one page of a
  * run at most. The oldest makes room. Zeroed: none. */
-#define RUN_PAGES_KEPT 1536u
+#define RUN_CACHED_PAGES 1536u
 #define RUN_PAGE_HINTS 32768u  /* so many that the pages of two runs seldom share one */
 typedef struct {
     uint64_t seed;            /* of its checksum, which tells pages of all runs apart */
@@ -141,25 +141,25 @@ typedef struct {
 typedef struct {
     uint16_t hints[RUN_PAGE_HINTS];  /* by seed: the place that a page was given last */
     uint16_t oldest;                 /* place */
-    run_page_name names[RUN_PAGES_KEPT];
-    uint8_t bytes[RUN_PAGES_KEPT][RUN_PAGE_SIZE];
-} run_pages;
+    run_page_name names[RUN_CACHED_PAGES];
+    uint8_t bytes[RUN_CACHED_PAGES][RUN_PAGE_SIZE];
+} run_page_cache;
 
 /* Pages in a row that were read together, for a cursor that will come to all leaves. Zeroed: none.
  */
-#define RUN_PAGES_AHEAD 8u
+#define RUN_READAHEAD_PAGES 8u
 typedef struct {
     uint32_t first, count;
-    uint8_t bytes[RUN_PAGES_AHEAD][RUN_PAGE_SIZE];
-} run_ahead;
+    uint8_t bytes[RUN_READAHEAD_PAGES][RUN_PAGE_SIZE];
+} run_readahead;
 
 typedef struct {
     vel_run *run;
-    run_pages *kept;          /* the caller's; NULL: none */
-    run_ahead *ahead;         /* likewise */
+    run_page_cache *cache;          /* the caller's; NULL: none */
+    run_readahead *readahead;         /* likewise */
     int64_t before;           /* after run_seek: the sum of the signs of all keys before */
     uint32_t low_size;        /* after run_seek: no key of the leaf is less than `low` */
-    uint8_t low[RUN_KEY_ROOM];
+    uint8_t low[RUN_KEY_CAPACITY];
     run_node nodes[];         /* by level */
 } run_cursor;
 
@@ -171,7 +171,7 @@ vel_status run_cursor_new(vel_run *r, run_cursor **out);
  * VEL_E_IO. */
 vel_status run_seek(run_cursor *c, const uint8_t *key, uint32_t size, bool below, vel_error *error);
 /* VEL_NOT_FOUND if the run surely has no key that begins with this head, else as run_seek. The
- * cursor stays where it is. Without `kept` it does not ask the filter. */
+ * cursor stays where it is. Without `cache` it does not ask the filter. */
 vel_status run_may_have(run_cursor *c, uint64_t head, vel_error *error);
 /* As run_seek for a key after the one at hand, without `below`. It is quicker if that is near. */
 vel_status run_skip(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error);
@@ -195,7 +195,7 @@ typedef struct {
     int64_t sum;              /* of the signs in the page and below */
     uint8_t restart[RUN_RESTARTS][RUN_RESTART_SIZE];
     uint32_t first_size, last_size;
-    uint8_t first[RUN_KEY_ROOM], last[RUN_KEY_ROOM];
+    uint8_t first[RUN_KEY_CAPACITY], last[RUN_KEY_CAPACITY];
 } run_level;
 
 typedef struct {
@@ -231,7 +231,7 @@ void run_discard(const vel_directory *in, vel_run *r);
 /* Write the net changes of a journal that is not empty: a run for each family, as run_write_begin
  * and run_write_end do. After a failure there is none. */
 vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
-                      const run_info infos[RUN_FAMILIES], vel_run *out[RUN_FAMILIES],
+                      const run_info infos[RUN_GROUPS], vel_run *out[RUN_GROUPS],
                       vel_error *error);
 
 #endif

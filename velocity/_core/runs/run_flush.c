@@ -29,7 +29,7 @@ static counts gather(const vel_write_buffer *j, radix_item *item) {
             __builtin_prefetch(entry + GATHER_AHEAD);
             *item++ =
                 (radix_item){keyspace << 1 | keyspace_group(keyspace), (uintptr_t)(entry + 1)};
-            met.maps += keyspace_group(keyspace) == FAMILY_MAPS;
+            met.maps += keyspace_group(keyspace) == RUN_GROUP_KEYDIRS;
             met.deleted += !*entry;
         }
     }
@@ -84,13 +84,13 @@ static vel_status write_sums(run_writer *w, const radix_item *items, size_t coun
 }
 
 /* Sort and write the key spaces of one family. The items are in the order of key spaces. */
-static vel_status write_family(run_writer *w, radix_item *items, size_t count, radix_item *spare,
-                               vel_error *error) {
+static vel_status write_group(run_writer *w, radix_item *items, size_t count, radix_item *spare,
+                              vel_error *error) {
     vel_status status = VEL_OK;
     for (size_t from = 0, to; from < count && !status; from = to) {
         uint64_t keyspace = items[from].key;
         for (to = from + 1; to < count && items[to].key == keyspace;) to++;
-        if (keyspace % 2 != w->run->info.family) continue;
+        if (keyspace % 2 != w->run->info.group) continue;
         radix_sort_strings(NULL, items + from, spare, to - from, KEYSPACE_ID_SIZE);
         status = write_sums(w, items + from, to - from, error);
         for (size_t i = from; i < to; i++) items[i].key = keyspace;
@@ -99,26 +99,26 @@ static vel_status write_family(run_writer *w, radix_item *items, size_t count, r
 }
 
 vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
-                      const run_info infos[RUN_FAMILIES], vel_run *out[RUN_FAMILIES],
+                      const run_info infos[RUN_GROUPS], vel_run *out[RUN_GROUPS],
                       vel_error *error) {
     vel_buffer room = {0};
     vel_status status = buffer_reserve(&room, 2 * j->count * sizeof(radix_item));
-    memset(out, 0, RUN_FAMILIES * sizeof *out);
+    memset(out, 0, RUN_GROUPS * sizeof *out);
     if (status) return status;
     radix_item *items = (radix_item *)(void *)room.data;
     counts met = gather(j, items);
     size_t count = met.deleted ? cancel_pairs(items, items + j->count, j->count) : j->count;
     radix_sort(items, items + count, count);
-    for (uint32_t family = 0; family < RUN_FAMILIES && !status; family++) {
+    for (uint32_t group = 0; group < RUN_GROUPS && !status; group++) {
         run_writer *w;
-        size_t keys = family == FAMILY_MAPS ? met.maps : j->count - met.maps;
-        status = run_write_begin(in, &infos[family], keys, &w);
-        if (!status) status = write_family(w, items, count, items + count, error);
-        status = run_write_end(w, status, &out[family], error);
+        size_t keys = group == RUN_GROUP_KEYDIRS ? met.maps : j->count - met.maps;
+        status = run_write_begin(in, &infos[group], keys, &w);
+        if (!status) status = write_group(w, items, count, items + count, error);
+        status = run_write_end(w, status, &out[group], error);
     }
-    for (uint32_t family = 0; family < RUN_FAMILIES && status; family++) {
-        if (out[family]) run_discard(in, out[family]);
-        out[family] = NULL;
+    for (uint32_t group = 0; group < RUN_GROUPS && status; group++) {
+        if (out[group]) run_discard(in, out[group]);
+        out[group] = NULL;
     }
     buffer_free(&room);
     return status;

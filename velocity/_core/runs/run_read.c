@@ -13,8 +13,8 @@ vel_status run_cursor_new(vel_run *r, run_cursor **out) {
     run_cursor *c = malloc(sizeof *c + r->info.height * sizeof *c->nodes);
     if (!c) return VEL_E_NOMEM;
     c->run = r;
-    c->kept = NULL;
-    c->ahead = NULL;
+    c->cache = NULL;
+    c->readahead = NULL;
     for (uint32_t i = 0; i < r->info.height; i++) c->nodes[i].number = 0;
     *out = c;
     return VEL_OK;
@@ -32,10 +32,10 @@ static vel_status pages_fetch(const run_cursor *c, uint32_t number, uint8_t *to,
 
 static vel_status leaf_fetch_ahead(const run_cursor *c, uint32_t number, uint8_t *to,
                                    vel_error *error) {
-    run_ahead *a = c->ahead;
+    run_readahead *a = c->readahead;
     if (number - a->first >= a->count) {
         a->first = number;
-        a->count = RUN_PAGES_AHEAD;
+        a->count = RUN_READAHEAD_PAGES;
         vel_status status = pages_fetch(c, number, (uint8_t *)a->bytes, &a->count, error);
         if (status) return status;
     }
@@ -46,7 +46,7 @@ static vel_status leaf_fetch_ahead(const run_cursor *c, uint32_t number, uint8_t
 static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number, uint8_t *to,
                             vel_error *error) {
     const vel_run *r = c->run;
-    vel_status status = c->ahead && !level ? leaf_fetch_ahead(c, number, to, error)
+    vel_status status = c->readahead && !level ? leaf_fetch_ahead(c, number, to, error)
                                            : pages_fetch(c, number, to, &(uint32_t){1}, error);
     if (status) return status;
     if (load_u32(to) != (uint32_t)xxh3_64(to + 4, RUN_PAGE_SIZE - 4, r->info.salt + number))
@@ -60,13 +60,13 @@ static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number
 /* The same among the pages that are kept. *out holds until the next one is asked for. */
 static vel_status page_keep(const run_cursor *c, uint32_t level, uint32_t number,
                             const uint8_t **out, vel_error *error) {
-    run_pages *kept = c->kept;
+    run_page_cache *kept = c->cache;
     uint64_t seed = c->run->info.salt + number;
     uint16_t *place = &kept->hints[seed % RUN_PAGE_HINTS];
     vel_status status = VEL_OK;
     if (kept->names[*place].seed != seed || kept->names[*place].level != level) {
         *place = kept->oldest;
-        kept->oldest = (uint16_t)((*place + 1u) % RUN_PAGES_KEPT);
+        kept->oldest = (uint16_t)((*place + 1u) % RUN_CACHED_PAGES);
         status = page_read(c, level, number, kept->bytes[*place], error);
         kept->names[*place] = (run_page_name){seed, status ? 0 : level};
     }
@@ -76,7 +76,7 @@ static vel_status page_keep(const run_cursor *c, uint32_t level, uint32_t number
 
 static vel_status node_read(run_cursor *c, uint32_t level, uint32_t number, vel_error *error) {
     const uint8_t *kept;
-    if (!level || !c->kept) return page_read(c, level, number, c->nodes[level].bytes, error);
+    if (!level || !c->cache) return page_read(c, level, number, c->nodes[level].bytes, error);
     vel_status status = page_keep(c, level, number, &kept, error);
     if (!status) memcpy(c->nodes[level].bytes, kept, RUN_PAGE_SIZE);
     return status;
@@ -86,7 +86,7 @@ vel_status run_may_have(run_cursor *c, uint64_t head, vel_error *error) {
     const run_info *info = &c->run->info;
     const uint8_t *page;
     uint32_t first = info->root + 1;
-    if (!c->kept || first == info->pages) return VEL_OK;
+    if (!c->cache || first == info->pages) return VEL_OK;
     uint64_t word = run_filter_word(head, info->pages - first);
     vel_status status =
         page_keep(c, RUN_FILTER_LEVEL, first + (uint32_t)(word / RUN_FILTER_WORDS), &page, error);
@@ -297,13 +297,13 @@ vel_status run_verify(vel_run *r, vel_error *error) {
     run_cursor *c;
     vel_status status = run_cursor_new(r, &c);
     if (status) return status;
-    c->kept = calloc(1, sizeof *c->kept);
-    status = c->kept ? run_seek(c, (uint8_t[RUN_SLACK]){0}, 0, false, error) : VEL_E_NOMEM;
+    c->cache = calloc(1, sizeof *c->cache);
+    status = c->cache ? run_seek(c, (uint8_t[RUN_SLACK]){0}, 0, false, error) : VEL_E_NOMEM;
     while (!status && !(status = run_next(c, error)))
         status = run_may_have(c, run_key_head(c->nodes->key), error);
     if (status == VEL_NOT_FOUND)
         status = damaged(c, c->nodes->number, "the filter lacks one of its keys", error);
-    free(c->kept);
+    free(c->cache);
     free(c);
     return status == VEL_END ? VEL_OK : status;
 }

@@ -11,7 +11,7 @@
 /* Bytes between two syncs. The keeper lists no journal while it waits for one, so each is short. */
 #define SYNCED_TOGETHER (16u * PAGES_TOGETHER)
 #define FILTER_PAGE_KEYS 4096u  /* 8 bits each: one question of 30 is answered wrongly */
-#define FILTER_PAGES_MAX (RUN_PAGES_KEPT / 3 * 2)  /* the rest is for the smaller runs */
+#define FILTER_PAGES_MAX (RUN_CACHED_PAGES / 3 * 2)  /* the rest is for the smaller runs */
 #define FILTER_KEYS_MIN 256u    /* fewer lie in one leaf, which a cursor keeps */
 #define CHILD_SIZE 12u
 #define SIZES_MAX 4u  /* bytes of the two varints of an entry */
@@ -92,7 +92,7 @@ vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64
     w->pages.size = RUN_PAGE_SIZE;
     /* A filter that readers cannot keep would spare them nothing. */
     uint64_t pages = keys / FILTER_PAGE_KEYS + 1, bytes = pages * RUN_FILTER_WORDS * 8;
-    if (info->family != FAMILY_MAPS || keys < FILTER_KEYS_MIN || pages > FILTER_PAGES_MAX)
+    if (info->group != RUN_GROUP_KEYDIRS || keys < FILTER_KEYS_MIN || pages > FILTER_PAGES_MAX)
         return VEL_OK;
     if (buffer_reserve(&w->filter, bytes)) return VEL_E_NOMEM;
     memset(w->filter.data, 0, bytes);

@@ -1,9 +1,9 @@
-/* sum_part.c: reads a part of a tree out of the runs. See sum.h. */
-#include "runs/sum.h"
+/* merge_range.c: reads a part of a tree out of the runs. See merge_iter.h. */
+#include "runs/merge_iter.h"
 
 typedef struct {
     uint32_t size;
-    uint8_t key[RUN_KEY_ROOM];
+    uint8_t key[RUN_KEY_CAPACITY];
 } bound;
 
 static bound bound_of(uint32_t keyspace, const uint8_t *key, uint32_t size) {
@@ -18,7 +18,7 @@ static int order_of(const bound *b, const uint8_t *key, uint32_t size) {
 }
 
 /* The greatest bound of the leaves, one of each run, that a key belongs to. */
-static vel_status find_low(sum_cursor *c, const bound *key, bool below, bound *low,
+static vel_status find_low(merge_iter *c, const bound *key, bool below, bound *low,
                            vel_error *error) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < c->count && !status; i++) {
@@ -32,12 +32,12 @@ static vel_status find_low(sum_cursor *c, const bound *key, bool below, bound *l
 }
 
 /* Read keys up to `end`, but not many more than are wanted. *ended: those were all. */
-static vel_status read_keys(sum_cursor *c, const bound *end, const bound *key, uint64_t count,
-                            sum_part *out, bool *ended, vel_error *error) {
+static vel_status read_keys(merge_iter *c, const bound *end, const bound *key, uint64_t count,
+                            merge_range *out, bool *ended, vel_error *error) {
     vel_status status;
-    while (!(status = sum_next(c, error)) && order_of(end, c->key, c->size) > 0) {
+    while (!(status = merge_iter_next(c, error)) && order_of(end, c->key, c->size) > 0) {
         uint32_t size = c->size - KEYSPACE_ID_SIZE;
-        if (c->sum != 1) return runs_unsound(error);
+        if (c->sum != 1) return runs_corrupt(error);
         if (out->part.count >= count && order_of(key, c->key, c->size) < 0) return VEL_OK;
         if ((status = buffer_reserve(&out->keys, 4 + size))) return status;
         store_u32(out->keys.data + out->keys.size, size);
@@ -49,9 +49,9 @@ static vel_status read_keys(sum_cursor *c, const bound *end, const bound *key, u
     return status == VEL_END ? VEL_OK : status;
 }
 
-vel_status sum_read_part(sum_cursor *c, uint32_t keyspace, const btree_gap *gap, const uint8_t *key,
-                         uint32_t size, bool below, uint64_t count, sum_part *out,
-                         vel_error *error) {
+vel_status merge_iter_read_range(merge_iter *c, uint32_t keyspace, const btree_gap *gap,
+                                 const uint8_t *key, uint32_t size, bool below, uint64_t count,
+                                 merge_range *out, vel_error *error) {
     bound low = bound_of(keyspace, gap->low, gap->low_size), first = low;
     bound high = gap->ends ? bound_of(keyspace + 1, NULL, 0)
                            : bound_of(keyspace, gap->high, gap->high_size);
@@ -60,16 +60,16 @@ vel_status sum_read_part(sum_cursor *c, uint32_t keyspace, const btree_gap *gap,
     int64_t gap_at, part_at;
     memset(&out->part, 0, sizeof out->part);
     out->keys = (vel_buffer){0};
-    vel_status status = sum_seek(c, first.key, first.size, &gap_at, error);
+    vel_status status = merge_iter_seek(c, first.key, first.size, &gap_at, error);
     if (!status) status = find_low(c, &at, below, &low, error);
-    if (!status) status = sum_seek(c, low.key, low.size, &part_at, error);
+    if (!status) status = merge_iter_seek(c, low.key, low.size, &part_at, error);
     if (!status)
         status = read_keys(c, whole ? &high : &at, &at, below ? UINT64_MAX : count, out, &ended,
                            error);
     if (status) return status;
     uint64_t before = (uint64_t)(part_at - gap_at), all = before + out->part.count;
     if (part_at < gap_at || all > gap->count || (ended && whole && all != gap->count))
-        return runs_unsound(error);
+        return runs_corrupt(error);
     const uint8_t *end = ended ? at.key : c->key;
     out->part.high_size = (ended ? at.size : c->size) - KEYSPACE_ID_SIZE;
     memcpy(out->high, end + KEYSPACE_ID_SIZE, out->part.high_size);

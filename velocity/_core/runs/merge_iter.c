@@ -1,33 +1,33 @@
-/* sum.c: see sum.h. */
-#include "runs/sum.h"
+/* merge_iter.c: see merge_iter.h. */
+#include "runs/merge_iter.h"
 
-void runs_begin(vel_runs *r, uint32_t family) {
+void runs_begin(vel_runs *r, uint32_t group) {
     memset(r, 0, sizeof *r);
-    r->family = family;
+    r->group = group;
     pthread_mutex_init(&r->lock, NULL);
 }
 
-void runs_forget(vel_runs *r) {
+void runs_clear(vel_runs *r) {
     for (uint32_t i = 0; i < r->count; i++) run_release(r->at[i]);
-    while (r->gone_count) run_release(r->gone[--r->gone_count]);
+    while (r->obsolete_count) run_release(r->obsolete[--r->obsolete_count]);
     r->count = 0;
     atomic_add_relaxed(&r->changes, 1);
 }
 
 void runs_close(vel_runs *r) {
-    runs_forget(r);
+    runs_clear(r);
     pthread_mutex_destroy(&r->lock);
 }
 
-vel_status runs_unsound(vel_error *error) {
+vel_status runs_corrupt(vel_error *error) {
     return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs contradict one another");
 }
 
 /* --- cursors ---------------------------------------------------------------------------------- */
 
-vel_status sum_open(sum_cursor *c, vel_runs *r, uint32_t from, uint32_t to) {
+vel_status merge_iter_open(merge_iter *c, vel_runs *r, uint32_t from, uint32_t to) {
     vel_status status = VEL_OK;
-    *c = (sum_cursor){0};
+    *c = (merge_iter){0};
     pthread_mutex_lock(&r->lock);
     if (to > r->count) to = r->count;
     c->changes = r->changes;
@@ -40,7 +40,7 @@ vel_status sum_open(sum_cursor *c, vel_runs *r, uint32_t from, uint32_t to) {
     return status;
 }
 
-void sum_close(sum_cursor *c) {
+void merge_iter_close(merge_iter *c) {
     for (uint32_t i = 0; i < c->count; i++) {
         run_release(c->sources[i].run->run);
         free(c->sources[i].run);
@@ -48,10 +48,10 @@ void sum_close(sum_cursor *c) {
     c->count = c->trees = c->width = 0;
 }
 
-void sum_add_tree(sum_cursor *c, const vel_btree *t, btree_cursor *at, int sign) {
-    vel_assert(c->trees < SUM_TREES_MAX);
+void merge_iter_add_tree(merge_iter *c, const vel_btree *t, btree_cursor *at, int sign) {
+    vel_assert(c->trees < MERGE_TREES_MAX);
     at->tree = t;
-    c->sources[c->count + c->trees++] = (sum_source){.tree = at, .sign = sign};
+    c->sources[c->count + c->trees++] = (merge_source){.tree = at, .sign = sign};
 }
 
 /* --- the least key ---------------------------------------------------------------------------
@@ -68,24 +68,24 @@ void sum_add_tree(sum_cursor *c, const vel_btree *t, btree_cursor *at, int sign)
 #define CODE_ENDED (UINT64_MAX - CODE_SOURCE)  /* and 0 is a key that differs nowhere */
 
 /* The code of a source's key beside a lesser one that begins with `shared` of its bytes. */
-VEL_INLINE uint64_t code_of(const sum_source *s, uint32_t shared) {
+VEL_INLINE uint64_t code_of(const merge_source *s, uint32_t shared) {
     uint32_t at = shared & ~3u, there = s->size - at < 4 ? s->size - at : 4;
     uint64_t bytes = __builtin_bswap32(load_u32(s->key + at)) & ~(0xFFFFFFFFull >> 8 * there);
     return (uint64_t)(0xFFFEu - at) << 48 | bytes << 16 | there << 8;
 }
 
 /* A match of two equal codes. Returns the winner; the loser gets its code beside that one. */
-static VEL_ONE_COPY uint64_t play_tie(const sum_cursor *c, uint64_t *loser, uint64_t code) {
+static VEL_ONE_COPY uint64_t play_tie(const merge_iter *c, uint64_t *loser, uint64_t code) {
     uint64_t common = code & ~(uint64_t)CODE_SOURCE, one = code - common, other = *loser - common;
     if (!common || common == CODE_ENDED) return code;
-    const sum_source *a = &c->sources[one], *b = &c->sources[other];
+    const merge_source *a = &c->sources[one], *b = &c->sources[other];
     uint32_t shared = run_keys_share(a->key, a->size, b->key, b->size);
     int order = run_keys_order(a->key, a->size, b->key, b->size, shared);
     *loser = !order ? other : order < 0 ? code_of(b, shared) | other : code_of(a, shared) | one;
     return order <= 0 ? code : common | other;
 }
 
-VEL_INLINE uint64_t play(const sum_cursor *c, uint64_t *loser, uint64_t code) {
+VEL_INLINE uint64_t play(const merge_iter *c, uint64_t *loser, uint64_t code) {
     uint64_t other = *loser, winner = other < code ? other : code;
     if (vel_unlikely((code ^ other) <= CODE_SOURCE)) return play_tie(c, loser, code);
     *loser = code ^ other ^ winner;
@@ -93,7 +93,7 @@ VEL_INLINE uint64_t play(const sum_cursor *c, uint64_t *loser, uint64_t code) {
 }
 
 /* Play all matches below one. Returns the winner. */
-static uint64_t play_all(sum_cursor *c, uint32_t match) {
+static uint64_t play_all(merge_iter *c, uint32_t match) {
     if (match < c->width) {
         c->matches[match] = play_all(c, 2 * match);
         return play(c, &c->matches[match], play_all(c, 2 * match + 1));
@@ -104,7 +104,7 @@ static uint64_t play_all(sum_cursor *c, uint32_t match) {
 }
 
 /* `status` is that of moving the sources. */
-static vel_status begin_tournament(sum_cursor *c, vel_status status) {
+static vel_status begin_tournament(merge_iter *c, vel_status status) {
     for (c->width = 1; c->width < c->count + c->trees;) c->width *= 2;
     c->matches[0] = status ? CODE_ENDED : play_all(c, 1);
     return status;
@@ -112,7 +112,7 @@ static vel_status begin_tournament(sum_cursor *c, vel_status status) {
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
-VEL_INLINE vel_status source_next(sum_source *s, vel_error *error) {
+VEL_INLINE vel_status source_next(merge_source *s, vel_error *error) {
     if (vel_unlikely(!s->run)) {
         s->key = btree_next(s->tree) ? s->tree->key : NULL;
         s->size = s->tree->size;
@@ -125,19 +125,19 @@ VEL_INLINE vel_status source_next(sum_source *s, vel_error *error) {
     return status == VEL_END ? VEL_OK : status;
 }
 
-static bool is_before(const sum_source *s, const uint8_t *key, uint32_t size) {
+static bool is_before(const merge_source *s, const uint8_t *key, uint32_t size) {
     if (!s->key) return false;
     uint32_t shared = run_keys_share(s->key, s->size, key, size);
     return run_keys_order(s->key, s->size, key, size, shared) < 0;
 }
 
-static int64_t source_before(const sum_source *s, const uint8_t *key, uint32_t size) {
+static int64_t source_before(const merge_source *s, const uint8_t *key, uint32_t size) {
     if (s->run) return s->run->before;
     return s->sign * (int64_t)btree_count_range(s->tree->tree, key, 0, key, size);
 }
 
 /* Go to the first key of a source that is not less than the one at hand. */
-static vel_status source_seek(sum_cursor *c, sum_source *s, int64_t *before, vel_error *error) {
+static vel_status source_seek(merge_iter *c, merge_source *s, int64_t *before, vel_error *error) {
     vel_status status = VEL_OK;
     if (s->run) atomic_add_relaxed(&s->run->run->seeks, 1);
     if (s->run) status = run_seek(s->run, c->key, c->size, false, error);
@@ -146,8 +146,8 @@ static vel_status source_seek(sum_cursor *c, sum_source *s, int64_t *before, vel
     return status ? status : source_next(s, error);
 }
 
-vel_status sum_seek(sum_cursor *c, const uint8_t *key, uint32_t size, int64_t *before,
-                    vel_error *error) {
+vel_status merge_iter_seek(merge_iter *c, const uint8_t *key, uint32_t size, int64_t *before,
+                           vel_error *error) {
     vel_status status = VEL_OK;
     if (before) *before = 0;
     if ((c->size = size)) memcpy(c->key, key, size);
@@ -156,12 +156,12 @@ vel_status sum_seek(sum_cursor *c, const uint8_t *key, uint32_t size, int64_t *b
     return begin_tournament(c, status);
 }
 
-vel_status sum_find(sum_cursor *c, uint64_t head, vel_error *error) {
+vel_status merge_iter_find(merge_iter *c, uint64_t head, vel_error *error) {
     vel_status status = VEL_OK;
     store_u64(c->key, __builtin_bswap64(head));
     c->size = RUN_HEAD;
     for (uint32_t i = 0; i < c->count + c->trees && !status; i++) {
-        sum_source *s = &c->sources[i];
+        merge_source *s = &c->sources[i];
         s->key = NULL;
         if (s->run) status = run_may_have(s->run, head, error);
         if (!status) status = source_seek(c, s, NULL, error);
@@ -170,11 +170,11 @@ vel_status sum_find(sum_cursor *c, uint64_t head, vel_error *error) {
     return begin_tournament(c, status);
 }
 
-vel_status sum_skip(sum_cursor *c, const uint8_t *key, uint32_t size, vel_error *error) {
+vel_status merge_iter_skip(merge_iter *c, const uint8_t *key, uint32_t size, vel_error *error) {
     vel_status status = VEL_OK;
     memcpy(c->key, key, size);
     for (uint32_t i = 0; i < c->count + c->trees && !status; i++) {
-        sum_source *s = &c->sources[i];
+        merge_source *s = &c->sources[i];
         if (!is_before(s, c->key, size)) continue;
         if (s->run) status = run_skip(s->run, c->key, size, error);
         else btree_seek(s->tree->tree, s->tree, c->key, size, false);
@@ -184,9 +184,9 @@ vel_status sum_skip(sum_cursor *c, const uint8_t *key, uint32_t size, vel_error 
 }
 
 /* Let the winner, whose key is the one at hand, go on to its next one. */
-VEL_INLINE vel_status winner_next(sum_cursor *c, vel_error *error) {
-    uint32_t i = sum_ahead(c);
-    sum_source *s = &c->sources[i];
+VEL_INLINE vel_status winner_next(merge_iter *c, vel_error *error) {
+    uint32_t i = merge_iter_winner(c);
+    merge_source *s = &c->sources[i];
     vel_status status = source_next(s, error);
     uint64_t code = CODE_ENDED;
     if (vel_likely(s->key != NULL)) {
@@ -201,16 +201,16 @@ VEL_INLINE vel_status winner_next(sum_cursor *c, vel_error *error) {
     return status;
 }
 
-vel_status sum_next(sum_cursor *c, vel_error *error) {
+vel_status merge_iter_next(merge_iter *c, vel_error *error) {
     int sum = 0;
     vel_assert(c->width);
     while (!sum) {
         if (c->matches[0] >= CODE_ENDED) return VEL_END;
-        const sum_source *s = &c->sources[sum_ahead(c)];
+        const merge_source *s = &c->sources[merge_iter_winner(c)];
         c->size = s->size;
         run_key_copy(c->key, s->key, s->size);
         do {
-            sum += c->sources[sum_ahead(c)].sign;
+            sum += c->sources[merge_iter_winner(c)].sign;
             vel_status status = winner_next(c, error);
             if (status) return status;
         } while (c->matches[0] <= CODE_SOURCE);
@@ -219,20 +219,20 @@ vel_status sum_next(sum_cursor *c, vel_error *error) {
     return VEL_OK;
 }
 
-vel_status sum_copy_leaf(sum_cursor *c, bool came, run_writer *to, vel_error *error) {
+vel_status merge_iter_copy_leaf(merge_iter *c, bool came, run_writer *to, vel_error *error) {
     if (c->matches[0] >= CODE_ENDED || to->filter_pages) return VEL_MISMATCH;
-    sum_source *s = &c->sources[sum_ahead(c)];
+    merge_source *s = &c->sources[merge_iter_winner(c)];
     if (!s->run || !run_begins_leaf(s->run)) return VEL_MISMATCH;
     uint8_t next_keyspace[KEYSPACE_ID_SIZE + RUN_SLACK] = {0};
     store_u32(next_keyspace, __builtin_bswap32(run_keyspace(c->key) + 1));
-    const sum_source *end = &(sum_source){.key = next_keyspace, .size = KEYSPACE_ID_SIZE};
+    const merge_source *end = &(merge_source){.key = next_keyspace, .size = KEYSPACE_ID_SIZE};
     if (!is_before(s, end->key, end->size)) return VEL_MISMATCH;
-    for (const sum_source *other = c->sources; other < c->sources + c->count + c->trees; other++)
+    for (const merge_source *other = c->sources; other < c->sources + c->count + c->trees; other++)
         if (other != s && is_before(other, end->key, end->size)) end = other;
     run_key_copy(c->key, s->key, c->size = s->size);
     vel_status status = run_pass_leaf(s->run, end->key, end->size, error);
     if (status) return status;
-    if (came && s->run->before != load_u32(s->run->nodes->bytes + 8)) return runs_unsound(error);
+    if (came && s->run->before != load_u32(s->run->nodes->bytes + 8)) return runs_corrupt(error);
     status = run_write_leaf(to, s->run, c->key, c->size, error);
     return begin_tournament(c, status ? status : source_next(s, error));
 }

@@ -1,29 +1,30 @@
-/* listing.c: see listing.h. */
-#include "runs/listing.h"
+/* run_manifest.c: see run_manifest.h. */
+#include "runs/run_manifest.h"
 
 #include "log/fileio.h"
 #include "value/value_key.h"
 
 #define HEADER_SIZE 64u
 #define CHECKSUM_SIZE 8u
-#define SIZE_MAX_LISTING ((uint64_t)1 << 30)
+#define RUN_MANIFEST_SIZE_MAX ((uint64_t)1 << 30)
 
-static const char LISTING_MAGIC[8] = {'V', 'E', 'L', 'R', 'U', 'N', 'S', '1'};
+static const char RUN_MANIFEST_MAGIC[8] = {'V', 'E', 'L', 'R', 'U', 'N', 'S', '1'};
 
-_Static_assert(sizeof(run_info) == 40 && sizeof(listed_tree) == 40 &&
-                   sizeof(listed_segment) == 40, "items are read in place");
+_Static_assert(sizeof(run_info) == 40 && sizeof(run_manifest_tree) == 40 &&
+                   sizeof(run_manifest_segment) == 40, "items are read in place");
 
-static void listing_path(char *out, size_t size, const vel_directory *in) {
+static void run_manifest_path(char *out, size_t size, const vel_directory *in) {
     snprintf(out, size, "%.1000s/RUNS", in->path);
 }
 
 static const char OTHER_FORMAT[] = "another format version";
 
-static const char *read_header(const uint8_t *p, size_t size, runs_listing *out) {
-    if (size < HEADER_SIZE + CHECKSUM_SIZE || memcmp(p, LISTING_MAGIC, 8)) return "wrong magic";
+static const char *read_header(const uint8_t *p, size_t size, run_manifest *out) {
+    if (size < HEADER_SIZE + CHECKSUM_SIZE || memcmp(p, RUN_MANIFEST_MAGIC, 8))
+        return "wrong magic";
     if (load_u64(p + size - CHECKSUM_SIZE) != xxh3_64(p, size - CHECKSUM_SIZE, 0))
         return "the checksum is wrong";
-    if (load_u32(p + 8) != LISTING_FORMAT || load_u32(p + 12) != KEY_FORMAT)
+    if (load_u32(p + 8) != RUN_MANIFEST_FORMAT || load_u32(p + 12) != KEY_FORMAT)
         return OTHER_FORMAT;
     out->segments = load_u64(p + 16);
     out->segment = load_u64(p + 24);
@@ -34,81 +35,82 @@ static const char *read_header(const uint8_t *p, size_t size, runs_listing *out)
     out->tree_count = load_u32(p + 56);
     out->segment_count = load_u32(p + 60);
     uint64_t items = out->run_count * (uint64_t)sizeof(run_info) +
-                     out->tree_count * (uint64_t)sizeof(listed_tree) +
-                     out->segment_count * (uint64_t)sizeof(listed_segment);
+                     out->tree_count * (uint64_t)sizeof(run_manifest_tree) +
+                     out->segment_count * (uint64_t)sizeof(run_manifest_segment);
     if (size != HEADER_SIZE + items + CHECKSUM_SIZE) return "it is not as long as its counts say";
     out->runs = (const run_info *)(const void *)(p + HEADER_SIZE);
-    out->trees = (const listed_tree *)(const void *)(out->runs + out->run_count);
-    out->totals = (const listed_segment *)(const void *)(out->trees + out->tree_count);
+    out->trees = (const run_manifest_tree *)(const void *)(out->runs + out->run_count);
+    out->totals = (const run_manifest_segment *)(const void *)(out->trees + out->tree_count);
     return NULL;
 }
 
-static bool items_fit(const runs_listing *l) {
+static bool items_fit(const run_manifest *l) {
     for (uint32_t i = 0; i < l->run_count; i++) {
         const run_info *r = &l->runs[i];
         if (r->id >= l->next_run || r->root >= r->pages || !r->root || !r->height ||
-            r->height > RUN_HEIGHT_MAX || r->family >= RUN_FAMILIES)
+            r->height > RUN_HEIGHT_MAX || r->group >= RUN_GROUPS)
             return false;
     }
     for (uint32_t i = 0; i < l->tree_count; i++) {
         uint32_t keyspace = l->trees[i].keyspace ^
-                            (l->trees[i].definition == LISTED_MAP) * KEYSPACE_KEYDIR;
+                            (l->trees[i].definition == TREE_KEYDIR) * KEYSPACE_KEYDIR;
         if (keyspace >= l->next_keyspace || !keyspace) return false;
     }
     return l->next_keyspace < KEYSPACE_KEYDIR;
 }
 
-uint32_t listing_most_runs(const runs_listing *l) {
+uint32_t run_manifest_most_runs(const run_manifest *l) {
     uint32_t maps = 0;
-    for (uint32_t i = 0; i < l->run_count; i++) maps += l->runs[i].family == FAMILY_MAPS;
+    for (uint32_t i = 0; i < l->run_count; i++) maps += l->runs[i].group == RUN_GROUP_KEYDIRS;
     return maps > l->run_count - maps ? maps : l->run_count - maps;
 }
 
-static vel_status load(const vel_directory *in, const char *path, runs_listing *out,
+static vel_status load(const vel_directory *in, const char *path, run_manifest *out,
                        vel_error *error) {
-    *out = (runs_listing){0};
-    vel_status status = file_load(in, path, SIZE_MAX_LISTING, &out->data, error);
+    *out = (run_manifest){0};
+    vel_status status = file_load(in, path, RUN_MANIFEST_SIZE_MAX, &out->data, error);
     if (status) return status == VEL_E_TOO_LARGE ? VEL_E_CORRUPT : status;
     const uint8_t *p = out->data.data;
     const char *why = read_header(p, out->data.size, out);
-    if (why == OTHER_FORMAT && load_u32(p + 8) < LISTING_FORMAT) return VEL_NOT_FOUND;
+    if (why == OTHER_FORMAT && load_u32(p + 8) < RUN_MANIFEST_FORMAT) return VEL_NOT_FOUND;
     if (!why && !items_fit(out)) why = "an item is impossible";
     if (!why) return VEL_OK;
     return vel_fail(error, VEL_E_CORRUPT, 0, path, 0, "the list of runs is damaged: %s", why);
 }
 
-vel_status listing_load(const vel_directory *in, runs_listing *out, vel_error *error) {
+vel_status run_manifest_load(const vel_directory *in, run_manifest *out, vel_error *error) {
     char path[VEL_PATH_MAX];
-    listing_path(path, sizeof path, in);
+    run_manifest_path(path, sizeof path, in);
     return load(in, path, out, error);
 }
 
-bool listing_load_staged(const vel_directory *in, runs_listing *out) {
+bool run_manifest_load_staged(const vel_directory *in, run_manifest *out) {
     char path[VEL_PATH_MAX];
-    listing_path(path, sizeof path, in);
+    run_manifest_path(path, sizeof path, in);
     strcat(path, FILE_STAGED);
-    *out = (runs_listing){0};
+    *out = (run_manifest){0};
     return file_exists(in, path) && !load(in, path, out, NULL);
 }
 
-vel_status listing_take_staged(const vel_directory *in, vel_error *error) {
+vel_status run_manifest_commit(const vel_directory *in, vel_error *error) {
     char path[VEL_PATH_MAX];
-    listing_path(path, sizeof path, in);
+    run_manifest_path(path, sizeof path, in);
     vel_status status = file_take_staged(in, path, error);
     return status ? status : directory_sync(in, error);
 }
 
-vel_status listing_stage(const vel_directory *in, const runs_listing *l, vel_error *error) {
+vel_status run_manifest_stage(const vel_directory *in, const run_manifest *l, vel_error *error) {
     char path[VEL_PATH_MAX];
     vel_buffer there = {0}, data = {0};
-    size_t runs = l->run_count * sizeof(run_info), trees = l->tree_count * sizeof(listed_tree);
-    size_t totals = l->segment_count * sizeof(listed_segment);
-    listing_path(path, sizeof path, in);
+    size_t runs = l->run_count * sizeof(run_info),
+           trees = l->tree_count * sizeof(run_manifest_tree);
+    size_t totals = l->segment_count * sizeof(run_manifest_segment);
+    run_manifest_path(path, sizeof path, in);
     vel_status status = buffer_reserve(&data, HEADER_SIZE + runs + trees + totals + CHECKSUM_SIZE);
     if (status) return status;
     uint8_t *p = data.data;
-    memcpy(p, LISTING_MAGIC, 8);
-    store_u32(p + 8, LISTING_FORMAT);
+    memcpy(p, RUN_MANIFEST_MAGIC, 8);
+    store_u32(p + 8, RUN_MANIFEST_FORMAT);
     store_u32(p + 12, KEY_FORMAT);
     store_u64(p + 16, l->segments);
     store_u64(p + 24, l->segment);
@@ -124,17 +126,17 @@ vel_status listing_stage(const vel_directory *in, const runs_listing *l, vel_err
     data.size = HEADER_SIZE + runs + trees + totals;
     store_u64(p + data.size, xxh3_64(p, data.size, 0));
     data.size += CHECKSUM_SIZE;
-    bool same = !file_load(in, path, SIZE_MAX_LISTING, &there, NULL) && there.size == data.size &&
-                !memcmp(there.data, data.data, data.size);
+    bool same = !file_load(in, path, RUN_MANIFEST_SIZE_MAX, &there, NULL) &&
+                there.size == data.size && !memcmp(there.data, data.data, data.size);
     status = same ? VEL_END : file_stage(in, path, data.data, data.size, error);
     buffer_free(&there);
     buffer_free(&data);
     return status;
 }
 
-void listing_remove(const vel_directory *in) {
+void run_manifest_remove(const vel_directory *in) {
     char path[VEL_PATH_MAX];
-    listing_path(path, sizeof path, in);
+    run_manifest_path(path, sizeof path, in);
     if (!file_exists(in, path)) return;
     file_discard(in, path);
     (void)directory_sync(in, NULL);  /* a list that comes back names runs that are gone: no harm */
