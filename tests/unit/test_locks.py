@@ -13,7 +13,7 @@ ALL_REQUIRE = re.compile(
 )
 # Only these types lead to the lock. Other functions are checked where they are called.
 KNOWS_THE_LOCK = (
-    r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|map_cursor|compaction_choice) \*"
+    r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|keydir_cursor|compaction_choice) \*"
 )
 
 

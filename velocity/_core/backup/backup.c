@@ -6,7 +6,7 @@
 #include "base/report.h"
 #include "db/block.h"
 #include "db/catalog.h"
-#include "write/drop.h"
+#include "write/cache_mode.h"
 
 #include <unistd.h>
 
@@ -17,7 +17,7 @@
 #define REST_TIMES_MAX 3                 /* as long as the work before it */
 #define NAP_NS 2000000                   /* between two looks at the feed in a rest */
 
-/* --- collections ---------------------------------------------------------------------------- */
+/* --- collections ------------------------------------------------------------------------------ */
 
 /* Where a collection is in b->sources, or belongs. */
 static size_t source_place(const vel_backup *b, uint32_t id) {
@@ -44,13 +44,13 @@ static bool base_has(const vel_backup *b, uint32_t id) {
 }
 
 /* Hold a collection. Requires commit_lock. */
-static vel_status source_add(vel_backup *b, vel_collection *c, uint64_t swept) {
+static vel_status source_add(vel_backup *b, vel_collection *c, uint64_t scanned) {
     engine_requires_lock(b->e);
     size_t at = source_place(b, c->id);
     if (array_reserve(b->sources, b->source_count, b->source_capacity, 1, 16)) return VEL_E_NOMEM;
     memmove(b->sources + at + 1, b->sources + at, (b->source_count - at) * sizeof *b->sources);
     collection_hold(c);
-    b->sources[at] = (backup_source){c, 0, swept};
+    b->sources[at] = (backup_source){c, 0, scanned};
     b->source_count++;
     return VEL_OK;
 }
@@ -86,11 +86,12 @@ static vel_status write_names(backup_out *o, uint32_t collection) {
     return status;
 }
 
-/* --- what changes meanwhile ----------------------------------------------------------------- */
+/* --- what changes meanwhile ------------------------------------------------------------------- */
 
 /* Whether the sweep is still to come to a document. It will find this change, or a later one. */
 static bool lies_ahead(const vel_backup *b, const backup_source *source, const uint8_t *record) {
-    return table_tag(engine_hash(b->e, record_id(record), record_id_size(record))) > source->swept;
+    return table_tag(engine_hash(b->e, record_id(record), record_id_size(record))) >
+           source->scanned;
 }
 
 /* Take in what has changed, at least up to this batch. */
@@ -113,13 +114,13 @@ static vel_status follow(vel_backup *b, uint64_t seq) {
     return status;
 }
 
-/* --- all documents -------------------------------------------------------------------------- */
+/* --- all documents ---------------------------------------------------------------------------- */
 
-typedef struct { vel_backup *b; uint32_t collection; uint64_t before; } sweeping;
+typedef struct { vel_backup *b; uint32_t collection; uint64_t before; } scanning;
 
 static vel_status visit(void *context, const uint8_t *record, uint64_t header) {
-    const sweeping *s = context;
-    if ((header & BLOCK_LOCATION) < s->before)
+    const scanning *s = context;
+    if ((header & BLOCK_ADDRESS) < s->before)
         return backup_out_kept(&s->b->out, s->collection, record);
     return backup_out_record(&s->b->out, s->collection, record);
 }
@@ -140,27 +141,27 @@ static vel_status rest(vel_backup *b, int64_t begun, int64_t worked) {
 }
 
 /* Write all documents of the source at this place. */
-static vel_status sweep(vel_backup *b, size_t at) {
-    vel_sweep s;
+static vel_status log_scan(vel_backup *b, size_t at) {
+    vel_log_scan s;
     vel_collection *c = b->sources[at].c;
-    sweeping to = {b, c->id, base_has(b, c->id) ? b->before : 0};
+    scanning to = {b, c->id, base_has(b, c->id) ? b->before : 0};
     size_t slice = b->e->options.bounded ? DISK_SLICE : MEMORY_SLICE;
-    vel_status status = sweep_open(&s, b->e, c, false, b->out.error);
+    vel_status status = log_scan_open(&s, b->e, c, false, b->out.error);
     while (!status && !s.done && !collection_dropped(c)) {
         int64_t begun = clock_monotonic_ns(), before = clock_thread_ns();
-        status = sweep_next(&s, slice, visit, &to);
+        status = log_scan_next(&s, slice, visit, &to);
         int64_t worked = clock_thread_ns() - before;
-        b->sources[at].swept = sweep_reached(&s);
+        b->sources[at].scanned = log_scan_reached(&s);
         if (status == VEL_NOT_FOUND && collection_dropped(c)) status = VEL_OK;
         if (!status) status = follow(b, atomic_get_acquire(&b->e->log.seq));
         if (!status && !s.done) status = rest(b, begun, worked);
         if (!status && atomic_get_relaxed(&b->e->closing)) status = VEL_E_CLOSED;
     }
-    sweep_close(&s);
+    log_scan_close(&s);
     return status;
 }
 
-/* --- the end -------------------------------------------------------------------------------- */
+/* --- the end ---------------------------------------------------------------------------------- */
 
 /* The collections as they are after the last batch so far, one behind the other in *out, each with
  * its size and id before it. Requires commit_lock. */
@@ -219,7 +220,7 @@ static vel_status finish(vel_backup *b) {
     return backup_out_end(&b->out);
 }
 
-/* --- the whole ------------------------------------------------------------------------------ */
+/* --- the whole -------------------------------------------------------------------------------- */
 
 /* Give the backup its id, and find out whether b->base is part of this database's history. */
 static vel_status identify(vel_backup *b, bool *continues, vel_error *error) {
@@ -310,7 +311,7 @@ vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress
     if (!status) status = backup_out_begin(o);
     if (!status) status = follow(b, atomic_get_acquire(&e->log.seq));
     for (size_t i = 0; i < count && !status; i++)
-        if (!b->sources[i].swept) status = sweep(b, i);
+        if (!b->sources[i].scanned) status = log_scan(b, i);
     if (!status) status = finish(b);
     engine_leave(e);
     return status;

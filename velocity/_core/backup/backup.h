@@ -16,7 +16,7 @@
 #define VEL_BACKUP_H
 
 #include "backup/backup_out.h"
-#include "scan/sweep.h"
+#include "scan/log_order_scan.h"
 
 /* The earlier backup that an incremental one is based on. */
 typedef struct {
@@ -30,7 +30,7 @@ typedef struct {
 typedef struct {
     vel_collection *c;
     uint32_t names;            /* how many of them are written */
-    uint64_t swept;            /* documents with a higher tag are still to be visited */
+    uint64_t scanned;            /* documents with a higher tag are still to be visited */
 } backup_source;
 
 typedef struct {

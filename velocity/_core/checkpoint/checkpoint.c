@@ -4,8 +4,8 @@
 #include "checkpoint/warm_up.h"
 #include "db/wake.h"
 #include "index/index.h"
-#include "keydir/parts.h"
-#include "keydir/shed.h"
+#include "keydir/evict.h"
+#include "keydir/partition.h"
 
 #define LIST_WAIT ((int64_t)5000000000)  /* ns */
 
@@ -102,7 +102,7 @@ static void flush_end(vel_engine *e, flush *f) {
     if (f->read && !f->status) immutable_buffer_free(f->read);
     keyspaces_close_readers(&e->keyspaces);  /* they would keep the files of runs that were
                                               * joined */
-    shed_soon(e);
+    evict_request(e);
 }
 
 void checkpoint_flush(vel_engine *e) {
@@ -207,7 +207,7 @@ static vel_status list_keyspaces(merging *j) {
         uint32_t count = c->indexes ? c->indexes->count : 0;
         if ((status = buffer_reserve(&found, (count + 2) * sizeof(uint32_t)))) break;
         uint32_t *to = (uint32_t *)(void *)(found.data + found.size);
-        if (c->map) *to++ = c->map;
+        if (c->keydir) *to++ = c->keydir;
         if (c->ids.write_buffer) *to++ = c->ids.keyspace;
         for (uint32_t n = 0; n < count; n++) *to++ = c->indexes->at[n]->tree.keyspace;
         found.size = (size_t)((uint8_t *)to - found.data);
@@ -238,16 +238,16 @@ static bool keyspace_exists(void *context, uint32_t keyspace) {
 /* How many keys the runs of a family would have if nothing had gone. */
 static uint64_t count_live_keys(vel_engine *e, uint32_t group) {
     pthread_mutex_lock(&e->commit_lock);
-    uint64_t maps = 0, trees = e->keyspaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
+    uint64_t keydirs = 0, trees = e->keyspaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
-        maps += c->documents;
+        keydirs += c->documents;
         if (c->ids.write_buffer) trees += c->documents;
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
             trees += c->indexes->at[n]->tree.count;
     }
     pthread_mutex_unlock(&e->commit_lock);
-    return group == RUN_GROUP_KEYDIRS ? maps : trees;
+    return group == RUN_GROUP_KEYDIRS ? keydirs : trees;
 }
 
 static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max);
@@ -290,8 +290,8 @@ static bool merge_group(vel_engine *e, uint32_t group, const uint32_t busy[RUN_G
 }
 
 static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max) {
-    bool maps = merge_group(e, RUN_GROUP_KEYDIRS, busy, pages_max);
-    return merge_group(e, RUN_GROUP_TREES, busy, pages_max) || maps;
+    bool keydirs = merge_group(e, RUN_GROUP_KEYDIRS, busy, pages_max);
+    return merge_group(e, RUN_GROUP_TREES, busy, pages_max) || keydirs;
 }
 
 bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
@@ -301,7 +301,7 @@ bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
 /* --- bringing in ------------------------------------------------------------------------------ */
 
 /* Some of a tree's gaps; false: it has none. `at` is zeroed for another tree. */
-static bool bring_some(vel_engine *e, uint32_t collection, uint32_t index, btree_gap *at) {
+static bool fault_in_some(vel_engine *e, uint32_t collection, uint32_t index, btree_unloaded *at) {
     vel_error error;
     vel_status status = VEL_END;
     pthread_mutex_lock(&e->commit_lock);
@@ -326,12 +326,12 @@ static uint32_t tree_count(vel_engine *e, uint32_t collection) {
     return count;
 }
 
-static void bring_all(vel_engine *e) {
-    btree_gap at;
+static void fault_in_all(vel_engine *e) {
+    btree_unloaded at;
     for (uint32_t i = 0, count; (count = tree_count(e, i)); i++) {
         for (uint32_t n = 0; n < count; n++) {
             at.low_size = 0;
-            while (bring_some(e, i, n, &at)) checkpoint_if_due(e);
+            while (fault_in_some(e, i, n, &at)) checkpoint_if_due(e);
         }
     }
 }
@@ -340,11 +340,11 @@ void checkpoint_run(vel_engine *e) {
     vel_error error;
     if (atomic_get_acquire(&e->keyspaces.waiting)) return;  /* opening is not done */
     if (warm_up_is_due(e)) e->stays_cold = warm_up_all(e, checkpoint_if_due, &error) != VEL_OK;
-    parts_end(e);
+    partitions_end(e);
     bool behind = atomic_get_relaxed(&e->keyspaces.load_all_requested), merged = false;
     do {
         if (merged || checkpoint_is_due(e)) flush_and_store(e);
-        if (behind) bring_all(e);
+        if (behind) fault_in_all(e);
         behind = false;
         merged = !atomic_get_relaxed(&e->closing) && checkpoint_merge(e, UINT64_MAX);
     } while (merged || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e)));

@@ -47,7 +47,7 @@ bool checkpoint_merge(vel_engine *e, uint64_t pages_max);
  * everything in memory also bring in the parts of trees that are only on disk. */
 void checkpoint_run(vel_engine *e);
 
-/* The work of shed (keydir/shed.h); give_back.c has it. */
+/* The work of shed (keydir/evict.h); evict.c has it. */
 void checkpoint_evict(vel_engine *e);
 
 /* --- checkpoint_store.c ----------------------------------------------------------------------- */

@@ -9,7 +9,7 @@ static vel_status check_tree(merge_iter *c, const vel_btree *t, const char **why
     btree_cursor at;
     vel_error error;
     store_u32(key, __builtin_bswap32(t->keyspace));
-    if (t->gaps || merge_iter_seek(c, key, sizeof key, NULL, &error)) return VEL_OK;
+    if (t->unloaded_count || merge_iter_seek(c, key, sizeof key, NULL, &error)) return VEL_OK;
     btree_seek(t, &at, NULL, 0, false);
     while (btree_next(&at)) {
         vel_status status = merge_iter_next(c, &error);

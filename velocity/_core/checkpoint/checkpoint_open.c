@@ -4,7 +4,7 @@
 #include "checkpoint/rebuild.h"
 #include "db/catalog.h"
 #include "index/index.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "log/segment.h"
 #include "write/ids.h"
 
@@ -73,24 +73,24 @@ static bool fits(const vel_manifest *m, const run_manifest *l) {
 }
 
 /* Read a run to its end, and put it on a list if it has maps. */
-static vel_status verify_run(const vel_directory *in, const run_info *info, vel_runs *maps,
+static vel_status verify_run(const vel_directory *in, const run_info *info, vel_runs *keydirs,
                              vel_error *error) {
     vel_run *run;
     vel_status status = run_open_listed(in, info, &run, error);
     if (status) return status;
     status = run_verify(run, error);
-    if (info->group == RUN_GROUP_KEYDIRS) runs_add(maps, run, RUNS_MAX);
+    if (info->group == RUN_GROUP_KEYDIRS) runs_add(keydirs, run, RUNS_MAX);
     else run_release(run);
     return status;
 }
 
-static vel_status list_documents(vel_runs *maps, const run_manifest *l, vel_buffer *out,
+static vel_status list_documents(vel_runs *keydirs, const run_manifest *l, vel_buffer *out,
                                  vel_error *error) {
     merge_iter in;
-    vel_status status = merge_iter_open(&in, maps, 0, RUNS_MAX);
+    vel_status status = merge_iter_open(&in, keydirs, 0, RUNS_MAX);
     for (uint32_t i = 0; i < l->tree_count && !status; i++)
         if (l->trees[i].definition == TREE_KEYDIR)
-            status = map_list(&in, l->trees[i].keyspace, out, error);
+            status = keydir_list(&in, l->trees[i].keyspace, out, error);
     merge_iter_close(&in);
     return status;
 }
@@ -98,15 +98,15 @@ static vel_status list_documents(vel_runs *maps, const run_manifest *l, vel_buff
 vel_status checkpoint_verify(const vel_directory *in, const vel_manifest *m, vel_buffer *documents,
                              vel_error *error) {
     run_manifest l;
-    vel_runs maps;
+    vel_runs keydirs;
     vel_status status = m->clean ? run_manifest_load(in, &l, error) : VEL_NOT_FOUND;
     if (!m->clean) return VEL_OK;
-    runs_begin(&maps, RUN_GROUP_KEYDIRS);
+    runs_begin(&keydirs, RUN_GROUP_KEYDIRS);
     if (!status && (!fits(m, &l) || run_manifest_most_runs(&l) >= RUNS_MAX)) status = VEL_NOT_FOUND;
     for (uint32_t i = 0; !status && i < l.run_count; i++)
-        status = verify_run(in, &l.runs[i], &maps, error);
-    if (!status) status = list_documents(&maps, &l, documents, error);
-    runs_close(&maps);
+        status = verify_run(in, &l.runs[i], &keydirs, error);
+    if (!status) status = list_documents(&keydirs, &l, documents, error);
+    runs_close(&keydirs);
     buffer_free(&l.data);
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
@@ -164,7 +164,7 @@ static bool has_collections(vel_engine *e, const run_manifest *l) {
 }
 
 /* The documents of all collections are in the runs only. */
-static vel_status take_maps(vel_engine *e) {
+static vel_status adopt_keydirs(vel_engine *e) {
     vel_keyspaces *s = &e->keyspaces;
     const run_manifest *l = &s->manifest;
     vel_status status = VEL_OK;
@@ -182,10 +182,10 @@ static vel_status take_maps(vel_engine *e) {
             if (x->count) expiry_set_horizon(&e->expiry, INT64_MIN);
         } else if (x->definition == TREE_KEYDIR) {
             vel_collection *c = catalog_by_id(e, x->collection);
-            c->map = x->keyspace;
+            c->keydir = x->keyspace;
             ids_close(c);  /* until take_ids */
             c->documents = x->count;
-            status = parts_open(e, c, x->count);
+            status = partitions_open(e, c, x->count);
         }
     }
     for (uint32_t i = 0; i < l->segment_count; i++) {
@@ -231,7 +231,7 @@ vel_status checkpoint_open(vel_engine *e) {
         status = VEL_NOT_FOUND;
     if (!status) status = open_runs(e, l, &error);
     if (!status && behind) status = tail_new(position, l->offset, &s->tail);
-    if (!status) status = take_maps(e);
+    if (!status) status = adopt_keydirs(e);
     if (!status || status == VEL_E_NOMEM) return status;
     forget(e, status == VEL_NOT_FOUND ? NULL : &error);
     return VEL_NOT_FOUND;
@@ -248,7 +248,7 @@ vel_status checkpoint_adopt_ids(vel_engine *e, vel_error *error) {
         s->waiting += tree_awaits_adoption(&s->manifest.trees[i]) &&
                       catalog_by_id(e, s->manifest.trees[i].collection) != NULL;
     vel_status status = take_ids(e);
-    if (!status) status = expiries_bring(e, INT64_MIN, error);
+    if (!status) status = expiries_fault_in(e, INT64_MIN, error);
     if (s->write_buffer.count) checkpoint_flush(e);
     /* Else the runs would bring documents in as they were. */
     if (!status && s->tail && s->lost) status = rebuild_nonresident(e, error);
@@ -258,7 +258,7 @@ vel_status checkpoint_adopt_ids(vel_engine *e, vel_error *error) {
 static void end_notes(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         vel_collection *c = e->collections[i];
-        c->notes_map = false;
+        c->records_keydir = false;
         c->ids.write_buffer = NULL;
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
             c->indexes->at[n]->tree.write_buffer = NULL;

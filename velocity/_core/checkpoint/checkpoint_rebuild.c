@@ -4,7 +4,7 @@
 #include "checkpoint/index_build.h"
 #include "checkpoint/rebuild.h"
 #include "index/index.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
 #include "write/ids.h"
 
@@ -34,7 +34,7 @@ static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
     for (uint32_t i = 0; i < count && !status; i++) {
         vel_index *ix = c->indexes->at[i];
         /* index_fill takes all that are being built. */
-        if (!ix->tree.gaps && index_state_of(ix) != INDEX_BUILDING) continue;
+        if (!ix->tree.unloaded_count && index_state_of(ix) != INDEX_BUILDING) continue;
         status = empty(e, ix, &old[i]);
         emptied += !status;
     }
@@ -74,19 +74,19 @@ static vel_status write_document(vel_engine *e, const vel_collection *c, uint64_
                                  vel_buffer *cold, vel_error *error) {
     const uint8_t *block = slab_at(&e->slab, table_slot_ref(slot)), *record;
     uint64_t header = block_header(block);
-    map_note(e, c, table_hash(slot >> SLAB_REF_BITS), header, true);
+    keydir_record(e, c, table_hash(slot >> SLAB_REF_BITS), header, true);
     if (!(header & BLOCK_EXPIRES)) return VEL_OK;
     vel_status status = engine_read_block(e, block, cold, &record, error);
     if (status) return status;
     uint64_t hash = engine_hash(e, record_id(record), record_id_size(record));
     int64_t expiry = record_expiry(record);
-    expiries_note(e, c, hash, header, expiry, true);
+    expiries_record(e, c, hash, header, expiry, true);
     if (expiry < e->expiry.horizon) return VEL_OK;
     if (!(status = expiry_reserve(&e->expiry, 1))) expiry_push(&e->expiry, expiry, c->id, hash);
     return status;
 }
 
-static vel_status write_map(vel_engine *e, vel_collection *c, vel_error *error) {
+static vel_status write_keydir(vel_engine *e, vel_collection *c, vel_error *error) {
     uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots), cursor = 0;
     vel_buffer cold = {0};
     vel_status status = slots ? VEL_OK : VEL_E_NOMEM;
@@ -104,11 +104,11 @@ static vel_status write_map(vel_engine *e, vel_collection *c, vel_error *error) 
 }
 
 /* What the runs knew of all documents. After a failure nobody may open with them. */
-static vel_status write_maps(vel_engine *e, vel_error *error) {
+static vel_status write_keydirs(vel_engine *e, vel_error *error) {
     vel_status status = VEL_OK;
     e->keyspaces.expiries = e->keyspaces.next++;
     for (uint32_t i = 0; i < e->alive_count && !status; i++)
-        if (!e->alive[i]->dropped) status = write_map(e, e->alive[i], error);
+        if (!e->alive[i]->dropped) status = write_keydir(e, e->alive[i], error);
     if (!status) expiry_set_horizon(&e->expiry, INT64_MAX);
     else atomic_set_relaxed(&e->keyspaces.lost, true);
     return status;
@@ -123,11 +123,11 @@ vel_status checkpoint_rebuild(vel_engine *e, vel_error *error) {
              error->what);
     vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
     vel_status status = rebuild_nonresident(e, error);
-    if (!status) status = write_maps(e, error);
+    if (!status) status = write_keydirs(e, error);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         vel_collection *c = e->alive[i];
         if (c->dropped) continue;
-        if (c->ids.gaps || ids_noted(c)) ids_close(c);
+        if (c->ids.unloaded_count || ids_noted(c)) ids_close(c);
         status = fill(e, c, error);
     }
     if (status) return status;

@@ -5,9 +5,9 @@
 #include "checkpoint/checkpoint.h"
 #include "db/wake.h"
 #include "index/index_list.h"
-#include "keydir/shed.h"
+#include "keydir/evict.h"
 #include "replay/tail.h"
-#include "write/drop.h"
+#include "write/cache_mode.h"
 
 #define LISTED_AT_ONCE 65536u  /* entries: a smaller index is built again in a moment */
 
@@ -30,8 +30,8 @@ static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_er
     /* An opening after a kill would build it again, unless the list of runs has it. */
     bool lists = !status && ix->tree.write_buffer && ix->tree.count >= LISTED_AT_ONCE;
     if (lists) atomic_set_relaxed(&e->keyspaces.stale, true);
-    shed_soon(e);
-    shed(e);
+    evict_request(e);
+    evict_if_needed(e);
     pthread_mutex_unlock(&e->commit_lock);
     if (lists) background_wake_checkpointer(e);
     return status;
@@ -79,7 +79,7 @@ static bool take(vel_engine *e, vel_index *ix) {
     vel_status status = e->keyspaces.tail ? tail_index(e, ix, &count, &error) : VEL_OK;
     e->keyspaces.replaying = false;
     if (!status) {
-        btree_begin_gap(&ix->tree, count);
+        btree_begin_unloaded(&ix->tree, count);
         return true;
     }
     ix->lists = (index_lists){0};

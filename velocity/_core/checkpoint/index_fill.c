@@ -4,7 +4,7 @@
 #include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
 #include "index/index_list.h"
-#include "scan/sweep.h"
+#include "scan/log_order_scan.h"
 
 #define BULK_LOAD_MAX ((size_t)256 << 20)  /* bytes of entries that are sorted together */
 
@@ -24,7 +24,7 @@ static vel_status insert_bulk(filler *f) {
     return status;
 }
 
-/* sweep_visit */
+/* log_scan_visit */
 static vel_status add_document(void *context, const uint8_t *record, uint64_t header) {
     (void)header;
     filler *f = context;
@@ -56,16 +56,16 @@ static vel_status add_document(void *context, const uint8_t *record, uint64_t he
 vel_status index_fill(vel_engine *e, vel_collection *c, vel_error *error) {
     engine_requires_lock(e);
     filler f = {.e = e, .c = c, .error = error};
-    vel_sweep sweep;
+    vel_log_scan log_scan;
     f.of = calloc(c->indexes->count, sizeof *f.of);
     index_keys_open(&f.keys);
-    vel_status status = sweep_open(&sweep, e, c, true, error);
+    vel_status status = log_scan_open(&log_scan, e, c, true, error);
     if (!f.of) status = VEL_E_NOMEM;
-    while (!status && !sweep.done) status = sweep_next(&sweep, SIZE_MAX, add_document, &f);
+    while (!status && !log_scan.done) status = log_scan_next(&log_scan, SIZE_MAX, add_document, &f);
     if (!status) status = insert_bulk(&f);
     for (uint32_t i = 0; f.of && i < c->indexes->count; i++) bulk_load_free(&f.of[i]);
     free(f.of);
-    sweep_close(&sweep);
+    log_scan_close(&log_scan);
     index_keys_free(&f.keys);
     return status;
 }

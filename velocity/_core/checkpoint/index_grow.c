@@ -10,10 +10,10 @@
 #include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
 #include "db/wake.h"
-#include "keydir/parts.h"
+#include "keydir/evict.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
-#include "keydir/shed.h"
-#include "scan/sweep.h"
+#include "scan/log_order_scan.h"
 
 #define SLICE_DOCUMENTS 32768u            /* are read ahead together */
 #define COPIED_MAX ((size_t)8 << 20)      /* bytes; further records are read again in their turn */
@@ -23,7 +23,7 @@
 typedef struct {
     vel_engine *e;
     vel_index *ix;
-    vel_sweep sweep;
+    vel_log_scan log_scan;
     vel_buffer records;       /* that were read ahead */
     vel_buffer places;        /* radix_item: location, and offset in `records`; in order */
     vel_buffer cold;          /* a record that is read in its turn */
@@ -32,10 +32,10 @@ typedef struct {
     vel_error *error;
 } grower;
 
-/* sweep_visit */
+/* log_scan_visit */
 static vel_status copy_cold(void *context, const uint8_t *record, uint64_t header) {
     grower *g = context;
-    radix_item place = {header & BLOCK_LOCATION, g->records.size};
+    radix_item place = {header & BLOCK_ADDRESS, g->records.size};
     if (!(header & BLOCK_COLD) || g->records.size + record_size(record) > COPIED_MAX) return VEL_OK;
     if (buffer_reserve(&g->places, sizeof place)) return VEL_E_NOMEM;
     memcpy(g->places.data + g->places.size, &place, sizeof place);
@@ -50,7 +50,7 @@ static int compare_places(const void *a, const void *b) {
 
 static vel_status find_record(grower *g, const uint8_t *block, const uint8_t **record) {
     size_t count = block_is_cold(g->e, block) ? g->places.size / sizeof(radix_item) : 0;
-    const radix_item sought = {count ? block_header(block) & BLOCK_LOCATION : 0, 0};
+    const radix_item sought = {count ? block_header(block) & BLOCK_ADDRESS : 0, 0};
     const radix_item *copy =
         count ? bsearch(&sought, g->places.data, count, sizeof sought, compare_places) : NULL;
     if (copy) {
@@ -73,10 +73,10 @@ static vel_status gather_document(grower *g, uint64_t slot) {
 
 /* A gap changes blindly only while the journal is read (db/keyspaces.h). */
 static vel_status allow_changes(grower *g) {
-    btree_gap gap = {0};
+    btree_unloaded unloaded = {0};
     vel_status status = VEL_OK;
-    while (!status && g->ix->tree.gaps && !g->e->keyspaces.read)
-        status = keyspaces_fault_in_some(g->e, &g->ix->tree, &g->ix->latch, &gap, g->error);
+    while (!status && g->ix->tree.unloaded_count && !g->e->keyspaces.read)
+        status = keyspaces_fault_in_some(g->e, &g->ix->tree, &g->ix->latch, &unloaded, g->error);
     return status == VEL_BUSY ? VEL_OK : status;  /* after damage the tree has all */
 }
 
@@ -84,11 +84,11 @@ static vel_status allow_changes(grower *g) {
 static vel_status cover(grower *g, uint64_t end) {
     engine_requires_lock(g->e);
     vel_index *ix = g->ix;
-    uint64_t cursor = ix->covered << 32, *slots = g->sweep.slots;
+    uint64_t cursor = ix->covered << 32, *slots = g->log_scan.slots;
     bool done;
     vel_status status = allow_changes(g);
     while (!status && cursor >> 32 < end) {
-        size_t count = parts_walk(ix->collection, &cursor, end, slots, &done);
+        size_t count = partitions_walk(ix->collection, &cursor, end, slots, &done);
         for (size_t i = 0; i < count && !status; i++) {
             if (i + BLOCKS_AHEAD < count)
                 __builtin_prefetch(slab_at(&g->e->slab, table_slot_ref(slots[i + BLOCKS_AHEAD])));
@@ -110,7 +110,7 @@ static vel_status step(grower *g, uint64_t end, bool *reached) {
     vel_status status = index_wanted(e, ix);
     if (!status) status = cover(g, *reached ? end : next);
     checkpoint_relieve_stall(e);
-    shed(e);
+    evict_if_needed(e);
     pthread_mutex_unlock(&e->commit_lock);
     if (checkpoint_buffer_full(e)) background_wake_checkpointer(e);
     if (atomic_get_relaxed(&e->has_cold)) background_give_way();
@@ -120,14 +120,14 @@ static vel_status step(grower *g, uint64_t end, bool *reached) {
 vel_status index_grow(vel_engine *e, vel_index *ix, vel_error *error) {
     grower g = {.e = e, .ix = ix, .error = error};
     index_keys_open(&g.keys);
-    vel_status status = sweep_open(&g.sweep, e, ix->collection, false, error);
-    while (!status && !g.sweep.done) {
+    vel_status status = log_scan_open(&g.log_scan, e, ix->collection, false, error);
+    while (!status && !g.log_scan.done) {
         g.records.size = g.places.size = 0;
-        status = sweep_next(&g.sweep, SLICE_DOCUMENTS, copy_cold, &g);
+        status = log_scan_next(&g.log_scan, SLICE_DOCUMENTS, copy_cold, &g);
         for (bool reached = false; !status && !reached;)
-            status = step(&g, sweep_reached(&g.sweep), &reached);
+            status = step(&g, log_scan_reached(&g.log_scan), &reached);
     }
-    sweep_close(&g.sweep);
+    log_scan_close(&g.log_scan);
     buffer_free(&g.records);
     buffer_free(&g.places);
     buffer_free(&g.cold);

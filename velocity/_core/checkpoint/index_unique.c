@@ -5,7 +5,7 @@
 #include "db/engine.h"
 #include "db/wake.h"
 #include "index/index_list.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
 #include "write/apply.h"
 
@@ -30,7 +30,7 @@ static vel_status live_id(search *w, uint64_t hash, int64_t now, vel_buffer *ids
     uint32_t position;
     vel_ref ref;
     vel_status brought;
-    while ((brought = parts_bring(e, w->ix->collection, hash, false, w->error)))
+    while ((brought = partitions_fault_in(e, w->ix->collection, hash, false, w->error)))
         if (brought != VEL_BUSY) return brought;
     table_probe_begin(&w->ix->collection->table, hash, &probe);
     while ((ref = table_probe_next(&probe, &position))) {
@@ -65,7 +65,7 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
     for (int i = 0; i < 2 && !status; i++) {
         split = ids.size;
         index_store_hash(entry + size, hashes[i]);
-        do status = index_bring(w->e, w->ix, key, size, hashes[i], false, w->error);
+        do status = index_fault_in(w->e, w->ix, key, size, hashes[i], false, w->error);
         while (status == VEL_BUSY);
         if (!status)
             status = btree_has(&w->ix->tree, entry, size + INDEX_HASH_SIZE)
@@ -91,7 +91,7 @@ static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t
     vel_status status;
     while ((status = index_scan(cursor, hashes, INDEX_SLICE, count, keys)) == VEL_BUSY) {
         if (atomic_get_relaxed(&w->e->closing)) return VEL_E_CLOSED;
-        if ((status = index_bring_next(w->e, cursor, false, w->error)) < 0) break;
+        if ((status = index_fault_in_next(w->e, cursor, false, w->error)) < 0) break;
         background_give_way();
     }
     return status;

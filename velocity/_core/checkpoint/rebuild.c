@@ -5,7 +5,7 @@
 
 #include "checkpoint/checkpoint.h"
 #include "db/catalog.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "replay/tail.h"
 #include "write/ids.h"
 
@@ -40,18 +40,18 @@ static vel_status rebuild_document(recovery *r, vel_segment *s, vel_collection *
     store_u64(block, cold ? header | BLOCK_COLD : header);
     if (!cold) memcpy(block + e->record_offset, record, size);
     table_insert(&c->table, x->hash, ref);
-    if (r->away) return VEL_OK;  /* it is counted */
+    if (r->nonresident) return VEL_OK;  /* it is counted */
     c->documents++;
     s->live_bytes += block_bytes(header);
     s->live_count++;
-    map_note(e, c, x->hash, header, true);
+    keydir_record(e, c, x->hash, header, true);
     if (ids_noted(c))
         write_buffer_add(c->ids.write_buffer, c->ids.keyspace, record_id(record),
                          record_id_size(record), true);
     if (x->expiry) {
         e->expiry.live++;
         expiry_push(&e->expiry, x->expiry, c->id, x->hash);
-        expiries_note(e, c, x->hash, header, x->expiry, true);
+        expiries_record(e, c, x->hash, header, x->expiry, true);
     }
     return VEL_OK;
 }
@@ -88,13 +88,13 @@ static void view_op(const recovery *r, const log_entry *x, segment_op *op) {
 static vel_status rebuild_entry(recovery *r, vel_segment *s, const log_entry *x) {
     bool fresh;
     vel_collection *c = catalog_by_id(r->e, x->collection);
-    if (r->away && !(c && x->hash && parts_away(c, x->hash))) return VEL_OK;
+    if (r->nonresident && !(c && x->hash && partition_is_nonresident(c, x->hash))) return VEL_OK;
     if (entry_kind(x) == OP_DEFINE) {
         segment_op op;
         view_op(r, x, &op);
         return keep_define(r, &op);
     }
-    if (!r->away) {
+    if (!r->nonresident) {
         if (x->stamp > s->max_stamp) s->max_stamp = x->stamp;
         if (x->stamp > r->e->stamps.last) r->e->stamps.last = x->stamp;
         if (entry_kind(x) == OP_PUT) s->put_bytes += class_size(size_class(x->size));
@@ -104,7 +104,7 @@ static vel_status rebuild_entry(recovery *r, vel_segment *s, const log_entry *x)
     vel_status status = meet(r, c, x, &fresh);
     if (status || !fresh || entry_kind(x) != OP_PUT) return status;
     /* It stayed in the cache when its part left. */
-    if (r->away && engine_find_location(r->e, c, x->hash, entry_address(x))) return VEL_OK;
+    if (r->nonresident && engine_find_address(r->e, c, x->hash, entry_address(x))) return VEL_OK;
     return rebuild_document(r, s, c, x);
 }
 
@@ -207,7 +207,8 @@ vel_status rebuild_changed(recovery *r) {
         vel_collection *c = catalog_by_id(e, (uint32_t)id);
         for (next = i; next < count && items[next].key >> 32 == id; next++)
             items[next].key = (uint32_t)items[next].key;
-        if (c && c->parts) status = parts_bring_tags(e, c, items + i, next - i, r->error);
+        if (c && c->partitions)
+            status = partitions_fault_in_tags(e, c, items + i, next - i, r->error);
     }
     buffer_free(&tags);
     return status;
@@ -275,13 +276,13 @@ vel_status rebuild_catalog(recovery *r) {
 
 vel_status rebuild_nonresident(vel_engine *e, vel_error *error) {
     engine_requires_lock(e);
-    recovery r = {.e = e, .error = error, .away = true};
+    recovery r = {.e = e, .error = error, .nonresident = true};
     vel_status status = seen_open(&r.seen, 0);
     for (uint32_t i = 0; i < e->collection_count; i++)
-        parts_move_begin(e->collections[i], TURN_RESTORING);
+        partitions_move_begin(e->collections[i], SEQ_REBUILDING);
     for (uint32_t i = e->log.count; i-- > 0 && !status;) status = rebuild_segment(&r, i);
     for (uint32_t i = 0; i < e->collection_count && !status; i++)
-        parts_forget(e->collections[i]);
+        partitions_set_resident(e->collections[i]);
     entries_free(&r.entries);
     seen_close(&r.seen);
     buffer_free(&r.data);

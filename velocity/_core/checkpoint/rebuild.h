@@ -21,7 +21,7 @@ typedef struct {
     size_t *define_at; size_t define_count, define_capacity;
     vel_seen seen;            /* ids met; when records are in memory, only deleted ones */
     vel_buffer data;          /* the segment being walked */
-    bool away;                /* only what tables lack is wanted (keydir/parts.h) */
+    bool nonresident;                /* only what tables lack is wanted (keydir/partition.h) */
     uint64_t durable_seq;     /* the highest that anything read so far gives */
     bool changed;             /* the directory no longer is as the manifest says */
     bool unborn;              /* the segment last opened has no whole header: it never was synced */

@@ -2,9 +2,9 @@
 #include "checkpoint/warm_up.h"
 
 #include "db/wake.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
-#include "scan/sweep.h"
+#include "scan/log_order_scan.h"
 
 #define TOGETHER 64u                 /* documents that come under one hold of commit_lock */
 #define NOTED_MAX ((size_t)4 << 20)  /* documents that are sorted together */
@@ -12,7 +12,7 @@
 typedef struct { const uint8_t *record; uint64_t header; } arrival;
 typedef struct { arrival *at; size_t count, capacity; } arrivals;
 
-/* sweep_visit */
+/* log_scan_visit */
 static vel_status note(void *context, const uint8_t *record, uint64_t header) {
     arrivals *a = context;
     if (array_reserve(a->at, a->count, a->capacity, 1, 1024)) return VEL_E_NOMEM;
@@ -37,24 +37,24 @@ static vel_status put_in(vel_engine *e, vel_collection *c, const arrivals *a) {
 
 static vel_status warm_up_collection(vel_engine *e, vel_collection *c,
                                      void (*periodic)(vel_engine *e), vel_error *error) {
-    vel_sweep sweep;
+    vel_log_scan log_scan;
     arrivals a = {0};
-    vel_status status = sweep_open(&sweep, e, c, false, error);
-    while (!status && !(sweep.done && sweep_ended(&sweep))) {
-        if (sweep_ended(&sweep)) {
-            status = sweep_note(&sweep, NOTED_MAX);
+    vel_status status = log_scan_open(&log_scan, e, c, false, error);
+    while (!status && !(log_scan.done && log_scan_ended(&log_scan))) {
+        if (log_scan_ended(&log_scan)) {
+            status = log_scan_collect(&log_scan, NOTED_MAX);
             continue;
         }
         a.count = 0;
         epoch_slot *slot = epoch_pin_take();
         status = engine_readable(e, c);
-        if (!status) status = sweep_piece(&sweep, note, &a);
+        if (!status) status = log_scan_chunk(&log_scan, note, &a);
         epoch_pin_give(slot);
         if (!status) status = put_in(e, c, &a);
         if (atomic_get_relaxed(&e->closing)) status = VEL_E_CLOSED;
         if (periodic) periodic(e);
     }
-    sweep_close(&sweep);
+    log_scan_close(&log_scan);
     free(a.at);
     return collection_dropped(c) ? VEL_OK : status;
 }
@@ -76,7 +76,7 @@ vel_status warm_up_all(vel_engine *e, void (*periodic)(vel_engine *e), vel_error
     }
     if (!status) status = log_sync_all(&e->log, &e->commit_lock, error);
     if (status) return status;
-    parts_end(e);
+    partitions_end(e);
     pthread_mutex_lock(&e->commit_lock);
     bool settled = is_settled(e);
     pthread_mutex_unlock(&e->commit_lock);

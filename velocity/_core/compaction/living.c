@@ -3,7 +3,7 @@
 
 #include "db/catalog.h"
 #include "db/wake.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 
 #define TOGETHER 256u  /* puts that are looked up under one hold of commit_lock */
 
@@ -12,9 +12,9 @@ vel_status living_ask(living *l, const vel_collection *c, uint64_t hash, uint64_
     if (buffer_reserve(&l->addresses, sizeof address) || buffer_reserve(&l->open, sizeof item))
         return VEL_E_NOMEM;
     epoch_slot *slot = epoch_pin_take();
-    uint64_t turn = parts_turn(c);
-    if (!engine_find_location(l->e, c, hash, address)) {
-        if (parts_met_all(c, hash, turn, table_has_tag(&c->table, hash))) {
+    uint64_t turn = partitions_seq(c);
+    if (!engine_find_address(l->e, c, hash, address)) {
+        if (partitions_probe_complete(c, hash, turn, table_has_tag(&c->table, hash))) {
             address = 0;
         } else {
             memcpy(l->open.data + l->open.size, &item, sizeof item);
@@ -28,21 +28,21 @@ vel_status living_ask(living *l, const vel_collection *c, uint64_t hash, uint64_
 }
 
 /* Answer for puts of one tag. */
-static vel_status settle_tag(living *l, map_cursor *m, const radix_item *items, size_t count) {
+static vel_status settle_tag(living *l, keydir_cursor *m, const radix_item *items, size_t count) {
     const uint64_t met = (uint64_t)1 << 63, tag = (uint32_t)items->key, hash = table_hash(tag);
     uint64_t *addresses = (uint64_t *)(void *)l->addresses.data;
-    bool away = parts_away(m->c, hash);
-    vel_status status = away ? map_skip(m, tag) : VEL_OK;
-    while (away && !status && m->tag == tag && !(status = map_check(m))) {
+    bool nonresident = partition_is_nonresident(m->c, hash);
+    vel_status status = nonresident ? keydir_skip(m, tag) : VEL_OK;
+    while (nonresident && !status && m->tag == tag && !(status = keydir_check(m))) {
         for (size_t i = 0; i < count; i++) {
             uint64_t *address = &addresses[items[i].value];
-            if (*address == (m->place & BLOCK_LOCATION)) *address |= met;
+            if (*address == (m->pointer & BLOCK_ADDRESS)) *address |= met;
         }
-        status = map_next(m);
+        status = keydir_next(m);
     }
     for (size_t i = 0; i < count; i++) {
         uint64_t *address = &addresses[items[i].value];
-        bool lives = away ? *address & met : engine_find_location(l->e, m->c, hash, *address);
+        bool lives = nonresident ? *address & met : engine_find_address(l->e, m->c, hash, *address);
         *address = lives || status ? *address & ~met : 0;
     }
     return status;
@@ -54,7 +54,7 @@ static vel_status settle_some(living *l, const radix_item *items, size_t count, 
     uint32_t id = (uint32_t)(items[*at].key >> 32);
     vel_status status = VEL_OK;
     pthread_mutex_lock(&l->e->commit_lock);
-    map_cursor m = {.e = l->e, .c = catalog_by_id(l->e, id), .error = error};
+    keydir_cursor m = {.e = l->e, .c = catalog_by_id(l->e, id), .error = error};
     for (size_t end = *at + TOGETHER; *at < end && *at < count && items[*at].key >> 32 == id;) {
         size_t next = *at;
         while (next < count && items[next].key == items[*at].key) next++;

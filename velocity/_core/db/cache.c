@@ -53,7 +53,7 @@ uint64_t cache_memory(const vel_cache *c) {
     return c->small.bytes + c->main.bytes + (c->small.runs + c->main.runs) * CACHE_RUN_SIZE;
 }
 
-/* --- ghosts --------------------------------------------------------------------------------- */
+/* --- ghosts ----------------------------------------------------------------------------------- */
 
 /* A ghost keeps the first bits of a tag. Its set depends on all of them. */
 static uint16_t ghost_name(uint64_t hash) { return (uint16_t)(hash >> 48 | 1); }
@@ -100,7 +100,7 @@ static bool ghost_take(vel_cache *c, uint64_t hash, uint64_t size) {
     return at != GHOST_MAIN && (uint64_t)at * c->ghost_sets < count - count / 4;
 }
 
-/* --- queues --------------------------------------------------------------------------------- */
+/* --- queues ----------------------------------------------------------------------------------- */
 
 /* A run is a block aligned to its size; its places are granules, so that references name them. A
  * place in use holds a document's tag, where a table's slot has it, and its collection's index + 1:
@@ -190,7 +190,7 @@ static vel_ref queue_oldest(const vel_engine *e, cache_queue *q) {
     return 0;
 }
 
-/* --- records -------------------------------------------------------------------------------- */
+/* --- records ---------------------------------------------------------------------------------- */
 
 void cache_insert(vel_engine *e, vel_collection *of, vel_ref ref, uint64_t hash) {
     engine_requires_lock(e);
@@ -265,7 +265,7 @@ static cached *turn_find(const vel_engine *e, turn *t) {
 }
 
 /* Replace a record by its cold block. Returns false when there is no memory for that. */
-static bool cache_leave(vel_engine *e, cache_queue *q, const turn *t, epoch_group *left) {
+static bool cache_evict_one(vel_engine *e, cache_queue *q, const turn *t, epoch_group *left) {
     vel_ref cold;
     if (slab_alloc(&e->slab, sizeof(uint64_t), &cold)) return false;
     slab_prefetch(&e->slab, sizeof(uint64_t));
@@ -333,13 +333,13 @@ void cache_evict(vel_engine *e, uint64_t more) {
         bool goes = count != 0;
         for (uint32_t i = 0; goes && i < count && taken(e) + more + room > c->budget; i++)
             goes = turn_stays(e, q, &turns[i], turn_find(e, &turns[i]), &chances) ||
-                   cache_leave(e, q, &turns[i], &left);
+                   cache_evict_one(e, q, &turns[i], &left);
         epoch_retire_group(&e->limbo, &e->slab, &left);
         if (!goes) return;
     }
 }
 
-uint32_t cache_leavers(vel_engine *e, bool main, uint64_t bytes, cache_leaver *leavers) {
+uint32_t cache_victims(vel_engine *e, bool main, uint64_t bytes, cache_victim *victims) {
     engine_requires_lock(e);
     unsigned chances = CHANCES;
     turn turns[CACHE_TURNS];
@@ -352,13 +352,13 @@ uint32_t cache_leavers(vel_engine *e, bool main, uint64_t bytes, cache_leaver *l
             if (turn_stays(e, q, t, turn_find(e, t), &chances)) continue;
             if (!main) ghost_add(&e->cache, q, t->name);  /* else it goes for its size */
             found += slab_block_size(&e->slab, t->ref);
-            leavers[leaving++] = (cache_leaver){collection_of(e, t->name), t->ref};
+            victims[leaving++] = (cache_victim){collection_of(e, t->name), t->ref};
         }
     }
     return leaving;
 }
 
-/* --- moving --------------------------------------------------------------------------------- */
+/* --- moving ----------------------------------------------------------------------------------- */
 
 /* Whether the tables lead to all records of a run: see queue_oldest. */
 static bool run_is_reached(const vel_engine *e, vel_ref ref) {

@@ -70,11 +70,11 @@ void cache_move(struct vel_engine *e, block_mover move, void *context);
 /* Remove records until the budget has room for `more` bytes. Small records go several at once.
  */
 void cache_evict(struct vel_engine *e, uint64_t more);
-/* Name the next documents to delete, in an engine that drops them (engine_drops). It names at least
- * one, if there are any, and at most CACHE_TURNS. Whoever deletes a document removes it from here,
- * too. main: prefer the main queue, whatever its share. bytes: stop when their blocks have so
+/* Name the next documents to delete, in an engine that drops them (engine_is_cache). It names at
+ * least one, if there are any, and at most CACHE_TURNS. Whoever deletes a document removes it from
+ * here, too. main: prefer the main queue, whatever its share. bytes: stop when their blocks have so
  * many. */
-typedef struct { struct vel_collection *collection; vel_ref ref; } cache_leaver;
-uint32_t cache_leavers(struct vel_engine *e, bool main, uint64_t bytes, cache_leaver *leavers);
+typedef struct { struct vel_collection *collection; vel_ref ref; } cache_victim;
+uint32_t cache_victims(struct vel_engine *e, bool main, uint64_t bytes, cache_victim *victims);
 
 #endif

@@ -22,7 +22,7 @@ uint64_t catalog_own_memory(uint32_t name_size);
 /* Add without logging (recovery). Requires: not shared yet, or commit_lock. */
 vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t *name,
                        uint32_t name_size, vel_collection **out);
-/* Requires: no handle, its table closed, parts_close, an attached thread state. */
+/* Requires: no handle, its table closed, partitions_close, an attached thread state. */
 void collection_free(vel_collection *c);
 /* NULL: there is none, or it was dropped. Require commit_lock. */
 vel_collection *catalog_by_name(vel_engine *e, const char *name, size_t name_size);

@@ -24,12 +24,13 @@ typedef struct vel_collection {
     vel_names *names;
     /* Guarded by commit_lock; `dropped`, `documents` and `change_count` are read with atomics. */
     vel_table table;
-    struct vel_parts *parts;  /* atomic; what the table lacks (parts.h); NULL: nothing */
-    uint64_t turn;            /* atomic: changes when documents come from the map or leave */
+    struct vel_partitions *partitions;  /* atomic; what the table lacks (partition.h); NULL:
+                                         * nothing */
+    uint64_t partition_seq;          /* atomic: changes when documents come from the map or leave */
     struct tag_filter *filter;  /* owned; NULL: none (tag_filter.h) */
-    uint32_t map;             /* key space of where its documents are; 0: none */
-    bool notes_map;           /* the journal gets what changes there */
-    uint32_t whole;           /* atomic: who keeps parts of the table from leaving (parts.h) */
+    uint32_t keydir;             /* key space of where its documents are; 0: none */
+    bool records_keydir;           /* the journal gets what changes there */
+    uint32_t partition_pins;   /* atomic: who keeps parts of the table from leaving (partition.h) */
     uint64_t documents;       /* also those that are not in the table */
     uint64_t cached;          /* of them in the cache; bounded modes */
     uint32_t handles;         /* atomic: Python objects that use it; once it is dropped the last of
@@ -52,7 +53,7 @@ typedef struct vel_collection {
     /* The ids in order, once a scan has asked for them (ids.h). */
     bool ids_complete;        /* the tree has been built */
     vel_btree ids;            /* root 0: none */
-    uint64_t ids_brought;     /* atomic: ids that came into it, or may have, since open */
+    uint64_t ids_added;     /* atomic: ids that came into it, or may have, since open */
     pthread_mutex_t ids_lock; /* held by who builds it */
     /* Columns kept beside the records (column_cache.h), and for them the tags of the documents that
      * were changed last, by change_count. */
@@ -90,8 +91,8 @@ VEL_INLINE bool collection_written(const vel_collection *c, uint64_t since) {
     uint64_t written = c->automatic_end == c->change_count ? c->automatic_begin : c->change_count;
     return since < written || since > c->change_count;
 }
-VEL_INLINE uint64_t collection_ids_brought(const vel_collection *c) {
-    return atomic_get_acquire(&c->ids_brought);
+VEL_INLINE uint64_t collection_ids_added(const vel_collection *c) {
+    return atomic_get_acquire(&c->ids_added);
 }
 /* How many documents there are, with expired ones that are not removed yet. */
 VEL_INLINE uint64_t collection_count(const vel_collection *c) {

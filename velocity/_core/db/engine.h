@@ -49,7 +49,7 @@
 typedef struct {
     vel_collection *collection;
     uint64_t hash, seq;
-    uint64_t location;        /* of the new record */
+    uint64_t address;        /* of the new record */
     vel_ref old_ref;          /* block to put back, still allocated; 0 for an insert */
     uint32_t old_size, new_size;       /* bytes of the records; new_size 0: a delete */
     int64_t old_expiry, new_expiry;
@@ -94,7 +94,7 @@ struct vel_engine {
     vel_collection **alive;        /* without those that were dropped, in the same order */
     uint32_t alive_count, collection_count, collection_capacity, next_collection_id;
     vel_stamps stamps;
-    uint64_t index_turn;      /* atomic: engine_turn_indexes */
+    uint64_t index_seq;      /* atomic: engine_bump_index_seq */
     vel_expiry expiry;
     uint64_t expiry_charged;  /* bytes of its heap counted in the slab's budget */
     uint64_t column_memory;   /* bytes of columns kept beside records; read relaxed */
@@ -158,11 +158,11 @@ VEL_INLINE vel_status engine_usable(const vel_engine *e) {
 VEL_INLINE uint64_t engine_recovered(const vel_engine *e) { return e->recovered_seq; }
 VEL_INLINE const vel_times *engine_sync_times(const vel_engine *e) { return &e->log.sync_times; }
 /* Whether documents that leave memory are gone: no directory has them, too. */
-VEL_INLINE bool engine_drops(const vel_engine *e) {
+VEL_INLINE bool engine_is_cache(const vel_engine *e) {
     return e->options.bounded && !e->directory;
 }
-/* Whether tables and trees leave memory, too (shed.h). */
-VEL_INLINE bool engine_sheds(const vel_engine *e) {
+/* Whether tables and trees leave memory, too (evict.h). */
+VEL_INLINE bool engine_evicts_tables(const vel_engine *e) {
     return e->options.bounded && e->directory && !e->options.read_only;
 }
 /* Whether the reader of the runs adds the journals (keyspaces.h). That takes memory, which
@@ -178,9 +178,9 @@ void engine_leave(vel_engine *e);
 /* Mark the beginning or the end of a change. An entry of an index and its document change one after
  * the other. A document agrees with the entry that led to it if the turn was even before the entry
  * was read and is the same after the document was read. Requires commit_lock. */
-VEL_INLINE void engine_turn_indexes(vel_engine *e) {
+VEL_INLINE void engine_bump_index_seq(vel_engine *e) {
     engine_requires_lock(e);
-    atomic_set_release(&e->index_turn, e->index_turn + 1);
+    atomic_set_release(&e->index_seq, e->index_seq + 1);
 }
 
 VEL_INLINE uint64_t engine_hash(const vel_engine *e, const void *id, size_t id_size) {

@@ -21,7 +21,7 @@ typedef struct {
     uint64_t count, capacity;
     uint64_t kept;        /* by the last filter: it may have to keep stale ones */
     uint64_t live;        /* documents with an expiry; read relaxed without the owner's lock */
-    int64_t horizon;      /* from then on some may be on disk only (map.h); INT64_MAX: none */
+    int64_t horizon;      /* from then on some may be on disk only (keydir.h); INT64_MAX: none */
     int64_t next;         /* when to look next: the smallest expiry, or the horizon */
 } vel_expiry;
 

@@ -4,8 +4,8 @@
 #include "db/engine.h"
 #include "db/wake.h"
 
-#define PART_KEYS 256u         /* brought in together */
-#define PART_KEYS_BEHIND 2048u /* likewise, when nobody waits for them */
+#define RANGE_KEYS 256u         /* brought in together */
+#define RANGE_KEYS_BACKGROUND 2048u /* likewise, when nobody waits for them */
 
 void keyspaces_begin(vel_keyspaces *s) {
     memset(s, 0, sizeof *s);
@@ -13,7 +13,7 @@ void keyspaces_begin(vel_keyspaces *s) {
     s->next_run = 1;
     s->expiries = 1;
     s->next = 2;
-    s->room = s->shed_at = UINT64_MAX;
+    s->room = s->evict_at = UINT64_MAX;
 }
 
 void keyspaces_close(vel_keyspaces *s) {
@@ -57,8 +57,8 @@ void keyspaces_add(vel_engine *e, vel_btree *t) {
 
 void keyspaces_add_keydir(vel_engine *e, vel_collection *c) {
     engine_requires_lock(e);
-    c->notes_map = keyspaces_is_recording(e);
-    if (c->notes_map) c->map = KEYSPACE_KEYDIR | e->keyspaces.next++;
+    c->records_keydir = keyspaces_is_recording(e);
+    if (c->records_keydir) c->keydir = KEYSPACE_KEYDIR | e->keyspaces.next++;
 }
 
 /* The first listed tree of a collection; they are in the order of collections. */
@@ -179,60 +179,61 @@ vel_status keyspaces_repair(vel_engine *e, vel_status status, vel_error *error) 
     return status ? status : VEL_BUSY;
 }
 
-static vel_status bring(vel_engine *e, vel_btree *t, vel_latch *latch, const btree_gap *gap,
-                        const uint8_t *key, uint32_t size, bool below, uint64_t count,
-                        vel_error *error) {
+static vel_status fault_in(vel_engine *e, vel_btree *t, vel_latch *latch,
+                           const btree_unloaded *unloaded, const uint8_t *key, uint32_t size,
+                           bool below, uint64_t count, vel_error *error) {
     vel_keyspaces *s = &e->keyspaces;
     vel_error own;
     if (!error) error = &own;
-    merge_range part = {.keys = {0}};
+    merge_range range = {.keys = {0}};
     engine_requires_lock(e);
     vel_status status = open_reader(e, t->keyspace, NULL, error);
     if (!status)
-        status = merge_iter_read_range(keyspaces_reader(s, t->keyspace), t->keyspace, gap, key,
-                                       size, below, count, &part, error);
+        status = merge_iter_read_range(keyspaces_reader(s, t->keyspace), t->keyspace, unloaded, key,
+                                       size, below, count, &range, error);
     if (!status) {
         if (latch) latch_close(latch);
-        status = btree_fill(t, gap, &part.part);
+        status = btree_fill(t, unloaded, &range.range);
         if (latch) latch_open(latch);
     }
     if (!e->options.bounded && !s->load_all_requested) {
         atomic_set_relaxed(&s->load_all_requested, true);
         background_wake_checkpointer(e);
     }
-    buffer_free(&part.keys);
+    buffer_free(&range.keys);
     return keyspaces_repair(e, status, error);
 }
 
 vel_status keyspaces_fault_in(vel_engine *e, vel_btree *t, vel_latch *latch, const uint8_t *key,
                               uint32_t size, bool nonblock, vel_error *error) {
     engine_requires_lock(e);
-    btree_gap gap;
+    btree_unloaded unloaded;
     vel_status status = VEL_OK;
-    while (!status && btree_find_gap(t, key, size, &gap))
-        status = nonblock ? VEL_BUSY : bring(e, t, latch, &gap, key, size, false, PART_KEYS, error);
+    while (!status && btree_find_unloaded(t, key, size, &unloaded))
+        status = nonblock ? VEL_BUSY
+                          : fault_in(e, t, latch, &unloaded, key, size, false, RANGE_KEYS, error);
     return status;
 }
 
 vel_status keyspaces_fault_in_next(vel_engine *e, vel_btree *t, vel_latch *latch,
                                    const btree_cursor *c, bool nonblock, vel_error *error) {
     engine_requires_lock(e);
-    btree_gap gap;
+    btree_unloaded unloaded;
     const uint8_t *key;
     uint32_t size;
-    vel_assert(c->gap);
+    vel_assert(c->unloaded);
     if (nonblock) return VEL_BUSY;
-    btree_cursor_gap(c, &gap, &key, &size);
-    return bring(e, t, latch, &gap, key, size, c->reverse, PART_KEYS, error);
+    btree_cursor_unloaded(c, &unloaded, &key, &size);
+    return fault_in(e, t, latch, &unloaded, key, size, c->reverse, RANGE_KEYS, error);
 }
 
-vel_status keyspaces_fault_in_some(vel_engine *e, vel_btree *t, vel_latch *latch, btree_gap *at,
-                                   vel_error *error) {
+vel_status keyspaces_fault_in_some(vel_engine *e, vel_btree *t, vel_latch *latch,
+                                   btree_unloaded *at, vel_error *error) {
     engine_requires_lock(e);
     btree_cursor c;
     const uint8_t *key;
     uint32_t size;
-    if (!btree_seek_gap(t, &c, at->low, at->low_size)) return VEL_END;
-    btree_cursor_gap(&c, at, &key, &size);
-    return bring(e, t, latch, at, at->low, at->low_size, false, PART_KEYS_BEHIND, error);
+    if (!btree_seek_unloaded(t, &c, at->low, at->low_size)) return VEL_END;
+    btree_cursor_unloaded(&c, at, &key, &size);
+    return fault_in(e, t, latch, at, at->low, at->low_size, false, RANGE_KEYS_BACKGROUND, error);
 }

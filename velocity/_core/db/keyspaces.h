@@ -7,7 +7,7 @@
  * writes then bring the parts that they need from the runs.
  *
  * The reader adds the journals that are not written yet to the runs, and so sees all as it is now.
- * Then any part may leave memory at any time (shed.h), and a write need not bring in what it
+ * Then any part may leave memory at any time (evict.h), and a write need not bring in what it
  * changes. Without `read`, a part is brought in before it changes, and stays.
  *
  * Threads: commit_lock guards everything except `runs`, which have locks of their own.
@@ -44,16 +44,16 @@ typedef struct {
     merge_iter readers[RUN_GROUPS];  /* over all runs of each */
     run_page_cache *pages;         /* owned: the readers' */
     uint32_t next;            /* key space, without KEYSPACE_KEYDIR */
-    uint32_t expiries;        /* key space of what expires, in all collections (keydir/map.h) */
+    uint32_t expiries;        /* key space of what expires, in all collections (keydir/keydir.h) */
     uint64_t first_run;       /* where the log was read instead: older ones are of no use */
     uint64_t next_run;        /* id; who writes runs */
-    uint64_t shed_at;         /* bytes in the slab at which shed looks next; UINT64_MAX: never */
+    uint64_t evict_at;         /* bytes in the slab at which shed looks next; UINT64_MAX: never */
     uint64_t stay_seq;        /* no document leaves a table until the log is on disk up to here */
-    uint64_t tail_reads;      /* that opening would make for the journal (map.h); read relaxed */
+    uint64_t tail_reads;      /* that opening would make for the journal (keydir.h); read relaxed */
     uint64_t room;            /* bytes that the journal may take; UINT64_MAX: any */
     void (*make_room)(struct vel_engine *e);  /* checkpoint_relieve_stall in
                                                * checkpoint/checkpoint.h */
-    void (*give_back)(struct vel_engine *e);  /* checkpoint_evict, likewise */
+    void (*evict)(struct vel_engine *e);  /* checkpoint_evict, likewise */
     /* See checkpoint_rebuild in checkpoint/checkpoint.h. */
     vel_status (*rebuild)(struct vel_engine *e, vel_error *error);
     bool lost;                /* the runs are not what the trees are: nobody may open with them */
@@ -81,8 +81,8 @@ VEL_INLINE merge_iter *keyspaces_reader(vel_keyspaces *s, uint32_t keyspace) {
 /* The count of runs in the family that has most. Takes no lock. */
 VEL_INLINE uint32_t keyspaces_most_runs(const vel_keyspaces *s) {
     uint32_t trees = atomic_get_relaxed(&s->runs[RUN_GROUP_TREES].count);
-    uint32_t maps = atomic_get_relaxed(&s->runs[RUN_GROUP_KEYDIRS].count);
-    return trees > maps ? trees : maps;
+    uint32_t keydirs = atomic_get_relaxed(&s->runs[RUN_GROUP_KEYDIRS].count);
+    return trees > keydirs ? trees : keydirs;
 }
 /* Whether the journal should be written now, before it has used up its room. Takes no lock. */
 VEL_INLINE bool keyspaces_should_flush(const vel_keyspaces *s) {
@@ -140,6 +140,6 @@ vel_status keyspaces_fault_in_next(struct vel_engine *e, vel_btree *t, vel_latch
  * it is zeroed for the first call. Returns VEL_END if there is no gap left, else as
  * keyspaces_fault_in. */
 vel_status keyspaces_fault_in_some(struct vel_engine *e, vel_btree *t, vel_latch *latch,
-                                   btree_gap *at, vel_error *error);
+                                   btree_unloaded *at, vel_error *error);
 
 #endif

@@ -9,7 +9,7 @@ typedef struct {
     bool existing;            /* VEL_NOT_FOUND where there is no database: none is made */
     bool read_only;           /* no file is written, and no lock kept; requires `existing` */
     /* Hybrid, persistent: memory holds cache_size bytes of records, the disk has all. Without a
-     * directory: documents go for good when max_memory is reached (write/drop.h). */
+     * directory: documents go for good when max_memory is reached (write/cache_mode.h). */
     bool bounded;
     bool sync_writes;
     bool dictated;            /* writes come from a replicated log, with its times (clock_hold) */

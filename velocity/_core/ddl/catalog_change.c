@@ -5,10 +5,10 @@
 #include "db/column_memory.h"
 #include "db/wake.h"
 #include "index/index.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/tag_filter.h"
 #include "log/manifest.h"
-#include "write/drop.h"
+#include "write/cache_mode.h"
 #include "write/ids.h"
 #include "write/mark.h"
 
@@ -277,7 +277,7 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
         e->collection_count--;
         table_close(&c->table);
         slab_uncharge(&e->slab, catalog_own_memory(c->name_size));
-        parts_close(c);
+        partitions_close(c);
         collection_free(c);
     }
     pthread_mutex_unlock(&e->commit_lock);
@@ -294,7 +294,7 @@ static void forget_block(vel_engine *e, vel_collection *c, vel_ref ref) {
     bool cold = block_is_cold(e, block), expires = false;
     if (e->directory) {
         uint64_t header = block_header(block);
-        vel_segment *s = log_segment(&e->log, header & BLOCK_LOCATION);
+        vel_segment *s = log_segment(&e->log, header & BLOCK_ADDRESS);
         s->live_bytes -= block_bytes(header);
         s->live_count--;
         expires = header & BLOCK_EXPIRES;
@@ -318,10 +318,10 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
         pthread_mutex_lock(&e->commit_lock);
         /* Those that are away count in their segments, too. */
         uint64_t end = cursor >> 32;
-        if (parts_bring_next(e, c, &end, NULL)) parts_forget(c);
-        size_t count = parts_walk(c, &cursor, end, slots, &done);
+        if (partitions_fault_in_next(e, c, &end, NULL)) partitions_set_resident(c);
+        size_t count = partitions_walk(c, &cursor, end, slots, &done);
         /* The table would grow with them. A walk within one tag needs its leaf as it is. */
-        bool removes = c->parts && c->parts->left && !(uint32_t)cursor;
+        bool removes = c->partitions && c->partitions->left && !(uint32_t)cursor;
         for (size_t i = 0; i < count; i++) {
             if (removes) table_remove(&c->table, slots[i], table_slot_ref(slots[i]));
             forget_block(e, c, table_slot_ref(slots[i]));

@@ -71,7 +71,7 @@ static vel_status enter_segment(vel_follower *f) {
     engine_requires_lock(f->e);
     vel_log *log = &f->e->log;
     vel_segment *next = trail_at(&f->trail, 0);
-    log_place_segment(log, next);
+    log_assign_address(log, next);
     vel_status status = log_add_segment(log, next);
     if (status) return status;
     f->current = trail_take(&f->trail);

@@ -7,7 +7,7 @@
 #include "db/wake.h"
 #include "follow/collections.h"
 #include "follow/transition.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
 #include "replay/replay.h"
 
@@ -158,14 +158,14 @@ static void free_segments(renewal *x) {
 static vel_status list_places(vel_engine *e, vel_collection *c, vel_buffer *out) {
     uint64_t slots[TABLE_WALK_MIN], cursor = 0;
     bool done = false;
-    vel_status status = parts_bring_all(e, c, NULL);
+    vel_status status = partitions_fault_in_all(e, c, NULL);
     size_t count = c->table.used;
     if (!status) status = buffer_reserve(out, count * sizeof(radix_item));
     while (!status && !done) {
         size_t n = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < n; i++) {
             uint64_t header = block_header(slab_at(&e->slab, table_slot_ref(slots[i])));
-            radix_item item = {header & BLOCK_LOCATION, header | BLOCK_COLD};
+            radix_item item = {header & BLOCK_ADDRESS, header | BLOCK_COLD};
             memcpy(out->data + out->size, &item, sizeof item);
             out->size += sizeof item;
         }
@@ -201,22 +201,22 @@ static void leave_differences(vel_buffer *a, vel_buffer *b) {
 static vel_status load_put(renewal *x, vel_engine *of, uint64_t header, segment_op *op) {
     size_t at;
     x->operation.size = 0;
-    vel_status status = engine_read_location(of, header, &x->operation, &at, x->error);
+    vel_status status = engine_read_address(of, header, &x->operation, &at, x->error);
     if (!status) op_view(x->operation.data + at - OP_HEADER_SIZE, op);
     return status;
 }
 
-static vel_status apply(renewal *x, uint64_t location, const segment_op *op) {
+static vel_status apply(renewal *x, uint64_t address, const segment_op *op) {
     vel_status status;
-    while ((status = replay_operation(x->e, location, op, x->error)) == VEL_E_UNFIT)
+    while ((status = replay_operation(x->e, address, op, x->error)) == VEL_E_UNFIT)
         collections_drop_indexes(x->f, op->collection);
     return status;
 }
 
-static vel_status bring(renewal *x, uint64_t header) {
+static vel_status fault_in(renewal *x, uint64_t header) {
     segment_op op;
     vel_status status = load_put(x, x->aside, header, &op);
-    return status ? status : apply(x, header & BLOCK_LOCATION, &op);
+    return status ? status : apply(x, header & BLOCK_ADDRESS, &op);
 }
 
 /* Remove a document, unless another has taken its place. */
@@ -225,7 +225,7 @@ static vel_status take_away(renewal *x, const vel_collection *c, uint64_t header
     vel_status status = load_put(x, x->e, header, &op);
     if (status) return status;
     uint64_t hash = engine_hash(x->e, record_id(op.payload), record_id_size(op.payload));
-    if (!engine_find_location(x->e, c, hash, header & BLOCK_LOCATION)) return VEL_OK;
+    if (!engine_find_address(x->e, c, hash, header & BLOCK_ADDRESS)) return VEL_OK;
     op.kind = OP_DELETE;
     return apply(x, 0, &op);
 }
@@ -256,7 +256,7 @@ static vel_status make_difference(renewal *x, const difference *d) {
     const radix_item *items = (const radix_item *)(const void *)d->come.data;
     vel_status status = VEL_OK;
     for (size_t i = 0; !status && i < d->come.size / sizeof *items; i++)
-        status = bring(x, items[i].value);
+        status = fault_in(x, items[i].value);
     items = (const radix_item *)(const void *)d->gone.data;
     for (size_t i = 0; !status && i < d->gone.size / sizeof *items; i++)
         status = take_away(x, d->c, items[i].value);
@@ -369,7 +369,7 @@ vel_status renew(vel_follower *f, uint64_t *target, vel_error *error) {
     vel_status status = open_aside(f, &aside, target, error);
     if (status) return status > 0 ? VEL_BUSY : status;
     renewal x = {.f = f, .e = f->e, .aside = aside->e, .error = error};
-    if (f->current) x.end = log_location(f->current, f->current->tail);
+    if (f->current) x.end = log_address(f->current, f->current->tail);
     status = change_all(&x);
     if (!status) {
         follower_begin(f);

@@ -122,7 +122,8 @@ vel_status btree_reserve(vel_btree *t, size_t inserts) {
 
 /* --- inserting -------------------------------------------------------------------------------- */
 
-VEL_INLINE uint32_t way_down(const vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size) {
+VEL_INLINE uint32_t descend_path(const vel_btree *t, btree_path *w, const uint8_t *key,
+                                 uint32_t size) {
     uint32_t ref = t->root;
     for (uint32_t level = t->height - 1; level; level--) {
         const btree_node *n = node_at(t, ref);
@@ -134,16 +135,16 @@ VEL_INLINE uint32_t way_down(const vel_btree *t, btree_way *w, const uint8_t *ke
     return w->node[0] = ref;
 }
 
-uint32_t btree_way_to(const vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size) {
-    return way_down(t, w, key, size);
+uint32_t btree_path_to(const vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size) {
+    return descend_path(t, w, key, size);
 }
 
-void btree_approach(const vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size) {
-    way_down(t, w, key, size);
+void btree_find_path(const vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size) {
+    descend_path(t, w, key, size);
 }
 
 /* A key comes to, or leaves, the leaf of a way: count it in the nodes above. */
-VEL_INLINE void count_above(const vel_btree *t, const btree_way *w, uint64_t by) {
+VEL_INLINE void count_above(const vel_btree *t, const btree_path *w, uint64_t by) {
     for (uint32_t level = 1; level < t->height; level++) {
         btree_node *n = node_at(t, w->node[level]);
         store_u64(n->below, load_u64(n->below) + by);
@@ -171,7 +172,7 @@ static void root_push(vel_btree *t, const node_entry *up) {
     vel_assert(t->height <= BTREE_HEIGHT_MAX);
 }
 
-void btree_exchange(vel_btree *t, btree_way *w, uint32_t level, uint32_t large) {
+void btree_exchange(vel_btree *t, btree_path *w, uint32_t level, uint32_t large) {
     uint32_t small = w->node[level];
     if (level + 1 == t->height) t->root = large;
     else node_set_child(node_at(t, w->node[level + 1]), w->child[level + 1], large);
@@ -181,7 +182,7 @@ void btree_exchange(vel_btree *t, btree_way *w, uint32_t level, uint32_t large) 
 }
 
 /* The node of a way that a key comes to: a large one where the key is too long for a small one. */
-VEL_INLINE btree_node *node_for(vel_btree *t, btree_way *w, uint32_t level, uint32_t key_size) {
+VEL_INLINE btree_node *node_for(vel_btree *t, btree_path *w, uint32_t level, uint32_t key_size) {
     btree_node *n = node_at(t, w->node[level]);
     if (vel_likely(key_size <= SMALL_KEY_MAX || n->size != SMALL_SIZE)) return n;
     uint32_t large = btree_take(t, LARGE);
@@ -192,7 +193,7 @@ VEL_INLINE btree_node *node_for(vel_btree *t, btree_way *w, uint32_t level, uint
 
 /* Split the way's node on a level, which an entry does not fit in. *up gets the right one; its key
  * is in up_key. */
-static void split(vel_btree *t, btree_way *w, uint32_t level, uint32_t position,
+static void split(vel_btree *t, btree_path *w, uint32_t level, uint32_t position,
                   const node_entry *entry, node_entry *up, uint8_t *up_key) {
     btree_node *left = node_at(t, w->node[level]);
     uint32_t right = btree_take(t, left->size == SMALL_SIZE ? SMALL : LARGE);
@@ -202,7 +203,7 @@ static void split(vel_btree *t, btree_way *w, uint32_t level, uint32_t position,
     up->child = right;
 }
 
-void btree_link(vel_btree *t, btree_way *w, uint32_t level, node_entry right) {
+void btree_link(vel_btree *t, btree_path *w, uint32_t level, node_entry right) {
     uint8_t keys[2][BTREE_KEY_MAX];
     t->shape++;
     for (level++; level < t->height; level++) {
@@ -221,22 +222,22 @@ VEL_INLINE bool note_change(vel_btree *t, const uint8_t *key, uint32_t size, boo
     return true;
 }
 
-static bool change_gap(vel_btree *t, const btree_way *w, const uint8_t *key, uint32_t size,
-                       bool inserted) {
-    btree_node *gap = node_at(t, w->node[0]);
+static bool change_unloaded(vel_btree *t, const btree_path *w, const uint8_t *key, uint32_t size,
+                            bool inserted) {
+    btree_node *unloaded = node_at(t, w->node[0]);
     uint64_t by = inserted ? 1 : UINT64_MAX;
-    vel_assert(t->write_buffer && (inserted || node_entries(gap)));
-    store_u64(gap->below, load_u64(gap->below) + by);
+    vel_assert(t->write_buffer && (inserted || node_entries(unloaded)));
+    store_u64(unloaded->below, load_u64(unloaded->below) + by);
     count_above(t, w, by);
     return note_change(t, key, size, inserted);
 }
 
-bool btree_insert_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size) {
+bool btree_insert_near(vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size) {
     bool equal;
     vel_assert(size <= BTREE_KEY_MAX);
-    if (vel_unlikely(w->shape != t->shape)) way_down(t, w, key, size);
+    if (vel_unlikely(w->shape != t->shape)) descend_path(t, w, key, size);
     btree_node *leaf = node_at(t, w->node[0]);
-    if (vel_unlikely(leaf->gap)) return change_gap(t, w, key, size, true);
+    if (vel_unlikely(leaf->unloaded)) return change_unloaded(t, w, key, size, true);
     uint32_t position = node_find(leaf, key, size, &equal);
     if (equal) return false;
     leaf = node_for(t, w, 0, size);
@@ -252,16 +253,16 @@ bool btree_insert_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t 
 }
 
 bool btree_insert(vel_btree *t, const uint8_t *key, uint32_t size) {
-    btree_way w;
-    way_down(t, &w, key, size);
+    btree_path w;
+    descend_path(t, &w, key, size);
     return btree_insert_near(t, &w, key, size);
 }
 
 bool btree_has(const vel_btree *t, const uint8_t *key, uint32_t size) {
-    btree_way w;
+    btree_path w;
     bool equal;
-    const btree_node *leaf = node_at(t, way_down(t, &w, key, size));
-    vel_assert(!leaf->gap);
+    const btree_node *leaf = node_at(t, descend_path(t, &w, key, size));
+    vel_assert(!leaf->unloaded);
     node_find(leaf, key, size, &equal);
     return equal;
 }
@@ -286,7 +287,7 @@ static bool children_merge(vel_btree *t, btree_node *parent, uint32_t key) {
     btree_node *left = node_at(t, node_child(parent, key));
     const btree_node *right = node_at(t, ref);
     /* A leaf that empties beside a full one asks at every removal. */
-    if (left->gap || right->gap || node_merge_fails(left, right)) return false;
+    if (left->unloaded || right->unloaded || node_merge_fails(left, right)) return false;
     node_entry between = {bytes, node_key(parent, key, bytes), 0};
     if (!node_merge(left, right, &between)) return false;
     node_remove(parent, key);
@@ -295,22 +296,22 @@ static bool children_merge(vel_btree *t, btree_node *parent, uint32_t key) {
 }
 
 /* Whether the range of a leaf that is taken out would fall to a gap. */
-static bool falls_to_gap(const vel_btree *t, const btree_way *w) {
+static bool falls_to_unloaded(const vel_btree *t, const btree_path *w) {
     uint32_t level = 1;
     while (level < t->height && !node_at(t, w->node[level])->count) level++;
     if (level == t->height) return false;
     uint32_t child = w->child[level];
     const btree_node *n = node_at(t, node_child(node_at(t, w->node[level]), child ? child - 1 : 1));
     while (n->level) n = node_at(t, node_child(n, child ? n->count : 0));
-    return n->gap;
+    return n->unloaded;
 }
 
 /* A key was removed from the leaf: merge it, and then the nodes above it, with a neighbour where
  * they have become small. An empty leaf stays beside a gap: that stands for all keys on disk in its
  * range, where those that were removed may still be. */
-static void settle(vel_btree *t, const btree_way *w) {
+static void settle(vel_btree *t, const btree_path *w) {
     bool gone = !node_at(t, w->node[0])->count;  /* a node without a key or a child */
-    if (vel_unlikely(t->gaps) && gone && falls_to_gap(t, w)) return;
+    if (vel_unlikely(t->unloaded_count) && gone && falls_to_unloaded(t, w)) return;
     for (uint32_t level = 0; level + 1 < t->height; level++) {
         btree_node *n = node_at(t, w->node[level]), *parent = node_at(t, w->node[level + 1]);
         uint32_t child = w->child[level + 1];
@@ -328,16 +329,16 @@ static void settle(vel_btree *t, const btree_way *w) {
 }
 
 bool btree_remove(vel_btree *t, const uint8_t *key, uint32_t size) {
-    btree_way w;
-    way_down(t, &w, key, size);
+    btree_path w;
+    descend_path(t, &w, key, size);
     return btree_remove_near(t, &w, key, size);
 }
 
-bool btree_remove_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size) {
+bool btree_remove_near(vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size) {
     bool equal;
-    if (vel_unlikely(w->shape != t->shape)) way_down(t, w, key, size);
+    if (vel_unlikely(w->shape != t->shape)) descend_path(t, w, key, size);
     btree_node *leaf = node_at(t, w->node[0]);
-    if (vel_unlikely(leaf->gap)) return change_gap(t, w, key, size, false);
+    if (vel_unlikely(leaf->unloaded)) return change_unloaded(t, w, key, size, false);
     uint32_t position = node_find(leaf, key, size, &equal);
     if (!equal) return false;
     node_remove(leaf, position);

@@ -12,10 +12,10 @@
  * three quarters. An empty node is freed at once.
  *
  * Some keys may be on disk only. A gap is a leaf that stands for all keys of its range and knows
- * how many they are (btree_gap.c). A caller that needs them brings a part of the gap into memory
- * with btree_fill. A change of a gap is *blind*: the gap counts it and the journal gets it. So the
- * caller must know that an inserted key was absent, and that a removed key was present. btree_has
- * requires that the key's leaf is no gap.
+ * how many they are (btree_unloaded.c). A caller that needs them brings a part of the gap into
+ * memory with btree_fill. A change of a gap is *blind*: the gap counts it and the journal gets it.
+ * So the caller must know that an inserted key was absent, and that a removed key was present.
+ * btree_has requires that the key's leaf is no gap.
  *
  * Threads: the tree locks nothing. Functions that take a const tree may run beside one another. The
  * others require the slab's commit lock, and that nobody else is inside.
@@ -41,8 +41,8 @@ typedef struct {
         uint32_t first, count;  /* nodes for reserved inserts, linked through themselves */
     } spares[2];           /* small leaves; large nodes */
     uint32_t shape;        /* changes with every split, merge and freed node */
-    uint32_t gaps;         /* leaves that are gaps */
-    bool begun_as_gap;     /* some of its leaves may be empty */
+    uint32_t unloaded_count;         /* leaves that are gaps */
+    bool began_unloaded;     /* some of its leaves may be empty */
     uint32_t keyspace;        /* its number in the journal */
     vel_write_buffer *write_buffer;  /* gets every change; NULL: none does */
 } vel_btree;
@@ -68,18 +68,18 @@ void btree_move(vel_btree *t, block_mover move, void *context);
 vel_status btree_reserve(vel_btree *t, size_t inserts);
 /* Returns false when the key was there. Requires: reserved; size <= BTREE_KEY_MAX. */
 bool btree_insert(vel_btree *t, const uint8_t *key, uint32_t size);
-/* Insertion and removal in two steps, so that the leaf can be fetched in between: btree_approach
+/* Insertion and removal in two steps, so that the leaf can be fetched in between: btree_find_path
  * finds the way to the key's place, the second step changes the tree. If other changes have made
  * the way wrong meanwhile, the second step finds it again. */
 typedef struct {
     uint32_t shape;
     /* By level: the node, and in inner ones the child that was taken. */
     uint32_t node[BTREE_HEIGHT_MAX], child[BTREE_HEIGHT_MAX];
-} btree_way;
-void btree_approach(const vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size);
-bool btree_insert_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size);
+} btree_path;
+void btree_find_path(const vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size);
+bool btree_insert_near(vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size);
 /* Returns false when the key was not there. Never fails. */
-bool btree_remove_near(vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size);
+bool btree_remove_near(vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size);
 bool btree_remove(vel_btree *t, const uint8_t *key, uint32_t size);
 bool btree_has(const vel_btree *t, const uint8_t *key, uint32_t size);
 
@@ -89,7 +89,7 @@ typedef struct {
     const uint8_t *key;    /* after btree_next: the key, in `bytes` */
     uint32_t size;
     bool reverse;
-    bool gap;              /* it has stopped before a gap, and not at the end */
+    bool unloaded;              /* it has stopped before a gap, and not at the end */
     const uint8_t *from;   /* where it was sought: the caller's */
     uint32_t from_size;
     uint32_t at;           /* in the leaf: forwards the next to give, in reverse the last given */
@@ -107,10 +107,10 @@ bool btree_next(btree_cursor *c);
 
 /* How many keys are in [from, to); `to` NULL: no end. Inner nodes count the keys below them, so
  * this takes some microseconds, however many there are. If a bound lies in a gap, half of that gap
- * counts, rounded up: see btree_bound_in_gap. */
+ * counts, rounded up: see btree_bound_unloaded. */
 uint64_t btree_count_range(const vel_btree *t, const uint8_t *from, uint32_t from_size,
                            const uint8_t *to, uint32_t to_size);
-/* --- btree_gap.c ------------------------------------------------------------------------------ */
+/* --- btree_unloaded.c ------------------------------------------------------------------------- */
 
 /* A gap: its keys k are low <= k < high. */
 typedef struct {
@@ -118,22 +118,25 @@ typedef struct {
     uint32_t low_size, high_size;
     bool ends;               /* there is no `high`: it goes to the end */
     uint8_t low[BTREE_KEY_MAX], high[BTREE_KEY_MAX];
-} btree_gap;
+} btree_unloaded;
 
 /* Make an empty tree one gap of `count` keys. */
-void btree_begin_gap(vel_btree *t, uint64_t count);
+void btree_begin_unloaded(vel_btree *t, uint64_t count);
 /* Open such a tree in the key space of another one, to replace it. As btree_open. */
-vel_status btree_open_gap(vel_btree *t, vel_slab *slab, const vel_btree *former, uint64_t count);
+vel_status btree_open_unloaded(vel_btree *t, vel_slab *slab, const vel_btree *former,
+                               uint64_t count);
 /* Whether a key belongs to a gap, which *out then gets. */
-bool btree_find_gap(const vel_btree *t, const uint8_t *key, uint32_t size, btree_gap *out);
+bool btree_find_unloaded(const vel_btree *t, const uint8_t *key, uint32_t size,
+                         btree_unloaded *out);
 /* Whether a bound of a range lies in a gap: then btree_count_range only estimates. */
-bool btree_bound_in_gap(const vel_btree *t, const uint8_t *from, uint32_t from_size,
-                        const uint8_t *to, uint32_t to_size);
+bool btree_bound_unloaded(const vel_btree *t, const uint8_t *from, uint32_t from_size,
+                          const uint8_t *to, uint32_t to_size);
 /* Go to the first gap from a key on; false: there is none. */
-bool btree_seek_gap(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_t size);
+bool btree_seek_unloaded(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_t size);
 /* Get the gap that a cursor has stopped before, and a key in it. The cursor needs the keys from
  * that one on. In reverse it needs those before that key, or the last ones if its size is 0. */
-void btree_cursor_gap(const btree_cursor *c, btree_gap *out, const uint8_t **key, uint32_t *size);
+void btree_cursor_unloaded(const btree_cursor *c, btree_unloaded *out, const uint8_t **key,
+                           uint32_t *size);
 
 /* All keys of a part of a gap. */
 typedef struct {
@@ -142,11 +145,11 @@ typedef struct {
     uint64_t before;            /* keys of the gap that lie before the part */
     const uint8_t *keys;        /* in order, each a u32 size and the bytes */
     uint64_t count;
-} btree_part;
+} btree_range;
 /* Bring the part into memory. What is left of the gap before and behind it are gaps. Returns
  * VEL_OK; VEL_E_MEMORY_LIMIT or VEL_E_NOMEM: then some of its keys may have come, and the rest is a
  * gap. */
-vel_status btree_fill(vel_btree *t, const btree_gap *gap, const btree_part *part);
+vel_status btree_fill(vel_btree *t, const btree_unloaded *unloaded, const btree_range *range);
 
 /* Check every invariant (tests, debug). Returns VEL_OK or VEL_E_CORRUPT with *why. */
 vel_status btree_check(const vel_btree *t, const char **why);

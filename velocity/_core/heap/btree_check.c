@@ -13,7 +13,7 @@ typedef struct {
 
 typedef struct {
     const vel_btree *tree;
-    uint64_t count, memory, gaps;
+    uint64_t count, memory, unloaded_count;
     bound last;             /* the greatest key so far, in leaves and inner nodes; */
     bool any;               /* whether there is one, */
     bool separates;         /* and whether it was in an inner node: a leaf may begin with it */
@@ -59,9 +59,9 @@ static vel_status node_check(checker *c, uint32_t ref, uint32_t level, const cha
     CHECK(n->size == BTREE_NODE_SIZE || (n->size == SMALL_SIZE && level <= 1),
           "a node's size is wrong");
     CHECK(n->count || level + 1 < c->tree->height || !level, "the root has one child");
-    CHECK(n->count || level || c->tree->height == 1 || c->tree->begun_as_gap, "a leaf is empty");
-    CHECK(!n->gap || (!level && !n->count), "a gap has keys of its own");
-    c->gaps += n->gap;
+    CHECK(n->count || level || c->tree->height == 1 || c->tree->began_unloaded, "a leaf is empty");
+    CHECK(!n->unloaded || (!level && !n->count), "a gap has keys of its own");
+    c->unloaded_count += n->unloaded;
     vel_status status = slots_check(n, why);
     c->memory += n->size;
     for (uint32_t i = 0; !status && i <= n->count; i++) {
@@ -89,7 +89,7 @@ vel_status btree_check(const vel_btree *t, const char **why) {
         c.memory += (uint64_t)spares * (large ? BTREE_NODE_SIZE : SMALL_SIZE);
     }
     CHECK(c.count == t->count, "keys are miscounted");
-    CHECK(c.gaps == t->gaps, "gaps are miscounted");
+    CHECK(c.unloaded_count == t->unloaded_count, "gaps are miscounted");
     CHECK(c.memory == t->memory, "memory is miscounted");
     return VEL_OK;
 }

@@ -20,7 +20,7 @@ void btree_seek(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_
     c->key = NULL;
     c->size = 0;
     c->reverse = reverse;
-    c->gap = false;
+    c->unloaded = false;
     c->from = key;
     c->from_size = key ? size : 0;
     if (!key || !size) {
@@ -51,10 +51,10 @@ static bool leaf_step(btree_cursor *c) {
     return false;
 }
 
-bool btree_seek_gap(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_t size) {
-    if (!t->gaps) return false;
+bool btree_seek_unloaded(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_t size) {
+    if (!t->unloaded_count) return false;
     btree_seek(t, c, key, size, false);
-    while (!(c->gap = node_at(t, c->nodes[0])->gap))
+    while (!(c->unloaded = node_at(t, c->nodes[0])->unloaded))
         if (!leaf_step(c)) return false;
     return true;
 }
@@ -62,8 +62,8 @@ bool btree_seek_gap(const vel_btree *t, btree_cursor *c, const uint8_t *key, uin
 bool btree_next(btree_cursor *c) {
     const btree_node *leaf = node_at(c->tree, c->nodes[0]);
     while (c->at == (c->reverse ? 0 : leaf->count)) {
-        c->gap = leaf->gap && !cursor_is_below(c);
-        if (c->gap || !leaf_step(c)) return false;
+        c->unloaded = leaf->unloaded && !cursor_is_below(c);
+        if (c->unloaded || !leaf_step(c)) return false;
         leaf = node_at(c->tree, c->nodes[0]);
     }
     uint32_t position = c->reverse ? --c->at : c->at++;
@@ -72,7 +72,7 @@ bool btree_next(btree_cursor *c) {
     return true;
 }
 
-/* --- counting ------------------------------------------------------------------------------- */
+/* --- counting --------------------------------------------------------------------------------- */
 
 uint64_t node_entries_of(const vel_btree *t, const btree_node *n, uint32_t first, uint32_t end) {
     uint64_t entries = 0;
@@ -87,7 +87,8 @@ uint64_t node_entries_of(const vel_btree *t, const btree_node *n, uint32_t first
 /* Keys of a cursor's leaf behind its position, or before it. `whole`: there is no bound in it. */
 static uint64_t leaf_entries(const btree_cursor *c, bool whole) {
     const btree_node *leaf = node_at(c->tree, c->nodes[0]);
-    if (vel_unlikely(leaf->gap)) return whole ? node_entries(leaf) : (node_entries(leaf) + 1) / 2;
+    if (vel_unlikely(leaf->unloaded))
+        return whole ? node_entries(leaf) : (node_entries(leaf) + 1) / 2;
     return c->reverse ? c->at : leaf->count - c->at;
 }
 
@@ -98,7 +99,7 @@ uint64_t btree_count_range(const vel_btree *t, const uint8_t *from, uint32_t fro
     btree_seek(t, &a, from, from_size, false);
     btree_seek(t, &b, to, to_size, true);
     if (a.nodes[0] == b.nodes[0])
-        return node_at(t, a.nodes[0])->gap ? leaf_entries(&a, !from_size && !to) : b.at - a.at;
+        return node_at(t, a.nodes[0])->unloaded ? leaf_entries(&a, !from_size && !to) : b.at - a.at;
     uint64_t count = leaf_entries(&a, !from_size) + leaf_entries(&b, !to);
     /* Up from both leaves to the node in which the ways part, then what is between in that one. */
     uint32_t level = 1;

@@ -49,7 +49,7 @@ void node_init(btree_node *n, uint32_t size, unsigned level, const uint8_t *pref
     n->last = NODE_NO_POSITION;
     n->level = (uint8_t)level;
     n->run_up = n->run_down = 0;
-    n->gap = false;
+    n->unloaded = false;
     n->size = (uint16_t)size;
     n->first_child = 0;
     store_u64(n->below, 0);

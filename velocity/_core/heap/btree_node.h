@@ -53,7 +53,7 @@ typedef struct {
     uint16_t last;         /* position of the newest key; NODE_NO_POSITION: none */
     uint8_t level;         /* 0: a leaf */
     uint8_t run_up, run_down;  /* keys in a row that came right after, right before it */
-    uint8_t gap;           /* a leaf without keys, which stands for those that `below` counts */
+    uint8_t unloaded;          /* a leaf without keys, which stands for those that `below` counts */
     uint16_t size;         /* SMALL_SIZE or BTREE_NODE_SIZE */
     uint32_t first_child;  /* inner nodes */
     uint8_t below[8];      /* u64: keys in all leaves below an inner node, or in a gap */
@@ -106,7 +106,7 @@ VEL_INLINE void node_prefetch(const btree_node *n, unsigned level, bool reads) {
 }
 /* How many keys a node's leaves have. */
 VEL_INLINE uint64_t node_entries(const btree_node *n) {
-    return n->level || vel_unlikely(n->gap) ? load_u64(n->below) : n->count;
+    return n->level || vel_unlikely(n->unloaded) ? load_u64(n->below) : n->count;
 }
 /* The same of some children of an inner node, [first, end). */
 uint64_t node_entries_of(const vel_btree *t, const btree_node *n, uint32_t first, uint32_t end);
@@ -192,31 +192,31 @@ VEL_INLINE int few_compare(const uint8_t *a, const uint8_t *b, uint32_t size) {
 }
 
 /* Whether a reverse cursor was sought at the lower end of a gap. Then its keys come before that
- * gap. It is defined in btree_gap.c. */
+ * gap. It is defined in btree_unloaded.c. */
 bool cursor_is_below(const btree_cursor *c);
 
-/* --- btree.c, for btree_gap.c ---------------------------------------------------------------- */
+/* --- btree.c, for btree_unloaded.c ------------------------------------------------------------ */
 
 enum { SMALL, LARGE };  /* the sizes of nodes, as spares are kept */
 
 /* Take a reserved node. */
 uint32_t btree_take(vel_btree *t, int kind);
 /* Find the way to a key. Returns the leaf. */
-uint32_t btree_way_to(const vel_btree *t, btree_way *w, const uint8_t *key, uint32_t size);
+uint32_t btree_path_to(const vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size);
 /* Link the node that `right` names as the right neighbour of the way's node on a level. Requires:
  * reserved. */
-void btree_link(vel_btree *t, btree_way *w, uint32_t level, node_entry right);
+void btree_link(vel_btree *t, btree_path *w, uint32_t level, node_entry right);
 /* Put a large node in the place of the way's small one on a level. */
-void btree_exchange(vel_btree *t, btree_way *w, uint32_t level, uint32_t large);
+void btree_exchange(vel_btree *t, btree_path *w, uint32_t level, uint32_t large);
 
-/* --- btree_find.c ---------------------------------------------------------------------------- */
+/* --- btree_find.c ----------------------------------------------------------------------------- */
 
 /* The position of the first key that is not less than this one. *equal: the two are equal. */
 uint32_t node_find(const btree_node *n, const uint8_t *key, uint32_t size, bool *equal);
 /* The child of an inner node that a key belongs to. */
 uint32_t node_route(const btree_node *n, const uint8_t *key, uint32_t size);
 
-/* --- btree_node.c ---------------------------------------------------------------------------- */
+/* --- btree_node.c ----------------------------------------------------------------------------- */
 
 /* Write a key to out; returns its size. */
 uint32_t node_key(const btree_node *n, uint32_t i, uint8_t *out);

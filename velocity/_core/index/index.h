@@ -233,7 +233,7 @@ typedef struct index_batch {
     size_t place_count;       /* a power of two, or 0 */
     index_undo *undos;        /* of operations that are not published yet, in order */
     index_keys before, after; /* of the operation at hand */
-    btree_way ways[INDEX_AHEAD];  /* of change i, from the first on, at i % INDEX_AHEAD */
+    btree_path paths_ahead[INDEX_AHEAD];  /* of change i, from the first on, at i % INDEX_AHEAD */
 } index_batch;
 
 typedef struct {
@@ -289,7 +289,7 @@ typedef struct {
     uint32_t id_size;
     vel_buffer cold;
 } index_twin;
-/* Whether there is surely no twin. Requires commit_lock, and parts_bring for the hash. */
+/* Whether there is surely no twin. Requires commit_lock, and partitions_fault_in for the hash. */
 bool index_has_no_twin(const index_write *w);
 /* Find a twin that has a key, as the earlier operations of the batch have left it. A twin that has
  * expired by `now` does not count. The caller frees out->cold. VEL_OK, VEL_BUSY, VEL_E_*. Requires
@@ -330,7 +330,7 @@ void index_cursor_seek(const index_cursor *c, btree_cursor *at);
 /* The next entries in order (reverse: backwards): up to `capacity` hashes of documents, at most
  * INDEX_SLICE a call. keys, unless NULL: gets the keys appended, each as u32 size and bytes.
  * Returns VEL_OK with *count, 0 at the end; VEL_BUSY: those that come next are on disk, and
- * index_bring_next gets them; VEL_NOT_FOUND: the index was dropped, or its database closed;
+ * index_fault_in_next gets them; VEL_NOT_FOUND: the index was dropped, or its database closed;
  * VEL_E_NOMEM (only with keys). In a multikey index a document comes once for each of its
  * keys in the range. The walk may miss entries that others insert or remove meanwhile. It meets all
  * others once. With or without the GIL: one slice takes microseconds. */
@@ -338,28 +338,29 @@ vel_status index_scan(index_cursor *c, uint64_t *hashes, size_t capacity, size_t
                       vel_buffer *keys);
 /* How many entries are in [from, to), in the time of a lookup or two. They are as many documents
  * unless the index is multikey. VEL_OK, VEL_NOT_FOUND as above; VEL_BUSY: *count is an estimate,
- * for what lies at a bound is on disk, and index_bring_bounds gets it. */
+ * for what lies at a bound is on disk, and index_fault_in_bounds gets it. */
 vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_size,
                              const uint8_t *to, uint32_t to_size, uint64_t *count);
 
-/* --- index_bring.c: what is on disk only (db/keyspaces.h) ------------------------------------- */
+/* --- index_fault_in.c: what is on disk only (db/keyspaces.h) ---------------------------------- */
 
 /* Bring in what a walk needs next, or what a count needs at its bounds. Without the GIL. locked:
  * the caller holds commit_lock. Then repeat the call that returned VEL_BUSY. VEL_OK or VEL_BUSY;
  * VEL_E_*. */
-vel_status index_bring_next(vel_engine *e, const index_cursor *c, bool locked, vel_error *error);
-vel_status index_bring_bounds(vel_engine *e, vel_index *ix, const uint8_t *from, uint32_t from_size,
-                              const uint8_t *to, uint32_t to_size, vel_error *error);
+vel_status index_fault_in_next(vel_engine *e, const index_cursor *c, bool locked, vel_error *error);
+vel_status index_fault_in_bounds(vel_engine *e, vel_index *ix, const uint8_t *from,
+                                 uint32_t from_size, const uint8_t *to, uint32_t to_size,
+                                 vel_error *error);
 /* Get the part of the tree that an entry, a key with a hash behind it, belongs to. As
  * keyspaces_fault_in.
  * Requires: commit_lock. */
-vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_t size,
-                       uint64_t hash, bool nonblock, vel_error *error);
+vel_status index_fault_in(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_t size,
+                          uint64_t hash, bool nonblock, vel_error *error);
 /* Let a unique index go on at a gap, as keyspaces_fault_in_next. VEL_END: no entry has the key that
  * the cursor was sought by. An index that is too large for memory finds that out without bringing a
  * part. */
-vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor *at, bool nonblock,
-                               vel_error *error);
+vel_status index_fault_in_holders(vel_engine *e, vel_index *ix, const btree_cursor *at,
+                                  bool nonblock, vel_error *error);
 
 /* A hash to read the documents of. */
 typedef struct {

@@ -1,7 +1,7 @@
 /* index_apply.c: what the operations of a batch change in indexes: noted while it is planned, made
  * when it is published, taken back when it is undone. See index.h. */
 #include "index/index.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 
 #define PLACES_MIN 64u
 #define BYTES_AHEAD 1024u  /* of what a batch notes are being fetched */
@@ -80,14 +80,15 @@ static vel_status places_reserve(index_batch *b) {
 /* Find the way of a change, so that its leaf is fetched until its turn. */
 VEL_INLINE void approach(index_batch *b, size_t i) {
     const index_change *c = &b->changes[i];
-    btree_approach(&c->index->tree, &b->ways[i % INDEX_AHEAD], b->bytes.data + c->at, c->size);
+    btree_find_path(&c->index->tree, &b->paths_ahead[i % INDEX_AHEAD], b->bytes.data + c->at,
+                    c->size);
 }
 
 /* Make a change that was approached. Returns whether there was something to do. */
 VEL_INLINE bool make_change(index_batch *b, size_t i) {
     const index_change *c = &b->changes[i];
     vel_index *ix = c->index;
-    btree_way *way = &b->ways[i % INDEX_AHEAD];
+    btree_path *way = &b->paths_ahead[i % INDEX_AHEAD];
     const uint8_t *entry = b->bytes.data + c->at;
     latch_close(&ix->latch);
     bool changed = c->insert ? btree_insert_near(&ix->tree, way, entry, c->size)
@@ -183,7 +184,7 @@ static vel_status check_holder(vel_engine *e, vel_index *ix, const index_write *
     index_twin holder;
     any.hash = hash;
     any.in_table = any.twin = false;
-    vel_status status = parts_bring(e, ix->collection, hash, nonblock, error);
+    vel_status status = partitions_fault_in(e, ix->collection, hash, nonblock, error);
     if (status) return status;
     status = index_find_twin(e, ix, &any, key, size, now, nonblock, &holder, error);
     if (!status && holder.id) status = refuse(ix, w, key, size, holder.id, holder.id_size, error);
@@ -228,9 +229,9 @@ static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *
             if (hash != w->hash && !newest(b, chain, hash))
                 status = check_holder(e, ix, w, key, size, hash, now, nonblock, error);
         }
-        if (vel_unlikely(cursor.gap) && !status)
-            status = index_bring_holders(e, ix, &cursor, nonblock, error);
-    } while (cursor.gap && !status);
+        if (vel_unlikely(cursor.unloaded) && !status)
+            status = index_fault_in_holders(e, ix, &cursor, nonblock, error);
+    } while (cursor.unloaded && !status);
     return status == VEL_END ? VEL_OK : status;
 }
 
@@ -261,14 +262,15 @@ static vel_status note_difference(vel_engine *e, vel_index *ix, const index_writ
         if (checks && comes)
             status = check_unique(e, ix, w, key, spot->size, now, nonblock, error);
         index_twin other = {0};
-        if (!status && (order < 0 || (order && ix->tree.gaps)) && vel_unlikely(!w->alone)) {
+        if (!status && (order < 0 || (order && ix->tree.unloaded_count)) &&
+            vel_unlikely(!w->alone)) {
             status = index_find_twin(e, ix, w, key, spot->size, INT64_MIN, nonblock, &other, error);
             buffer_free(&other.cold);
         }
         /* A change may be blind if it is sure to change something. */
-        if (vel_unlikely(ix->tree.gaps) && !status &&
+        if (vel_unlikely(ix->tree.unloaded_count) && !status &&
             (order ? !e->keyspaces.read || w->twin || other.id : comes))
-            status = index_bring(e, ix, key, spot->size, w->hash, nonblock, error);
+            status = index_fault_in(e, ix, key, spot->size, w->hash, nonblock, error);
         if (!status && (order || comes))
             status = add_change(e->index_batch, ix, w, key, spot->size, comes, !comes && other.id);
         i += order <= 0;
@@ -288,7 +290,7 @@ static vel_status note_lists(vel_engine *e, vel_index *ix, const index_write *w,
     if (b->count == first) {  /* its keys stay as they are: one comes that is there */
         const index_spot *spot = index_keys_spots(&b->after);
         const uint8_t *key = b->after.bytes.data + spot->at;
-        vel_status status = index_bring(e, ix, key, spot->size, w->hash, nonblock, error);
+        vel_status status = index_fault_in(e, ix, key, spot->size, w->hash, nonblock, error);
         if (!status) status = add_change(b, ix, w, key, spot->size, true, true);
         if (status) return status;
     }
@@ -336,7 +338,8 @@ vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
         if (!((ix->looks_at | ix->where_looks_at) & changed) && !(w->expired && ix->unique))
             continue;
         /* Once for all the entries that go, or that come blindly. */
-        if ((w->before.body || ix->tree.gaps) && !w->alone) w->alone = index_has_no_twin(w);
+        if ((w->before.body || ix->tree.unloaded_count) && !w->alone)
+            w->alone = index_has_no_twin(w);
         status = plan_one(e, ix, w, changed, now, nonblock, error);
     }
     return status;
@@ -408,7 +411,7 @@ vel_status index_reserve(vel_engine *e) {
     engine_requires_lock(e);
     index_batch *b = e->index_batch;
     bool late = false;
-    engine_turn_indexes(e);
+    engine_bump_index_seq(e);
     vel_status status = insert_early(b, &late);
     for (size_t i = 0; late && i < b->count; i++) {
         vel_index *ix = b->changes[i].index;

@@ -65,18 +65,18 @@ static vel_status check_documents(checker *k, uint64_t *slots, const char **why)
 }
 
 /* Whether all of it is in memory then: runs may not be readable. */
-static bool bring_all(vel_engine *e, vel_index *ix) {
+static bool fault_in_all(vel_engine *e, vel_index *ix) {
     vel_error error;
-    btree_gap at;
+    btree_unloaded at;
     at.low_size = 0;
     while (!keyspaces_fault_in_some(e, &ix->tree, &ix->latch, &at, &error)) {}
-    return !ix->tree.gaps;
+    return !ix->tree.unloaded_count;
 }
 
 static vel_status check_index(vel_engine *e, vel_index *ix, uint64_t *slots, const char **why) {
     checker k = {.e = e, .ix = ix};
     index_keys_open(&k.keys);
-    bool whole = bring_all(e, ix);
+    bool whole = fault_in_all(e, ix);
     vel_status status = btree_check(&ix->tree, why);
     if (!status && whole && index_state_of(ix) == INDEX_READY) {
         status = check_documents(&k, slots, why);

@@ -1,7 +1,7 @@
 /* index_scan.c: reading an index in slices, counting, and reading the documents it names. See
  * index.h. */
 #include "index/index.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
 
 #define READ_AHEAD 16  /* documents in flight, as in read.c */
@@ -57,10 +57,10 @@ vel_status index_scan(index_cursor *c, uint64_t *hashes, size_t capacity, size_t
         if (n == capacity) memcpy(c->last, at.key, at.size);
     }
     latch_leave(&ix->latch);
-    if (vel_unlikely(at.gap) && !n) return VEL_BUSY;
-    if (vel_unlikely(at.gap)) memcpy(c->last, at.bytes, c->last_size);
+    if (vel_unlikely(at.unloaded) && !n) return VEL_BUSY;
+    if (vel_unlikely(at.unloaded)) memcpy(c->last, at.bytes, c->last_size);
     c->begun = true;
-    c->done = n < capacity && !at.gap;
+    c->done = n < capacity && !at.unloaded;
     *count = n;
     return status;
 }
@@ -73,13 +73,13 @@ vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_s
     bool gone = state == INDEX_GONE;
     if (!gone) *count = btree_count_range(&ix->tree, from, from_size, to, to_size);
     bool estimated = state == INDEX_BUILDING ||
-                     (vel_unlikely(ix->tree.gaps) && *count &&
-                      btree_bound_in_gap(&ix->tree, from, from_size, to, to_size));
+                     (vel_unlikely(ix->tree.unloaded_count) && *count &&
+                      btree_bound_unloaded(&ix->tree, from, from_size, to, to_size));
     latch_leave(&ix->latch);
     return gone ? VEL_NOT_FOUND : estimated ? VEL_BUSY : VEL_OK;
 }
 
-/* --- documents ------------------------------------------------------------------------------- */
+/* --- documents -------------------------------------------------------------------------------- */
 
 typedef struct {
     vel_engine *e;
@@ -105,7 +105,7 @@ static inline vel_status read_block(void *context, const uint8_t *block) {
     if (is_cold) {
         if (r->in_memory) return VEL_BUSY;
         uint64_t header = block_header(block);
-        status = engine_read_location(e, header, r->arena, &at, r->error);
+        status = engine_read_address(e, header, r->arena, &at, r->error);
         if (status) return status;
         record = r->arena->data + at;
     }
@@ -163,7 +163,7 @@ static vel_status read_resident(hash_reader *r, index_read *read) {
     uint32_t position;
     vel_ref ref;
     vel_status status = VEL_OK;
-    uint64_t turn = parts_turn(r->c);
+    uint64_t seen_seq = partitions_seq(r->c);
     size_t base = r->arena->size;
     bool any = false;
     r->read = read;
@@ -171,7 +171,8 @@ static vel_status read_resident(hash_reader *r, index_read *read) {
     table_probe_begin(&r->c->table, read->hash, &probe);
     for (; !status && (ref = table_probe_next(&probe, &position)); any = true)
         status = read_block(r, slab_at(&r->e->slab, ref));
-    if (!status && vel_unlikely(!parts_met_all(r->c, read->hash, turn, any))) status = VEL_BUSY;
+    if (!status && vel_unlikely(!partitions_probe_complete(r->c, read->hash, seen_seq, any)))
+        status = VEL_BUSY;
     if (vel_likely(status != VEL_BUSY)) return status;
     r->arena->size = base;
     r->hits -= read->count;
@@ -184,7 +185,7 @@ static vel_status read_anywhere(hash_reader *r, bool locked) {
     const index_read *read = r->read;
     r->cold = 0;
     r->in_memory = false;
-    vel_status status = parts_visit(r->e, r->c, read->hash, locked, read_block, r, r->error);
+    vel_status status = partitions_visit(r->e, r->c, read->hash, locked, read_block, r, r->error);
     r->in_memory = true;
     if (!status && !locked && r->cold && read->count == 1)
         engine_admit(r->e, r->c, read->hash, r->cold, r->arena->data + read->at);

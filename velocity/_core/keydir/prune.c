@@ -2,7 +2,7 @@
 #include "keydir/prune.h"
 
 #include "db/catalog.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
 
 static bool entry_is_current(void *context, const expiry_entry *entry) {
@@ -12,7 +12,7 @@ static bool entry_is_current(void *context, const expiry_entry *entry) {
     uint32_t position;
     vel_ref ref;
     if (!c) return false;
-    if (parts_away(c, entry->hash)) return true;
+    if (partition_is_nonresident(c, entry->hash)) return true;
     table_probe_begin(&c->table, entry->hash, &probe);
     while ((ref = table_probe_next(&probe, &position))) {
         const uint8_t *block = slab_at(&e->slab, ref);
@@ -36,7 +36,7 @@ static bool entry_is_due(vel_engine *e, const expiry_entry *entry) {
     vel_ref ref;
     bool due = false;
     if (!c) return false;
-    if (parts_bring(e, c, entry->hash, false, NULL)) return true;
+    if (partitions_fault_in(e, c, entry->hash, false, NULL)) return true;
     table_probe_begin(&c->table, entry->hash, &probe);
     while (!due && (ref = table_probe_next(&probe, &position))) {
         const uint8_t *block = slab_at(&e->slab, ref), *record;
@@ -50,7 +50,7 @@ static bool entry_is_due(vel_engine *e, const expiry_entry *entry) {
 void reap_follow(vel_engine *e, int64_t now) {
     engine_requires_lock(e);
     expiry_entry entry;
-    (void)expiries_bring(e, now, NULL);
+    (void)expiries_fault_in(e, now, NULL);
     while (engine_next_expiry(e) <= now && !entry_is_due(e, e->expiry.entries))
         expiry_pop(&e->expiry, now, &entry);
 }

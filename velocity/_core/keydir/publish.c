@@ -3,24 +3,24 @@
 
 #include "db/block.h"
 #include "db/engine.h"
-#include "keydir/map.h"
+#include "keydir/keydir.h"
 #include "keydir/tag_filter.h"
 
 /* New documents, and many that are replaced, are in the newest one. */
-VEL_INLINE vel_segment *segment_of(const vel_log *log, uint64_t location) {
+VEL_INLINE vel_segment *segment_of(const vel_log *log, uint64_t address) {
     const log_item *newest = &log->map->items[log->map->count - 1];
-    return location >= newest->first ? newest->segment : log_segment(log, location);
+    return address >= newest->first ? newest->segment : log_segment(log, address);
 }
 
 VEL_INLINE void count_live(vel_engine *e, const vel_collection *c, uint64_t hash,
                            const vel_published *p, int64_t sign) {
     if (e->directory) {
         uint64_t header = block_header(slab_at(&e->slab, p->ref));
-        vel_segment *s = segment_of(&e->log, header & BLOCK_LOCATION);
+        vel_segment *s = segment_of(&e->log, header & BLOCK_ADDRESS);
         s->live_bytes += (uint64_t)(block_bytes(header) * sign);
         s->live_count += (uint64_t)sign;
-        map_note(e, c, hash, header, sign > 0);
-        if (vel_unlikely(p->expiry)) expiries_note(e, c, hash, header, p->expiry, sign > 0);
+        keydir_record(e, c, hash, header, sign > 0);
+        if (vel_unlikely(p->expiry)) expiries_record(e, c, hash, header, p->expiry, sign > 0);
     }
     if (p->expiry) atomic_set_relaxed(&e->expiry.live, e->expiry.live + (uint64_t)sign);
 }

@@ -5,8 +5,8 @@
 #include "db/block.h"
 #include "db/engine.h"
 #include "db/wake.h"
-#include "keydir/parts.h"
-#include "keydir/shed.h"
+#include "keydir/evict.h"
+#include "keydir/partition.h"
 #include "keydir/tag_filter.h"
 
 /* A batch of so many writes mostly loads new documents. One in WARM_SAMPLE tells if it does. */
@@ -67,7 +67,7 @@ VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c
     table_probe probe;
     uint32_t position;
     vel_ref ref;
-    for (uint64_t turn = 0;;) {
+    for (uint64_t seen_seq = 0;;) {
         table_probe_begin(&c->table, hash, &probe);
         while ((ref = table_probe_next(&probe, &position))) {
             const uint8_t *block = slab_at(&e->slab, ref);
@@ -79,11 +79,11 @@ VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c
                 return VEL_OK;
             }
         }
-        if (vel_likely(!atomic_get_acquire(&c->parts))) return VEL_NOT_FOUND;
-        if (parts_away(c, hash)) return VEL_BUSY;
-        uint64_t now = parts_turn(c);
-        if (now == turn) return VEL_NOT_FOUND;
-        turn = now;  /* it may have come or left meanwhile */
+        if (vel_likely(!atomic_get_acquire(&c->partitions))) return VEL_NOT_FOUND;
+        if (partition_is_nonresident(c, hash)) return VEL_BUSY;
+        uint64_t now = partitions_seq(c);
+        if (now == seen_seq) return VEL_NOT_FOUND;
+        seen_seq = now;  /* it may have come or left meanwhile */
     }
 }
 
@@ -97,7 +97,7 @@ vel_status engine_readable(const vel_engine *e, const vel_collection *c) {
 VEL_INLINE void count_read(vel_engine *e, vel_status status) {
     if (!e->options.bounded) return;
     if (!status) tally_add(&e->cache_hits, 1);
-    else if (status == VEL_NOT_FOUND && engine_drops(e)) tally_add(&e->cache_misses, 1);
+    else if (status == VEL_NOT_FOUND && engine_is_cache(e)) tally_add(&e->cache_misses, 1);
 }
 
 vel_status engine_read(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
@@ -185,7 +185,7 @@ void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t head
     if (e->options.bounded && size > e->cache.budget / 8) return;
     if (pthread_mutex_trylock(&e->commit_lock)) return;
     if (!engine_usable(e)) (void)engine_put_in_memory(e, c, hash, header, record);
-    shed(e);
+    evict_if_needed(e);
     background_unlock_filled(e);
 }
 
@@ -204,7 +204,7 @@ static vel_status copy_if_sought(void *context, const uint8_t *block) {
     search *s = context;
     size_t base = s->at = s->out->size;
     s->cold = block_is_cold(s->e, block) ? block_header(block) : 0;
-    vel_status status = s->cold ? engine_read_location(s->e, s->cold, s->out, &s->at, s->error)
+    vel_status status = s->cold ? engine_read_address(s->e, s->cold, s->out, &s->at, s->error)
                                 : record_append(s->out, block_record(s->e, block));
     if (status) return status;
     const uint8_t *record = s->out->data + s->at;
@@ -222,7 +222,7 @@ static vel_status copy_if_sought(void *context, const uint8_t *block) {
 static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, vel_buffer *out,
                                 vel_error *error) {
     search s = {e, key, out, error, 0, 0};
-    vel_status status = parts_visit(e, c, key->hash, false, copy_if_sought, &s, error);
+    vel_status status = partitions_visit(e, c, key->hash, false, copy_if_sought, &s, error);
     if (status != VEL_END) return status;
     key->at = s.at + 1;
     if (s.cold) engine_admit(e, c, key->hash, s.cold, out->data + s.at);
@@ -274,7 +274,7 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
             status = copy_resident(e, key, slab_at(&e->slab, ref), arena);
             hits++;
         } else if (status == VEL_NOT_FOUND) {
-            misses += engine_drops(e);
+            misses += engine_is_cache(e);
             status = VEL_OK;
         }
         *done += !status;
@@ -312,7 +312,7 @@ static bool may_be_cold(const vel_engine *e, const vel_collection *c, uint64_t h
     table_probe_begin(&c->table, hash, &probe);
     while ((ref = table_probe_next(&probe, &position)))
         if (block_is_cold(e, slab_at(&e->slab, ref))) return true;
-    return parts_away(c, hash) && !table_has_tag(&c->table, hash);
+    return partition_is_nonresident(c, hash) && !table_has_tag(&c->table, hash);
 }
 
 bool engine_may_read_disk(const vel_engine *e, const vel_collection *c, uint64_t hash) {

@@ -40,8 +40,8 @@ vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
 
 /* Append the operation that a block's header names to *out, checked; *at: offset of its record
  * there. Requires: pinned slot, or commit_lock. */
-vel_status engine_read_location(vel_engine *e, uint64_t header, vel_buffer *out, size_t *at,
-                                vel_error *error);
+vel_status engine_read_address(vel_engine *e, uint64_t header, vel_buffer *out, size_t *at,
+                               vel_error *error);
 /* The record of a block. One that is on disk is read into *cold, which loses what it had. Requires
  * the same. */
 VEL_INLINE vel_status engine_read_block(vel_engine *e, const uint8_t *block, vel_buffer *cold,
@@ -50,7 +50,7 @@ VEL_INLINE vel_status engine_read_block(vel_engine *e, const uint8_t *block, vel
     *record = block_record(e, block);
     if (!block_is_cold(e, block)) return VEL_OK;
     cold->size = 0;
-    vel_status status = engine_read_location(e, block_header(block), cold, &at, error);
+    vel_status status = engine_read_address(e, block_header(block), cold, &at, error);
     if (!status) *record = cold->data + at;
     return status;
 }
@@ -63,8 +63,8 @@ vel_status engine_readable(const vel_engine *e, const vel_collection *c);
 bool engine_is_expired(int64_t expiry);  /* by now; expiry 0: never */
 /* Check an operation that was read from `offset` of a segment: it is the whole put of a document.
  * VEL_OK or VEL_E_CORRUPT. */
-vel_status location_check(const vel_segment *s, uint64_t offset, const uint8_t *p, size_t size,
-                          bool whole, vel_error *error);
+vel_status logged_put_check(const vel_segment *s, uint64_t offset, const uint8_t *p, size_t size,
+                            bool whole, vel_error *error);
 /* As engine_read, for a document that has a large block. The record is held instead of copied. It
  * stays as it is until slab_release, whatever is written and also when the engine is closed.
  * VEL_BUSY: the document has no large block, or is on disk. */

@@ -2,7 +2,7 @@
 #include "keydir/tag_filter.h"
 
 #include "base/bloom.h"
-#include "keydir/map.h"
+#include "keydir/keydir.h"
 
 #define SHARE 8u         /* of the cache's budget */
 #define WORD_TAGS 3u     /* when a filter is begun, if there is room; twice as many in the end */
@@ -65,11 +65,11 @@ vel_status tag_filter_miss(vel_engine *e, vel_collection *c, uint64_t tag, vel_e
     if (!f) return VEL_OK;
     f->misses[tag % FILTER_MISSES] = (uint32_t)tag + 1;
     if (f->known == TABLE_TAGS) return VEL_OK;
-    map_cursor m = {.e = e, .c = c, .error = error};
-    vel_status status = map_skip(&m, f->known);
+    keydir_cursor m = {.e = e, .c = c, .error = error};
+    vel_status status = keydir_skip(&m, f->known);
     for (uint32_t n = 0; !status && n < SLICE_TAGS && m.tag < TABLE_TAGS; n++) {
         *tag_filter_word(f, m.tag) |= bloom_bits(m.tag);
-        status = map_next(&m);
+        status = keydir_next(&m);
     }
     if (!status) f->known = m.tag;
     return status;

@@ -6,7 +6,7 @@
 #include "compaction/compaction.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
-#include "keydir/shed.h"
+#include "keydir/evict.h"
 #include "query/column_cache.h"
 #include "write/reap.h"
 
@@ -66,7 +66,7 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     do reap_failed = engine_reap(e, clock_wall_ns(), &more, &error) != VEL_OK;
     while (more && !reap_failed && !atomic_get_relaxed(&e->closing) && clock_monotonic_ns() < end);
     pthread_mutex_lock(&e->commit_lock);
-    shed(e);
+    evict_if_needed(e);
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
     bool pays = e->directory && compaction_pays(e);

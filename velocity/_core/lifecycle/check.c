@@ -2,7 +2,7 @@
 #include "lifecycle/check.h"
 
 #include "index/index.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "query/column_cache.h"
 
 #ifdef VEL_DEBUG
@@ -50,10 +50,10 @@ static vel_status check_block(vel_engine *e, const vel_collection *c, uint64_t s
         t->cached_bytes += bytes;
     }
     if (!e->directory) return VEL_OK;
-    uint64_t header = block_header(block), location = header & BLOCK_LOCATION;
-    uint32_t position = log_position(e->log.map, location);
+    uint64_t header = block_header(block), address = header & BLOCK_ADDRESS;
+    uint32_t position = log_position(e->log.map, address);
     const vel_segment *s = e->log.map->items[position].segment;
-    CHECK(location > s->first && (s->kind == SEGMENT_SPARSE || location < s->first + s->tail / 8),
+    CHECK(address > s->first && (s->kind == SEGMENT_SPARSE || address < s->first + s->tail / 8),
           "a block names no place in the log");
     CHECK(cold || !(header & BLOCK_EXPIRES) == !record_expiry(block_record(e, block)),
           "a block's header and record differ in whether it expires");
@@ -109,18 +109,19 @@ static vel_status check_totals(const vel_engine *e, const totals *t, const char 
 }
 
 /* Whether all tables are whole: not where the disk fails, or closing has given up the runs. */
-static bool bring_tables(vel_engine *e) {
+static bool fault_in_tables(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         vel_collection *c = e->collections[i];
-        if (!c->parts || !c->parts->left || !c->table.directory) continue;
-        if (!keyspaces_most_runs(&e->keyspaces) || parts_bring_all(e, c, NULL)) return false;
+        if (!c->partitions || !c->partitions->left || !c->table.directory) continue;
+        if (!keyspaces_most_runs(&e->keyspaces) || partitions_fault_in_all(e, c, NULL))
+            return false;
     }
     return true;
 }
 
 vel_status engine_check(vel_engine *e, const char **why) {
     engine_requires_lock(e);
-    if (!bring_tables(e)) return VEL_OK;
+    if (!fault_in_tables(e)) return VEL_OK;
     size_t segments = e->log.map ? e->log.map->count : 0;
     totals t = {.segments = calloc(segments + 1, sizeof *t.segments)};
     uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);

@@ -11,8 +11,8 @@
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
 #include "index/index.h"
-#include "keydir/parts.h"
-#include "keydir/shed.h"
+#include "keydir/evict.h"
+#include "keydir/partition.h"
 #include "lifecycle/background.h"
 #include "lifecycle/check.h"
 #include "lifecycle/recovery.h"
@@ -56,7 +56,7 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
      * undo). */
     uint64_t aside = o->max_memory / 16 < MEMORY_ASIDE_MAX ? o->max_memory / 16 : MEMORY_ASIDE_MAX;
     uint64_t budget = o->max_memory - aside;
-    bool drops = engine_drops(e);
+    bool drops = engine_is_cache(e);
     if (!status) status = slab_open(&e->slab, o->bounded && !drops ? 0 : budget);
     if (!status && o->bounded) status = cache_open(&e->cache, drops ? budget : o->cache_size);
     if (!status && drops) status = slab_charge(&e->slab, (int64_t)(budget - e->cache.budget));
@@ -78,9 +78,9 @@ static void reserve_write_buffer(vel_engine *e) {
 static void enable_memtables(vel_engine *e) {
     if (!engine_uses_memtables(e)) return;
     pthread_mutex_lock(&e->commit_lock);
-    if (engine_sheds(e)) e->keyspaces.room = WRITE_BUFFER_LIMIT;
+    if (engine_evicts_tables(e)) e->keyspaces.room = WRITE_BUFFER_LIMIT;
     e->keyspaces.read = !e->keyspaces.lost;
-    shed_soon(e);
+    evict_request(e);
     pthread_mutex_unlock(&e->commit_lock);
 }
 
@@ -154,7 +154,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     keyspaces_begin(&e->keyspaces);
     e->keyspaces.rebuild = checkpoint_rebuild;
     e->keyspaces.make_room = checkpoint_relieve_stall;
-    e->keyspaces.give_back = checkpoint_evict;
+    e->keyspaces.evict = checkpoint_evict;
     e->keyspaces.refused = *refused;
     memcpy(e->keyspaces.text, refused, sizeof e->keyspaces.text);
     e->index_batch = calloc(1, sizeof *e->index_batch);
@@ -242,7 +242,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
 void engine_free(vel_engine *e) {
     if (engine_is_inherited(e)) return;
     for (uint32_t i = 0; i < e->collection_count; i++) {
-        parts_close(e->collections[i]);
+        partitions_close(e->collections[i]);
         collection_free(e->collections[i]);
     }
     free(e->collections);

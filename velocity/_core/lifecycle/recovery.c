@@ -140,7 +140,7 @@ static bool in_manifest(const vel_manifest *m, uint64_t id) {
 
 /* Those of format 1 get addresses in their order. Owns: the log, or nobody after a failure. */
 static vel_status append_segment(vel_log *log, vel_segment *s) {
-    log_place_segment(log, s);
+    log_assign_address(log, s);
     vel_status status = log_add_segment(log, s);
     if (status) segment_free(s);
     else if (s->sealed) segment_share(s, &log->files);

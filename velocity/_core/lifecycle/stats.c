@@ -3,7 +3,7 @@
 
 #include "checkpoint/checkpoint.h"
 #include "index/index.h"
-#include "keydir/shed.h"
+#include "keydir/evict.h"
 #include "log/manifest.h"
 
 #include <time.h>
@@ -48,8 +48,8 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     out->index_memory += e->expiry.capacity * sizeof *e->expiry.entries;
     out->cache_memory = cache_memory(&e->cache);
     out->column_memory = e->column_memory;
-    if (engine_sheds(e))
-        out->memory_beside_cache = e->cache.budget / SHED_SHARE + CHECKPOINT_MEMORY;
+    if (engine_evicts_tables(e))
+        out->memory_beside_cache = e->cache.budget / EVICT_SHARE + CHECKPOINT_MEMORY;
     out->cache_hits = tally_sum(&e->cache_hits);
     out->cache_misses = tally_sum(&e->cache_misses);
     out->sequence = e->log.seq;

@@ -35,14 +35,14 @@ static void verify_document(verifier *v, uint64_t address, const segment_op *op)
     size_t low = 0, high = v->documents.size / sizeof *all;
     uint64_t hash = xxh3_64(record_id(op->payload), record_id_size(op->payload), v->m.hash_seed) &
                     engine_hash_mask();
-    uint64_t place = block_header_make(address, record_size(op->payload),
-                                       record_expiry(op->payload) != 0);
+    uint64_t pointer = block_header_make(address, record_size(op->payload),
+                                         record_expiry(op->payload) != 0);
     while (low < high) {
         size_t middle = (low + high) / 2;
-        if (all[middle].key < place) low = middle + 1;
+        if (all[middle].key < pointer) low = middle + 1;
         else high = middle;
     }
-    v->documents_found += low < v->documents.size / sizeof *all && all[low].key == place &&
+    v->documents_found += low < v->documents.size / sizeof *all && all[low].key == pointer &&
                           all[low].value == table_tag(hash);
 }
 

@@ -86,7 +86,7 @@ vel_status log_map_items(vel_log *log, const log_item *items, uint32_t count) {
     return VEL_OK;
 }
 
-void log_place_segment(vel_log *log, vel_segment *s) {
+void log_assign_address(vel_log *log, vel_segment *s) {
     const vel_segment *last = log->count ? log->list[log->count - 1] : NULL;
     if (!s->first || (last && s->first <= last->first)) s->first = log->next_address;
     uint64_t end = s->first + s->tail / 8 + 1;
@@ -137,7 +137,7 @@ uint64_t log_disk_usage(const vel_log *log) {
     return total;
 }
 
-/* --- syncing -------------------------------------------------------------------------------- */
+/* --- syncing ---------------------------------------------------------------------------------- */
 
 void log_fail(vel_log *log, const vel_error *error) {
     if (atomic_get_acquire(&log->failed)) return;

@@ -96,29 +96,29 @@ typedef struct vel_log {
 /* Stands first in functions that require commit_lock. Debug builds check it. */
 #define log_requires_lock(log) vel_assert(!(log)->guard || mutex_is_held((log)->guard))
 
-VEL_INLINE uint64_t log_location(const vel_segment *s, uint64_t at) {
+VEL_INLINE uint64_t log_address(const vel_segment *s, uint64_t at) {
     return s->first + at / 8;
 }
 /* The position in the list of the segment that has a location. Requires: there is one. */
-VEL_INLINE uint32_t log_position(const vel_log_map *map, uint64_t location) {
+VEL_INLINE uint32_t log_position(const vel_log_map *map, uint64_t address) {
     uint32_t low = 0;
     for (uint32_t count = atomic_get_acquire(&map->count); count > 1;) {
         uint32_t half = count / 2;
-        low = map->items[low + half].first <= location ? low + half : low;
+        low = map->items[low + half].first <= address ? low + half : low;
         count -= half;
     }
     return low;
 }
-VEL_INLINE vel_segment *log_segment(const vel_log *log, uint64_t location) {
+VEL_INLINE vel_segment *log_segment(const vel_log *log, uint64_t address) {
     const vel_log_map *map = atomic_get_acquire(&log->map);
-    return map->items[log_position(map, location)].segment;
+    return map->items[log_position(map, address)].segment;
 }
 
 /* The end of the log: all operations so far lie below it, and no later one does. Requires
  * commit_lock. */
 VEL_INLINE uint64_t log_end_address(const vel_log *log) {
     log_requires_lock(log);
-    return log->active ? log_location(log->active, log->active->tail) : log->next_address;
+    return log->active ? log_address(log->active, log->active->tail) : log->next_address;
 }
 
 VEL_INLINE void log_end_withholding(vel_log *log, pthread_mutex_t *commit_lock) {
@@ -134,7 +134,7 @@ vel_status log_open(vel_log *log, const vel_directory *directory);
 void log_close(vel_log *log);
 
 /* Give an address to a segment that was found behind the others, if it has none that fits. */
-void log_place_segment(vel_log *log, vel_segment *s);
+void log_assign_address(vel_log *log, vel_segment *s);
 /* Add a segment at the end of the list. The log then owns it. VEL_OK or VEL_E_NOMEM. */
 vel_status log_add_segment(vel_log *log, vel_segment *s);
 /* Take list[from, to) out and put `with` (may be NULL) there. The removed ones are the caller's,

@@ -43,7 +43,7 @@ void query_close(vel_query *q) {
     q->seen.places = q->both.places = NULL;
 }
 
-/* --- documents met -------------------------------------------------------------------------- */
+/* --- documents met ---------------------------------------------------------------------------- */
 
 /* The place of a hash, or the empty one where it belongs. 0 stands as its complement: of two
  * documents with these two hashes one could be missed; odds of 2^-64 for each pair. */
@@ -80,7 +80,7 @@ static vel_status set_ready(hash_set *s) {
     return s->places ? set_room(s) : set_open(s);
 }
 
-/* --- slices --------------------------------------------------------------------------------- */
+/* --- slices ----------------------------------------------------------------------------------- */
 
 /* The range at hand, or NULL at the end of all. */
 static const query_range *range_at(vel_query *q) {
@@ -142,7 +142,7 @@ static vel_status read_documents(vel_query *q, uint64_t turn, index_read *reads,
     vel_status status =
         engine_read_hashes(q->e, q->c, reads, count, attached, q->locked, records, error);
     __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* what was read was there before this is looked at */
-    q->settled = !(turn % 2) && atomic_get_relaxed(&q->e->index_turn) == turn;
+    q->settled = !(turn % 2) && atomic_get_relaxed(&q->e->index_seq) == turn;
     return status;
 }
 
@@ -202,8 +202,8 @@ static vel_status scan(vel_query *q, bool merged, uint64_t *hashes, size_t capac
         vel_status status = merged ? query_merge_scan(q->merge, &q->cursor, hashes, capacity, count)
                                    : index_scan(&q->cursor, hashes, capacity, count, NULL);
         if (vel_likely(status != VEL_BUSY) || attached) return status;
-        status = merged ? query_merge_bring(q->merge, q->e, &q->cursor, q->locked, error)
-                        : index_bring_next(q->e, &q->cursor, q->locked, error);
+        status = merged ? query_merge_fault_in(q->merge, q->e, &q->cursor, q->locked, error)
+                        : index_fault_in_next(q->e, &q->cursor, q->locked, error);
         if (status) return status;
     }
 }
@@ -222,7 +222,7 @@ static vel_status read_slice(vel_query *q, const query_range *range, index_read 
     before.begun = q->cursor.begun;
     before.last_size = q->cursor.last_size;
     memcpy(before.last, q->cursor.last, q->cursor.last_size);
-    uint64_t turn = atomic_get_acquire(&q->e->index_turn);
+    uint64_t turn = atomic_get_acquire(&q->e->index_seq);
     vel_status status = scan(q, s->merged, hashes, slice_size(q), count, attached, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
@@ -306,7 +306,7 @@ static vel_status read_first(vel_query *q, bool attached, vel_error *error) {
     size_t count, wanted = q->locked ? 1 + CLAIMS_AHEAD : 1;
     index_cursor_open(&q->cursor, s->index, range->begin, range->begin_size, range->end,
                       range->end_size, q->reverse);
-    uint64_t turn = atomic_get_acquire(&q->e->index_turn);
+    uint64_t turn = atomic_get_acquire(&q->e->index_seq);
     vel_status status = scan(q, false, hashes, wanted, &count, attached, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;

@@ -110,7 +110,7 @@ vel_status query_sort(vel_query *q, vel_sort *order, vel_error *error);
  * query: of limit 1, not distinct. */
 vel_status query_choose(void *context, vel_write *write, vel_error *error);
 
-/* --- query_merge.c --------------------------------------------------------------------------- */
+/* --- query_merge.c ---------------------------------------------------------------------------- */
 
 /* Allocate a merge of a source's ranges. The caller keeps the ranges, and frees the merge. NULL: no
  * memory. */
@@ -118,8 +118,8 @@ query_merge *query_merge_new(const query_source *s);
 /* index_scan of all the ranges together. *c must be open; its bounds are ignored. */
 vel_status query_merge_scan(query_merge *m, index_cursor *c, uint64_t *hashes, size_t capacity,
                             size_t *count);
-/* Get what it needs next, as index_bring_next does. */
-vel_status query_merge_bring(query_merge *m, vel_engine *e, const index_cursor *c, bool locked,
-                             vel_error *error);
+/* Get what it needs next, as index_fault_in_next does. */
+vel_status query_merge_fault_in(query_merge *m, vel_engine *e, const index_cursor *c, bool locked,
+                                vel_error *error);
 
 #endif

@@ -5,7 +5,7 @@
  * to remember between two slices. In a slice each range has a cursor, and a heap of these tells
  * which comes next.
  */
-#include "keydir/shed.h"
+#include "keydir/evict.h"
 #include "query/query.h"
 
 typedef struct {
@@ -52,7 +52,7 @@ static bool head_seek(merge_head *h, const index_cursor *c) {
     const query_range *r = h->range;
     const uint8_t *key = c->reverse ? r->end : r->begin;
     uint32_t size = c->reverse ? r->end_size : r->begin_size;
-    h->at.gap = false;
+    h->at.unloaded = false;
     if (r->prefix_size > INDEX_KEY_MAX) return false;  /* no entry is as long */
     if (c->begun) {
         uint32_t last_size = r->prefix_size + c->last_size;
@@ -91,7 +91,7 @@ static bool heap_fill(query_merge *m, const index_cursor *c) {
     m->left = 0;
     for (size_t i = 0; i < m->range_count; i++) {
         if (head_seek(&m->heads[i], c)) m->heap[m->left++] = &m->heads[i];
-        else if (m->heads[i].at.gap) return false;
+        else if (m->heads[i].at.unloaded) return false;
     }
     for (size_t i = m->left / 2; i--;) heap_sift(m, i, c->reverse);
     return true;
@@ -125,7 +125,7 @@ vel_status query_merge_scan(query_merge *m, index_cursor *c, uint64_t *hashes, s
     for (size_t read = 0; there && m->left && n < capacity && (read < INDEX_SLICE || !n); read++) {
         if (head_give(m->heap[0], c, &hashes[n]) && ++n == capacity) break;
         if (!head_next(m->heap[0], c->reverse)) {
-            if (!(there = !m->heap[0]->at.gap)) break;
+            if (!(there = !m->heap[0]->at.unloaded)) break;
             m->heap[0] = m->heap[--m->left];
         }
         heap_sift(m, 0, c->reverse);
@@ -136,19 +136,19 @@ vel_status query_merge_scan(query_merge *m, index_cursor *c, uint64_t *hashes, s
     return there || n ? VEL_OK : VEL_BUSY;
 }
 
-vel_status query_merge_bring(query_merge *m, vel_engine *e, const index_cursor *c, bool locked,
-                             vel_error *error) {
+vel_status query_merge_fault_in(query_merge *m, vel_engine *e, const index_cursor *c, bool locked,
+                                vel_error *error) {
     vel_index *ix = c->index;
     vel_status status = VEL_OK;
     if (!locked) pthread_mutex_lock(&e->commit_lock);
-    if (!locked) shed(e);
+    if (!locked) evict_if_needed(e);
     for (size_t i = 0; i < m->range_count && !status && index_state_of(ix) != INDEX_GONE;) {
         merge_head *h = &m->heads[i];
         bool more = head_seek(h, c);
         if (more && c->begun && !c->reverse &&
             bytes_order(h->key, h->size, c->last, c->last_size) == 0)
             more = head_next(h, false);
-        if (more || !h->at.gap) i++;
+        if (more || !h->at.unloaded) i++;
         else status = keyspaces_fault_in_next(e, &ix->tree, &ix->latch, &h->at, false, error);
     }
     if (!locked) pthread_mutex_unlock(&e->commit_lock);

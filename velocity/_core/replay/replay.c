@@ -58,7 +58,7 @@ static vel_status reserve(replayed *x) {
     vel_engine *e = x->e;
     vel_collection *c = x->write.collection;
     vel_status status = c->indexes ? plan_indexes(x) : VEL_OK;
-    if (!status) status = ids_bring(e, &x->write, &x->plan, false, x->error);
+    if (!status) status = ids_fault_in(e, &x->write, &x->plan, false, x->error);
     if (status || x->plan.deletes) return status;
     if (x->plan.record.expiry) {
         reap_prune(e);
@@ -84,7 +84,7 @@ static void publish(replayed *x) {
     if (p->old.ref) epoch_retire(&e->limbo, &e->slab, p->old.ref);
 }
 
-static vel_status replay_document(vel_engine *e, uint64_t location, vel_collection *c,
+static vel_status replay_document(vel_engine *e, uint64_t address, vel_collection *c,
                                   const segment_op *op, vel_error *error) {
     replayed x = {.e = e, .error = error};
     vel_record *r = &x.plan.record;
@@ -101,21 +101,21 @@ static vel_status replay_document(vel_engine *e, uint64_t location, vel_collecti
         if (status) return status;
     }
     if (!(status = reserve(&x))) {
-        uint64_t header = block_header_make(location, r->size, r->expiry != 0);
+        uint64_t header = block_header_make(address, r->size, r->expiry != 0);
         if (!x.plan.deletes) store_u64(slab_at(&e->slab, x.plan.ref), header | BLOCK_COLD);
         publish(&x);
     }
     if (e->index_batch->count) index_batch_clear(e->index_batch);
-    if (e->index_turn % 2) engine_turn_indexes(e);
+    if (e->index_seq % 2) engine_bump_index_seq(e);
     return status;
 }
 
-vel_status replay_operation(vel_engine *e, uint64_t location, const segment_op *op,
+vel_status replay_operation(vel_engine *e, uint64_t address, const segment_op *op,
                             vel_error *error) {
     engine_requires_lock(e);
     vel_collection *c = catalog_by_id(e, op->collection);
     if (!c) return op->collection < e->next_collection_id ? VEL_OK : VEL_NOT_FOUND;
-    if (op->kind != OP_DEFINE) return replay_document(e, location, c, op, error);
+    if (op->kind != OP_DEFINE) return replay_document(e, address, c, op, error);
     vel_status status = names_read(c->names, op->payload, op->payload_size);
     if (status == VEL_E_CORRUPT)
         return vel_fail(error, status, 0, e->directory->path, 0,
@@ -150,7 +150,7 @@ vel_status replay_frame(vel_engine *e, vel_segment *s, uint64_t frame_at, const 
         segment_op op;
         op_view(frame + at, &op);
         if (i >= *done) {
-            vel_status status = replay_operation(e, log_location(s, frame_at + at), &op, error);
+            vel_status status = replay_operation(e, log_address(s, frame_at + at), &op, error);
             if (status) return status;
             count_in(e, s, &op);
             ++*done;

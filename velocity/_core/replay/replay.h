@@ -24,7 +24,7 @@ uint32_t replay_collection(const uint8_t *frame, uint32_t done);
  * the engine. */
 vel_status replay_from(vel_engine *e, uint32_t position, uint64_t offset, vel_error *error);
 /* Apply one operation, which is at that location. The same returns. */
-vel_status replay_operation(vel_engine *e, uint64_t location, const segment_op *op,
+vel_status replay_operation(vel_engine *e, uint64_t address, const segment_op *op,
                             vel_error *error);
 
 #endif

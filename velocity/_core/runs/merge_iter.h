@@ -118,7 +118,7 @@ vel_status merge_iter_copy_leaf(merge_iter *c, bool came, run_writer *to, vel_er
 
 /* A part of a tree, in the form that btree_fill takes. */
 typedef struct {
-    btree_part part;
+    btree_range range;
     vel_buffer keys;          /* owned */
     uint8_t low[RUN_KEY_MAX], high[RUN_KEY_MAX];
 } merge_range;
@@ -127,7 +127,7 @@ typedef struct {
  * behind it; size 0 then means the last part. Returns VEL_OK; VEL_E_CORRUPT if there is damage, or
  * if the runs do not have what the gap stands for; VEL_E_IO, VEL_E_NOMEM. The caller frees
  * out->keys by buffer_free. */
-vel_status merge_iter_read_range(merge_iter *c, uint32_t keyspace, const btree_gap *gap,
+vel_status merge_iter_read_range(merge_iter *c, uint32_t keyspace, const btree_unloaded *unloaded,
                                  const uint8_t *key, uint32_t size, bool below, uint64_t count,
                                  merge_range *out, vel_error *error);
 

@@ -38,46 +38,47 @@ static vel_status read_keys(merge_iter *c, const bound *end, const bound *key, u
     while (!(status = merge_iter_next(c, error)) && order_of(end, c->key, c->size) > 0) {
         uint32_t size = c->size - KEYSPACE_ID_SIZE;
         if (c->sum != 1) return runs_corrupt(error);
-        if (out->part.count >= count && order_of(key, c->key, c->size) < 0) return VEL_OK;
+        if (out->range.count >= count && order_of(key, c->key, c->size) < 0) return VEL_OK;
         if ((status = buffer_reserve(&out->keys, 4 + size))) return status;
         store_u32(out->keys.data + out->keys.size, size);
         memcpy(out->keys.data + out->keys.size + 4, c->key + KEYSPACE_ID_SIZE, size);
         out->keys.size += 4 + size;
-        out->part.count++;
+        out->range.count++;
     }
     *ended = true;
     return status == VEL_END ? VEL_OK : status;
 }
 
-vel_status merge_iter_read_range(merge_iter *c, uint32_t keyspace, const btree_gap *gap,
+vel_status merge_iter_read_range(merge_iter *c, uint32_t keyspace, const btree_unloaded *unloaded,
                                  const uint8_t *key, uint32_t size, bool below, uint64_t count,
                                  merge_range *out, vel_error *error) {
-    bound low = bound_of(keyspace, gap->low, gap->low_size), first = low;
-    bound high = gap->ends ? bound_of(keyspace + 1, NULL, 0)
-                           : bound_of(keyspace, gap->high, gap->high_size);
+    bound low = bound_of(keyspace, unloaded->low, unloaded->low_size), first = low;
+    bound high = unloaded->ends ? bound_of(keyspace + 1, NULL, 0)
+                           : bound_of(keyspace, unloaded->high, unloaded->high_size);
     bound at = below && !size ? high : bound_of(keyspace, key, size);
     bool whole = !below || order_of(&at, high.key, high.size) >= 0, ended = false;
-    int64_t gap_at, part_at;
-    memset(&out->part, 0, sizeof out->part);
+    int64_t unloaded_at, range_at;
+    memset(&out->range, 0, sizeof out->range);
     out->keys = (vel_buffer){0};
-    vel_status status = merge_iter_seek(c, first.key, first.size, &gap_at, error);
+    vel_status status = merge_iter_seek(c, first.key, first.size, &unloaded_at, error);
     if (!status) status = find_low(c, &at, below, &low, error);
-    if (!status) status = merge_iter_seek(c, low.key, low.size, &part_at, error);
+    if (!status) status = merge_iter_seek(c, low.key, low.size, &range_at, error);
     if (!status)
         status = read_keys(c, whole ? &high : &at, &at, below ? UINT64_MAX : count, out, &ended,
                            error);
     if (status) return status;
-    uint64_t before = (uint64_t)(part_at - gap_at), all = before + out->part.count;
-    if (part_at < gap_at || all > gap->count || (ended && whole && all != gap->count))
+    uint64_t before = (uint64_t)(range_at - unloaded_at), all = before + out->range.count;
+    if (range_at < unloaded_at || all > unloaded->count ||
+        (ended && whole && all != unloaded->count))
         return runs_corrupt(error);
     const uint8_t *end = ended ? at.key : c->key;
-    out->part.high_size = (ended ? at.size : c->size) - KEYSPACE_ID_SIZE;
-    memcpy(out->high, end + KEYSPACE_ID_SIZE, out->part.high_size);
-    out->part.low_size = low.size - KEYSPACE_ID_SIZE;
-    memcpy(out->low, low.key + KEYSPACE_ID_SIZE, out->part.low_size);
-    out->part.low = out->low;
-    out->part.high = out->high;
-    out->part.before = before;
-    out->part.keys = out->keys.data;
+    out->range.high_size = (ended ? at.size : c->size) - KEYSPACE_ID_SIZE;
+    memcpy(out->high, end + KEYSPACE_ID_SIZE, out->range.high_size);
+    out->range.low_size = low.size - KEYSPACE_ID_SIZE;
+    memcpy(out->low, low.key + KEYSPACE_ID_SIZE, out->range.low_size);
+    out->range.low = out->low;
+    out->range.high = out->high;
+    out->range.before = before;
+    out->range.keys = out->keys.data;
     return VEL_OK;
 }

@@ -16,7 +16,7 @@ VEL_INLINE bool are_equal(const uint8_t *a, const uint8_t *b) {
     return load_u32(b) == size && run_keys_share(a + 4, size, b + 4, size) == size;
 }
 
-typedef struct { size_t maps, deleted; } counts;  /* of entries */
+typedef struct { size_t keydirs, deleted; } counts;  /* of entries */
 
 /* An item for each entry: its key space, and the address of its string. With the family in the
  * lowest bit, a few key spaces differ in one byte. */
@@ -29,7 +29,7 @@ static counts gather(const vel_write_buffer *j, radix_item *item) {
             __builtin_prefetch(entry + GATHER_AHEAD);
             *item++ =
                 (radix_item){keyspace << 1 | keyspace_group(keyspace), (uintptr_t)(entry + 1)};
-            met.maps += keyspace_group(keyspace) == RUN_GROUP_KEYDIRS;
+            met.keydirs += keyspace_group(keyspace) == RUN_GROUP_KEYDIRS;
             met.deleted += !*entry;
         }
     }
@@ -111,7 +111,7 @@ vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
     radix_sort(items, items + count, count);
     for (uint32_t group = 0; group < RUN_GROUPS && !status; group++) {
         run_writer *w;
-        size_t keys = group == RUN_GROUP_KEYDIRS ? met.maps : j->count - met.maps;
+        size_t keys = group == RUN_GROUP_KEYDIRS ? met.keydirs : j->count - met.keydirs;
         status = run_write_begin(in, &infos[group], keys, &w);
         if (!status) status = write_group(w, items, count, items + count, error);
         status = run_write_end(w, status, &out[group], error);

@@ -60,9 +60,9 @@ static bool items_fit(const run_manifest *l) {
 }
 
 uint32_t run_manifest_most_runs(const run_manifest *l) {
-    uint32_t maps = 0;
-    for (uint32_t i = 0; i < l->run_count; i++) maps += l->runs[i].group == RUN_GROUP_KEYDIRS;
-    return maps > l->run_count - maps ? maps : l->run_count - maps;
+    uint32_t keydirs = 0;
+    for (uint32_t i = 0; i < l->run_count; i++) keydirs += l->runs[i].group == RUN_GROUP_KEYDIRS;
+    return keydirs > l->run_count - keydirs ? keydirs : l->run_count - keydirs;
 }
 
 static vel_status load(const vel_directory *in, const char *path, run_manifest *out,

@@ -28,7 +28,7 @@
 
 /* Instead of an index's definition: */
 #define TREE_IDS 0          /* the ordered ids */
-#define TREE_KEYDIR 1          /* where the documents of a collection are (keydir/parts.h) */
+#define TREE_KEYDIR 1          /* where the documents of a collection are (keydir/partition.h) */
 #define TREE_EXPIRIES 2     /* when documents expire, in all collections: that of collection 0 */
 
 typedef struct {

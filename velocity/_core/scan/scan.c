@@ -2,7 +2,7 @@
  * chunk of the table at a time, never across chunks. */
 #include "scan/scan.h"
 
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
 
 #define WALK_AHEAD 16  /* records being fetched ahead of the one visited */
@@ -27,7 +27,7 @@ static inline vel_status visit_block(void *context, const uint8_t *block) {
 vel_status engine_visit_tag(vel_engine *e, vel_collection *c, uint64_t tag, record_visit visit,
                             void *context, vel_error *error) {
     visitor v = {e, visit, context, error, {0}};
-    vel_status status = parts_visit(e, c, table_hash(tag), false, visit_block, &v, error);
+    vel_status status = partitions_visit(e, c, table_hash(tag), false, visit_block, &v, error);
     buffer_free(&v.cold);
     return status;
 }
@@ -39,11 +39,11 @@ vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
     if (!slots) return VEL_E_NOMEM;
     uint64_t end;
     size_t count = 0;
-    vel_status status = parts_hold(e, c, walk->cursor, 0, &end, error);
+    vel_status status = partitions_pin(e, c, walk->cursor, 0, &end, error);
     epoch_slot *slot = epoch_pin_take();
     if (!status) status = engine_readable(e, c);
-    if (!status) count = parts_walk(c, &walk->cursor, end, slots, &walk->done);
-    parts_let(c);
+    if (!status) count = partitions_walk(c, &walk->cursor, end, slots, &walk->done);
+    partitions_unpin(c);
     for (size_t i = 0; i < count && !status; i++) {
         if (i + WALK_AHEAD < count) {
             const uint8_t *ahead = slab_at(&e->slab, table_slot_ref(slots[i + WALK_AHEAD]));

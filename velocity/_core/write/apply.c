@@ -7,9 +7,9 @@
 #include "db/column_memory.h"
 #include "index/index.h"
 #include "keydir/prune.h"
+#include "write/cache_mode.h"
 #include "write/commit.h"
 #include "write/dictated.h"
-#include "write/drop.h"
 #include "write/ids.h"
 #include "write/mark.h"
 #include "write/room.h"
@@ -19,7 +19,7 @@
 #define CACHED_MAX 256u  /* operations: of more, what was planned has left the processor's caches */
 #define AHEAD 8u         /* operations of these are being fetched */
 
-/* --- reserving ------------------------------------------------------------------------------ */
+/* --- reserving -------------------------------------------------------------------------------- */
 
 /* The functions of a batch take its `count` as an argument and are inlined, so that the compiler
  * makes two versions of them: for any number of operations, and without loops for a single one.
@@ -151,7 +151,7 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
     return VEL_OK;
 }
 
-/* --- writing -------------------------------------------------------------------------------- */
+/* --- writing ---------------------------------------------------------------------------------- */
 
 /* A frame being written. */
 typedef struct { uint8_t *frame, *to; uint64_t checksum; } frame_writer;
@@ -187,14 +187,14 @@ VEL_INLINE void write_operation(vel_engine *e, const vel_write *write, write_pla
     store_u64(w->to, head);
     if (rest == room) memcpy(w->to + 8, room, size - 8);
     w->checksum = frame_seal_add(w->checksum, head);
-    p->location = log_location(s, s->tail + (uint64_t)(w->to - w->frame));
+    p->address = log_address(s, s->tail + (uint64_t)(w->to - w->frame));
     w->to += size;
     if (p->deletes) {
         s->tombstone_bytes += size;
         return;
     }
     uint8_t *block = slab_at(&e->slab, p->ref);
-    uint64_t header = block_header_make(p->location, r->size, r->expiry != 0);
+    uint64_t header = block_header_make(p->address, r->size, r->expiry != 0);
     s->put_bytes += block_bytes(header);
     bool cold = e->options.bounded &&
                 slab_block_size(&e->slab, p->ref) < e->record_offset + (uint64_t)r->size;
@@ -290,7 +290,7 @@ VEL_INLINE void publish(batch *b, size_t count) {
         if (p->record.modified > e->stamps.last) e->stamps.last = p->record.modified;
         if (e->options.sync_writes)
             e->undo[e->undo_count++] =
-                (vel_undo){c, hash, e->log.seq, p->location, old.ref, old.size,
+                (vel_undo){c, hash, e->log.seq, p->address, old.ref, old.size,
                            p->deletes ? 0 : with.size, old.expiry, p->deletes ? 0 : with.expiry,
                            indexes};
         else if (old.ref && count == 1) epoch_retire(&e->limbo, &e->slab, old.ref);
@@ -406,14 +406,14 @@ static vel_status apply_any(vel_engine *e, vel_write *w, size_t count, vel_choos
                             vel_error *error) {
     if (e->options.dictated)
         return apply_dictated(e, w, count, choose, context, now, flags, outcome, error);
-    if (engine_drops(e))
-        return apply_dropping(e, w, count, choose, context, now, flags, outcome, error);
+    if (engine_is_cache(e))
+        return apply_evicting(e, w, count, choose, context, now, flags, outcome, error);
     return apply_batch(e, w, count, choose, context, now, flags, outcome, error);
 }
 
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) {
-    if (vel_unlikely(e->options.dictated || engine_drops(e)))
+    if (vel_unlikely(e->options.dictated || engine_is_cache(e)))
         return apply_any(e, writes, count, NULL, NULL, now, flags, outcome, error);
     return apply_chosen(e, writes, count, NULL, NULL, now, flags, outcome, error);
 }

@@ -5,7 +5,7 @@
 
 #include "db/rules.h"
 #include "index/index.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
 #include "write/ids.h"
 
@@ -20,8 +20,8 @@ VEL_INLINE vel_status find(vel_engine *e, vel_collection *c, uint64_t hash, cons
     uint32_t position;
     vel_ref ref;
     *out = (vel_found){0};
-    if (vel_unlikely(parts_away(c, hash))) {
-        vel_status status = parts_bring(e, c, hash, nonblock, error);
+    if (vel_unlikely(partition_is_nonresident(c, hash))) {
+        vel_status status = partitions_fault_in(e, c, hash, nonblock, error);
         if (status) return status;
     }
     table_probe_begin(&c->table, hash, &probe);
@@ -35,7 +35,7 @@ VEL_INLINE vel_status find(vel_engine *e, vel_collection *c, uint64_t hash, cons
         }
         if (nonblock) return VEL_BUSY;
         size_t at;
-        vel_status status = engine_read_location(e, block_header(block), &e->scratch, &at, error);
+        vel_status status = engine_read_address(e, block_header(block), &e->scratch, &at, error);
         if (status) return status;
         if (!record_has_id(e->scratch.data + at, id, id_size)) continue;
         *out = (vel_found){ref, NULL, at};
@@ -50,7 +50,7 @@ vel_status engine_find(vel_engine *e, vel_collection *c, uint64_t hash, const ui
     return find(e, c, hash, id, id_size, nonblock, out, error);
 }
 
-/* --- earlier operations of the batch on the same id ----------------------------------------- */
+/* --- earlier operations of the batch on the same id ------------------------------------------- */
 
 /* A place has the top half of a hash, and the index + 1 of an operation. */
 typedef struct { uint64_t *places; uint32_t mask; } batch_index;
@@ -114,7 +114,7 @@ static earlier index_add(batch_index *x, const vel_write *writes, size_t i) {
     return found;
 }
 
-/* --- one operation -------------------------------------------------------------------------- */
+/* --- one operation ---------------------------------------------------------------------------- */
 
 /* Fields to be written: the caller's, or in scratch when the schema stores them otherwise. */
 typedef struct {
@@ -146,7 +146,7 @@ VEL_INLINE void plan_begin(write_plan *p) {
     p->ref = 0;
     p->old = (vel_published){0};
     p->old_stamp = 0;
-    p->location = 0;
+    p->address = 0;
     p->previous = 0;
     p->writes = p->deletes = p->present = false;
 }
@@ -382,7 +382,7 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
             unmet = UNMET_UNCHANGED;
     } else {
         if ((status = load_current(b, w, p))) return status;
-        if ((status = ids_bring(b->e, w, p, b->nonblock, b->error))) return status;
+        if ((status = ids_fault_in(b->e, w, p, b->nonblock, b->error))) return status;
         w->existed = p->present;
         unmet = unmet_condition(b, w, p);
     }

@@ -15,7 +15,7 @@ typedef struct write_plan {
     vel_ref ref;               /* its block once published; 0: deleted or absent */
     vel_published old;         /* what the table holds of this id before the batch */
     int64_t old_stamp;         /* its stamp, 0 when absent or expired */
-    uint64_t location;         /* of the new record in the log */
+    uint64_t address;         /* of the new record in the log */
     uint32_t previous;         /* index + 1 of the operation before on the same id; 0: none */
     bool writes, deletes;
     bool present;              /* the document is there after the operation */

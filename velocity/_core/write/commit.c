@@ -3,8 +3,8 @@
 
 #include "db/wake.h"
 #include "index/index.h"
+#include "keydir/evict.h"
 #include "keydir/read.h"
-#include "keydir/shed.h"
 
 #define SCRATCH_KEPT ((size_t)16 << 10)  /* bytes: more than this is given back after a batch */
 #define LIMBO_KEPT ((uint64_t)64 << 10)  /* bytes: more than this is not left for the next write */
@@ -44,8 +44,8 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
 void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) {
     if (vel_unlikely(e->scratch.capacity > SCRATCH_KEPT)) buffer_free(&e->scratch);
     if (vel_unlikely(e->index_batch->count)) index_batch_clear(e->index_batch);
-    if (vel_unlikely(e->index_turn % 2)) engine_turn_indexes(e);
-    shed(e);
+    if (vel_unlikely(e->index_seq % 2)) engine_bump_index_seq(e);
+    evict_if_needed(e);
     /* Without a log the flusher has only memory to give back. */
     bool first = e->flusher_idle && (outcome->seq || e->slab.trims);
     bool wake = first || engine_next_expiry(e) < next_expiry;

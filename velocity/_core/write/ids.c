@@ -2,20 +2,20 @@
 #include "write/ids.h"
 
 #include "db/block.h"
+#include "keydir/evict.h"
 #include "keydir/read.h"
-#include "keydir/shed.h"
-#include "scan/sweep.h"
+#include "scan/log_order_scan.h"
 
 #define BUILD_SLICE 64                     /* ids put in at a time: some tens of microseconds */
 #define BUILD_PINNED ((size_t)512 << 10)   /* documents read while pinned: a tenth of a second */
 
 /* A scan that has read ahead looks again. */
-static void note_brought(vel_collection *c) {
-    atomic_set_release(&c->ids_brought, c->ids_brought + 1);
+static void count_added(vel_collection *c) {
+    atomic_set_release(&c->ids_added, c->ids_added + 1);
 }
 
 void ids_close(vel_collection *c) {
-    note_brought(c);
+    count_added(c);
     btree_close(&c->ids);
     c->ids.write_buffer = NULL;
     c->ids_complete = false;
@@ -23,10 +23,10 @@ void ids_close(vel_collection *c) {
 
 vel_status ids_open(vel_engine *e, vel_collection *c) {
     engine_requires_lock(e);
-    vel_btree gap;
-    vel_status status = btree_open_gap(&gap, &e->slab, &c->ids, c->documents);
+    vel_btree unloaded;
+    vel_status status = btree_open_unloaded(&unloaded, &e->slab, &c->ids, c->documents);
     if (status) return status;
-    c->ids = gap;
+    c->ids = unloaded;
     c->ids_complete = true;
     return VEL_OK;
 }
@@ -42,7 +42,7 @@ static vel_status tree_reserve(vel_engine *e, vel_collection *c, size_t inserts)
 }
 
 /* Whether an operation brings an id that the table does not have before the batch. */
-static bool brings_id(const vel_write *w, const write_plan *p) {
+static bool adds_id(const vel_write *w, const write_plan *p) {
     return p->writes && !p->deletes && !p->old.ref && ids_kept(w->collection);
 }
 
@@ -50,14 +50,14 @@ static vel_status put_in(vel_engine *e, const vel_write *writes, const write_pla
                          size_t count) {
     for (size_t i = 0; i < count; i++) {
         const vel_write *w = &writes[i];
-        if (!brings_id(w, &plans[i])) continue;
+        if (!adds_id(w, &plans[i])) continue;
         vel_status status = tree_reserve(e, w->collection, 1);
         if (status) {
             ids_release_all(writes, plans, i);
             return status;
         }
         btree_insert(&w->collection->ids, w->id, w->id_size);
-        note_brought(w->collection);
+        count_added(w->collection);
     }
     return VEL_OK;
 }
@@ -78,14 +78,14 @@ vel_status ids_reserve_all(vel_engine *e, const vel_write *writes, const write_p
 
 void ids_release_all(const vel_write *writes, const write_plan *plans, size_t count) {
     for (size_t i = 0; i < count; i++)
-        if (brings_id(&writes[i], &plans[i]))
+        if (adds_id(&writes[i], &plans[i]))
             btree_remove(&writes[i].collection->ids, writes[i].id, writes[i].id_size);
 }
 
 void ids_change(vel_collection *c, const vel_write *w, bool deletes) {
     if (deletes) btree_remove(&c->ids, w->id, w->id_size);
     else btree_insert(&c->ids, w->id, w->id_size);
-    if (!deletes) note_brought(c);
+    if (!deletes) count_added(c);
 }
 
 /* --- building --------------------------------------------------------------------------------- */
@@ -97,7 +97,7 @@ typedef struct {
     vel_buffer items;    /* radix_item */
 } builder;
 
-/* sweep_visit */
+/* log_scan_visit */
 static vel_status note_id(void *context, const uint8_t *record, uint64_t header) {
     builder *b = context;
     uint32_t size = record_id_size(record);
@@ -105,7 +105,7 @@ static vel_status note_id(void *context, const uint8_t *record, uint64_t header)
     if (!status) status = buffer_reserve(&b->items, sizeof(radix_item));
     if (status) return status;
     uint8_t *to = b->strings.data + b->strings.size;
-    store_u64(to, header & BLOCK_LOCATION);
+    store_u64(to, header & BLOCK_ADDRESS);
     store_u32(to + 8, size);
     memcpy(to + 12, record_id(record), size);
     radix_item item = {0, b->strings.size + 8};
@@ -123,7 +123,7 @@ static vel_status still_there(const builder *b, const uint8_t *string, bool *the
     vel_engine *e = b->e;
     const uint8_t *id = string + 4;
     uint32_t size = load_u32(string);
-    uint64_t location = load_u64(string - 8), hash = engine_hash(e, id, size);
+    uint64_t address = load_u64(string - 8), hash = engine_hash(e, id, size);
     table_probe probe;
     uint32_t position;
     vel_ref ref;
@@ -132,7 +132,7 @@ static vel_status still_there(const builder *b, const uint8_t *string, bool *the
     table_probe_begin(&b->c->table, hash, &probe);
     while ((ref = table_probe_next(&probe, &position))) {
         const uint8_t *block = slab_at(&e->slab, ref);
-        if (location && (block_header(block) & BLOCK_LOCATION) == location) return VEL_OK;
+        if (address && (block_header(block) & BLOCK_ADDRESS) == address) return VEL_OK;
         if (block_is_cold(e, block)) unknown = true;
         else if (record_has_id(block_record(e, block), id, size)) return VEL_OK;
     }
@@ -180,14 +180,14 @@ static vel_status put_sorted(builder *b, vel_error *error) {
 }
 
 static vel_status fill(builder *b, vel_error *error) {
-    vel_sweep sweep;
-    vel_status status = sweep_open(&sweep, b->e, b->c, false, error);
-    while (!status && !sweep.done) {
+    vel_log_scan log_scan;
+    vel_status status = log_scan_open(&log_scan, b->e, b->c, false, error);
+    while (!status && !log_scan.done) {
         b->strings.size = b->items.size = 0;
-        status = sweep_next(&sweep, BUILD_PINNED, note_id, b);
+        status = log_scan_next(&log_scan, BUILD_PINNED, note_id, b);
         if (!status) status = put_sorted(b, error);
     }
-    sweep_close(&sweep);
+    log_scan_close(&log_scan);
     return status;
 }
 
@@ -204,7 +204,7 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_error *error) {
     if (!status && !ids_kept(c)) status = VEL_END;
     if (!status) c->ids_complete = true;
     else if (ids_kept(c)) ids_close(c);
-    shed_soon(e);
+    evict_request(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffer_free(&b.strings);
     buffer_free(&b.items);
@@ -249,7 +249,7 @@ static vel_status copy_slice(const vel_collection *c, const vel_range *r, bool r
         ids[(*count)++] = (vel_id){arena->size, at->size};
         arena->size += at->size;
     }
-    return vel_unlikely(at->gap) ? VEL_END : VEL_OK;
+    return vel_unlikely(at->unloaded) ? VEL_END : VEL_OK;
 }
 
 vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, bool reverse,
@@ -264,7 +264,7 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
         if (!status && ids_noted(c) && e->keyspaces.read && !e->keyspaces.lost)
             status = ids_open(e, c);
         if (!status && !c->ids_complete) status = VEL_BUSY;
-        if (!status && !attached) shed(e);
+        if (!status && !attached) evict_if_needed(e);
         btree_cursor at;
         /* VEL_BUSY also where the tree has been forgotten, since its run is damaged. */
         while (!status &&

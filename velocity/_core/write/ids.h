@@ -28,7 +28,7 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
 
 /* The hooks of writers. Require commit_lock. */
 
-/* Make sure that ids_publish cannot fail for these operations. Requires: ids_bring for each. New
+/* Make sure that ids_publish cannot fail for these operations. Requires: ids_fault_in for each. New
  * ids are inserted at once, which takes less memory than reserving room for the worst case. After a
  * failure the trees are as before. */
 vel_status ids_reserve_all(vel_engine *e, const vel_write *writes, const write_plan *plans,
@@ -47,10 +47,10 @@ vel_status ids_open(vel_engine *e, vel_collection *c);
 
 /* Bring in the part of the tree that an operation may change, as keyspaces_fault_in does. A change
  * can be blind, unless a batch has the id twice. */
-VEL_INLINE vel_status ids_bring(vel_engine *e, const vel_write *w, const write_plan *p,
-                                bool nonblock, vel_error *error) {
+VEL_INLINE vel_status ids_fault_in(vel_engine *e, const vel_write *w, const write_plan *p,
+                                   bool nonblock, vel_error *error) {
     vel_btree *t = &w->collection->ids;
-    if (vel_likely(!t->gaps) || (p->old.ref && w->kind != WRITE_DELETE) ||
+    if (vel_likely(!t->unloaded_count) || (p->old.ref && w->kind != WRITE_DELETE) ||
         (e->keyspaces.read && !p->previous))
         return VEL_OK;
     return keyspaces_fault_in(e, t, NULL, w->id, w->id_size, nonblock, error);

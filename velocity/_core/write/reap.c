@@ -3,7 +3,7 @@
 #include "write/reap.h"
 
 #include "db/catalog.h"
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/prune.h"
 #include "keydir/read.h"
 #include "write/apply.h"
@@ -38,7 +38,7 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
     vel_status status = VEL_NOT_FOUND;
     pthread_mutex_lock(&e->commit_lock);
     vel_collection *c = catalog_by_id(e, entry->collection);
-    vel_status brought = c ? parts_bring(e, c, entry->hash, false, error) : VEL_OK;
+    vel_status brought = c ? partitions_fault_in(e, c, entry->hash, false, error) : VEL_OK;
     if (brought) {
         status = brought;
     } else if (c) {
@@ -73,7 +73,7 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
 static vel_status take_due(vel_engine *e, int64_t now, expiry_entry *due, size_t *count,
                            bool *more, vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
-    vel_status status = expiries_bring(e, now, error);
+    vel_status status = expiries_fault_in(e, now, error);
     reap_prune(e);
     for (*count = 0; *count < REAP_BATCH && expiry_pop(&e->expiry, now, &due[*count]);) ++*count;
     *more = engine_next_expiry(e) <= now;

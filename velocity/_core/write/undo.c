@@ -14,7 +14,7 @@ static void undo_one(vel_engine *e, const vel_undo *u) {
     vel_published old = {u->old_ref, u->old_size, u->old_expiry};
     vel_published with = {0, u->new_size, u->new_expiry};
     if (u->new_size) {
-        with.ref = engine_find_location(e, c, u->hash, u->location);
+        with.ref = engine_find_address(e, c, u->hash, u->address);
         vel_assert(with.ref);
     }
     if (old.ref) {
@@ -38,13 +38,13 @@ void engine_undo(vel_engine *e) {
     engine_undo_trim(e);
     if (e->undo_count && engine_uses_memtables(e)) e->keyspaces.read = true;  /* it may change
                                                                                * gaps */
-    engine_turn_indexes(e);
+    engine_bump_index_seq(e);
     while (e->undo_count && e->undo[e->undo_count - 1].seq > durable) {
         vel_undo *u = &e->undo[--e->undo_count];
         undo_one(e, u);
         free(u->indexes);
     }
-    engine_turn_indexes(e);
+    engine_bump_index_seq(e);
     vel_assert(!e->undo_count);
 }
 

@@ -119,8 +119,8 @@ cdef class Index:
                 with nogil:
                     status = engine_enter(self.collection.e)
                     if not status:
-                        status = index_bring_bounds(self.collection.e, self.ix, begin, begin_size,
-                                                    end, end_size, &error)
+                        status = index_fault_in_bounds(self.collection.e, self.ix, begin,
+                                                       begin_size, end, end_size, &error)
                         engine_leave(self.collection.e)
                 if status == VEL_OK or status == VEL_BUSY:
                     continue
@@ -139,7 +139,7 @@ cdef class Index:
                 with nogil:
                     status = engine_enter(self.collection.e)
                     if not status:
-                        status = index_bring_next(self.collection.e, cursor, False, &error)
+                        status = index_fault_in_next(self.collection.e, cursor, False, &error)
                         engine_leave(self.collection.e)
                 status = status if status else VEL_BUSY
         if status:

@@ -102,7 +102,7 @@ cdef class Scan:
         cdef size_t size
         cdef uint64_t hash
         cdef vel_status status
-        if collection_ids_brought(c.c) != self.brought or c._engine._limits & SHUT:
+        if collection_ids_added(c.c) != self.brought or c._engine._limits & SHUT:
             return self
         if type(item) is str:
             id = <const uint8_t *>id_bytes(item, &id_size)
@@ -143,7 +143,7 @@ cdef class Scan:
         cdef bytes low = self.low, high = self.high
         # Before the ids are read, as what is removed after that was there.
         cdef bint whole = not self.ids or c._is_due()
-        cdef uint64_t changes = collection_changes(c.c), brought = collection_ids_brought(c.c)
+        cdef uint64_t changes = collection_changes(c.c), brought = collection_ids_added(c.c)
         c._check()
         range_begin(&r, low, high)
         memset(&arena, 0, sizeof(arena))

@@ -5,7 +5,7 @@ from collections import deque
 cdef extern from "db/changes.h" nogil:
     void changes_pass(vel_changes *r)
 
-cdef extern from "write/drop.h" nogil:
+cdef extern from "write/cache_mode.h" nogil:
     vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c,
                                        uint64_t since, uint32_t position, uint64_t *floor,
                                        uint64_t *newest)

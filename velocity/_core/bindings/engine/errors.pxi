@@ -18,7 +18,7 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
         raise MemoryLimitError(
             "the records, tables and indexes of one database take 128 GiB of memory at most; "
             "nothing was changed; hybrid and persistent keep less of it in memory")
-    if status == VEL_E_MEMORY_LIMIT and e != NULL and engine_drops(e):
+    if status == VEL_E_MEMORY_LIMIT and e != NULL and engine_is_cache(e):
         raise MemoryLimitError(
             f"this takes more than max_memory ({e.options.max_memory} bytes) allows: a document or "
             "batch may take half of it; nothing was changed; raise max_memory")

@@ -41,7 +41,7 @@ cdef class QueryBase(QueryRuns):
     @property
     def _evicts(self):
         """Whether documents are deleted when the cache is full."""
-        return bool(engine_drops(self.e))
+        return bool(engine_is_cache(self.e))
 
     def _index_version(self):
         """Changes whenever an index is created or dropped."""

@@ -11,10 +11,11 @@ MERGED_MAX = SHAPE_RANGES  # ranges of an index that are read together
 SOURCES_MAX = SHAPE_SOURCES  # indexes of a plan that is kept
 
 cdef extern from "index/index.h" nogil:
-    vel_status index_bring_next(vel_engine *e, const index_cursor *c, bint locked, vel_error *error)
-    vel_status index_bring_bounds(vel_engine *e, vel_index *ix, const uint8_t *begin,
-                                  uint32_t begin_size, const uint8_t *end, uint32_t end_size,
-                                  vel_error *error)
+    vel_status index_fault_in_next(vel_engine *e, const index_cursor *c, bint locked,
+                                   vel_error *error)
+    vel_status index_fault_in_bounds(vel_engine *e, vel_index *ix, const uint8_t *begin,
+                                     uint32_t begin_size, const uint8_t *end, uint32_t end_size,
+                                     vel_error *error)
 
 
 cdef extern from "base/xxh3.h" nogil:

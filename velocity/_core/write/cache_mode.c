@@ -1,5 +1,5 @@
-/* drop.c: see drop.h. */
-#include "write/drop.h"
+/* cache_mode.c: see cache_mode.h. */
+#include "write/cache_mode.h"
 
 #include "db/block.h"
 #include "db/column_memory.h"
@@ -11,33 +11,33 @@
 
 typedef struct {
     vel_engine *e;
-    bool main;                /* see cache_leavers */
+    bool main;                /* see cache_victims */
     uint64_t wanted, bytes;   /* of blocks: to delete, and chosen */
     uint8_t ids[CACHE_TURNS * ID_SIZE_MAX];  /* copies: the records may be freed before the end */
 } dropper;
 
 /* Which documents go; operations that are left over do nothing. */
-static vel_status choose_leavers(void *context, vel_write *writes, vel_error *error) {
+static vel_status choose_victims(void *context, vel_write *writes, vel_error *error) {
     dropper *d = context;
     vel_engine *e = d->e;
-    cache_leaver leavers[CACHE_TURNS];
+    cache_victim victims[CACHE_TURNS];
     if (!d->bytes) repack(e, d->wanted);
-    uint32_t count = cache_leavers(e, d->main, d->wanted - d->bytes, leavers);
+    uint32_t count = cache_victims(e, d->main, d->wanted - d->bytes, victims);
     uint8_t *id = d->ids;
     if (!count) return VEL_NOT_FOUND;
     for (uint32_t i = 0; i < CACHE_TURNS; i++) {
-        vel_collection *c = leavers[i < count ? i : 0].collection;
+        vel_collection *c = victims[i < count ? i : 0].collection;
         write_begin(&writes[i], c, 0, NULL, 0, WRITE_UNCHANGED, REQUIRE_NONE);
         writes[i].expected_stamp = (int64_t)c->change_count;
         if (i >= count) continue;
-        const uint8_t *record = block_record(e, slab_at(&e->slab, leavers[i].ref));
+        const uint8_t *record = block_record(e, slab_at(&e->slab, victims[i].ref));
         uint16_t id_size = record_id_size(record);
         memcpy(id, record_id(record), id_size);
         write_begin(&writes[i], c, engine_hash(e, id, id_size), id, id_size, WRITE_DELETE,
                     REQUIRE_NONE);
         writes[i].flags = WRITE_AUTOMATIC;
         id += id_size;
-        d->bytes += slab_block_size(&e->slab, leavers[i].ref);
+        d->bytes += slab_block_size(&e->slab, victims[i].ref);
     }
     return VEL_OK;
 }
@@ -56,7 +56,7 @@ static vel_status drop(vel_engine *e, bool main, uint64_t bytes, int64_t now, in
     while (!status && d.bytes < d.wanted) {
         vel_outcome outcome = {0};
         writes[0].id = NULL;
-        status = apply_batch(e, writes, CACHE_TURNS, choose_leavers, &d, now,
+        status = apply_batch(e, writes, CACHE_TURNS, choose_victims, &d, now,
                              flags & APPLY_NONBLOCK, &outcome, error);
     }
     return status == VEL_NOT_FOUND && d.bytes ? VEL_OK : status;
@@ -71,7 +71,7 @@ static uint64_t room(const vel_engine *e) {
     return taken > aim ? aim - 3 * (taken - aim) : aim;
 }
 
-vel_status apply_dropping(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
+vel_status apply_evicting(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                           void *context, int64_t now, int flags, vel_outcome *outcome,
                           vel_error *error) {
     uint64_t more = 0;
@@ -93,7 +93,7 @@ bool reclaim_memory(vel_engine *e) {
     vel_error error;
     if (engine_enter(e)) return false;
     bool freed = column_cache_trim(e, INT64_MAX) ||
-                 (engine_drops(e) && !drop(e, false, e->cache.budget / 16, 0, 0, &error));
+                 (engine_is_cache(e) && !drop(e, false, e->cache.budget / 16, 0, 0, &error));
     if (freed) engine_collect(e);
     engine_leave(e);
     return freed;

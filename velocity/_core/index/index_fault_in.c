@@ -1,11 +1,11 @@
-/* index_bring.c: gets into memory what a read or a write needs of an index. See index.h. */
+/* index_fault_in.c: gets into memory what a read or a write needs of an index. See index.h. */
 #include "index/index.h"
-#include "keydir/shed.h"
+#include "keydir/evict.h"
 
 #define ENTRY_BYTES 32u  /* about as many takes an entry in a tree */
 
-vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_t size,
-                       uint64_t hash, bool nonblock, vel_error *error) {
+vel_status index_fault_in(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_t size,
+                          uint64_t hash, bool nonblock, vel_error *error) {
     engine_requires_lock(e);
     uint8_t entry[INDEX_ENTRY_MAX];
     memcpy(entry, key, size);
@@ -14,11 +14,12 @@ vel_status index_bring(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_
                               error);
 }
 
-vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor *at, bool nonblock,
-                               vel_error *error) {
+vel_status index_fault_in_holders(vel_engine *e, vel_index *ix, const btree_cursor *at,
+                                  bool nonblock, vel_error *error) {
     engine_requires_lock(e);
     const merge_iter *in = keyspaces_reader(&e->keyspaces, ix->tree.keyspace);
-    bool large = engine_sheds(e) && ix->tree.count * ENTRY_BYTES > e->cache.budget / SHED_SHARE;
+    bool large = engine_evicts_tables(e) &&
+                 ix->tree.count * ENTRY_BYTES > e->cache.budget / EVICT_SHARE;
     if (large && e->keyspaces.read && !nonblock) {
         vel_status status = keyspaces_seek(e, ix->tree.keyspace, at->from, at->from_size, error);
         if (!status) status = keyspaces_next(e, ix->tree.keyspace, error);
@@ -30,12 +31,13 @@ vel_status index_bring_holders(vel_engine *e, vel_index *ix, const btree_cursor 
     return keyspaces_fault_in_next(e, &ix->tree, &ix->latch, at, nonblock, error);
 }
 
-vel_status index_bring_next(vel_engine *e, const index_cursor *c, bool locked, vel_error *error) {
+vel_status index_fault_in_next(vel_engine *e, const index_cursor *c, bool locked,
+                               vel_error *error) {
     vel_index *ix = c->index;
     btree_cursor at;
     vel_status status = VEL_OK;
     if (!locked) pthread_mutex_lock(&e->commit_lock);
-    if (!locked) shed(e);
+    if (!locked) evict_if_needed(e);
     while (!status && index_state_of(ix) != INDEX_GONE) {
         index_cursor_seek(c, &at);
         /* Forwards a walk goes on at the entry given last, when that is still there. */
@@ -43,18 +45,19 @@ vel_status index_bring_next(vel_engine *e, const index_cursor *c, bool locked, v
         if (more && c->begun && !c->reverse &&
             bytes_order(at.key, at.size, c->last, c->last_size) == 0)
             more = btree_next(&at);
-        if (more || !at.gap) break;
+        if (more || !at.unloaded) break;
         status = keyspaces_fault_in_next(e, &ix->tree, &ix->latch, &at, false, error);
     }
     if (!locked) pthread_mutex_unlock(&e->commit_lock);
     return status;
 }
 
-vel_status index_bring_bounds(vel_engine *e, vel_index *ix, const uint8_t *from, uint32_t from_size,
-                              const uint8_t *to, uint32_t to_size, vel_error *error) {
+vel_status index_fault_in_bounds(vel_engine *e, vel_index *ix, const uint8_t *from,
+                                 uint32_t from_size, const uint8_t *to, uint32_t to_size,
+                                 vel_error *error) {
     vel_status status = VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
-    shed(e);
+    evict_if_needed(e);
     if (index_state_of(ix) != INDEX_GONE) {
         if (from_size)
             status = keyspaces_fault_in(e, &ix->tree, &ix->latch, from, from_size, false, error);

@@ -1,9 +1,9 @@
-/* parts_read.c: reads tables whose documents come and leave meanwhile. See parts.h. */
-#include "keydir/parts.h"
+/* partition_read.c: reads tables whose documents come and leave meanwhile. See partition.h. */
+#include "keydir/partition.h"
 
 #include "db/wake.h"
+#include "keydir/evict.h"
 #include "keydir/read.h"
-#include "keydir/shed.h"
 
 /* The blocks that the table has under a tag, as vel_ref. Requires: pinned. */
 static vel_status list_blocks(const vel_collection *c, uint64_t hash, vel_buffer *refs) {
@@ -21,12 +21,12 @@ static vel_status list_blocks(const vel_collection *c, uint64_t hash, vel_buffer
 }
 
 /* The same with all that the map has. It takes *pin before it gives up the lock. */
-static vel_status bring_blocks(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
-                               vel_buffer *refs, epoch_slot **pin, vel_error *error) {
+static vel_status fault_in_blocks(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
+                                  vel_buffer *refs, epoch_slot **pin, vel_error *error) {
     if (!locked) pthread_mutex_lock(&e->commit_lock);
     vel_status status = engine_readable(e, c);
-    if (!status && !locked) shed(e);
-    if (!status) status = parts_bring(e, c, hash, false, error);
+    if (!status && !locked) evict_if_needed(e);
+    if (!status) status = partitions_fault_in(e, c, hash, false, error);
     if (status == VEL_BUSY && !locked) status = VEL_OK;  /* after damage the table has all */
     *pin = epoch_pin_take();
     if (!status) status = list_blocks(c, hash, refs);
@@ -34,17 +34,17 @@ static vel_status bring_blocks(vel_engine *e, vel_collection *c, uint64_t hash, 
     return status;
 }
 
-vel_status parts_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
-                       block_visit visit, void *context, vel_error *error) {
+vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
+                            block_visit visit, void *context, vel_error *error) {
     uint8_t few[8 * sizeof(vel_ref)];
     vel_buffer refs = {.data = few, .capacity = sizeof few, .borrowed = few};
     epoch_slot *pin = epoch_pin_take();
-    uint64_t turn = parts_turn(c);
+    uint64_t seen_seq = partitions_seq(c);
     vel_status status = engine_readable(e, c);
     if (!status) status = list_blocks(c, hash, &refs);
-    if (!status && !parts_met_all(c, hash, turn, refs.size != 0)) {
+    if (!status && !partitions_probe_complete(c, hash, seen_seq, refs.size != 0)) {
         epoch_pin_give(pin);
-        status = bring_blocks(e, c, hash, locked, &refs, &pin, error);
+        status = fault_in_blocks(e, c, hash, locked, &refs, &pin, error);
     }
     for (size_t at = 0; !status && at < refs.size; at += sizeof(vel_ref))
         status = visit(context, slab_at(&e->slab, load_u64(refs.data + at)));
@@ -53,31 +53,31 @@ vel_status parts_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool loc
     return status;
 }
 
-vel_status parts_hold(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
-                      uint64_t *end, vel_error *error) {
+vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
+                          uint64_t *end, vel_error *error) {
     uint64_t documents = collection_count(c), from = cursor >> 32;
     uint64_t wanted = count < documents ? from + count * TABLE_TAGS / documents : TABLE_TAGS;
-    bool sheds = engine_sheds(e);
+    bool evicts = engine_evicts_tables(e);
     vel_status status = VEL_OK;
-    if (sheds) pthread_mutex_lock(&e->commit_lock);
-    if (sheds) shed(e);
-    atomic_add_relaxed(&c->whole, 1);
-    if (sheds) pthread_mutex_unlock(&e->commit_lock);
-    *end = atomic_get_acquire(&c->parts) ? from : TABLE_TAGS;
+    if (evicts) pthread_mutex_lock(&e->commit_lock);
+    if (evicts) evict_if_needed(e);
+    atomic_add_relaxed(&c->partition_pins, 1);
+    if (evicts) pthread_mutex_unlock(&e->commit_lock);
+    *end = atomic_get_acquire(&c->partitions) ? from : TABLE_TAGS;
     while (!status && *end <= wanted && *end < TABLE_TAGS) {
         if (*end > from) background_give_way();
         pthread_mutex_lock(&e->commit_lock);
         status = engine_usable(e);
         if (c->dropped) *end = TABLE_TAGS;
-        else if (!status) status = parts_bring_next(e, c, end, error);
+        else if (!status) status = partitions_fault_in_next(e, c, end, error);
         pthread_mutex_unlock(&e->commit_lock);
         if (status == VEL_BUSY) status = VEL_OK;
     }
     return status;
 }
 
-size_t parts_walk(const vel_collection *c, uint64_t *cursor, uint64_t end, uint64_t *slots,
-                  bool *done) {
+size_t partitions_walk(const vel_collection *c, uint64_t *cursor, uint64_t end, uint64_t *slots,
+                       bool *done) {
     size_t count = table_walk(&c->table, cursor, slots, TABLE_WALK_MIN, done), kept = 0;
     if (*cursor <= end << 32) return count;
     for (size_t i = 0; i < count; i++) {

@@ -1,22 +1,24 @@
-/* btree_gap.c: see btree.h. Parts of a tree that are on disk only, and bringing them into memory.
+/* btree_unloaded.c: see btree.h. Parts of a tree that are on disk only, and bringing them into
+ * memory.
  */
 #include "heap/btree_node.h"
 
-void btree_begin_gap(vel_btree *t, uint64_t count) {
+void btree_begin_unloaded(vel_btree *t, uint64_t count) {
     btree_node *root = node_at(t, t->root);
     vel_assert(t->height == 1 && !root->count);
     if (!count) return;
-    root->gap = true;
+    root->unloaded = true;
     store_u64(root->below, count);
     atomic_set_relaxed(&t->count, count);
-    t->gaps = 1;
-    t->begun_as_gap = true;
+    t->unloaded_count = 1;
+    t->began_unloaded = true;
 }
 
-vel_status btree_open_gap(vel_btree *t, vel_slab *slab, const vel_btree *former, uint64_t count) {
+vel_status btree_open_unloaded(vel_btree *t, vel_slab *slab, const vel_btree *former,
+                               uint64_t count) {
     vel_status status = btree_open(t, slab);
     if (status) return status;
-    btree_begin_gap(t, count);
+    btree_begin_unloaded(t, count);
     t->keyspace = former->keyspace;
     t->write_buffer = former->write_buffer;
     t->shape = former->shape + 1;  /* ways in that one are wrong */
@@ -24,8 +26,8 @@ vel_status btree_open_gap(vel_btree *t, vel_slab *slab, const vel_btree *former,
 }
 
 /* The bounds of a leaf: the nearest keys above it on both sides of the way. */
-static void gap_of(const vel_btree *t, const uint32_t *nodes, const uint32_t *children,
-                   btree_gap *out) {
+static void unloaded_of(const vel_btree *t, const uint32_t *nodes, const uint32_t *children,
+                        btree_unloaded *out) {
     uint32_t level = 1;
     out->count = node_entries(node_at(t, nodes[0]));
     out->low_size = out->high_size = 0;
@@ -38,29 +40,32 @@ static void gap_of(const vel_btree *t, const uint32_t *nodes, const uint32_t *ch
     if (!out->ends) out->high_size = node_key(node_at(t, nodes[level]), children[level], out->high);
 }
 
-bool btree_find_gap(const vel_btree *t, const uint8_t *key, uint32_t size, btree_gap *out) {
-    btree_way w;
-    if (vel_likely(!t->gaps) || !node_at(t, btree_way_to(t, &w, key, size))->gap) return false;
-    gap_of(t, w.node, w.child, out);
+bool btree_find_unloaded(const vel_btree *t, const uint8_t *key, uint32_t size,
+                         btree_unloaded *out) {
+    btree_path w;
+    if (vel_likely(!t->unloaded_count) || !node_at(t, btree_path_to(t, &w, key, size))->unloaded)
+        return false;
+    unloaded_of(t, w.node, w.child, out);
     return true;
 }
 
-bool btree_bound_in_gap(const vel_btree *t, const uint8_t *from, uint32_t from_size,
-                        const uint8_t *to, uint32_t to_size) {
-    btree_way w;
-    return (from_size && node_at(t, btree_way_to(t, &w, from, from_size))->gap) ||
-           (to && node_at(t, btree_way_to(t, &w, to, to_size))->gap);
+bool btree_bound_unloaded(const vel_btree *t, const uint8_t *from, uint32_t from_size,
+                          const uint8_t *to, uint32_t to_size) {
+    btree_path w;
+    return (from_size && node_at(t, btree_path_to(t, &w, from, from_size))->unloaded) ||
+           (to && node_at(t, btree_path_to(t, &w, to, to_size))->unloaded);
 }
 
 bool cursor_is_below(const btree_cursor *c) {
-    btree_gap gap;
+    btree_unloaded unloaded;
     if (!c->reverse || !c->from_size) return false;
-    gap_of(c->tree, c->nodes, c->children, &gap);
-    return bytes_order(c->from, c->from_size, gap.low, gap.low_size) <= 0;
+    unloaded_of(c->tree, c->nodes, c->children, &unloaded);
+    return bytes_order(c->from, c->from_size, unloaded.low, unloaded.low_size) <= 0;
 }
 
-void btree_cursor_gap(const btree_cursor *c, btree_gap *out, const uint8_t **key, uint32_t *size) {
-    gap_of(c->tree, c->nodes, c->children, out);
+void btree_cursor_unloaded(const btree_cursor *c, btree_unloaded *out, const uint8_t **key,
+                           uint32_t *size) {
+    unloaded_of(c->tree, c->nodes, c->children, out);
     *key = c->from;
     *size = c->from_size;
     if (c->reverse && !out->ends &&
@@ -75,36 +80,37 @@ void btree_cursor_gap(const btree_cursor *c, btree_gap *out, const uint8_t **key
 }
 
 /* Part the gap that a key belongs to before that key: `left` of its keys are less. */
-static vel_status gap_part(vel_btree *t, const uint8_t *key, uint32_t size, uint64_t left) {
-    btree_way w;
+static vel_status unloaded_part(vel_btree *t, const uint8_t *key, uint32_t size, uint64_t left) {
+    btree_path w;
     vel_status status = btree_reserve(t, 1);
     if (status) return status;
-    btree_node *gap = node_at(t, btree_way_to(t, &w, key, size));
+    btree_node *unloaded = node_at(t, btree_path_to(t, &w, key, size));
     uint32_t ref = btree_take(t, SMALL);
     btree_node *right = node_at(t, ref);
-    vel_assert(gap->gap && left <= node_entries(gap));
+    vel_assert(unloaded->unloaded && left <= node_entries(unloaded));
     node_init(right, SMALL_SIZE, 0, NULL, 0);
-    right->gap = true;
-    store_u64(right->below, node_entries(gap) - left);
-    store_u64(gap->below, left);
-    t->gaps++;
+    right->unloaded = true;
+    store_u64(right->below, node_entries(unloaded) - left);
+    store_u64(unloaded->below, left);
+    t->unloaded_count++;
     btree_link(t, &w, 0, (node_entry){key, size, ref});
     return VEL_OK;
 }
 
 /* Put a leaf in the place of the gap that a key belongs to. */
-static vel_status gap_end(vel_btree *t, const uint8_t *key, uint32_t size, const btree_node *leaf) {
-    btree_way w;
+static vel_status unloaded_end(vel_btree *t, const uint8_t *key, uint32_t size,
+                               const btree_node *leaf) {
+    btree_path w;
     vel_status status = leaf->size == SMALL_SIZE ? VEL_OK : btree_reserve(t, 1);
     if (status) return status;
-    btree_node *gap = node_at(t, btree_way_to(t, &w, key, size));
-    vel_assert(gap->gap && node_entries(gap) == leaf->count);
+    btree_node *unloaded = node_at(t, btree_path_to(t, &w, key, size));
+    vel_assert(unloaded->unloaded && node_entries(unloaded) == leaf->count);
     if (leaf->size != SMALL_SIZE) {
         btree_exchange(t, &w, 0, btree_take(t, LARGE));
-        gap = node_at(t, w.node[0]);
+        unloaded = node_at(t, w.node[0]);
     }
-    memcpy(gap, leaf, leaf->size);
-    t->gaps--;
+    memcpy(unloaded, leaf, leaf->size);
+    t->unloaded_count--;
     return VEL_OK;
 }
 
@@ -135,21 +141,21 @@ static uint32_t parting_size(const uint8_t *a, uint32_t a_size, const uint8_t *b
     return i + 1;
 }
 
-vel_status btree_fill(vel_btree *t, const btree_gap *gap, const btree_part *part) {
+vel_status btree_fill(vel_btree *t, const btree_unloaded *unloaded, const btree_range *range) {
     uint64_t scratch[BTREE_NODE_SIZE / sizeof(uint64_t)];
     btree_node *leaf = (btree_node *)(void *)scratch;
-    const uint8_t *at = gap->low, *keys = part->keys;
-    uint32_t size = gap->low_size;
-    uint64_t left = part->count;
-    vel_assert(part->before + part->count <= gap->count);
+    const uint8_t *at = unloaded->low, *keys = range->keys;
+    uint32_t size = unloaded->low_size;
+    uint64_t left = range->count;
+    vel_assert(range->before + range->count <= unloaded->count);
     vel_status status = VEL_OK;
-    if (part->before) {
-        status = gap_part(t, part->low, part->low_size, part->before);
-        at = part->low;
-        size = part->low_size;
+    if (range->before) {
+        status = unloaded_part(t, range->low, range->low_size, range->before);
+        at = range->low;
+        size = range->low_size;
     }
-    if (!status && part->before + part->count < gap->count)
-        status = gap_part(t, part->high, part->high_size, part->count);
+    if (!status && range->before + range->count < unloaded->count)
+        status = unloaded_part(t, range->high, range->high_size, range->count);
     while (!status) {
         const uint8_t *last = keys;
         uint64_t made = leaf_make(leaf, &keys, left);
@@ -158,9 +164,9 @@ vel_status btree_fill(vel_btree *t, const btree_gap *gap, const btree_part *part
         if ((left -= made)) {
             while (last + 4 + load_u32(last) != keys) last += 4 + load_u32(last);
             next_size = parting_size(last + 4, load_u32(last), keys + 4);
-            status = gap_part(t, keys + 4, next_size, made);
+            status = unloaded_part(t, keys + 4, next_size, made);
         }
-        if (!status) status = gap_end(t, at, size, leaf);
+        if (!status) status = unloaded_end(t, at, size, leaf);
         if (!left) break;
         at = keys + 4;
         size = next_size;

@@ -1,8 +1,8 @@
-/* give_back.c: chooses what leaves memory. See keydir/shed.h. */
+/* evict.c: chooses what leaves memory. See keydir/evict.h. */
 #include "checkpoint/checkpoint.h"
 #include "index/index.h"
-#include "keydir/parts.h"
-#include "keydir/shed.h"
+#include "keydir/evict.h"
+#include "keydir/partition.h"
 #include "write/repack.h"
 
 /* Memory may grow by a step until the next look. So what was just brought in is used before it
@@ -11,7 +11,7 @@
 #define STEP_MIN ((uint64_t)64 << 10)
 #define STEP_MAX ((uint64_t)1 << 20)
 #define IDLE_SHARE 16u     /* of the budget may lie between blocks: journals come and go there */
-#define LEAVING_MIN 4096u  /* bytes: what is smaller stays */
+#define EVICTED_MIN 4096u  /* bytes: what is smaller stays */
 
 /* One walk over all that may leave. */
 typedef struct {
@@ -23,7 +23,8 @@ typedef struct {
 } survey;
 
 static int64_t excess(const survey *s) {
-    return (int64_t)(shed_used(s->e) - keyspaces_memtable_memory(&s->e->keyspaces) - s->limit);
+    return (int64_t)(evict_memory_used(s->e) - keyspaces_memtable_memory(&s->e->keyspaces) -
+                     s->limit);
 }
 
 static bool leaves(survey *s, uint64_t bytes) {
@@ -33,12 +34,12 @@ static bool leaves(survey *s, uint64_t bytes) {
 
 /* A tree that leaves is one gap again. */
 static void survey_tree(survey *s, vel_btree *t, vel_latch *latch) {
-    vel_btree gap, old;
+    vel_btree unloaded, old;
     if (t->height == 1 || !leaves(s, t->memory)) return;
-    if (btree_open_gap(&gap, t->slab, t, t->count)) return;
+    if (btree_open_unloaded(&unloaded, t->slab, t, t->count)) return;
     if (latch) latch_close(latch);
     old = *t;
-    *t = gap;
+    *t = unloaded;
     if (latch) latch_open(latch);
     btree_close(&old);
 }
@@ -50,8 +51,9 @@ static void survey_collection(survey *s, vel_collection *c) {
         vel_index *ix = c->indexes->at[n];
         survey_tree(s, &ix->tree, &ix->latch);
     }
-    if (!atomic_get_acquire(&c->whole) && leaves(s, (c->table.used - c->cached) * PLACE_BYTES))
-        parts_leave(s->e, c, (uint64_t)excess(s));
+    if (!atomic_get_acquire(&c->partition_pins) &&
+        leaves(s, (c->table.used - c->cached) * COLD_ENTRY_BYTES))
+        partitions_evict(s->e, c, (uint64_t)excess(s));
 }
 
 static void survey_all(survey *s) {
@@ -65,7 +67,7 @@ static void survey_all(survey *s) {
     e->expiry_charged = 0;
 }
 
-static bool may_leave(const vel_engine *e) {
+static bool may_evict(const vel_engine *e) {
     const vel_keyspaces *s = &e->keyspaces;
     return !s->lost && !s->write_buffer.lost && !s->waiting && !atomic_get_relaxed(&e->closing);
 }
@@ -76,14 +78,14 @@ void checkpoint_evict(vel_engine *e) {
     uint64_t step = cache->budget / STEP_SHARE;
     step = step < STEP_MIN ? STEP_MIN : step > STEP_MAX ? STEP_MAX : step;
     survey s = {.e = e, .least = UINT64_MAX};
-    s.limit = cache->budget + cache->budget / SHED_SHARE;
-    if (excess(&s) > 0 && may_leave(e)) survey_all(&s);
+    s.limit = cache->budget + cache->budget / EVICT_SHARE;
+    if (excess(&s) > 0 && may_evict(e)) survey_all(&s);
     s.limit += s.building;
     /* Half a step is left for the next time: tables give back their slots late. */
-    while (excess(&s) > (int64_t)step / 2 && s.largest >= LEAVING_MIN) {
+    while (excess(&s) > (int64_t)step / 2 && s.largest >= EVICTED_MIN) {
         s.least = s.largest - s.largest / 4;
         survey_all(&s);
     }
-    if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_leave(e)) repack(e, step);
-    e->keyspaces.shed_at = shed_used(e) + step;
+    if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_evict(e)) repack(e, step);
+    e->keyspaces.evict_at = evict_memory_used(e) + step;
 }

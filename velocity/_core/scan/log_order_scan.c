@@ -1,7 +1,7 @@
-/* sweep.c: see sweep.h. */
-#include "scan/sweep.h"
+/* log_order_scan.c: see log_order_scan.h. */
+#include "scan/log_order_scan.h"
 
-#include "keydir/parts.h"
+#include "keydir/partition.h"
 #include "keydir/read.h"
 #include "log/packed.h"
 
@@ -9,42 +9,43 @@
 #define PIECE_SPARSE ((size_t)64 << 10)
 #define GAP_MAX ((uint64_t)16 << 10)   /* bytes between two documents that are read along */
 
-vel_status sweep_open(vel_sweep *s, vel_engine *e, vel_collection *c, bool locked,
-                      vel_error *error) {
-    *s = (vel_sweep){.e = e, .c = c, .locked = locked, .end = TABLE_TAGS, .error = error};
+vel_status log_scan_open(vel_log_scan *s, vel_engine *e, vel_collection *c, bool locked,
+                         vel_error *error) {
+    *s = (vel_log_scan){.e = e, .c = c, .locked = locked, .end = TABLE_TAGS, .error = error};
     if (!(s->slots = malloc(TABLE_WALK_MIN * sizeof *s->slots))) return VEL_E_NOMEM;
-    return locked ? parts_bring_all(e, c, error) : VEL_OK;
+    return locked ? partitions_fault_in_all(e, c, error) : VEL_OK;
 }
 
 /* Let the documents of the last slice leave the table, and bring in those of the next one. */
-static vel_status hold_next(vel_sweep *s, size_t count) {
-    if (s->held) parts_let(s->c);
+static vel_status hold_next(vel_log_scan *s, size_t count) {
+    if (s->held) partitions_unpin(s->c);
     s->held = true;
-    return parts_hold(s->e, s->c, s->cursor, count, &s->end, s->error);
+    return partitions_pin(s->e, s->c, s->cursor, count, &s->end, s->error);
 }
 
-static bool holds_more(const vel_sweep *s) { return sweep_reached(s) < s->end; }
+static bool holds_more(const vel_log_scan *s) { return log_scan_reached(s) < s->end; }
 
-void sweep_close(vel_sweep *s) {
-    if (s->held) parts_let(s->c);
+void log_scan_close(vel_log_scan *s) {
+    if (s->held) partitions_unpin(s->c);
     free(s->slots);
     buffer_free(&s->places);
     buffer_free(&s->piece);
 }
 
-static vel_status add_place(vel_sweep *s, uint64_t header) {
+static vel_status add_place(vel_log_scan *s, uint64_t header) {
     vel_status status = buffer_reserve(&s->places, sizeof(radix_item));
     if (status) return status;
-    radix_item place = {header & BLOCK_LOCATION, header};
+    radix_item place = {header & BLOCK_ADDRESS, header};
     memcpy(s->places.data + s->places.size, &place, sizeof place);
     s->places.size += sizeof place;
     return VEL_OK;
 }
 
 /* Visit the documents of a part of the table that are in memory, and note the others. */
-static vel_status visit_memory(vel_sweep *s, size_t *found, sweep_visit visit, void *context) {
+static vel_status visit_memory(vel_log_scan *s, size_t *found, log_scan_visit visit,
+                               void *context) {
     vel_engine *e = s->e;
-    size_t count = parts_walk(s->c, &s->cursor, s->end, s->slots, &s->done);
+    size_t count = partitions_walk(s->c, &s->cursor, s->end, s->slots, &s->done);
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status; i++) {
         if (i + 16 < count) {
@@ -63,16 +64,17 @@ static vel_status visit_memory(vel_sweep *s, size_t *found, sweep_visit visit, v
 }
 
 /* Check and visit a document whose operation was read. at: its offset in the segment. */
-static vel_status visit_op(vel_sweep *s, const vel_segment *segment, uint64_t at, const uint8_t *op,
-                           size_t got, uint64_t header, sweep_visit visit, void *context) {
+static vel_status visit_op(vel_log_scan *s, const vel_segment *segment, uint64_t at,
+                           const uint8_t *op, size_t got, uint64_t header, log_scan_visit visit,
+                           void *context) {
     size_t size = got >= OP_HEADER_SIZE ? load_u32(op) : 0;
-    vel_status status = location_check(segment, at, op, size, size && size <= got, s->error);
+    vel_status status = logged_put_check(segment, at, op, size, size && size <= got, s->error);
     return status ? status : visit(context, op + OP_HEADER_SIZE, header);
 }
 
 /* Visit the first places, as many as one piece of the file has. Returns how many. */
-static size_t visit_piece(vel_sweep *s, vel_segment *segment, const radix_item *places,
-                          size_t count, sweep_visit visit, void *context, vel_status *status) {
+static size_t visit_piece(vel_log_scan *s, vel_segment *segment, const radix_item *places,
+                          size_t count, log_scan_visit visit, void *context, vel_status *status) {
     uint64_t start = places[0].key, end = 0;
     size_t got = 0, n = 0;
     while (n < count && log_segment(&s->e->log, places[n].key) == segment) {
@@ -105,8 +107,8 @@ static size_t sparse_size(const radix_item *places, size_t count) {
 }
 
 /* The same as visit_piece in a SEGMENT_SPARSE, where operations are found by walking. */
-static size_t visit_sparse(vel_sweep *s, vel_segment *segment, const radix_item *places,
-                           size_t count, sweep_visit visit, void *context, vel_status *status) {
+static size_t visit_sparse(vel_log_scan *s, vel_segment *segment, const radix_item *places,
+                           size_t count, log_scan_visit visit, void *context, vel_status *status) {
     uint64_t from, at = 0, address = places[0].key;
     size_t got, n = 0, size = sparse_size(places, count);
     *status = buffer_reserve(&s->piece, size);
@@ -125,11 +127,12 @@ static size_t visit_sparse(vel_sweep *s, vel_segment *segment, const radix_item 
         address += op_extent(&op);
         at += op.size;
     }
-    if (!n && !*status) *status = location_check(segment, from, s->piece.data, 0, false, s->error);
+    if (!n && !*status)
+        *status = logged_put_check(segment, from, s->piece.data, 0, false, s->error);
     return n;
 }
 
-static vel_status sort_places(vel_sweep *s) {
+static vel_status sort_places(vel_log_scan *s) {
     size_t count = s->places.size / sizeof(radix_item);
     vel_status status = buffer_reserve(&s->places, s->places.size);
     if (status) return status;
@@ -139,9 +142,9 @@ static vel_status sort_places(vel_sweep *s) {
     return VEL_OK;
 }
 
-bool sweep_ended(const vel_sweep *s) { return s->at == s->places.size / sizeof(radix_item); }
+bool log_scan_ended(const vel_log_scan *s) { return s->at == s->places.size / sizeof(radix_item); }
 
-vel_status sweep_piece(vel_sweep *s, sweep_visit visit, void *context) {
+vel_status log_scan_chunk(vel_log_scan *s, log_scan_visit visit, void *context) {
     const radix_item *places = (const radix_item *)(const void *)s->places.data + s->at;
     size_t count = s->places.size / sizeof(radix_item) - s->at;
     vel_segment *segment = log_segment(&s->e->log, places->key);
@@ -158,7 +161,7 @@ static vel_status visit_nothing(void *context, const uint8_t *record, uint64_t h
     return VEL_OK;
 }
 
-vel_status sweep_note(vel_sweep *s, size_t count) {
+vel_status log_scan_collect(vel_log_scan *s, size_t count) {
     vel_status status = hold_next(s, count);
     s->places.size = 0;
     while (holds_more(s) && !status && s->places.size < count * sizeof(radix_item)) {
@@ -171,7 +174,7 @@ vel_status sweep_note(vel_sweep *s, size_t count) {
     return status ? status : sort_places(s);
 }
 
-vel_status sweep_next(vel_sweep *s, size_t count, sweep_visit visit, void *context) {
+vel_status log_scan_next(vel_log_scan *s, size_t count, log_scan_visit visit, void *context) {
     vel_status status = s->locked ? VEL_OK : hold_next(s, count);
     epoch_slot *slot = s->locked ? NULL : epoch_pin_take();
     if (!status && slot) status = engine_readable(s->e, s->c);
@@ -179,7 +182,7 @@ vel_status sweep_next(vel_sweep *s, size_t count, sweep_visit visit, void *conte
     for (size_t found = 0; found < count && holds_more(s) && !status;)
         status = visit_memory(s, &found, visit, context);
     if (!status) status = sort_places(s);
-    while (!status && !sweep_ended(s)) status = sweep_piece(s, visit, context);
+    while (!status && !log_scan_ended(s)) status = log_scan_chunk(s, visit, context);
     if (slot) epoch_pin_give(slot);
     return status;
 }

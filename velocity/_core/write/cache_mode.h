@@ -1,16 +1,16 @@
-/* drop.h: the writes of an engine that is a cache: when max_memory is reached, the documents that
- * are used least are deleted.
+/* cache_mode.h: the writes of an engine that is a cache: when max_memory is reached, the documents
+ * that are used least are deleted.
  *
  * Threads: any, as engine_apply.
  */
-#ifndef VEL_DROP_H
-#define VEL_DROP_H
+#ifndef VEL_CACHE_MODE_H
+#define VEL_CACHE_MODE_H
 
 #include "write/apply.h"
 
 /* engine_apply or engine_apply_chosen (apply.h) for such an engine. It returns VEL_E_MEMORY_LIMIT
  * only for a batch larger than half of max_memory. Then nothing is deleted. */
-vel_status apply_dropping(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
+vel_status apply_evicting(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                           void *context, int64_t now, int flags, vel_outcome *outcome,
                           vel_error *error);
 /* Call it after VEL_E_MEMORY_LIMIT from anything but a write, and retry if it returns true. It

@@ -1,53 +1,53 @@
-/* map.c: see map.h. */
-#include "keydir/map.h"
+/* keydir.c: see keydir.h. */
+#include "keydir/keydir.h"
 
-static merge_iter *reader_of(const map_cursor *m) {
-    return keyspaces_reader(&m->e->keyspaces, m->c->map);
+static merge_iter *reader_of(const keydir_cursor *m) {
+    return keyspaces_reader(&m->e->keyspaces, m->c->keydir);
 }
 
-vel_status map_next(map_cursor *m) {
+vel_status keydir_next(keydir_cursor *m) {
     engine_requires_lock(m->e);
     const merge_iter *in = reader_of(m);
-    vel_status status = keyspaces_next(m->e, m->c->map, m->error);
+    vel_status status = keyspaces_next(m->e, m->c->keydir, m->error);
     m->tag = TABLE_TAGS;
     if (status) return status == VEL_END ? VEL_OK : status;
     uint64_t tag = __builtin_bswap32(load_u32(in->key + KEYSPACE_ID_SIZE));
-    if (in->size != KEYSPACE_ID_SIZE + MAP_KEY_SIZE || tag >= TABLE_TAGS)
+    if (in->size != KEYSPACE_ID_SIZE + KEYDIR_KEY_SIZE || tag >= TABLE_TAGS)
         return vel_fail(m->error, VEL_E_CORRUPT, 0, NULL, 0, "runs have an impossible key");
     m->tag = tag;
-    m->place = __builtin_bswap64(load_u64(in->key + KEYSPACE_ID_SIZE + 4));
+    m->pointer = __builtin_bswap64(load_u64(in->key + KEYSPACE_ID_SIZE + 4));
     return VEL_OK;
 }
 
-vel_status map_skip(map_cursor *m, uint64_t tag) {
+vel_status keydir_skip(keydir_cursor *m, uint64_t tag) {
     engine_requires_lock(m->e);
     uint8_t key[KEYSPACE_ID_SIZE + 4];
     if (m->begun && m->tag >= tag) return VEL_OK;
-    store_u64(key, __builtin_bswap64((uint64_t)m->c->map << 32 | tag));
+    store_u64(key, __builtin_bswap64((uint64_t)m->c->keydir << 32 | tag));
     vel_status status = m->begun
         ? merge_iter_skip(reader_of(m), key, sizeof key, m->error)
-        : keyspaces_seek(m->e, m->c->map, key + KEYSPACE_ID_SIZE, 4, m->error);
+        : keyspaces_seek(m->e, m->c->keydir, key + KEYSPACE_ID_SIZE, 4, m->error);
     m->begun = true;
-    return status ? status : map_next(m);
+    return status ? status : keydir_next(m);
 }
 
-vel_status map_find(map_cursor *m, uint64_t tag) {
+vel_status keydir_find(keydir_cursor *m, uint64_t tag) {
     engine_requires_lock(m->e);
-    vel_status status = keyspaces_find(m->e, m->c->map, (uint32_t)tag, m->error);
-    return status ? status : map_next(m);
+    vel_status status = keyspaces_find(m->e, m->c->keydir, (uint32_t)tag, m->error);
+    return status ? status : keydir_next(m);
 }
 
-vel_status map_check(const map_cursor *m) {
+vel_status keydir_check(const keydir_cursor *m) {
     engine_requires_lock(m->e);
     const vel_log *log = &m->e->log;
-    uint64_t address = m->place & BLOCK_LOCATION;
-    if (reader_of(m)->sum == 1 && !(m->place & ~BLOCK_PLACE) && log->count &&
+    uint64_t address = m->pointer & BLOCK_ADDRESS;
+    if (reader_of(m)->sum == 1 && !(m->pointer & ~BLOCK_LOG_POINTER) && log->count &&
         address > log->list[0]->first && address < log->next_address)
         return VEL_OK;
     return runs_corrupt(m->error);
 }
 
-vel_status map_list(merge_iter *in, uint32_t keyspace, vel_buffer *out, vel_error *error) {
+vel_status keydir_list(merge_iter *in, uint32_t keyspace, vel_buffer *out, vel_error *error) {
     uint8_t first[KEYSPACE_ID_SIZE];
     store_u32(first, __builtin_bswap32(keyspace));
     vel_status status = merge_iter_seek(in, first, sizeof first, NULL, error);
@@ -68,20 +68,20 @@ static void store_time(uint8_t *to, int64_t time) {
     store_u64(to, __builtin_bswap64((uint64_t)time ^ (uint64_t)1 << 63));
 }
 
-void expiries_note(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
-                   int64_t expiry, bool inserted) {
+void expiries_record(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
+                     int64_t expiry, bool inserted) {
     engine_requires_lock(e);
     uint8_t key[EXPIRIES_KEY_SIZE];
-    if (!c->notes_map) return;
+    if (!c->records_keydir) return;
     store_time(key, expiry);
     store_u32(key + 8, __builtin_bswap32(c->id));
     store_u64(key + 12, __builtin_bswap64(hash));
-    store_u64(key + 20, __builtin_bswap64(header & BLOCK_PLACE));
+    store_u64(key + 20, __builtin_bswap64(header & BLOCK_LOG_POINTER));
     write_buffer_add(&e->keyspaces.write_buffer, e->keyspaces.expiries, key, sizeof key, inserted);
 }
 
 /* Those that come first of what the heap lacks, and all of the same time. */
-static vel_status bring_expiries(vel_engine *e, vel_error *error) {
+static vel_status fault_in_expiries(vel_engine *e, vel_error *error) {
     uint8_t first[8];
     const merge_iter *in = keyspaces_reader(&e->keyspaces, e->keyspaces.expiries);
     int64_t last = e->expiry.horizon, next = INT64_MAX;
@@ -107,14 +107,14 @@ static vel_status bring_expiries(vel_engine *e, vel_error *error) {
     return status == VEL_END ? VEL_OK : status;
 }
 
-vel_status expiries_bring(vel_engine *e, int64_t now, vel_error *error) {
+vel_status expiries_fault_in(vel_engine *e, int64_t now, vel_error *error) {
     engine_requires_lock(e);
     vel_error own;
     vel_status status = VEL_OK;
     if (!error) error = &own;
     engine_requires_lock(e);
     while (!status && e->expiry.horizon <= now && e->expiry.horizon != INT64_MAX) {
-        status = bring_expiries(e, error);
+        status = fault_in_expiries(e, error);
         if (status == VEL_E_CORRUPT || status == VEL_E_IO) status = e->keyspaces.rebuild(e, error);
     }
     return status;
