@@ -247,7 +247,7 @@ static void maintain(scene *s) {
     vel_error error;
     vel_stats stats;
     vel_health health;
-    uint64_t given_back;
+    uint64_t reclaimed;
     uint32_t number;
     char name[16];
     for (int turn = 0; atomic_get_seq(&s->workers); turn++) {
@@ -261,8 +261,8 @@ static void maintain(scene *s) {
             engine_stats(e, &stats);
         }
         if (turn % 50 == 0 && e->directory) {
-            CHECK(engine_compact(e, turn % 100 ? COMPACT_PAYING : COMPACT_ALL, &given_back, &error) ==
-                  VEL_OK);
+            CHECK(engine_compact(e, turn % 100 ? COMPACT_WORTHWHILE : COMPACT_ALL, &reclaimed,
+                                 &error) == VEL_OK);
             come_and_go(e, turn / 50);
         }
         engine_leave(e);

@@ -13,7 +13,7 @@ ALL_REQUIRE = re.compile(
 )
 # Only these types lead to the lock. Other functions are checked where they are called.
 KNOWS_THE_LOCK = (
-    r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|keydir_cursor|compaction_choice) \*"
+    r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|keydir_cursor|compaction_picker) \*"
 )
 
 
@@ -45,7 +45,7 @@ def test_functions_check_the_lock_that_they_require():
         "engine_undo",
         "plan_batch",
         "log_roll",
-        "compaction_choose",
+        "compaction_pick",
     } <= wanted
     for name in sorted(wanted):
         body = re.search(rf"^\w[\w *]*\b{name}\([^;{{}}]*\) {{\n(.*)", code, re.MULTILINE)

@@ -92,9 +92,9 @@ cdef inline object document_read_fields(Document d):
 
 
 cdef inline Document document_begin(object owner, vel_names *names, const uint8_t *record,
-                                    Py_ssize_t room):
+                                    Py_ssize_t extra):
     cdef Document d = <Document>pyobject_steal(pyobject_new(
-        <PyTypeObject *>Document, room - 8 * SAID))
+        <PyTypeObject *>Document, extra - 8 * SAID))
     Py_INCREF(owner)
     d._owner = <PyObject *>owner
     d._id = d._fields = NULL

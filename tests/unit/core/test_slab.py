@@ -274,9 +274,9 @@ def test_closing_with_blocks_in_use_is_fine():
 
 def test_a_prepared_region_is_what_a_grown_class_takes_next(slab):
     filled(slab, 4096, 2 * 512)
-    assert not slab.spare_wanted
+    assert not slab.spare_needed
     filled(slab, 4096, 512)  # the first of huge pages
-    assert slab.spare_wanted
+    assert slab.spare_needed
     slab.prepare()
     slab.check()
     memory = slab.memory
@@ -291,7 +291,7 @@ def test_where_a_region_was_promised_and_is_not_there_pages_are_touched_one_by_o
     for count in range(1, 600):
         slab.alloc(4096)
         assert memory + count * PAGE <= slab.memory <= memory + (count + 2) * PAGE
-    assert slab.spare_wanted
+    assert slab.spare_needed
     slab.check()
 
 

@@ -48,7 +48,7 @@ static bool decode_corrected(uint8_t *data, size_t size, void *out,
     return found;
 }
 
-/* --- the manifest --------------------------------------------------------------------------- */
+/* --- the manifest ----------------------------------------------------------------------------- */
 
 static bool decode_manifest(const uint8_t *data, size_t size, void *out) {
     uint64_t where;
@@ -86,7 +86,7 @@ static vel_status read_manifest(salvager *s) {
     return status == VEL_E_CORRUPT || status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
-/* --- the files ------------------------------------------------------------------------------ */
+/* --- the files -------------------------------------------------------------------------------- */
 
 static const manifest_segment *find_listed(const salvager *s, uint64_t id) {
     for (uint32_t i = 0; s->listed && i < s->m.segment_count; i++)
@@ -167,7 +167,7 @@ static void find_missing(salvager *s) {
     }
 }
 
-/* --- reading a segment ---------------------------------------------------------------------- */
+/* --- reading a segment ------------------------------------------------------------------------ */
 
 static vel_status load_packed(salvager *s, const salvage_file *f) {
     int fd;
@@ -185,15 +185,15 @@ static vel_status load(salvager *s, const salvage_file *f) {
     return file_load(&s->directory, s->path, SEGMENT_SIZE_MAX, &s->data, s->out->error);
 }
 
-static const char *name_of(const salvager *s, uint32_t id, char *room, size_t size) {
+static const char *name_of(const salvager *s, uint32_t id, char *buffer, size_t size) {
     for (uint32_t i = 0; s->listed && i < s->m.collection_count; i++) {
         const manifest_collection *c = &s->m.collections[i];
         if (c->id != id) continue;
-        snprintf(room, size, "%.*s", (int)c->name_size, (const char *)c->name);
-        return room;
+        snprintf(buffer, size, "%.*s", (int)c->name_size, (const char *)c->name);
+        return buffer;
     }
-    snprintf(room, size, "collection%u", id);
-    return room;
+    snprintf(buffer, size, "collection%u", id);
+    return buffer;
 }
 
 /* The collection of an operation. NULL: no memory. */
@@ -322,7 +322,7 @@ static vel_status walk(salvager *s, const salvage_file *f) {
     return status;
 }
 
-/* --- the whole ------------------------------------------------------------------------------ */
+/* --- the whole -------------------------------------------------------------------------------- */
 
 static vel_status note_listed(salvager *s) {
     vel_status status = VEL_OK;
@@ -345,7 +345,7 @@ static vel_status write_collection(salvager *s, uint32_t id, const backup_collec
 }
 
 static vel_status write_collections(salvager *s) {
-    char room[COLLECTION_NAME_MAX + 1];
+    char buffer[COLLECTION_NAME_MAX + 1];
     vel_status status = VEL_OK;
     for (uint32_t i = 0; s->listed && i < s->m.collection_count && !status; i++) {
         const manifest_collection *c = &s->m.collections[i];
@@ -354,7 +354,7 @@ static vel_status write_collections(salvager *s) {
     }
     /* Those that it does not list were dropped. */
     for (size_t i = 0; !s->listed && i < s->collection_count && !status; i++) {
-        const char *name = name_of(s, s->collections[i].id, room, sizeof room);
+        const char *name = name_of(s, s->collections[i].id, buffer, sizeof buffer);
         status = write_collection(s, s->collections[i].id, &(backup_collection){
             (const uint8_t *)name, NULL, (uint32_t)strlen(name), 0, 0, 0});
     }

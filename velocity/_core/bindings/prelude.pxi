@@ -69,8 +69,8 @@ pykey_init()
 
 DEF SHARED_MIN = 64 << 10      # bytes: a document keeps the buffer that it was read into
 DEF HELD_MIN = 512 << 10       # bytes: it is not copied at all
-DEF BODY_ROOM = 1024           # bytes on the stack for one encoded body
-DEF ARENA_ROOM = 16384         # and for records that are read together
+DEF BODY_STACK_BYTES = 1024           # bytes on the stack for one encoded body
+DEF ARENA_STACK_BYTES = 16384         # and for records that are read together
 DEF READ_TOGETHER = 32         # documents that share a block of records: one that is kept keeps all
 DEF SHARED_MAX = 32768         # bytes of such a block; beyond it each document gets a copy
 DEF READ_AT_ONCE = 1024        # documents between two looks at the GIL: what fits the caches

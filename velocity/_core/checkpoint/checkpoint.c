@@ -121,7 +121,8 @@ void checkpoint_flush_if_full(vel_engine *e) {
 
 void checkpoint_relieve_stall(vel_engine *e) {
     engine_requires_lock(e);
-    if (e->keyspaces.write_buffer.bytes <= e->keyspaces.room) return;  /* another one has made
+    if (e->keyspaces.write_buffer.bytes <= e->keyspaces.buffer_limit) return;  /* another one has
+                                                                                * made
                                                                         * room */
     atomic_set_relaxed(&e->keyspaces.stale, true);
     /* Where joining is far behind, too, the journal takes more. */
@@ -157,7 +158,7 @@ static void flush_and_store(vel_engine *e) {
     (void)checkpoint_store(e, &m, status, &error);
     pthread_mutex_lock(&e->wake_lock);
     atomic_set_release(&e->keyspaces.storing_manifest, false);
-    pthread_cond_broadcast(&e->room_wake);
+    pthread_cond_broadcast(&e->space_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
 
@@ -172,7 +173,7 @@ void checkpoint_await_manifest(vel_engine *e) {
     pthread_mutex_lock(&e->wake_lock);
     while (!atomic_get_relaxed(&e->closing) && manifest_is_stale(e) &&
            (left = end - clock_monotonic_ns()) > 0)
-        cond_wait_ns(&e->room_wake, &e->wake_lock, left);
+        cond_wait_ns(&e->space_wake, &e->wake_lock, left);
     pthread_mutex_unlock(&e->wake_lock);
 }
 

@@ -56,7 +56,7 @@ void checkpoint_evict(vel_engine *e);
 typedef struct {
     run_manifest l;
     uint64_t seq;             /* up to where the log must be on disk */
-    bool withheld;            /* the manifest has other segments yet (log.h) */
+    bool deferred;            /* the manifest has other segments yet (log.h) */
     uint32_t count;
     vel_run *runs[RUN_GROUPS * RUNS_MAX];  /* held */
     vel_buffer trees, totals;

@@ -54,7 +54,7 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     vel_keyspaces *s = &e->keyspaces;
     memset(m, 0, sizeof *m);
     m->seq = e->log.seq;
-    m->withheld = e->log.withholds;
+    m->deferred = e->log.defers_replacement;
     m->l.next_keyspace = s->next;
     uint64_t hash = 0;
     for (uint32_t i = 0; i < e->log.count; i++) {
@@ -89,8 +89,8 @@ static void remove_obsolete_runs(vel_engine *e) {
 static vel_status store(vel_engine *e, const checkpoint_snapshot *m, vel_error *error) {
     vel_status status = run_manifest_stage(e->directory, &m->l, error);
     if (status) return status == VEL_END ? VEL_OK : status;
-    if (m->withheld) {
-        log_end_withholding(&e->log, &e->commit_lock);
+    if (m->deferred) {
+        log_end_deferral(&e->log, &e->commit_lock);
         (void)catalog_store(e, error);  /* compaction stores one, too, and tells of a failure */
     }
     return run_manifest_commit(e->directory, error);

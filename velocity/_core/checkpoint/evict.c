@@ -3,7 +3,7 @@
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "keydir/partition.h"
-#include "write/repack.h"
+#include "write/defragment.h"
 
 /* Memory may grow by a step until the next look. So what was just brought in is used before it
  * leaves, and a look takes a few milliseconds at most. */
@@ -86,6 +86,6 @@ void checkpoint_evict(vel_engine *e) {
         s.least = s.largest - s.largest / 4;
         survey_all(&s);
     }
-    if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_evict(e)) repack(e, step);
+    if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_evict(e)) defragment(e, step);
     e->keyspaces.evict_at = evict_memory_used(e) + step;
 }

@@ -24,7 +24,7 @@ vel_status index_name_document(vel_status status, const uint8_t *record, vel_err
 static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_error *error) {
     if (!status) status = index_check_unique(e, ix, error);
     pthread_mutex_lock(&e->commit_lock);
-    if (!status) status = index_wanted(e, ix);
+    if (!status) status = index_build_status(e, ix);
     if (status) index_remove(e, ix);
     else atomic_set_release(&ix->state, INDEX_READY);
     /* An opening after a kill would build it again, unless the list of runs has it. */

@@ -33,7 +33,7 @@ vel_status index_grow(vel_engine *e, vel_index *ix, vel_error *error);
 vel_status index_fill(vel_engine *e, vel_collection *c, vel_error *error);
 /* Whether to go on building: VEL_OK, VEL_NOT_FOUND (dropped), VEL_E_CLOSED. Requires: commit_lock.
  */
-vel_status index_wanted(const vel_engine *e, const vel_index *ix);
+vel_status index_build_status(const vel_engine *e, const vel_index *ix);
 /* Call it when all documents are in an index. Enforce uniqueness from now on, and look for keys
  * that several documents have already. Returns as index_create. */
 vel_status index_check_unique(vel_engine *e, vel_index *ix, vel_error *error);

@@ -107,13 +107,13 @@ static vel_status step(grower *g, uint64_t end, bool *reached) {
     pthread_mutex_lock(&e->commit_lock);
     uint64_t next = ix->covered + 1 + STEP_DOCUMENTS * TABLE_TAGS / (ix->collection->documents + 1);
     *reached = next >= end;
-    vel_status status = index_wanted(e, ix);
+    vel_status status = index_build_status(e, ix);
     if (!status) status = cover(g, *reached ? end : next);
     checkpoint_relieve_stall(e);
     evict_if_needed(e);
     pthread_mutex_unlock(&e->commit_lock);
     if (checkpoint_buffer_full(e)) background_wake_checkpointer(e);
-    if (atomic_get_relaxed(&e->has_cold)) background_give_way();
+    if (atomic_get_relaxed(&e->has_cold)) background_yield();
     return status;
 }
 

@@ -60,7 +60,7 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
     size_t split = 0;
     memcpy(entry, key, size);
     pthread_mutex_lock(&w->e->commit_lock);
-    vel_status status = index_wanted(w->e, w->ix);
+    vel_status status = index_build_status(w->e, w->ix);
     uint64_t hashes[2] = {a, b};
     for (int i = 0; i < 2 && !status; i++) {
         split = ids.size;
@@ -92,7 +92,7 @@ static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t
     while ((status = index_scan(cursor, hashes, INDEX_SLICE, count, keys)) == VEL_BUSY) {
         if (atomic_get_relaxed(&w->e->closing)) return VEL_E_CLOSED;
         if ((status = index_fault_in_next(w->e, cursor, false, w->error)) < 0) break;
-        background_give_way();
+        background_yield();
     }
     return status;
 }
@@ -128,7 +128,7 @@ static vel_status find_conflicts(search *w, conflicts *found) {
     return status;
 }
 
-vel_status index_wanted(const vel_engine *e, const vel_index *ix) {
+vel_status index_build_status(const vel_engine *e, const vel_index *ix) {
     engine_requires_lock(e);
     if (atomic_get_relaxed(&e->closing)) return VEL_E_CLOSED;
     /* A dropped collection gives back its documents before its indexes. */

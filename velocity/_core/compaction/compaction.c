@@ -16,9 +16,9 @@
 
 #include "base/random.h"
 #include "base/report.h"
-#include "compaction/compaction_choice.h"
-#include "compaction/living.h"
-#include "compaction/replaced.h"
+#include "compaction/liveness.h"
+#include "compaction/obsolete.h"
+#include "compaction/picker.h"
 #include "db/catalog.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
@@ -37,7 +37,7 @@
 
 typedef struct {
     vel_engine *e;
-    compaction_choice choice;
+    compaction_picker choice;
     vel_segment *out;             /* being written; NULL between runs */
     vel_buffer bytes;             /* the whole output segment */
     vel_buffer packed;            /* its file */
@@ -47,10 +47,10 @@ typedef struct {
     int64_t started_stamp;
     uint64_t stamp_steps;         /* when it started */
     vel_buffer input;
-    living puts;                  /* of the input */
+    liveness puts;                  /* of the input */
     size_t next_put;
-    uint64_t given_back;
-    bool no_room;                 /* the last output did not fit on the disk */
+    uint64_t reclaimed;
+    bool no_space;                 /* the last output did not fit on the disk */
     vel_error *error;
 } compaction;
 
@@ -109,7 +109,7 @@ static vel_status ask_if_live(compaction *k, const segment_op *op, uint64_t addr
     const vel_collection *c = op->kind == OP_PUT ? catalog_by_id(k->e, op->collection) : NULL;
     if (!c) return VEL_OK;
     uint64_t hash = engine_hash(k->e, record_id(op->payload), record_id_size(op->payload));
-    return living_ask(&k->puts, c, hash, address);
+    return liveness_add(&k->puts, c, hash, address);
 }
 
 static vel_status keep_if_live(compaction *k, const segment_op *op, uint64_t address) {
@@ -120,7 +120,7 @@ static vel_status keep_if_live(compaction *k, const segment_op *op, uint64_t add
     /* catalog_lock keeps the list of collections as it is. */
     vel_collection *c = catalog_by_id(e, op->collection);
     if (c && op->kind == OP_PUT) {
-        live = living_says(&k->puts, k->next_put++);
+        live = liveness_is_live(&k->puts, k->next_put++);
     } else if (c) {
         /* Those before in this run are being cleaned right now: only segments before the run
          * count. */
@@ -163,14 +163,14 @@ static vel_status walk_input(compaction *k, const vel_segment *s,
 }
 
 static vel_status copy_segment(compaction *k, vel_segment *s) {
-    k->puts = (living){.e = k->e};
+    k->puts = (liveness){.e = k->e};
     k->next_put = 0;
     vel_status status = segment_load(s, &k->input, k->error);
     if (!status) status = check_input(k, s);
     if (!status) status = walk_input(k, s, ask_if_live);
-    if (!status) status = living_settle(&k->puts, k->error);
+    if (!status) status = liveness_resolve(&k->puts, k->error);
     if (!status) status = walk_input(k, s, keep_if_live);
-    living_free(&k->puts);
+    liveness_free(&k->puts);
     return status;
 }
 
@@ -212,23 +212,23 @@ static vel_status replace_run(compaction *k) {
     vel_engine *e = k->e;
     vel_segment *with = k->ops ? k->out : NULL;
     vel_status status = with ? out_store(k) : VEL_OK;
-    k->no_room = status && file_met_full_disk(k->error);
+    k->no_space = status && file_met_full_disk(k->error);
     if (!status) status = log_sync_all(&e->log, &e->commit_lock, k->error);
     if (status) return status;
     epoch_wait();
     pthread_mutex_lock(&e->commit_lock);
     if (with && k->stamp_steps != e->stamps.steps) with->cleaned_stamp = 0;
-    status = replaced_add(e, k->first, k->last, with);
+    status = obsolete_add(e, k->first, k->last, with);
     pthread_mutex_unlock(&e->commit_lock);
     if (status) return status;
     k->last = k->first;
     if (with) {
         k->out = NULL;  /* the log's now */
         k->last++;
-        k->given_back -= with->allocated;
+        k->reclaimed -= with->allocated;
         segment_share(with, &e->log.files);
     }
-    return replaced_remove(e, &k->given_back, k->error);
+    return obsolete_remove(e, &k->reclaimed, k->error);
 }
 
 /* --- a pass ----------------------------------------------------------------------------------- */
@@ -253,7 +253,7 @@ static vel_status compact_run(compaction *k) {
     memcpy(inputs, e->log.list + k->first, count * sizeof *inputs);
     pthread_mutex_unlock(&e->commit_lock);
     vel_status status = out_begin(k, inputs[0]);
-    k->no_room = false;
+    k->no_space = false;
     for (uint32_t i = 0; !status && i < count; i++) {
         status = copy_segment(k, inputs[i]);
         bool unreadable = status == VEL_E_IO;
@@ -272,9 +272,9 @@ static vel_status compact_run(compaction *k) {
 
 /* Others wait for catalog_lock as long as one output takes, not a whole pass. */
 static void make_way(vel_engine *e) {
-    if (!atomic_get_relaxed(&e->catalog_wanted)) return;
+    if (!atomic_get_relaxed(&e->catalog_waiters)) return;
     pthread_mutex_unlock(&e->catalog_lock);
-    for (int i = 0; i < WAY_LOOKS && atomic_get_relaxed(&e->catalog_wanted); i++) usleep(WAY_US);
+    for (int i = 0; i < WAY_LOOKS && atomic_get_relaxed(&e->catalog_waiters); i++) usleep(WAY_US);
     pthread_mutex_lock(&e->catalog_lock);
 }
 
@@ -286,15 +286,15 @@ static vel_status compact_pass(compaction *k) {
     vel_status status = VEL_OK;
     vel_error passed_over = {0};
     /* Before anything else: where this fails, the log must not be ended early again and again. */
-    if (e->log.replaced_bytes) status = replaced_remove(e, &k->given_back, k->error);
+    if (e->log.obsolete_bytes) status = obsolete_remove(e, &k->reclaimed, k->error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
     k->choice.held = changes_held(e);
     if (compaction_ends_active(&k->choice)) log_roll(&e->log);
-    compaction_choose(&k->choice);
+    compaction_pick(&k->choice);
     pthread_mutex_unlock(&e->commit_lock);
     status = log_seal(&e->log, &e->commit_lock, false, k->error);
-    if (!status) status = replaced_remove_dead(&k->choice, &k->given_back, k->error);
+    if (!status) status = obsolete_remove_dead(&k->choice, &k->reclaimed, k->error);
     for (uint32_t position = 0; !status;) {
         pthread_mutex_lock(&e->commit_lock);
         k->started_stamp = clock_wall_ns();  /* stamps may be ahead of it, and go back */
@@ -302,7 +302,7 @@ static vel_status compact_pass(compaction *k) {
         k->stamp_steps = e->stamps.steps;
         k->choice.held = changes_held(e);
         uint32_t count = e->log.count;
-        uint32_t end = position < count ? compaction_run_end(&k->choice, position) : count;
+        uint32_t end = position < count ? compaction_inputs_end(&k->choice, position) : count;
         pthread_mutex_unlock(&e->commit_lock);
         if (position >= count) break;
         if (end == position) {
@@ -314,7 +314,7 @@ static vel_status compact_pass(compaction *k) {
         status = compact_run(k);
         make_way(e);
         bool damaged = status == VEL_E_CORRUPT;
-        if (damaged || k->no_room) {
+        if (damaged || k->no_space) {
             if (!passed_over.status) passed_over = *k->error;
             status = VEL_OK;
         }
@@ -340,8 +340,8 @@ static void note_pass(const compaction *k, vel_status status) {
     pthread_mutex_lock(&e->commit_lock);
     const vel_segment *damaged = damaged_segment(e);
     e->compaction_count++;
-    e->compaction_given_back += k->given_back;
-    bool helped = k->given_back && file_met_full_disk(k->error), was_well = !*text;
+    e->compaction_reclaimed += k->reclaimed;
+    bool helped = k->reclaimed && file_met_full_disk(k->error), was_well = !*text;
     bool failed = status && status != VEL_E_CLOSED && !helped;
     int64_t delay = 2 * e->compaction_delay;
     if (delay < DELAY_MIN) delay = DELAY_MIN;
@@ -379,20 +379,20 @@ void compaction_retry(vel_engine *e) {
 
 /* Where sessions that end before a pass does have left very many files, it is done at once. */
 void compaction_begin(vel_engine *e) {
-    uint64_t given_back;
+    uint64_t reclaimed;
     vel_error error;
     if (!e->directory || e->options.read_only) return;
     pthread_mutex_lock(&e->commit_lock);
-    bool at_once = compaction_merges(&e->log) > MERGES_AT_OPEN, pays = compaction_pays(e);
+    bool at_once = compaction_merges(&e->log) > MERGES_AT_OPEN, pays = compaction_is_worthwhile(e);
     pthread_mutex_unlock(&e->commit_lock);
     /* A failure is kept for health. */
-    if (at_once) (void)engine_compact(e, COMPACT_SMALL, &given_back, &error);
+    if (at_once) (void)engine_compact(e, COMPACT_SMALL, &reclaimed, &error);
     else if (pays) background_wake_compactor(e);
 }
 
-vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *given_back,
+vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclaimed,
                           vel_error *error) {
-    *given_back = 0;
+    *reclaimed = 0;
     if (!e->directory) return engine_usable(e);
     vel_status status = engine_enter(e);
     if (status) return status;
@@ -401,20 +401,20 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *given_
     pthread_mutex_lock(&e->compaction_lock);
     pthread_mutex_lock(&e->catalog_lock);
     k.choice.pass = e->compaction_count + 1;
-    background_tell_pass(e, PASS_BEGINS);
+    background_notify_pass(e, PASS_BEGINS);
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = manifest_check_there(e->directory, error);
     if (!status) status = compact_pass(&k);
-    if ((int64_t)k.given_back < 0) k.given_back = 0;  /* merging alone may cost a few bytes */
+    if ((int64_t)k.reclaimed < 0) k.reclaimed = 0;  /* merging alone may cost a few bytes */
     note_pass(&k, status);
-    background_tell_pass(e, PASS_ENDS);
+    background_notify_pass(e, PASS_ENDS);
     pthread_mutex_unlock(&e->catalog_lock);
     pthread_mutex_unlock(&e->compaction_lock);
     background_wake_flusher(e);  /* the runs and their list are behind now */
     buffer_free(&k.bytes);
     buffer_free(&k.packed);
     buffer_free(&k.input);
-    *given_back = k.given_back;
+    *reclaimed = k.reclaimed;
     engine_leave(e);
     return status;
 }

@@ -7,13 +7,14 @@
 
 #include "db/engine.h"
 
-/* Rewrite segments. COMPACT_SMALL merges small neighbours. COMPACT_PAYING also rewrites segments
- * with enough garbage, and COMPACT_ALL those with any. *given_back gets the bytes. Without the GIL.
+/* Rewrite segments. COMPACT_SMALL merges small neighbours. COMPACT_WORTHWHILE also rewrites
+ * segments with enough garbage, and COMPACT_ALL those with any. *reclaimed gets the bytes. Without
+ * the GIL.
  */
-typedef enum { COMPACT_SMALL, COMPACT_PAYING, COMPACT_ALL } compact_extent;
-vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *given_back,
+typedef enum { COMPACT_SMALL, COMPACT_WORTHWHILE, COMPACT_ALL } compact_extent;
+vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclaimed,
                           vel_error *error);
-bool compaction_pays(vel_engine *e);  /* requires commit_lock */
+bool compaction_is_worthwhile(vel_engine *e);  /* requires commit_lock */
 void compaction_begin(vel_engine *e);  /* when it was just opened */
 /* Start a pass in the background if an earlier one failed and its backoff has elapsed. Schedules
  * another call (background_retry_later) while something waits. Takes commit_lock. */

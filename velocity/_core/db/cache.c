@@ -9,7 +9,7 @@
 #define WRITTEN ((uint64_t)1 << 62)  /* replaced since it entered the queue */
 #define CREDIT ((uint64_t)1 << 59)   /* times 0 to 7: rounds that the record may pass unread */
 #define CREDIT_MAX (7 * CREDIT)
-#define ROOM_MAX ((uint64_t)4 << 10)  /* bytes that may be made free beyond what is needed */
+#define HEADROOM_MAX ((uint64_t)4 << 10)  /* bytes that may be made free beyond what is needed */
 #define SLOT_BYTES 16u      /* of a table that is half full, for each record */
 #define GHOST_SET 32u       /* ghosts: a cache line */
 #define GHOST_MAIN 31u      /* the place of the main queue's one ghost in a set */
@@ -322,7 +322,7 @@ void cache_evict(vel_engine *e, uint64_t more) {
     engine_requires_lock(e);
     vel_cache *c = &e->cache;
     /* Small records go by the group, so that the next writes find room. */
-    uint64_t room = c->budget / 64 < ROOM_MAX ? c->budget / 64 : ROOM_MAX;
+    uint64_t headroom = c->budget / 64 < HEADROOM_MAX ? c->budget / 64 : HEADROOM_MAX;
     unsigned chances = CHANCES;
     turn turns[CACHE_TURNS];
     epoch_group left;
@@ -331,7 +331,7 @@ void cache_evict(vel_engine *e, uint64_t more) {
         cache_queue *q;
         uint32_t count = next_turns(e, false, &q, turns);
         bool goes = count != 0;
-        for (uint32_t i = 0; goes && i < count && taken(e) + more + room > c->budget; i++)
+        for (uint32_t i = 0; goes && i < count && taken(e) + more + headroom > c->budget; i++)
             goes = turn_stays(e, q, &turns[i], turn_find(e, &turns[i]), &chances) ||
                    cache_evict_one(e, q, &turns[i], &left);
         epoch_retire_group(&e->limbo, &e->slab, &left);

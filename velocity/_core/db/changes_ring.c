@@ -52,7 +52,7 @@ static void forget_all(vel_change_ring *r, uint64_t seq) {
     r->floor = seq;
 }
 
-static void make_room(vel_change_ring *r, uint64_t size) {
+static void ring_reserve(vel_change_ring *r, uint64_t size) {
     change_item oldest;
     while (r->capacity - (r->tail - r->head) < size) {
         copy_out(r, r->head, (uint8_t *)&oldest, sizeof oldest);
@@ -67,7 +67,7 @@ bool ring_add(vel_change_ring *r, uint64_t seq, uint32_t position, const vel_col
     uint64_t size = ring_size(&x);
     r->scratch.size = 0;
     bool fits = size <= r->capacity && !buffer_reserve(&r->scratch, size);
-    if (fits) make_room(r, size);
+    if (fits) ring_reserve(r, size);
     if (!fits || r->floor == seq) {  /* it is too large, or the batch pushes itself out */
         forget_all(r, seq);
         return false;

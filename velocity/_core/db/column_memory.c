@@ -14,21 +14,21 @@ void cached_column_clear(cached_column *column) {
 bool column_cache_charge(vel_engine *e, column_cache *x, uint64_t memory) {
     vel_slab *s = &e->slab;
     pthread_mutex_lock(&e->commit_lock);
-    bool room = memory <= x->memory, cached = e->options.bounded && e->directory;
-    if (!room) {
+    bool reserved = memory <= x->memory, cached = e->options.bounded && e->directory;
+    if (!reserved) {
         uint64_t all = e->column_memory + memory - x->memory;
-        room = all <= (cached ? e->cache.budget / 2 : s->used) &&
+        reserved = all <= (cached ? e->cache.budget / 2 : s->used) &&
                (!s->budget ||
                 s->memory + s->charged + memory - x->memory <= s->budget - s->budget / 8);
     }
-    if (room) room = !slab_charge(s, (int64_t)(memory - x->memory));
-    if (room) {
+    if (reserved) reserved = !slab_charge(s, (int64_t)(memory - x->memory));
+    if (reserved) {
         atomic_set_relaxed(&e->column_memory, e->column_memory + memory - x->memory);
         x->memory = memory;
         if (cached) cache_evict(e, 0);
     }
     pthread_mutex_unlock(&e->commit_lock);
-    return room;
+    return reserved;
 }
 
 uint64_t column_cache_memory(const vel_collection *c, size_t capacity) {
@@ -47,7 +47,7 @@ static void *resized(void *array, size_t size, bool *failed) {
     return moved ? moved : array;
 }
 
-vel_status column_cache_make_room(vel_engine *e, vel_collection *c, size_t capacity) {
+vel_status column_cache_reserve(vel_engine *e, vel_collection *c, size_t capacity) {
     column_cache *x = c->columns;
     bool failed = false;
     if (!column_cache_charge(e, x, column_cache_memory(c, capacity))) return VEL_E_MEMORY_LIMIT;

@@ -47,7 +47,7 @@ cached_column *cached_column_find(column_cache *x, uint32_t number);
 void cached_column_clear(cached_column *column);
 /* Make room for so many rows in all columns that are kept. VEL_OK, VEL_E_MEMORY_LIMIT, VEL_E_NOMEM.
  * Requires: not pinned. */
-vel_status column_cache_make_room(vel_engine *e, vel_collection *c, size_t capacity);
+vel_status column_cache_reserve(vel_engine *e, vel_collection *c, size_t capacity);
 /* Bytes that the cache takes with room for so many rows. */
 uint64_t column_cache_memory(const vel_collection *c, size_t capacity);
 /* Count a cache's memory before it is allocated. Returns false if that is too much. */

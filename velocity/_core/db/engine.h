@@ -15,10 +15,10 @@
  *   - `manifest_lock` is held while the manifest is described and stored. So the newest description
  *     is stored last.
  *   - `reap_lock` is held by the thread that removes expired documents.
- *   - `ahead_lock` (vel_log) is held while the log's files grow. A thread that holds commit_lock
+ *   - `prealloc_lock` (vel_log) is held while the log's files grow. A thread that holds commit_lock
  *     only tries it.
  *   - `watch_lock` is held to wait for changes, and to wake those who wait (changes.h).
- *   Lock order: reap_lock, compaction_lock, catalog_lock, syncing, manifest_lock, ahead_lock,
+ *   Lock order: reap_lock, compaction_lock, catalog_lock, syncing, manifest_lock, prealloc_lock,
  *   columns_lock (column_cache.h), commit_lock, wake_lock or watch_lock. Take none while pinned.
  *
  * A block in the slab is [location u64] [the cache's u64, in bounded modes] record. The block of a
@@ -80,7 +80,7 @@ struct vel_engine {
     uint32_t closed;          /* atomic; set under commit_lock */
     char pad[64];             /* calls read what is above, writes change what is below */
     pthread_mutex_t commit_lock, catalog_lock, compaction_lock, manifest_lock;
-    uint32_t catalog_wanted;  /* atomic: creates and drops that wait for catalog_lock */
+    uint32_t catalog_waiters;  /* atomic: creates and drops that wait for catalog_lock */
     uint64_t busy;            /* atomic: calls inside the engine that close must wait for */
 
     pthread_mutex_t reap_lock;
@@ -111,18 +111,18 @@ struct vel_engine {
     manifest_tail manifest_tail;        /* of the file; manifest_lock */
 
     /* Background threads (background.c): */
-    pthread_t flusher, compactor, preparer, checkpointer;
-    bool threads_run;                   /* the flusher does; constant after engine_open */
+    pthread_t flusher, compactor, preallocator, checkpointer;
+    bool threads_started;                   /* the flusher does; constant after engine_open */
     /* Since they were first wanted; wake_lock. */
-    bool compactor_runs, preparer_runs, checkpointer_started;
+    bool compactor_started, preallocator_started, checkpointer_started;
     pthread_mutex_t wake_lock;          /* guards stop, wanted and the conditions; innermost */
-    pthread_cond_t flusher_wake, compactor_wake, preparer_wake, checkpointer_wake, room_wake;
-    bool stop, flush_wanted, compaction_wanted, preparing_wanted, checkpoint_requested;
+    pthread_cond_t flusher_wake, compactor_wake, preallocator_wake, checkpointer_wake, space_wake;
+    bool stop, flush_requested, compaction_requested, preallocation_requested, checkpoint_requested;
     int64_t retry_at;                   /* ns: see background_retry_later; 0: none; wake_lock */
-    uint64_t passes_begun, passes_ended, rooms_made;  /* of compaction; wake_lock */
-    uint32_t room_wanted;               /* writers that wait for it; wake_lock */
+    uint64_t passes_begun, passes_ended, reclaim_count;  /* of compaction; wake_lock */
+    uint32_t space_waiters;               /* writers that wait for it; wake_lock */
     bool flusher_idle;                  /* it waits for a wake-up; commit_lock */
-    bool spare_asked;                   /* the preparer is to make a slab region; commit_lock */
+    bool spare_requested;                   /* the preparer is to make a slab region; commit_lock */
 
     /* Readers of the change feed, NULL: none, and what they wait for; commit_lock. */
     vel_changes *changes;
@@ -132,7 +132,7 @@ struct vel_engine {
 
     /* Statistics and health; atomics or commit_lock. */
     vel_tally cache_hits, cache_misses;
-    uint64_t compaction_count, compaction_given_back;
+    uint64_t compaction_count, compaction_reclaimed;
     int64_t compaction_delay, compaction_next;  /* ns; 0 unless the last one failed; commit_lock */
     bool compaction_unfinished;         /* a failure has left work for a pass; commit_lock */
     uint64_t torn_bytes;                /* cut off at open */

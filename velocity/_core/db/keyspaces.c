@@ -13,7 +13,7 @@ void keyspaces_begin(vel_keyspaces *s) {
     s->next_run = 1;
     s->expiries = 1;
     s->next = 2;
-    s->room = s->evict_at = UINT64_MAX;
+    s->buffer_limit = s->evict_at = UINT64_MAX;
 }
 
 void keyspaces_close(vel_keyspaces *s) {

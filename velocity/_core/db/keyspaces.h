@@ -50,8 +50,8 @@ typedef struct {
     uint64_t evict_at;         /* bytes in the slab at which shed looks next; UINT64_MAX: never */
     uint64_t stay_seq;        /* no document leaves a table until the log is on disk up to here */
     uint64_t tail_reads;      /* that opening would make for the journal (keydir.h); read relaxed */
-    uint64_t room;            /* bytes that the journal may take; UINT64_MAX: any */
-    void (*make_room)(struct vel_engine *e);  /* checkpoint_relieve_stall in
+    uint64_t buffer_limit;            /* bytes that the journal may take; UINT64_MAX: any */
+    void (*relieve_stall)(struct vel_engine *e);  /* checkpoint_relieve_stall in
                                                * checkpoint/checkpoint.h */
     void (*evict)(struct vel_engine *e);  /* checkpoint_evict, likewise */
     /* See checkpoint_rebuild in checkpoint/checkpoint.h. */
@@ -86,7 +86,7 @@ VEL_INLINE uint32_t keyspaces_most_runs(const vel_keyspaces *s) {
 }
 /* Whether the journal should be written now, before it has used up its room. Takes no lock. */
 VEL_INLINE bool keyspaces_should_flush(const vel_keyspaces *s) {
-    return atomic_get_relaxed(&s->write_buffer.bytes) >= s->room / 8 * 5;
+    return atomic_get_relaxed(&s->write_buffer.bytes) >= s->buffer_limit / 8 * 5;
 }
 /* Let the readers give up their runs. Requires: commit_lock. */
 void keyspaces_close_readers(vel_keyspaces *s);

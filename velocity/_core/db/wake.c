@@ -9,7 +9,7 @@
 #define RETRY_DELAY ((int64_t)1000000000)  /* ns */
 #define CACHE_SMALL ((uint64_t)64 << 20)  /* bytes: huge pages would waste more than they gain */
 
-void background_give_way(void) { usleep(WAY_US); }
+void background_yield(void) { usleep(WAY_US); }
 
 /* runs: a thread that was never wanted before is started by the flusher. Requires wake_lock. */
 static void wake_locked(vel_engine *e, bool *wanted, pthread_cond_t *cond, bool runs) {
@@ -23,14 +23,16 @@ static void wake(vel_engine *e, bool *wanted, pthread_cond_t *cond, const bool *
     pthread_mutex_unlock(&e->wake_lock);
 }
 
-void background_wake_flusher(vel_engine *e) { wake(e, &e->flush_wanted, &e->flusher_wake, NULL); }
-
-void background_wake_compactor(vel_engine *e) {
-    wake(e, &e->compaction_wanted, &e->compactor_wake, &e->compactor_runs);
+void background_wake_flusher(vel_engine *e) {
+    wake(e, &e->flush_requested, &e->flusher_wake, NULL);
 }
 
-void background_wake_preparer(vel_engine *e) {
-    wake(e, &e->preparing_wanted, &e->preparer_wake, &e->preparer_runs);
+void background_wake_compactor(vel_engine *e) {
+    wake(e, &e->compaction_requested, &e->compactor_wake, &e->compactor_started);
+}
+
+void background_wake_preallocator(vel_engine *e) {
+    wake(e, &e->preallocation_requested, &e->preallocator_wake, &e->preallocator_started);
 }
 
 void background_wake_checkpointer(vel_engine *e) {
@@ -40,36 +42,37 @@ void background_wake_checkpointer(vel_engine *e) {
 void background_retry_later(vel_engine *e) {
     pthread_mutex_lock(&e->wake_lock);
     e->retry_at = clock_monotonic_ns() + RETRY_DELAY;
-    pthread_cond_signal(e->preparer_runs ? &e->preparer_wake : &e->flusher_wake);
+    pthread_cond_signal(e->preallocator_started ? &e->preallocator_wake : &e->flusher_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
 
 void background_unlock_filled(vel_engine *e) {
-    bool asks = (!e->options.bounded || e->cache.budget > CACHE_SMALL) && background_asks_region(e);
+    bool asks = (!e->options.bounded || e->cache.budget > CACHE_SMALL) &&
+                background_request_region(e);
     pthread_mutex_unlock(&e->commit_lock);
-    if (asks) background_wake_preparer(e);
+    if (asks) background_wake_preallocator(e);
 }
 
-bool background_wait_room(vel_engine *e, uint64_t *seen) {
+bool background_wait_space(vel_engine *e, uint64_t *seen) {
     pthread_mutex_lock(&e->wake_lock);
     uint64_t pass = e->passes_begun + 1;  /* the first that knows of what is garbage by now */
-    wake_locked(e, &e->compaction_wanted, &e->compactor_wake, e->compactor_runs);
-    e->room_wanted++;
-    while (!e->stop && e->rooms_made == *seen && e->passes_ended < pass)
-        pthread_cond_wait(&e->room_wake, &e->wake_lock);
-    e->room_wanted--;
-    bool made = e->rooms_made != *seen;
-    *seen = e->rooms_made;
+    wake_locked(e, &e->compaction_requested, &e->compactor_wake, e->compactor_started);
+    e->space_waiters++;
+    while (!e->stop && e->reclaim_count == *seen && e->passes_ended < pass)
+        pthread_cond_wait(&e->space_wake, &e->wake_lock);
+    e->space_waiters--;
+    bool made = e->reclaim_count != *seen;
+    *seen = e->reclaim_count;
     pthread_mutex_unlock(&e->wake_lock);
     return made;
 }
 
-void background_tell_pass(vel_engine *e, pass_event event) {
+void background_notify_pass(vel_engine *e, pass_event event) {
     pthread_mutex_lock(&e->wake_lock);
     if (event == PASS_BEGINS) e->passes_begun++;
     else if (event == PASS_ENDS) e->passes_ended++;
-    else e->rooms_made++;
-    pthread_cond_broadcast(&e->room_wake);
+    else e->reclaim_count++;
+    pthread_cond_broadcast(&e->space_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
 

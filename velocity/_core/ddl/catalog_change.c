@@ -48,7 +48,7 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
     memcpy(m->uuid, e->uuid, sizeof m->uuid);
     m->hash_seed = e->hash_seed;
     /* A prepared segment is found by listing, too, once it was begun. */
-    m->next_segment_id = e->log.ahead_id ? e->log.ahead_id : e->log.next_id;
+    m->next_segment_id = e->log.prealloc_id ? e->log.prealloc_id : e->log.next_id;
     m->next_collection_id = e->next_collection_id;
     m->clean = clean;
     m->sealed_seq = e->log.seq;
@@ -56,9 +56,9 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
     m->last_stamp = e->stamps.last;
     m->next_address = e->log.next_address;
     m->collections = calloc(e->alive_count + 1, sizeof *m->collections);
-    const vel_segment *withheld = e->log.withholds ? e->log.replaced : NULL;
+    const vel_segment *deferred = e->log.defers_replacement ? e->log.obsolete : NULL;
     size_t count = e->log.count;
-    for (const vel_segment *s = withheld; s; s = s->next_replaced) count++;
+    for (const vel_segment *s = deferred; s; s = s->next_obsolete) count++;
     m->segments = calloc(count + 1, sizeof *m->segments);
     if (!m->collections || !m->segments) return VEL_E_NOMEM;
     for (uint32_t i = 0; i < e->alive_count; i++) {
@@ -78,8 +78,8 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
         if (s != e->log.replacement) describe_segment(s, s->cleaned_stamp, m);
     }
     /* A clock that goes back makes void the cleaned stamps of the log's list, but not these. */
-    for (const vel_segment *s = withheld; s; s = s->next_replaced) describe_segment(s, 0, m);
-    if (withheld) qsort(m->segments, m->segment_count, sizeof *m->segments, compare_addresses);
+    for (const vel_segment *s = deferred; s; s = s->next_obsolete) describe_segment(s, 0, m);
+    if (deferred) qsort(m->segments, m->segment_count, sizeof *m->segments, compare_addresses);
     return VEL_OK;
 }
 
@@ -88,7 +88,7 @@ static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *er
     vel_manifest m;
     if (e->options.read_only) return log_refuse(&e->log, error);
     /* Opening makes the first one. */
-    vel_status status = e->threads_run ? manifest_check_there(e->directory, error) : VEL_OK;
+    vel_status status = e->threads_started ? manifest_check_there(e->directory, error) : VEL_OK;
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
     status = describe(e, clean, &m);
@@ -107,7 +107,7 @@ static vel_status note(vel_engine *e, vel_status status, const vel_error *error)
     pthread_mutex_lock(&e->commit_lock);
     snprintf(e->catalog_text, sizeof e->catalog_text, "%.250s", status ? error->what : "");
     pthread_mutex_unlock(&e->commit_lock);
-    if (status && e->threads_run) background_retry_later(e);
+    if (status && e->threads_started) background_retry_later(e);
     return status;
 }
 
@@ -239,9 +239,9 @@ vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t 
 
 /* Take catalog_lock, which compaction gives up where it is wanted. */
 static void take_turn(vel_engine *e) {
-    atomic_add_relaxed(&e->catalog_wanted, 1);
+    atomic_add_relaxed(&e->catalog_waiters, 1);
     pthread_mutex_lock(&e->catalog_lock);
-    atomic_add_relaxed(&e->catalog_wanted, -1);
+    atomic_add_relaxed(&e->catalog_waiters, -1);
 }
 
 vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uint8_t level,

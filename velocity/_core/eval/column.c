@@ -9,7 +9,7 @@
 #define CHARACTER_MAX 0x10FFFFu
 #define CHARACTER_REPLACED 0xFFFDu         /* stands for one that is none, in damage */
 
-/* --- building ------------------------------------------------------------------------------- */
+/* --- building --------------------------------------------------------------------------------- */
 
 static void column_close(vel_column *c) {
     path_free(&c->path);
@@ -45,9 +45,9 @@ static vel_status make_room(vel_buffer *b, size_t more) {
     return status;
 }
 
-/* Room for a column's rows up to x->room; those of the slice are not found yet. */
+/* Room for a column's rows up to x->reserved; those of the slice are not found yet. */
 static vel_status column_begin(const vel_columns *x, vel_column *c) {
-    size_t rows = x->room - c->types.size;
+    size_t rows = x->reserved - c->types.size;
     if (!c->values.size) {
         if (x->expected > rows) rows = x->expected;
         vel_status status = make_room(&c->values, (rows + 1) * sizeof(int64_t));
@@ -58,8 +58,8 @@ static vel_status column_begin(const vel_columns *x, vel_column *c) {
     vel_status status = make_room(&c->types, rows);
     if (!status) status = make_room(&c->values, rows * sizeof(int64_t));
     if (status) return status;
-    if (x->room > c->types.size)
-        memset(c->types.data + c->types.size, 0, x->room - c->types.size);
+    if (x->reserved > c->types.size)
+        memset(c->types.data + c->types.size, 0, x->reserved - c->types.size);
     return VEL_OK;
 }
 
@@ -91,7 +91,7 @@ vel_status columns_open(vel_columns *x, const uint8_t *dotted, size_t size) {
     return size ? path_compile(&c->path, dotted, size) : VEL_OK;
 }
 
-/* --- slices --------------------------------------------------------------------------------- */
+/* --- slices ----------------------------------------------------------------------------------- */
 
 static vel_status grow_places(vel_columns *x, uint32_t names) {
     if (x->place_count > names) return VEL_OK;
@@ -111,7 +111,7 @@ static void map_column(vel_columns *x, uint32_t index, uint32_t number) {
 
 vel_status columns_begin(vel_columns *x, const vel_names *names, size_t rows) {
     vel_status status = grow_places(x, names_count(names));
-    x->room = x->from + rows;
+    x->reserved = x->from + rows;
     x->other_count = 0;
     for (uint32_t i = 0; i < x->count && !status; i++) {
         vel_column *c = &x->columns[i];
@@ -158,7 +158,7 @@ void columns_end(vel_columns *x) {
     x->from = x->rows;
 }
 
-/* --- one row -------------------------------------------------------------------------------- */
+/* --- one row ---------------------------------------------------------------------------------- */
 
 static uint32_t count_characters(const uint8_t *text, size_t size) {
     uint32_t count = 0;
@@ -336,7 +336,7 @@ vel_status columns_add(vel_columns *x, const uint8_t *const *records, size_t cou
     return status;
 }
 
-/* --- strings -------------------------------------------------------------------------------- */
+/* --- strings ---------------------------------------------------------------------------------- */
 
 static const uint8_t *read_character(const uint8_t *p, const uint8_t *end, uint32_t *out) {
     uint32_t first = *p++;

@@ -39,7 +39,7 @@ void group_close(vel_group *g) {
     *g = (vel_group){0};
 }
 
-/* --- finding the values --------------------------------------------------------------------- */
+/* --- finding the values ----------------------------------------------------------------------- */
 
 static void resolve(vel_group *g) {
     g->names_seen = names_findable(g->names);
@@ -86,7 +86,7 @@ static bool find_values(vel_group *g, const uint8_t *body, size_t size) {
     return true;
 }
 
-/* --- keys ----------------------------------------------------------------------------------- */
+/* --- keys ------------------------------------------------------------------------------------- */
 
 static vel_status append(vel_buffer *out, const void *bytes, size_t size) {
     vel_status status = buffer_reserve(out, size);
@@ -99,26 +99,26 @@ static vel_status append(vel_buffer *out, const void *bytes, size_t size) {
 /* Append one part of a key so that equal values, and only they, give equal bytes, and no part is
  * the beginning of another. */
 static vel_status append_part(const vel_group *g, group_value v, vel_buffer *out) {
-    uint8_t room[9], *end = room;
+    uint8_t reserved[9], *end = reserved;
     switch (*v.at) {
     case TAG_F64: {
         double d = load_f64(v.at + 1);
         if (d >= -9223372036854775808.0 && d < 9223372036854775808.0 && d == (double)(int64_t)d)
-            end = int_write(room, (int64_t)d);
+            end = int_write(reserved, (int64_t)d);
         else {
-            room[0] = TAG_F64;
-            store_f64(room + 1, d == d ? d : (double)NAN);
-            end = room + 9;
+            reserved[0] = TAG_F64;
+            store_f64(reserved + 1, d == d ? d : (double)NAN);
+            end = reserved + 9;
         }
-        return append(out, room, (size_t)(end - room));
+        return append(out, reserved, (size_t)(end - reserved));
     }
     case TAG_TIME_TZ:
-        room[0] = TAG_TIME;
-        memcpy(room + 1, v.at + 1, 8);
-        return append(out, room, 9);
+        reserved[0] = TAG_TIME;
+        memcpy(reserved + 1, v.at + 1, 8);
+        return append(out, reserved, 9);
     case TAG_LIST8: case TAG_LIST32: case TAG_OBJECT8: case TAG_OBJECT32:
-        room[0] = GROUP_KEY_OTHER;
-        if (append(out, room, 1)) return VEL_E_NOMEM;
+        reserved[0] = GROUP_KEY_OTHER;
+        if (append(out, reserved, 1)) return VEL_E_NOMEM;
         return value_key(v.at, v.end, g->names, SIZE_MAX, out);
     default:
         return append(out, v.at, (size_t)(v.end - v.at));
@@ -160,7 +160,7 @@ static vel_status make_key(vel_group *g, group_value *key, group_value *id) {
     return VEL_OK;
 }
 
-/* --- groups --------------------------------------------------------------------------------- */
+/* --- groups ----------------------------------------------------------------------------------- */
 
 static vel_status grow(vel_group *g) {
     if (g->group_capacity > UINT32_MAX / 4) return VEL_E_TOO_LARGE;
@@ -236,7 +236,7 @@ vel_status group_find(vel_group *g, uint32_t *group) {
     return insert_group(g, hash, key, id);
 }
 
-/* --- accumulators --------------------------------------------------------------------------- */
+/* --- accumulators ----------------------------------------------------------------------------- */
 
 /* high + error becomes the sum with v, as if exact. */
 static void add_finite(double *high, double *error, double v) {
@@ -277,13 +277,13 @@ static vel_status add_best(vel_group *g, group_state *s, group_op op, group_valu
         int order = value_order(g->names, v.at, v.end, kept, kept + s->best.size);
         if (op == GROUP_MIN ? order >= 0 : order <= 0) return VEL_OK;
     }
-    if (size > s->best.room) {
-        size_t room = size + size / 2;  /* so that ever longer values leave little behind */
-        if (room > UINT32_MAX) room = size;
-        if (buffer_reserve(&g->bytes, room)) return VEL_E_NOMEM;
+    if (size > s->best.reserved) {
+        size_t reserved = size + size / 2;  /* so that ever longer values leave little behind */
+        if (reserved > UINT32_MAX) reserved = size;
+        if (buffer_reserve(&g->bytes, reserved)) return VEL_E_NOMEM;
         s->best.at = g->bytes.size;
-        s->best.room = (uint32_t)room;
-        g->bytes.size += room;
+        s->best.reserved = (uint32_t)reserved;
+        g->bytes.size += reserved;
     }
     memcpy(g->bytes.data + s->best.at, v.at, size);
     s->best.size = (uint32_t)size;

@@ -45,7 +45,7 @@ typedef union {
         double special;         /* sum of the infinite ones and NaN */
         uint64_t count, floats; /* how many numbers, and how many of them are floats */
     } total;
-    struct { size_t at; uint32_t size, room; } best;  /* a place in `bytes`; size 0: none yet */
+    struct { size_t at; uint32_t size, reserved; } best;  /* a place in `bytes`; size 0: none yet */
     uint64_t count;
 } group_state;
 

@@ -36,8 +36,8 @@ static void probe_begin(owner_probe *p, const char *path) {
 /* An owner that came and went in between has replaced the manifest. */
 static bool probe_end(owner_probe *p) {
     if (p->in.fd < 0) return false;
-    bool replaced = p->manifest.fd >= 0 && !manifest_is_current(&p->in, &p->manifest);
-    bool owned = p->owned || replaced || is_owned(&p->in);
+    bool obsolete = p->manifest.fd >= 0 && !manifest_is_current(&p->in, &p->manifest);
+    bool owned = p->owned || obsolete || is_owned(&p->in);
     manifest_close(&p->manifest);
     directory_close(&p->in);
     return owned;

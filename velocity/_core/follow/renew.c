@@ -136,8 +136,8 @@ static void keep_segments(renewal *x) {
     vel_log *log = &x->e->log;
     for (uint32_t i = 0; x->came && i < x->aside->log.count; i++) {
         if (!x->came[i] || !x->after[i]) continue;
-        x->after[i]->next_replaced = log->replaced;
-        log->replaced = x->after[i];
+        x->after[i]->next_obsolete = log->obsolete;
+        log->obsolete = x->after[i];
     }
 }
 

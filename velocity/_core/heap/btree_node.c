@@ -57,7 +57,7 @@ void node_init(btree_node *n, uint32_t size, unsigned level, const uint8_t *pref
 }
 
 /* Where slots and heap meet there are this many bytes. */
-VEL_INLINE uint32_t node_room(const btree_node *n) {
+VEL_INLINE uint32_t node_free_bytes(const btree_node *n) {
     return n->heap - (uint32_t)(sizeof *n + n->count * sizeof(node_slot));
 }
 
@@ -251,7 +251,7 @@ bool node_insert(btree_node *n, uint32_t position, const node_entry *entry) {
                   (entry->size >= prefix_size &&
                    !few_compare(entry->key, node_prefix(n), prefix_size));
     uint32_t size = entry->size - prefix_size;
-    if (vel_unlikely(!shares || node_entry_size(n->level, size) > node_room(n)))
+    if (vel_unlikely(!shares || node_entry_size(n->level, size) > node_free_bytes(n)))
         return insert_rebuilding(n, position, entry, n->size - n->size / COMPACTION_REST);
     if (vel_unlikely(prefix_lags(n)) && insert_rebuilding(n, position, entry, n->size))
         return true;

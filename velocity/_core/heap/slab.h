@@ -46,8 +46,8 @@ struct vel_slab {
     uint64_t used;          /* bytes of blocks handed out (rounded to their class); likewise */
     uint64_t budget;        /* bytes that `memory + charged` may not pass; 0: none */
     uint64_t charged;       /* bytes of others' memory counted against budget (names, heap, ...) */
-    bool spare_wanted;      /* no region of huge pages is ready for the next need; commit lock */
-    bool spares_come;       /* a thread answers spare_wanted; commit lock */
+    bool spare_needed;      /* no region of huge pages is ready for the next need; commit lock */
+    bool has_preallocator;       /* a thread answers spare_needed; commit lock */
     bool trims;             /* large blocks have left what slab_trim gives back; commit lock */
     struct slab_private *p; /* classes and regions: slab.c */
 };
@@ -97,7 +97,8 @@ VEL_INLINE uint8_t *slab_at(const vel_slab *s, vel_ref ref) {
 uint8_t *slab_spare_map(void);
 void slab_spare_add(vel_slab *s, uint8_t *base);
 
-/* --- slab_pack.c: a class keeps the memory of its free blocks while others lie behind them ---- */
+/* --- slab_defragment.c: a class keeps the memory of its free blocks while others lie behind them
+ * --- */
 
 /* Give back the free blocks at the end of each class, and let the first free ones be used first.
  * False: there was no memory for that. */
@@ -105,7 +106,7 @@ bool slab_sort(vel_slab *s);
 /* If a block lies behind the place where its class could end, allocate one further in front. The
  * owner moves the contents there. Otherwise it returns 0. Requires: slab_sort, and no other
  * allocation or freeing since. */
-vel_ref slab_better_place(vel_slab *s, vel_ref ref);
+vel_ref slab_relocation_target(vel_slab *s, vel_ref ref);
 /* Returns the block that it is given, or a copy for its owner to use instead. */
 typedef vel_ref (*block_mover)(void *context, vel_ref ref);
 

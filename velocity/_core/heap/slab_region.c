@@ -167,11 +167,11 @@ static vel_status region_map(vel_slab *s, bool huge, uint64_t *number) {
 
 vel_status slab_region_open(vel_slab *s, bool huge, uint64_t *number) {
     *number = spare_take(s, huge);
-    s->spare_wanted |= huge;
+    s->spare_needed |= huge;
     if (*number) return VEL_OK;
     /* Clearing a huge page takes up to milliseconds. Where somebody else does that ahead of need,
      * but was not quick enough, the region is touched page by page: by many writes, not by one. */
-    bool now = huge && !s->spares_come;
+    bool now = huge && !s->has_preallocator;
     vel_status status = region_map(s, now, number);
     /* Close to the budget, too. */
     if (status == VEL_E_MEMORY_LIMIT && now) status = region_map(s, false, number);

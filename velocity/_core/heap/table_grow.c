@@ -197,7 +197,7 @@ static vel_status leaf_split(vel_table *t, uint64_t tag, const leaf_census *c) {
 
 /* Give the leaf of these tags room for them, or split it (then *split: call again for each half).
  */
-static vel_status leaf_make_room(vel_table *t, const uint32_t *tags, size_t count, bool *split) {
+static vel_status leaf_reserve(vel_table *t, const uint32_t *tags, size_t count, bool *split) {
     const table_leaf *leaf = leaf_of(t, tags[0]);
     uint64_t need = leaf->used + count;
     /* At least an eighth is DELETED: it is worth cleaning at the same size. */
@@ -233,7 +233,7 @@ static vel_status tags_reserve(vel_table *t, uint32_t *tags, size_t count, unsig
     if (leaf->depth == depth) {
         bool split = false;
         if (leaf->used + leaf->deleted + count <= leaf_limit(leaf->log2)) return VEL_OK;
-        vel_status status = leaf_make_room(t, tags, count, &split);
+        vel_status status = leaf_reserve(t, tags, count, &split);
         if (status || !split) return status;
     }
     size_t clear = tags_part(tags, count, 1u << (TABLE_TAG_BITS - 1 - depth));
@@ -242,21 +242,21 @@ static vel_status tags_reserve(vel_table *t, uint32_t *tags, size_t count, unsig
 }
 
 /* The usual case: every leaf has the room already. */
-static bool has_room(vel_table *t, const uint64_t *hashes, size_t count) {
+static bool has_capacity(vel_table *t, const uint64_t *hashes, size_t count) {
     size_t seen = 0;
-    bool room = true;
-    while (seen < count && room) {
+    bool reserved = true;
+    while (seen < count && reserved) {
         table_leaf *leaf = leaf_of(t, table_tag(hashes[seen++]));
-        room = leaf->used + leaf->deleted + ++leaf->pending <= leaf_limit(leaf->log2);
+        reserved = leaf->used + leaf->deleted + ++leaf->pending <= leaf_limit(leaf->log2);
     }
     while (seen) leaf_of(t, table_tag(hashes[--seen]))->pending = 0;
-    return room;
+    return reserved;
 }
 
 vel_status table_reserve(vel_table *t, const uint64_t *hashes, size_t count) {
     uint32_t few[64], *tags = few;
     t->reserved = count;
-    if (has_room(t, hashes, count)) return VEL_OK;
+    if (has_capacity(t, hashes, count)) return VEL_OK;
     if (count > sizeof few / sizeof *few) {
         tags = malloc(count * sizeof *tags);
         if (!tags) {

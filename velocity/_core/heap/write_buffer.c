@@ -14,16 +14,17 @@ void write_buffer_free(vel_write_buffer *j) {
 }
 
 bool write_buffer_grow(vel_write_buffer *j, uint32_t size) {
-    uint32_t room = j->last && 2 * j->last->room < PIECE_MAX ? 2 * j->last->room
+    uint32_t capacity = j->last && 2 * j->last->capacity < PIECE_MAX ? 2 * j->last->capacity
                     : j->last                                ? PIECE_MAX
                                                              : PIECE_MIN;
-    write_buffer_chunk *piece = j->lost ? NULL : malloc(sizeof *piece + room + WRITE_BUFFER_SLACK);
+    write_buffer_chunk *piece = j->lost ? NULL
+                                        : malloc(sizeof *piece + capacity + WRITE_BUFFER_SLACK);
     vel_assert(size <= PIECE_MIN);
     if (!piece) {
         j->lost = true;
         return false;
     }
-    *piece = (write_buffer_chunk){.room = room};
+    *piece = (write_buffer_chunk){.capacity = capacity};
     if (j->last) j->last->next = piece;
     else j->first = piece;
     j->last = piece;

@@ -17,7 +17,7 @@
 
 typedef struct write_buffer_chunk {
     struct write_buffer_chunk *next;
-    uint32_t used, room;
+    uint32_t used, capacity;
     uint8_t bytes[];
 } write_buffer_chunk;
 
@@ -37,7 +37,8 @@ bool write_buffer_grow(vel_write_buffer *j, uint32_t size);
 VEL_INLINE uint8_t *write_buffer_begin(vel_write_buffer *j, uint32_t keyspace, uint32_t size,
                                        bool inserted) {
     uint32_t all = WRITE_BUFFER_HEAD + size;
-    if (vel_unlikely(!j->last || j->last->room - j->last->used < all) && !write_buffer_grow(j, all))
+    if (vel_unlikely(!j->last || j->last->capacity - j->last->used < all) &&
+        !write_buffer_grow(j, all))
         return NULL;
     uint8_t *to = j->last->bytes + j->last->used;
     j->last->used += all;

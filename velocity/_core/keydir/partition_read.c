@@ -65,7 +65,7 @@ vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uin
     if (evicts) pthread_mutex_unlock(&e->commit_lock);
     *end = atomic_get_acquire(&c->partitions) ? from : TABLE_TAGS;
     while (!status && *end <= wanted && *end < TABLE_TAGS) {
-        if (*end > from) background_give_way();
+        if (*end > from) background_yield();
         pthread_mutex_lock(&e->commit_lock);
         status = engine_usable(e);
         if (c->dropped) *end = TABLE_TAGS;

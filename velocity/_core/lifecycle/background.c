@@ -69,7 +69,7 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     evict_if_needed(e);
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
-    bool pays = e->directory && compaction_pays(e);
+    bool pays = e->directory && compaction_is_worthwhile(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffers_trim();
     if (pays) background_wake_compactor(e);
@@ -92,7 +92,7 @@ static void compactor_rest(vel_engine *e, int64_t took) {
     int64_t left = took < REST_MAX / REST_TIMES ? REST_TIMES * took : REST_MAX;
     int64_t end = clock_monotonic_ns() + left;
     pthread_mutex_lock(&e->wake_lock);
-    while (!e->stop && !e->room_wanted && atomic_get_relaxed(&e->log.seal_count) == sealed &&
+    while (!e->stop && !e->space_waiters && atomic_get_relaxed(&e->log.seal_count) == sealed &&
            (left = end - clock_monotonic_ns()) > 0)
         cond_wait_ns(&e->compactor_wake, &e->wake_lock, left);
     pthread_mutex_unlock(&e->wake_lock);
@@ -103,21 +103,22 @@ static void *compactor_main(void *argument) {
     vel_error error;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
-        while (!e->stop && !e->compaction_wanted)
+        while (!e->stop && !e->compaction_requested)
             pthread_cond_wait(&e->compactor_wake, &e->wake_lock);
-        e->compaction_wanted = false;
+        e->compaction_requested = false;
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
-        uint64_t given_back;
+        uint64_t reclaimed;
         bool again;
         do {
             int64_t begun = clock_monotonic_ns();
             /* A failure's text is kept for health. */
-            vel_status status = engine_compact(e, COMPACT_PAYING, &given_back, &error);
+            vel_status status = engine_compact(e, COMPACT_WORTHWHILE, &reclaimed, &error);
             compactor_rest(e, clock_monotonic_ns() - begun);
             pthread_mutex_lock(&e->commit_lock);
-            again = !status && given_back && compaction_pays(e) && !atomic_get_relaxed(&e->closing);
+            again = !status && reclaimed && compaction_is_worthwhile(e) &&
+                    !atomic_get_relaxed(&e->closing);
             pthread_mutex_unlock(&e->commit_lock);
         } while (again);
     }
@@ -126,8 +127,8 @@ static void *compactor_main(void *argument) {
 /* A region of memory whose pages are there: touching a huge page first takes 0.2 ms and more. */
 static void prepare_memory(vel_engine *e) {
     pthread_mutex_lock(&e->commit_lock);
-    bool wanted = e->spare_asked;
-    e->spare_asked = false;
+    bool wanted = e->spare_requested;
+    e->spare_requested = false;
     pthread_mutex_unlock(&e->commit_lock);
     uint8_t *base = wanted ? slab_spare_map() : NULL;
     if (!base) return;
@@ -159,51 +160,51 @@ static void retry_failures(vel_engine *e) {
     bool manifest_failed = e->catalog_text[0];
     pthread_mutex_unlock(&e->commit_lock);
     if (manifest_failed) (void)catalog_store(e, &error);
-    if (!log_probe_room(&e->log, &e->commit_lock)) background_retry_later(e);
+    if (!log_probe_space(&e->log, &e->commit_lock)) background_retry_later(e);
     compaction_retry(e);
 }
 
 /* Wait for work or for the end of the engine. Returns whether a retry is due. Requires wake_lock.
  */
-static bool preparer_wait(vel_engine *e) {
+static bool preallocator_wait(vel_engine *e) {
     for (;;) {
         int64_t left = e->retry_at - clock_monotonic_ns();
         if (e->retry_at && left <= 0) return true;
-        if (e->stop || e->preparing_wanted) return false;
-        if (e->retry_at) cond_wait_ns(&e->preparer_wake, &e->wake_lock, left);
-        else pthread_cond_wait(&e->preparer_wake, &e->wake_lock);
+        if (e->stop || e->preallocation_requested) return false;
+        if (e->retry_at) cond_wait_ns(&e->preallocator_wake, &e->wake_lock, left);
+        else pthread_cond_wait(&e->preallocator_wake, &e->wake_lock);
     }
 }
 
-static void *preparer_main(void *argument) {
+static void *preallocator_main(void *argument) {
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
-        bool retries = preparer_wait(e), prepares = e->preparing_wanted, stop = e->stop;
+        bool retries = preallocator_wait(e), prepares = e->preallocation_requested, stop = e->stop;
         if (retries) e->retry_at = 0;
-        e->preparing_wanted = false;
+        e->preallocation_requested = false;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
         if (retries) retry_failures(e);
         if (!prepares) continue;
         prepare_memory(e);
-        if (e->directory) log_ahead(&e->log, &e->commit_lock);
+        if (e->directory) log_preallocate(&e->log, &e->commit_lock);
     }
 }
 
 /* Start the others when they are first wanted: an idle database has one thread. One that cannot be
  * started is tried again when it is next wanted. Requires wake_lock. */
-static void start_wanted(vel_engine *e) {
+static void start_requested(vel_engine *e) {
     if (e->stop) return;
-    if (e->compaction_wanted && !e->compactor_runs) {
-        e->compactor_runs = !thread_start(&e->compactor, compactor_main, e);
-        if (!e->compactor_runs) {  /* nobody must wait for it */
+    if (e->compaction_requested && !e->compactor_started) {
+        e->compactor_started = !thread_start(&e->compactor, compactor_main, e);
+        if (!e->compactor_started) {  /* nobody must wait for it */
             e->passes_ended = ++e->passes_begun;
-            pthread_cond_broadcast(&e->room_wake);
+            pthread_cond_broadcast(&e->space_wake);
         }
     }
-    if ((e->preparing_wanted || e->retry_at) && !e->preparer_runs)
-        e->preparer_runs = !thread_start(&e->preparer, preparer_main, e);
+    if ((e->preallocation_requested || e->retry_at) && !e->preallocator_started)
+        e->preallocator_started = !thread_start(&e->preallocator, preallocator_main, e);
     if (e->checkpoint_requested && !e->checkpointer_started)
         e->checkpointer_started = !thread_start(&e->checkpointer, checkpointer_main, e);
 }
@@ -213,7 +214,7 @@ static void start_wanted(vel_engine *e) {
 static void gather(vel_engine *e) {
     int64_t left, end = clock_monotonic_ns() + e->options.flush_interval;
     while (!e->stop && (left = end - clock_monotonic_ns()) > 0) {
-        start_wanted(e);
+        start_requested(e);
         int64_t next = engine_next_expiry(e);
         int64_t until = next == INT64_MAX ? left : next - clock_wall_ns();
         if (until <= 0) return;
@@ -226,8 +227,8 @@ static void gather(vel_engine *e) {
 static bool flusher_wait(vel_engine *e, int64_t delay) {
     int64_t left = delay, end = clock_monotonic_ns() + delay;
     for (;;) {
-        start_wanted(e);
-        if (e->stop || e->flush_wanted) return false;
+        start_requested(e);
+        if (e->stop || e->flush_requested) return false;
         if (delay < 0) {
             pthread_cond_wait(&e->flusher_wake, &e->wake_lock);
         } else {
@@ -258,7 +259,7 @@ static void *flusher_main(void *argument) {
             continue;
         }
         trimmed = !e->directory;
-        e->flush_wanted = false;
+        e->flush_requested = false;
         if (delay < 0 && e->directory) gather(e);
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
@@ -272,9 +273,9 @@ static void stop_threads(vel_engine *e) {
     e->stop = true;
     pthread_cond_broadcast(&e->flusher_wake);
     pthread_cond_broadcast(&e->compactor_wake);
-    pthread_cond_broadcast(&e->preparer_wake);
+    pthread_cond_broadcast(&e->preallocator_wake);
     pthread_cond_broadcast(&e->checkpointer_wake);
-    pthread_cond_broadcast(&e->room_wake);
+    pthread_cond_broadcast(&e->space_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
 
@@ -282,22 +283,22 @@ vel_status background_start(vel_engine *e, vel_error *error) {
     pthread_mutex_init(&e->wake_lock, NULL);
     cond_init(&e->flusher_wake);
     cond_init(&e->compactor_wake);
-    cond_init(&e->preparer_wake);
+    cond_init(&e->preallocator_wake);
     cond_init(&e->checkpointer_wake);
-    cond_init(&e->room_wake);
-    e->slab.spares_come = true;
+    cond_init(&e->space_wake);
+    e->slab.has_preallocator = true;
     int failed = thread_start(&e->flusher, flusher_main, e);
-    e->threads_run = !failed;
+    e->threads_started = !failed;
     if (!failed) return VEL_OK;
     return vel_fail(error, VEL_E_IO, failed, NULL, 0, "cannot start a background thread");
 }
 
 /* Calls that began before go on meanwhile and read what runs: nothing of it is written here. */
 void background_stop(vel_engine *e) {
-    if (!e->threads_run) return;
+    if (!e->threads_started) return;
     stop_threads(e);
     pthread_join(e->flusher, NULL);  /* nobody else starts one */
-    if (e->compactor_runs) pthread_join(e->compactor, NULL);
-    if (e->preparer_runs) pthread_join(e->preparer, NULL);
+    if (e->compactor_started) pthread_join(e->compactor, NULL);
+    if (e->preallocator_started) pthread_join(e->preallocator, NULL);
     if (e->checkpointer_started) pthread_join(e->checkpointer, NULL);
 }

@@ -95,7 +95,7 @@ static vel_status check_totals(const vel_engine *e, const totals *t, const char 
     CHECK(used == e->slab.used, "the slab has blocks that nothing names");
     CHECK(t->expiring == e->expiry.live, "documents that expire are miscounted");
     /* A follower counts anew when it is brought to the present state. */
-    bool counts = e->log.map && !(e->options.read_only && e->log.replaced);
+    bool counts = e->log.map && !(e->options.read_only && e->log.obsolete);
     for (uint32_t i = 0; counts && i < e->log.map->count; i++) {
         const vel_segment *s = e->log.map->items[i].segment;
         CHECK(t->segments[i].count == s->live_count, "live records are miscounted");

@@ -71,14 +71,14 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
 static void reserve_write_buffer(vel_engine *e) {
     if (!e->slab.budget || !e->directory) return;
     uint64_t part = e->options.max_memory / 16;
-    e->keyspaces.room = part < WRITE_BUFFER_FULL ? part : WRITE_BUFFER_FULL;
-    e->slab.budget -= e->keyspaces.room;
+    e->keyspaces.buffer_limit = part < WRITE_BUFFER_FULL ? part : WRITE_BUFFER_FULL;
+    e->slab.budget -= e->keyspaces.buffer_limit;
 }
 
 static void enable_memtables(vel_engine *e) {
     if (!engine_uses_memtables(e)) return;
     pthread_mutex_lock(&e->commit_lock);
-    if (engine_evicts_tables(e)) e->keyspaces.room = WRITE_BUFFER_LIMIT;
+    if (engine_evicts_tables(e)) e->keyspaces.buffer_limit = WRITE_BUFFER_LIMIT;
     e->keyspaces.read = !e->keyspaces.lost;
     evict_request(e);
     pthread_mutex_unlock(&e->commit_lock);
@@ -153,13 +153,13 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     expiry_open(&e->expiry);
     keyspaces_begin(&e->keyspaces);
     e->keyspaces.rebuild = checkpoint_rebuild;
-    e->keyspaces.make_room = checkpoint_relieve_stall;
+    e->keyspaces.relieve_stall = checkpoint_relieve_stall;
     e->keyspaces.evict = checkpoint_evict;
     e->keyspaces.refused = *refused;
     memcpy(e->keyspaces.text, refused, sizeof e->keyspaces.text);
     e->index_batch = calloc(1, sizeof *e->index_batch);
-    bool room = e->index_batch && (e->directory || !options->data_dir);
-    vel_status status = room ? log_open(&e->log, e->directory) : VEL_E_NOMEM;
+    bool buffer_limit = e->index_batch && (e->directory || !options->data_dir);
+    vel_status status = buffer_limit ? log_open(&e->log, e->directory) : VEL_E_NOMEM;
     e->log.segment_synced = catalog_store;
     e->log.context = e;
     e->log.writers_wait = e->options.sync_writes;

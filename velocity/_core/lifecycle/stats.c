@@ -57,7 +57,7 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     out->writes = e->write_count;
     out->expired = e->expired_count;
     out->compactions = e->compaction_count;
-    out->compacted_bytes = e->compaction_given_back;
+    out->compacted_bytes = e->compaction_reclaimed;
     pthread_mutex_unlock(&e->commit_lock);
 }
 

@@ -257,7 +257,7 @@ static uint64_t blocks_miscounted(int fd) {
 }
 #endif
 
-uint64_t file_system_room(int fd) {
+uint64_t file_system_free(int fd) {
     struct statvfs fs;
     if (RETRY_INTERRUPTED(fstatvfs(fd, &fs)) < 0 || !fs.f_blocks) return UINT64_MAX;
     uint64_t blocks = fs.f_bavail, root = geteuid() ? 0 : blocks_for_root(fd);

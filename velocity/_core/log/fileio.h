@@ -56,7 +56,7 @@ vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t siz
 vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t size,
                          vel_error *error);
 /* Bytes that this process may still write on the file system of fd; UINT64_MAX: it is not known. */
-uint64_t file_system_room(int fd);
+uint64_t file_system_free(int fd);
 vel_status file_truncate(int fd, const char *path, uint64_t size, vel_error *error);
 vel_status file_size(int fd, const char *path, uint64_t *size, vel_error *error);
 vel_status file_rename(const vel_directory *in, const char *from, const char *to,

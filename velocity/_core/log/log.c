@@ -1,4 +1,5 @@
-/* log.c: the segments of a log, and syncing them; log_room.c has the appending. See log.h. */
+/* log.c: the segments of a log, and syncing them; log_preallocate.c has the appending. See
+ * log.h. */
 #include "log/log.h"
 
 #include <sys/mman.h>
@@ -15,7 +16,7 @@ vel_status log_open(vel_log *log, const vel_directory *directory) {
     log->next_id = log->next_address = 1;
     sync_queue_open(&log->syncs);
     open_files_begin(&log->files, directory);
-    pthread_mutex_init(&log->ahead_lock, NULL);
+    pthread_mutex_init(&log->prealloc_lock, NULL);
     return VEL_OK;
 }
 
@@ -27,16 +28,16 @@ void log_segment_drop(const vel_log *log, vel_segment *s) {
 void log_close(vel_log *log) {
     if (log->next) log_segment_drop(log, log->next);
     for (uint32_t i = 0; i < log->count; i++) segment_free(log->list[i]);
-    while (log->replaced) {
-        vel_segment *s = log->replaced;
-        log->replaced = s->next_replaced;
+    while (log->obsolete) {
+        vel_segment *s = log->obsolete;
+        log->obsolete = s->next_obsolete;
         segment_free(s);
     }
     log_maps_free(log->map);
     free(log->list);
     sync_queue_close(&log->syncs);
     open_files_end(&log->files);
-    pthread_mutex_destroy(&log->ahead_lock);
+    pthread_mutex_destroy(&log->prealloc_lock);
     log->map = NULL;
     log->list = NULL;
     log->active = log->next = NULL;
@@ -132,7 +133,7 @@ vel_status log_set_segments(vel_log *log, vel_segment *const *list, uint32_t cou
 
 uint64_t log_disk_usage(const vel_log *log) {
     log_requires_lock(log);
-    uint64_t total = log->replaced_bytes;
+    uint64_t total = log->obsolete_bytes;
     for (uint32_t i = 0; i < log->count; i++) total += log->list[i]->allocated;
     return total;
 }
@@ -316,7 +317,7 @@ vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_er
         if (s == log->active) log->active = NULL;
         pthread_mutex_unlock(commit_lock);
         if (!s || atomic_get_acquire(&log->failed)) break;
-        log_ahead_wait(log);  /* it no longer is the active one: its file grows no more */
+        log_prealloc_wait(log);  /* it no longer is the active one: its file grows no more */
         if (s->synced < s->tail) status = sync_unsealed(log, commit_lock, error);
         if (!status) sync_note(log, commit_lock, VEL_OK, NULL);
         /* A file that cannot be shortened only wastes space: the manifest records its size. */

@@ -27,8 +27,8 @@
 
 #define LOG_ADDRESS_BITS 53
 #define LOG_READ_ONLY 2  /* `failed` of a log that was opened to be read */
-#define LOG_AHEAD_MIN ((uint64_t)64 << 10)  /* bytes */
-#define LOG_AHEAD_MAX ((uint64_t)4 << 20)
+#define LOG_PREALLOC_MIN ((uint64_t)64 << 10)  /* bytes */
+#define LOG_PREALLOC_MAX ((uint64_t)4 << 20)
 
 /* Addresses from `first` on are in this segment, up to the next item. */
 typedef struct { uint64_t first; vel_segment *segment; } log_item;
@@ -61,12 +61,12 @@ typedef struct vel_log {
     uint64_t durable_seq;     /* everything up to it is on disk; atomic */
     int watermark_slot;
     uint64_t seal_count;      /* segments sealed since open; atomic */
-    vel_segment *replaced;    /* not in the list any more; their files are removed after a manifest
+    vel_segment *obsolete;    /* not in the list any more; their files are removed after a manifest
                                * without them was stored. catalog_lock */
-    uint64_t replaced_bytes;  /* of their files; commit_lock */
+    uint64_t obsolete_bytes;  /* of their files; commit_lock */
     /* Manifests go on to list those, and not `replacement`, until the runs are listed for the new
      * segments (checkpoint/checkpoint.h). commit_lock. */
-    bool withholds;
+    bool defers_replacement;
     const vel_segment *replacement;
     uint64_t packed_end;      /* no address from here on is in a packed segment; commit_lock */
     vel_sync_queue syncs;     /* decides which thread syncs or seals */
@@ -84,11 +84,12 @@ typedef struct vel_log {
     const vel_directory *directory;
     vel_open_files files;     /* of sealed segments */
     /* Held while files grow; one that holds commit_lock only tries it. */
-    pthread_mutex_t ahead_lock;
-    bool makes_room;          /* the next frame only deletes: it may fill the disk; commit_lock */
+    pthread_mutex_t prealloc_lock;
+    bool frees_space;          /* the next frame only deletes: it may fill the disk; commit_lock */
     uint64_t bytes_before;    /* of the files when the active segment was begun; commit_lock */
-    uint64_t ahead_asked;     /* active segment's `ready` when more was asked for; commit_lock */
-    uint64_t ahead_id;        /* of a segment prepared or being prepared, 0: none; commit_lock */
+    uint64_t prealloc_requested;     /* active segment's `ready` when more was asked for;
+                                      * commit_lock */
+    uint64_t prealloc_id;        /* of a segment prepared or being prepared, 0: none; commit_lock */
     vel_segment *next;        /* prepared: without a header, not in the list; commit_lock */
     const pthread_mutex_t *guard;  /* commit_lock, once other threads may know the log */
 } vel_log;
@@ -121,9 +122,9 @@ VEL_INLINE uint64_t log_end_address(const vel_log *log) {
     return log->active ? log_address(log->active, log->active->tail) : log->next_address;
 }
 
-VEL_INLINE void log_end_withholding(vel_log *log, pthread_mutex_t *commit_lock) {
+VEL_INLINE void log_end_deferral(vel_log *log, pthread_mutex_t *commit_lock) {
     pthread_mutex_lock(commit_lock);
-    log->withholds = false;
+    log->defers_replacement = false;
     log->replacement = NULL;
     pthread_mutex_unlock(commit_lock);
 }
@@ -152,27 +153,28 @@ void log_maps_free(vel_log_map *map);
 void log_segment_drop(const vel_log *log, vel_segment *s);
 
 /* The slow part of log_begin, for when too little room is ready. */
-vel_status log_make_room(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
-                         vel_error *error);
+vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
+                       vel_error *error);
 /* Bytes that should be ready beyond the tail: nothing while there is little in the log, then an
  * eighth of it. Requires commit_lock. */
-VEL_INLINE uint64_t log_ahead_size(const vel_log *log) {
+VEL_INLINE uint64_t log_prealloc_size(const vel_log *log) {
     log_requires_lock(log);
     uint64_t size = (log->bytes_before + log->active->tail) / 8;
-    if (size < LOG_AHEAD_MIN) return size < LOG_AHEAD_MIN / 4 ? 0 : LOG_AHEAD_MIN;
-    return size < LOG_AHEAD_MAX ? size : LOG_AHEAD_MAX;
+    if (size < LOG_PREALLOC_MIN) return size < LOG_PREALLOC_MIN / 4 ? 0 : LOG_PREALLOC_MIN;
+    return size < LOG_PREALLOC_MAX ? size : LOG_PREALLOC_MAX;
 }
 /* Make room for a frame of `size` bytes at *to, in preallocated mapped memory. It begins a new
  * segment when the active one is full. With `nonblock` it returns VEL_BUSY instead of making a
- * system call that can wait. It returns VEL_BUSY in any case while log_ahead is at work, or while
- * too many files wait to be sealed: then call log_wait_room. Errors leave everything as it was.
+ * system call that can wait. It returns VEL_BUSY in any case while log_preallocate is at work, or
+ * while too many files wait to be sealed: then call log_wait_space. Errors leave everything as it
+ * was.
  * Requires commit_lock. */
 VEL_INLINE vel_status log_begin(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                                 vel_error *error) {
     log_requires_lock(log);
     const vel_segment *s = log->active;
     if (vel_unlikely(!s || s->tail + size > s->ready))
-        return log_make_room(log, size, nonblock, to, error);
+        return log_reserve(log, size, nonblock, to, error);
     *to = s->map + s->tail;
     return VEL_OK;
 }
@@ -196,27 +198,28 @@ VEL_INLINE void log_end(vel_log *log, uint64_t size) {
 
 /* After a failure to grow: test with a temporary file whether the disk has room again, and clear
  * full_text if so. Returns false while it has none. Requires not commit_lock. */
-bool log_probe_room(vel_log *log, pthread_mutex_t *commit_lock);
+bool log_probe_space(vel_log *log, pthread_mutex_t *commit_lock);
 
-/* Whether log_ahead should be called now; says so once for each need. Requires commit_lock. */
-VEL_INLINE bool log_wants_ahead(vel_log *log) {
+/* Whether log_preallocate should be called now; says so once for each need. Requires
+ * commit_lock. */
+VEL_INLINE bool log_needs_prealloc(vel_log *log) {
     log_requires_lock(log);
     const vel_segment *s = log->active;
-    if (vel_likely(!s || s->ready - s->tail > log_ahead_size(log) / 2)) return false;
-    if (log->ahead_asked == s->ready) return false;
-    log->ahead_asked = s->ready;
+    if (vel_likely(!s || s->ready - s->tail > log_prealloc_size(log) / 2)) return false;
+    if (log->prealloc_requested == s->ready) return false;
+    log->prealloc_requested = s->ready;
     return true;
 }
 /* Grow the active segment's file ahead of need, and prepare the segment that comes after it, so
  * that appending meets no system call. A failure is left for the append that needs the room.
  * Requires not commit_lock. */
-void log_ahead(vel_log *log, pthread_mutex_t *commit_lock);
+void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock);
 /* Give back what was made ready and is not being used. Requires not commit_lock. */
 void log_trim(vel_log *log, pthread_mutex_t *commit_lock);
-/* Wait for log_ahead to be done. Requires not commit_lock. */
-void log_ahead_wait(vel_log *log);
+/* Wait for log_preallocate to be done. Requires not commit_lock. */
+void log_prealloc_wait(vel_log *log);
 /* After VEL_BUSY: wait until log_begin may be tried again. Requires not commit_lock. */
-vel_status log_wait_room(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error);
+vel_status log_wait_space(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error);
 /* Take an id for a file that is no log segment. This drops a prepared segment, because later
  * segments must have higher ids. */
 uint64_t log_take_id(vel_log *log, pthread_mutex_t *commit_lock);

@@ -40,7 +40,7 @@ struct vel_segment {
     bool sealed;              /* cut and on disk: never changes again */
     bool on_disk;             /* header and directory entry are synced: the manifest may list it */
     bool dead;                /* compaction takes it out of the list. catalog_lock */
-    vel_segment *next_replaced; /* the next one that is not in the list any more; catalog_lock */
+    vel_segment *next_obsolete; /* the next one that is not in the list any more; catalog_lock */
     uint64_t damaged;         /* the compaction that found damage in it; 0: none. commit_lock */
     int64_t reread_at;        /* ns: when compaction tries again after a read error; likewise */
     /* Bytes of operations: all puts, the puts that are documents now (both as class_size says),

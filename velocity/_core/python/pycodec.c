@@ -11,7 +11,7 @@
                 "and dict with str keys; `default` makes others into these"
 
 /* Room that is made for one field at once: number and tag and the widest fixed payload. */
-#define FIELD_ROOM 32
+#define FIELD_RESERVE 32
 
 static PyObject *schema_error;
 static PyObject *mapping_type;  /* collections.abc.Mapping */
@@ -99,7 +99,7 @@ static int refuse_type(const encoder *e, PyObject *value) {
 static int make_room(encoder *e, size_t more) {
     vel_buffer *out = e->out;
     out->size = (size_t)(e->p - out->data);
-    if (out->size - e->start > BODY_SIZE_MAX || more > BODY_SIZE_MAX + FIELD_ROOM)
+    if (out->size - e->start > BODY_SIZE_MAX || more > BODY_SIZE_MAX + FIELD_RESERVE)
         return refuse(&(encoder){0}, "a document may take at most %u bytes, and this takes more",
                       BODY_SIZE_MAX);
     if (buffer_reserve(out, more) != VEL_OK) {
@@ -127,7 +127,7 @@ static int encode_int(encoder *e, PyObject *value) {
 
 /* Tag and size of bytes or a string, then room for it. */
 static int begin_sized(encoder *e, size_t size, uint8_t tag8, uint8_t tag32) {
-    if (vel_unlikely(need(e, size + FIELD_ROOM) < 0)) return -1;
+    if (vel_unlikely(need(e, size + FIELD_RESERVE) < 0)) return -1;
     if (size <= 255) {
         *e->p++ = tag8;
         *e->p++ = (uint8_t)size;
@@ -225,7 +225,7 @@ static int encode_items(encoder *e, PyObject *list) {
     /* The size is read anew each time: encoding an element may run code that changes the list. */
     for (; here.index < PySequence_Fast_GET_SIZE(list) && here.index < count; here.index++) {
         PyObject *item = Py_NewRef(PySequence_Fast_GET_ITEM(list, here.index));
-        int failed = need(e, FIELD_ROOM) < 0 || encode_value(e, item) < 0;
+        int failed = need(e, FIELD_RESERVE) < 0 || encode_value(e, item) < 0;
         Py_DECREF(item);
         if (failed) return -1;
     }
@@ -274,7 +274,7 @@ static int encode_nested(encoder *e, PyObject *value, bool list) {
 }
 
 /* Write a value as most are: a short ASCII string or a small int. It runs no code of the program's
- * and needs no room but FIELD_ROOM and SHORT_SIZE_MAX. Returns the byte after it; NULL for any
+ * and needs no room but FIELD_RESERVE and SHORT_SIZE_MAX. Returns the byte after it; NULL for any
  * other value. */
 VEL_INLINE uint8_t *plain_write(uint8_t *p, PyObject *value) {
     PyTypeObject *type = Py_TYPE(value);
@@ -287,7 +287,7 @@ VEL_INLINE uint8_t *plain_write(uint8_t *p, PyObject *value) {
     return int_write(p, int_compact_value(value));
 }
 
-/* Types are asked for in the order of how often they are met. Requires: FIELD_ROOM. */
+/* Types are asked for in the order of how often they are met. Requires: FIELD_RESERVE. */
 static int encode_value(encoder *e, PyObject *value) {
     PyTypeObject *type = Py_TYPE(value);
     if (type == &PyUnicode_Type) return encode_text(e, value);
@@ -343,7 +343,7 @@ static int encode_new_name(encoder *e, PyObject *key) {
 #endif
     if (pynames_number(e->names, key, !dollar, &e->last, &bytes, &size) < 0)
         return refuse_name(e, key);
-    if (need(e, size + 2 * FIELD_ROOM) < 0) return -1;
+    if (need(e, size + 2 * FIELD_RESERVE) < 0) return -1;
     e->p = varint_write(e->p, e->last);
     if (e->last) return 0;
     e->p = varint_write(e->p, (uint32_t)size);
@@ -356,7 +356,7 @@ static int encode_new_name(encoder *e, PyObject *key) {
  * before, too, and its value is plain. Returns the byte after it; NULL when it is another. */
 VEL_INLINE uint8_t *plain_field_write(const encoder *e, uint8_t *p, uint32_t *last, PyObject *key,
                                       PyObject *value) {
-    if ((size_t)(e->end - p) < FIELD_ROOM + SHORT_SIZE_MAX || !PyUnicode_CheckExact(key))
+    if ((size_t)(e->end - p) < FIELD_RESERVE + SHORT_SIZE_MAX || !PyUnicode_CheckExact(key))
         return NULL;
     uint32_t number = pynames_known(e->names, key, *last + 1);
     if (!number || number >= 0x80) return NULL;
@@ -369,7 +369,7 @@ VEL_INLINE uint8_t *plain_field_write(const encoder *e, uint8_t *p, uint32_t *la
 static int encode_field(encoder *e, PyObject *key, PyObject *value) {
     uint32_t number =
         vel_likely(PyUnicode_CheckExact(key)) ? pynames_known(e->names, key, e->last + 1) : 0;
-    if (vel_unlikely(need(e, 2 * FIELD_ROOM) < 0)) return -1;
+    if (vel_unlikely(need(e, 2 * FIELD_RESERVE) < 0)) return -1;
     if (vel_unlikely(!number)) {
         if (encode_new_name(e, key) < 0) return -1;
     } else {
@@ -423,7 +423,7 @@ static int encode_fields(encoder *e, PyObject *dict) {
     return failed;
 }
 
-/* Requires: FIELD_ROOM bytes of room. */
+/* Requires: FIELD_RESERVE bytes of room. */
 static int encode_top(encoder *e, PyObject *fields) {
     if (PyDict_CheckExact(fields)) return encode_fields(e, fields);
     int mapping = PyDict_Check(fields) ? 1 : PyObject_IsInstance(fields, mapping_type);
@@ -435,7 +435,7 @@ static int encode_top(encoder *e, PyObject *fields) {
 }
 
 static int encode_begin(encoder *e, vel_names *names, vel_buffer *out) {
-    if (vel_unlikely(buffer_reserve(out, FIELD_ROOM) != VEL_OK)) {
+    if (vel_unlikely(buffer_reserve(out, FIELD_RESERVE) != VEL_OK)) {
         PyErr_NoMemory();
         return -1;
     }
@@ -472,7 +472,7 @@ int value_encode(PyObject *value, vel_names *names, vel_buffer *out) {
     encoder e;
     if (encode_begin(&e, names, out) < 0) return -1;
     for (size_t i = 0; i < sizeof head; i++) *e.p++ = head[i];
-    if (need(&e, FIELD_ROOM) < 0 || encode_end(&e, encode_value(&e, value)) < 0) return -1;
+    if (need(&e, FIELD_RESERVE) < 0 || encode_end(&e, encode_value(&e, value)) < 0) return -1;
     memmove(out->data + e.start, out->data + e.start + sizeof head,
             out->size - e.start - sizeof head);
     out->size -= sizeof head;

@@ -6,7 +6,7 @@
 #include "value/value_write.h"
 #include "write/reap.h"
 
-/* --- requests ------------------------------------------------------------------------------- */
+/* --- requests --------------------------------------------------------------------------------- */
 
 bool column_request_add(column_request *r, uint32_t number, uint32_t *at) {
     for (*at = 0; *at < r->count && r->numbers[*at] != number;) ++*at;
@@ -29,7 +29,7 @@ static bool find_all(vel_collection *c, column_request *r) {
     return true;
 }
 
-/* --- reading -------------------------------------------------------------------------------- */
+/* --- reading ---------------------------------------------------------------------------------- */
 
 /* Note that a field is asked for. Whether it was before, and can be kept. */
 static bool ask(column_cache *x, uint32_t number, int64_t now) {
@@ -57,7 +57,7 @@ static bool keep_more(vel_engine *e, vel_collection *c, const column_request *r)
     size_t count = collection_count(c);
     for (uint32_t i = 0; i < x->count; i++) before[i] = x->columns[i].kept;
     for (uint32_t i = 0; i < r->count; i++) cached_column_find(x, r->numbers[i])->kept = true;
-    if (column_cache_charge(e, x, column_cache_memory(c, count + count / ROOM_SHARE))) return true;
+    if (column_cache_charge(e, x, column_cache_memory(c, count + count / SPARE_SHARE))) return true;
     for (uint32_t i = 0; i < x->count; i++) x->columns[i].kept = before[i];
     return false;
 }
@@ -113,23 +113,23 @@ bool column_cache_enter(vel_engine *e, vel_collection *c, column_request *r) {
 
 void column_cache_leave(vel_collection *c) { pthread_rwlock_unlock(&c->columns_lock); }
 
-const uint8_t *cached_value(const cached_column *column, size_t row, uint8_t *room,
+const uint8_t *cached_value(const cached_column *column, size_t row, uint8_t *buffer,
                             const uint8_t **end) {
     int64_t value = column->values[row];
     switch (column->types[row]) {
     case 0: return NULL;
     case COLUMN_OTHER: return codes_value(&column->codes, (uint32_t)value, end);
     case COLUMN_INT:
-        *end = int_write(room, value);
-        return room;
+        *end = int_write(buffer, value);
+        return buffer;
     case COLUMN_NULL: case COLUMN_BOOL:
-        *room = column->types[row] == COLUMN_NULL ? TAG_NULL : value ? TAG_TRUE : TAG_FALSE;
-        *end = room + 1;
-        return room;
+        *buffer = column->types[row] == COLUMN_NULL ? TAG_NULL : value ? TAG_TRUE : TAG_FALSE;
+        *end = buffer + 1;
+        return buffer;
     default:
-        *room = column->types[row] == COLUMN_FLOAT ? TAG_F64 : TAG_TIME;
-        store_i64(room + 1, value);
-        *end = room + 9;
-        return room;
+        *buffer = column->types[row] == COLUMN_FLOAT ? TAG_F64 : TAG_TIME;
+        store_i64(buffer + 1, value);
+        *end = buffer + 9;
+        return buffer;
     }
 }

@@ -45,14 +45,14 @@ bool column_cache_enter(vel_engine *e, vel_collection *c, column_request *r);
 void column_cache_leave(vel_collection *c);
 /* Whether columns beat an index: few documents were changed since this was asked last, so that
  * keeping up with them costs less than it saves. */
-VEL_INLINE bool column_cache_pays(vel_collection *c) {
+VEL_INLINE bool column_cache_is_worthwhile(vel_collection *c) {
     uint64_t changes = collection_changes(c);
     uint64_t before = __atomic_exchange_n(&c->asked_changes, changes, __ATOMIC_RELAXED);
     return changes - before <= collection_count(c) / 32;
 }
 
-/* The value of a row as it is encoded, perhaps in `room` (9 bytes); NULL: missing. */
-const uint8_t *cached_value(const cached_column *column, size_t row, uint8_t *room,
+/* The value of a row as it is encoded, perhaps in `buffer` (9 bytes); NULL: missing. */
+const uint8_t *cached_value(const cached_column *column, size_t row, uint8_t *buffer,
                             const uint8_t **end);
 
 #ifdef VEL_DEBUG

@@ -59,8 +59,8 @@ bool column_filter_ask(column_filter *x, vel_filter *f, column_request *r) {
 
 /* Ask about one row. */
 static bool test_row(const column_filter *x, uint32_t i, const cached_column *column, size_t row) {
-    uint8_t room[9];
-    const uint8_t *end = NULL, *value = cached_value(column, row, room, &end);
+    uint8_t buffer[9];
+    const uint8_t *end = NULL, *value = cached_value(column, row, buffer, &end);
     return filter_try_fused(x->filter, i, value, end) == FILTER_YES;
 }
 

@@ -12,7 +12,7 @@
 #define NO_TAG UINT32_MAX
 #define FETCHED 16u                /* changed documents that are fetched together */
 
-/* --- rows ----------------------------------------------------------------------------------- */
+/* --- rows ------------------------------------------------------------------------------------- */
 
 static vel_status set_cell(cached_column *column, size_t row, const uint8_t *value,
                            const uint8_t *end) {
@@ -72,7 +72,7 @@ static void move_row(column_cache *x, size_t from, size_t to) {
     }
 }
 
-/* --- all documents -------------------------------------------------------------------------- */
+/* --- all documents ---------------------------------------------------------------------------- */
 
 static vel_status add_document(void *context, vel_engine *e, const uint8_t *record) {
     uint64_t hash = engine_hash(e, record_id(record), record_id_size(record));
@@ -107,19 +107,19 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     }
     x->rows = 0;
     vel_status status = note_changes(e, c);
-    if (!status) status = column_cache_make_room(e, c, count + count / ROOM_SHARE);
+    if (!status) status = column_cache_reserve(e, c, count + count / SPARE_SHARE);
     while (!status && !walk.done)
         status = memory_visit_next(e, c, &walk, add_document, x, &error);
     bool any = false;
     for (uint32_t i = 0; i < x->count; i++) any |= x->columns[i].kept;
     if (!status && !any) status = VEL_NOT_FOUND;
     /* Now it is known what the distinct values take. */
-    if (!status) status = column_cache_make_room(e, c, x->capacity);
+    if (!status) status = column_cache_reserve(e, c, x->capacity);
     background_wake_flusher(e);  /* it gives them back one day */
     return status;
 }
 
-/* --- documents that were changed ------------------------------------------------------------ */
+/* --- documents that were changed -------------------------------------------------------------- */
 
 /* Tags, each once, and where to look them up. */
 typedef struct {
@@ -205,7 +205,7 @@ vel_status column_rows_follow(vel_engine *e, vel_collection *c) {
     vel_status status = take_changes(e, c, &s);
     if (!status && s.count) {
         size_t most = x->rows + s.count;  /* if all of them are new */
-        if (most > x->capacity) status = column_cache_make_room(e, c, most + most / ROOM_SHARE);
+        if (most > x->capacity) status = column_cache_reserve(e, c, most + most / SPARE_SHARE);
         if (!status) remove_rows(x, &s);
         if (!status) status = read_changed(e, c, &s);
     }
@@ -214,19 +214,19 @@ vel_status column_rows_follow(vel_engine *e, vel_collection *c) {
     return status;
 }
 
-/* --- checking ------------------------------------------------------------------------------- */
+/* --- checking --------------------------------------------------------------------------------- */
 
 #ifdef VEL_DEBUG
 
 /* Of a row with its tag, whatever its place is. */
 static uint64_t sum_row(const column_cache *x, size_t row, uint32_t tag) {
     uint64_t sum = xxh3_64(&tag, sizeof tag, 0);
-    uint8_t room[9];
+    uint8_t reserved[9];
     for (uint32_t i = 0; i < x->count; i++) {
         const uint8_t *end = NULL;
         if (!x->columns[i].kept) continue;
-        const uint8_t *value = cached_value(&x->columns[i], row, room, &end);
-        sum = xxh3_64(value ? value : room, value ? (size_t)(end - value) : 0, sum);
+        const uint8_t *value = cached_value(&x->columns[i], row, reserved, &end);
+        sum = xxh3_64(value ? value : reserved, value ? (size_t)(end - value) : 0, sum);
     }
     return sum;
 }

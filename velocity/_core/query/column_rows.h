@@ -8,7 +8,7 @@
 
 #include "query/column_cache.h"
 
-#define ROOM_SHARE 16              /* columns have a spare row for every 16 rows */
+#define SPARE_SHARE 16              /* columns have a spare row for every 16 rows */
 
 /* Read all documents for all columns that are kept. Returns VEL_OK; VEL_BUSY if documents came
  * faster than they were read; VEL_NOT_FOUND if no field can be kept; VEL_E_*. After a failure the

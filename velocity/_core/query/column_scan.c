@@ -17,7 +17,7 @@ vel_status column_scan_add(vel_collection *c, vel_column_scan *s, const uint8_t 
     return status;
 }
 
-/* --- documents in memory -------------------------------------------------------------------- */
+/* --- documents in memory ---------------------------------------------------------------------- */
 
 /* Whether a record's row is wanted now. */
 static vel_status filter_record(vel_column_scan *s, const uint8_t *record, bool *wanted) {
@@ -64,17 +64,17 @@ static vel_status read_memory(vel_engine *e, vel_collection *c, vel_column_scan 
     return status;
 }
 
-/* --- cached columns ------------------------------------------------------------------------- */
+/* --- cached columns --------------------------------------------------------------------------- */
 
 /* Copy rows that match; `row`: where the first of them goes. */
 static vel_status take_rows(vel_column *to, size_t row, const cached_column *from, size_t at,
                             size_t count, const uint8_t *matches) {
-    uint8_t room[9];
+    uint8_t reserved[9];
     vel_status status = VEL_OK;
     for (size_t end = at + count; at < end && !status; at++) {
         const uint8_t *value_end;
         if (!*matches++) continue;
-        const uint8_t *value = cached_value(from, at, room, &value_end);
+        const uint8_t *value = cached_value(from, at, reserved, &value_end);
         if (value) status = column_set(to, row, value, value_end);
         row++;
     }
@@ -128,7 +128,7 @@ static vel_status read_cached(vel_engine *e, vel_collection *c, vel_column_scan 
     return status;
 }
 
-/* --- documents that may be on disk, or few among many ---------------------------------------- */
+/* --- documents that may be on disk, or few among many ----------------------------------------- */
 
 typedef struct { vel_column_scan *scan; vel_collection *collection; } reading;
 
@@ -149,7 +149,7 @@ vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s
     s->columns.now = clock_wall_ns();
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
     if (status != VEL_NOT_FOUND) return status;
-    if (memory_order_pays(e, c)) return read_memory(e, c, s);
+    if (memory_order_is_faster(e, c)) return read_memory(e, c, s);
     reading r = {s, c};
     return engine_visit_next(e, c, &s->walk, read_record, &r, error);
 }

@@ -20,7 +20,7 @@ typedef struct {
     bool barred;
 } top_rows;
 
-/* --- keys ----------------------------------------------------------------------------------- */
+/* --- keys ------------------------------------------------------------------------------------- */
 
 #define KEY_MISSING INT64_MIN       /* null and missing come first, then NaN */
 #define KEY_NAN (INT64_MIN + 1)
@@ -58,18 +58,18 @@ static bool comparable(uint8_t types) {
     return !(types & (uint8_t)~(COLUMN_INT | COLUMN_FLOAT)) || types == COLUMN_TIME;
 }
 
-/* The keys of a block, perhaps in `room`, as they are in ascending order. NULL: one has none. */
+/* The keys of a block, perhaps in `buffer`, as they are in ascending order. NULL: one has none. */
 static const int64_t *block_keys(const top_rows *t, const cached_column *by, size_t at,
-                                 size_t count, int64_t *room) {
+                                 size_t count, int64_t *buffer) {
     uint8_t one = column_one_type(by->types + at, count);
     if (one == COLUMN_TIME || (one == COLUMN_INT && !(t->types & COLUMN_FLOAT)))
         return by->values + at;
     for (size_t i = 0; i < count; i++)
-        if (!cell_key(t->types, by->types[at + i], by->values[at + i], &room[i])) return NULL;
-    return room;
+        if (!cell_key(t->types, by->types[at + i], by->values[at + i], &buffer[i])) return NULL;
+    return buffer;
 }
 
-/* --- rows ----------------------------------------------------------------------------------- */
+/* --- rows ------------------------------------------------------------------------------------- */
 
 static int compare_rows(const void *a, const void *b) {
     const top_row *x = a, *y = b;
@@ -94,11 +94,11 @@ static void cut(top_rows *t) {
 static vel_status find(top_rows *t, const column_filter *filter, const column_request *r,
                        const cached_column *by, const uint32_t *tags) {
     uint8_t matches[COLUMN_BLOCK + 8];
-    int64_t room[COLUMN_BLOCK];
+    int64_t buffer[COLUMN_BLOCK];
     for (size_t at = 0; at < r->rows; at++) t->types |= by->types[at];
     if (!comparable(t->types)) return VEL_NOT_FOUND;
     for (size_t at = 0, count; (count = column_filter_next(filter, r, at, matches)); at += count) {
-        const int64_t *keys = block_keys(t, by, at, count, room);
+        const int64_t *keys = block_keys(t, by, at, count, buffer);
         if (!keys) return VEL_NOT_FOUND;
         if (t->barred && t->flip)
             column_keep_range(keys, count, ~t->bar.key, INT64_MAX, 0, matches);
@@ -119,7 +119,7 @@ static vel_status find(top_rows *t, const column_filter *filter, const column_re
     return VEL_OK;
 }
 
-/* --- documents ------------------------------------------------------------------------------ */
+/* --- documents -------------------------------------------------------------------------------- */
 
 /* Whether a document is among the first by the value that it has now. One that a writer has moved
  * behind the bar is not: others that were not found may come before it. */

@@ -18,7 +18,7 @@ static vel_status group_record(void *context, vel_engine *e, const uint8_t *reco
     return status == VEL_E_CORRUPT ? body_unreadable(g->error) : status;
 }
 
-/* --- cached columns ------------------------------------------------------------------------- */
+/* --- cached columns --------------------------------------------------------------------------- */
 
 #define KNOWN_KEYS 256u  /* a power of two */
 
@@ -58,11 +58,11 @@ static vel_status find_group(vel_group *g, const cached_column *key, size_t row,
 }
 
 static vel_status add_row(vel_group *g, const column_request *r, group_columns *x, size_t row) {
-    uint8_t rooms[GROUP_PATHS_MAX][9];
+    uint8_t stacks[GROUP_PATHS_MAX][9];
     uint32_t group = 0;
     for (uint32_t i = 0; i < g->path_count; i++) {
         group_value *found = &g->found[i];
-        found->at = cached_value(r->columns[x->places[i]], row, rooms[i], &found->end);
+        found->at = cached_value(r->columns[x->places[i]], row, stacks[i], &found->end);
     }
     vel_status status = g->key_count == 1
                             ? find_group(g, r->columns[x->places[0]], row, x, &group)
@@ -89,7 +89,7 @@ static vel_status group_cached(vel_engine *e, vel_collection *c, vel_filter *f, 
     return status;
 }
 
-/* --- all documents -------------------------------------------------------------------------- */
+/* --- all documents ---------------------------------------------------------------------------- */
 
 vel_status engine_group_next(vel_engine *e, vel_collection *c, vel_walk *walk, vel_filter *filter,
                              vel_group *group, vel_error *error) {

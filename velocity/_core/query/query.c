@@ -54,7 +54,7 @@ static uint64_t *set_place(const hash_set *s, uint64_t hash) {
     return &s->places[i];
 }
 
-/* Returns whether it is new. Requires: set_room. */
+/* Returns whether it is new. Requires: set_reserve. */
 static bool set_add(hash_set *s, uint64_t hash) {
     uint64_t *place = set_place(s, hash);
     if (*place) return false;
@@ -64,7 +64,7 @@ static bool set_add(hash_set *s, uint64_t hash) {
 }
 
 /* Room for a slice. */
-static vel_status set_room(hash_set *s) {
+static vel_status set_reserve(hash_set *s) {
     if (s->count + QUERY_SLICE <= s->mask / 2) return VEL_OK;
     hash_set larger = {calloc(4 * s->mask + 4, sizeof *s->places), 4 * s->mask + 3, 0};
     if (!larger.places) return VEL_E_NOMEM;
@@ -77,7 +77,7 @@ static vel_status set_room(hash_set *s) {
 
 /* The same, of a set that need not be open yet. */
 static vel_status set_ready(hash_set *s) {
-    return s->places ? set_room(s) : set_open(s);
+    return s->places ? set_reserve(s) : set_open(s);
 }
 
 /* --- slices ----------------------------------------------------------------------------------- */
@@ -283,7 +283,7 @@ static vel_status read_other(vel_query *q, bool attached, vel_error *error) {
         index_cursor_open(&q->cursor, q->other->index, range->begin, range->begin_size, range->end,
                           range->end_size, false);
     q->positioned = true;
-    vel_status status = set_room(&q->both);
+    vel_status status = set_reserve(&q->both);
     if (!status) status = scan(q, false, hashes, QUERY_SLICE, &count, attached, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(q->other->index) != q->other->multikey) return VEL_MISMATCH;

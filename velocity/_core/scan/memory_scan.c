@@ -83,7 +83,7 @@ static vel_status visit_each(void *context, const uint8_t **records, size_t coun
 vel_status memory_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
                              void *context, vel_error *error) {
     vel_status status = VEL_OK;
-    if (!memory_order_pays(e, c)) {
+    if (!memory_order_is_faster(e, c)) {
         for (int i = 0; i < TABLE_CHUNKS && !walk->done && !status; i++)
             status = engine_visit_next(e, c, walk, visit, context, error);
         return status;

@@ -35,7 +35,7 @@ vel_status memory_read(const vel_engine *e, memory_marks *m, records_visit visit
 
 /* Whether this order is quicker: all documents are in memory, and they are not a few among many
  * others. */
-VEL_INLINE bool memory_order_pays(const vel_engine *e, const vel_collection *c) {
+VEL_INLINE bool memory_order_is_faster(const vel_engine *e, const vel_collection *c) {
     return !atomic_get_relaxed(&e->has_cold) &&
            atomic_get_relaxed(&e->slab.memory) / MEMORY_SHARE < collection_count(c);
 }

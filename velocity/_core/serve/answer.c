@@ -217,14 +217,14 @@ static vel_status give_outcome(asked *q, const vel_write *writes, bool unmet,
 }
 
 static vel_status apply_all(asked *q, vel_write *writes, hot_answer *answer) {
-    uint8_t room[1024];
+    uint8_t stack[1024];
     vel_outcome outcome = {0};
     int64_t now = clock_wall_ns();
     int flags = q->request.flags & HOT_WANT_CURRENT ? APPLY_WANT_CURRENT : 0;
     vel_status status = read_operations(q, writes, now);
     if (status) return status;
     q->call = q->request.count > 1 ? CALL_BATCH : calls_kind(writes, flags != 0);
-    buffer_borrow(&outcome.current, room, sizeof room);
+    buffer_borrow(&outcome.current, stack, sizeof stack);
     status = engine_apply(q->a->engine, writes, q->request.count, now, flags, &outcome, q->error);
     if (status == VEL_E_SCHEMA) q->notes->failed = writes[outcome.failed];
     if (!status || status == VEL_MISMATCH) {

@@ -240,7 +240,7 @@ static size_t take_messages(vel_server *s, vel_connection *c, const uint8_t *byt
     size_t held = frame_reader_holds(&c->reader);
     s->held += held - c->held;
     c->held = held;
-    if (s->held > HELD_MAX && held > ROOM_BYTES && c->stage == STAGE_OPEN)
+    if (s->held > HELD_MAX && held > RECEIVE_BYTES && c->stage == STAGE_OPEN)
         refuse(s, c, REFUSE_FULL, 0, "the requests of all clients take more than 2 GiB");
     return (size_t)(at - bytes);
 }
@@ -258,15 +258,15 @@ static void take_waiting(vel_server *s, vel_connection *c) {
  * ended. */
 static bool receive(vel_server *s, vel_connection *c) {
     ssize_t size;
-    do size = recv(c->fd, s->room, ROOM_BYTES, MSG_DONTWAIT);
+    do size = recv(c->fd, s->buffer, RECEIVE_BYTES, MSG_DONTWAIT);
     while (size < 0 && errno == EINTR);
     if (size < 0) return errno == EAGAIN || errno == EWOULDBLOCK;
     if (!size) return false;
     if (c->stage >= STAGE_ENDING) return true;  /* unread bytes would cut off our last answer */
     if (c->awaited) c->since = clock_monotonic_ns();
-    size_t used = take_messages(s, c, s->room, (size_t)size);
+    size_t used = take_messages(s, c, s->buffer, (size_t)size);
     if (used == (size_t)size || c->stage == STAGE_ENDING) return true;
-    return !buffer_copy(&c->in, s->room + used, (size_t)size - used);
+    return !buffer_copy(&c->in, s->buffer + used, (size_t)size - used);
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */

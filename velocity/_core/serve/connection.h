@@ -10,7 +10,7 @@
 
 #include <sys/types.h>
 
-#define ROOM_BYTES ((size_t)64 << 10)   /* received at a time */
+#define RECEIVE_BYTES ((size_t)64 << 10)   /* received at a time */
 
 typedef struct vel_mail vel_mail;
 
@@ -63,7 +63,7 @@ struct vel_server {
     uint32_t slow_count;
     bool syncs;                       /* there is a syncer */
     struct vel_server *next;          /* for forks (server_fork.c) */
-    uint8_t room[ROOM_BYTES];
+    uint8_t buffer[RECEIVE_BYTES];
 };
 
 /* The place's key in the poller. Listening sockets come first. */

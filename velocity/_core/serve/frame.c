@@ -1,7 +1,7 @@
 /* frame.c: see frame.h. */
 #include "serve/frame.h"
 
-#define ROOM_STEP ((size_t)1 << 20)  /* bytes: room is made as they come, not as promised */
+#define RESERVE_STEP ((size_t)1 << 20)  /* bytes: room is made as they come, not as promised */
 
 static vel_status append(vel_buffer *b, const void *data, size_t size) {
     vel_status status = buffer_reserve(b, size);
@@ -34,7 +34,7 @@ static const uint8_t *next_frame(frame_reader *r, const uint8_t **at, const uint
         if (r->bytes.size >= FRAME_HEAD) wanted = 4 + (size_t)load_u32(r->bytes.data);
         size_t size = wanted - r->bytes.size;
         if (size > (size_t)(end - *at)) size = (size_t)(end - *at);
-        if (size > ROOM_STEP) size = ROOM_STEP;
+        if (size > RESERVE_STEP) size = RESERVE_STEP;
         if ((*status = append(&r->bytes, *at, size))) return NULL;
         *at += size;
         if (r->bytes.size < FRAME_HEAD) return NULL;

@@ -113,10 +113,10 @@ static bool send_box(int socket, uint32_t request, int fd) {
     union {
         struct cmsghdr align;
         char bytes[CMSG_SPACE(sizeof(int))];
-    } room = {0};
+    } buffer = {0};
     struct iovec part = {head, sizeof head};
-    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1, .msg_control = room.bytes,
-                             .msg_controllen = sizeof room.bytes};
+    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1, .msg_control = buffer.bytes,
+                             .msg_controllen = sizeof buffer.bytes};
     struct cmsghdr *with = CMSG_FIRSTHDR(&message);
     with->cmsg_level = SOL_SOCKET;
     with->cmsg_type = SCM_RIGHTS;

@@ -71,9 +71,9 @@ vel_mailbox *mailbox_map(int fd) {
 
 void mailbox_unmap(vel_mailbox *box) { munmap(box, sizeof *box); }
 
-void mail_put(mail_head *m, uint8_t *room, uint32_t count, uint32_t request, uint8_t kind,
+void mail_put(mail_head *m, uint8_t *buffer, uint32_t count, uint32_t request, uint8_t kind,
               const void *payload, uint32_t size) {
-    if (size) memcpy(room, payload, size);
+    if (size) memcpy(buffer, payload, size);
     m->request = request;
     m->kind = kind;
     m->size = size;

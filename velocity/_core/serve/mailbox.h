@@ -40,7 +40,7 @@ void mailbox_unmap(vel_mailbox *box);
 
 /* Put down a message, as number `count`, and wake the other side. payload: at most as much as its
  * room takes. */
-void mail_put(mail_head *m, uint8_t *room, uint32_t count, uint32_t request, uint8_t kind,
+void mail_put(mail_head *m, uint8_t *buffer, uint32_t count, uint32_t request, uint8_t kind,
               const void *payload, uint32_t size);
 
 typedef enum { MAIL_COME, MAIL_NONE, MAIL_SIGNAL } mail_outcome;

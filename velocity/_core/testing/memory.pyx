@@ -32,8 +32,8 @@ cdef extern from "heap/slab.h" nogil:
         uint64_t memory
         uint64_t used
         uint64_t charged
-        c_bool spare_wanted
-        c_bool spares_come
+        c_bool spare_needed
+        c_bool has_preallocator
     vel_status slab_open(vel_slab *, uint64_t)
     void slab_close(vel_slab *)
     vel_status slab_alloc(vel_slab *, uint64_t, vel_ref *)
@@ -260,12 +260,12 @@ cdef class Slab:
         slab_spare_add(&self.slab, base)
 
     @property
-    def spare_wanted(self):
-        return bool(self.slab.spare_wanted)
+    def spare_needed(self):
+        return bool(self.slab.spare_needed)
 
     def promise(self):
-        """Tell it that prepare() will be called when spare_wanted says so."""
-        self.slab.spares_come = True
+        """Tell it that prepare() will be called when spare_needed says so."""
+        self.slab.has_preallocator = True
 
     def charge(self, int64_t count):
         cdef vel_status status = slab_charge(&self.slab, count)

@@ -105,9 +105,9 @@ def file_close(int fd):
 def file_read(int fd, uint64_t offset, size_t size):
     cdef vel_error error
     cdef size_t got
-    cdef bytearray room = bytearray(size)
-    check(file_read_c(fd, "", offset, <char *>room, size, &got, &error), &error)
-    return bytes(room[:got])
+    cdef bytearray buffer = bytearray(size)
+    check(file_read_c(fd, "", offset, <char *>buffer, size, &got, &error), &error)
+    return bytes(buffer[:got])
 
 
 def file_write(int fd, uint64_t offset, bytes data not None):

@@ -9,7 +9,7 @@ typedef struct {
     vel_buffer *out;
 } writer;
 
-VEL_INLINE vel_status room(writer *w, size_t more) {
+VEL_INLINE vel_status stack(writer *w, size_t more) {
     if (vel_unlikely(w->limit - w->out->size < more)) return VEL_E_TOO_LARGE;
     return buffer_reserve(w->out, more);
 }
@@ -23,7 +23,7 @@ VEL_INLINE vel_status put_until(writer *w, const uint8_t *end) {
 }
 
 static vel_status put_byte(writer *w, uint8_t byte) {
-    vel_status status = room(w, 1);
+    vel_status status = stack(w, 1);
     if (!status) w->out->data[w->out->size++] = byte;
     return status;
 }
@@ -57,7 +57,7 @@ static vel_status put_number(writer *w, int64_t floor, bool fraction, double d) 
 }
 
 static vel_status put_wide(writer *w, uint8_t type, uint64_t payload) {
-    vel_status status = room(w, 9);
+    vel_status status = stack(w, 9);
     if (status) return status;
     uint8_t *p = w->out->data + w->out->size;
     *p = type;
@@ -93,7 +93,7 @@ VEL_INLINE bool has_escapes(const uint8_t *text, size_t size) {
 static vel_status put_escaped(writer *w, const uint8_t *text, size_t size) {
     size_t escapes = 0;
     for (size_t i = 0; i < size; i++) escapes += text[i] <= 1;
-    vel_status status = room(w, size + escapes);
+    vel_status status = stack(w, size + escapes);
     if (status) return status;
     uint8_t *p = w->out->data + w->out->size;
     for (size_t i = 0; i < size; i++) {
@@ -106,7 +106,7 @@ static vel_status put_escaped(writer *w, const uint8_t *text, size_t size) {
 
 /* The type, the text escaped, and the 00 at its end. */
 static vel_status put_text(writer *w, uint8_t type, const uint8_t *text, size_t size) {
-    vel_status status = room(w, size + 2);
+    vel_status status = stack(w, size + 2);
     if (status) return status;
     uint8_t *p = w->out->data + w->out->size;
     *p++ = type;

@@ -10,9 +10,9 @@
 #include "write/cache_mode.h"
 #include "write/commit.h"
 #include "write/dictated.h"
+#include "write/disk_full.h"
 #include "write/ids.h"
 #include "write/mark.h"
-#include "write/room.h"
 #include "write/slots.h"
 #include "write/undo.h"
 
@@ -175,17 +175,17 @@ static frame_writer write_defines(vel_engine *e, const vel_buffer *defines, fram
  * and then copied: a checksum would have to wait for lines of the log and of a new block. */
 VEL_INLINE void write_operation(vel_engine *e, const vel_write *write, write_plan *p,
                                 frame_writer *w) {
-    uint8_t room[512];
+    uint8_t stack[512];
     vel_segment *s = e->log.active;
     const vel_record *r = &p->record;
     uint32_t size = op_size(r->size);
-    uint8_t *rest = size - 8 <= sizeof room ? room : w->to + 8;
+    uint8_t *rest = size - 8 <= sizeof stack ? stack : w->to + 8;
     store_u64(rest + size - 16, 0);  /* the padding, before: to mask it would wait for the copy */
     record_write(r, rest + 8);
     uint64_t head = op_seal_rest(rest, p->deletes ? OP_DELETE : OP_PUT, write->collection->id,
                                  r->size, s->salt);
     store_u64(w->to, head);
-    if (rest == room) memcpy(w->to + 8, room, size - 8);
+    if (rest == stack) memcpy(w->to + 8, stack, size - 8);
     w->checksum = frame_seal_add(w->checksum, head);
     p->address = log_address(s, s->tail + (uint64_t)(w->to - w->frame));
     w->to += size;
@@ -332,7 +332,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     status = size_defines(&b, count, &defines);
     if (!status) status = reserve(&b, count);
     if (!status && e->directory) {
-        e->log.makes_room = only_deletes(&b, count);
+        e->log.frees_space = only_deletes(&b, count);
         status = log_begin(&e->log, b.frame_size, (flags & APPLY_NONBLOCK) != 0, &frame, error);
         if (status) release(e, writes, plans, count, count);
     }
@@ -364,7 +364,7 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
     if (count > 1 && !(plans = malloc(count * sizeof *plans))) return VEL_E_NOMEM;
     vel_status status;
     bool collected = false;
-    uint64_t rooms = UINT64_MAX;
+    uint64_t reclaims_seen = UINT64_MAX;
 again:
     status = commit_begin(e, writes, count, flags, error);
     if (!status) {
@@ -385,9 +385,10 @@ again:
                 goto again;
             }
         }
-        if (vel_unlikely(status == VEL_E_IO) && room_came(e, flags, &rooms, error)) goto again;
+        if (vel_unlikely(status == VEL_E_IO) && disk_full_retry(e, flags, &reclaims_seen, error))
+            goto again;
         if (vel_unlikely(status == VEL_BUSY) && !(flags & APPLY_NONBLOCK)) {
-            status = log_wait_room(&e->log, &e->commit_lock, error);
+            status = log_wait_space(&e->log, &e->commit_lock, error);
             if (!status) goto again;
         }
     }

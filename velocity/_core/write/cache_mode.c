@@ -4,8 +4,8 @@
 #include "db/block.h"
 #include "db/column_memory.h"
 #include "keydir/prune.h"
+#include "write/defragment.h"
 #include "write/dictated.h"
-#include "write/repack.h"
 
 #define TOGETHER ((uint64_t)4 << 10)  /* bytes: small documents go by the group */
 
@@ -21,7 +21,7 @@ static vel_status choose_victims(void *context, vel_write *writes, vel_error *er
     dropper *d = context;
     vel_engine *e = d->e;
     cache_victim victims[CACHE_TURNS];
-    if (!d->bytes) repack(e, d->wanted);
+    if (!d->bytes) defragment(e, d->wanted);
     uint32_t count = cache_victims(e, d->main, d->wanted - d->bytes, victims);
     uint8_t *id = d->ids;
     if (!count) return VEL_NOT_FOUND;
@@ -65,7 +65,7 @@ static vel_status drop(vel_engine *e, bool main, uint64_t bytes, int64_t now, in
 /* Bytes that may be in use. Memory is taken for each size of block on its own, and is given back
  * late: the more of the budget it has taken, the less may be in use, down to three quarters. So it
  * stays within the budget while the sizes of documents are about the same. */
-static uint64_t room(const vel_engine *e) {
+static uint64_t headroom(const vel_engine *e) {
     uint64_t budget = e->cache.budget, aim = budget - budget / 16;
     uint64_t taken = atomic_get_relaxed(&e->slab.memory) + atomic_get_relaxed(&e->slab.charged);
     return taken > aim ? aim - 3 * (taken - aim) : aim;
@@ -78,7 +78,8 @@ vel_status apply_evicting(vel_engine *e, vel_write *writes, size_t count, vel_ch
     for (size_t i = 0; i < count; i++) more += writes[i].body_size + writes[i].id_size;
     if (more > e->cache.budget / 2) return VEL_E_MEMORY_LIMIT;
     uint64_t used = atomic_get_relaxed(&e->slab.used) + atomic_get_relaxed(&e->slab.charged);
-    vel_status status = used + more > room(e) ? drop(e, false, more, now, flags, error) : VEL_OK;
+    vel_status status = used + more > headroom(e) ? drop(e, false, more, now, flags, error)
+                                                  : VEL_OK;
     if (status && status != VEL_NOT_FOUND) return status;
     /* Blocks of other sizes are in the way: a few old ones of the main queue may keep much. */
     bool main = false;

@@ -22,12 +22,12 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
     vel_status status = engine_usable(e);
     if (status) return status;
     /* The keeper has not kept pace with the writers, and memory is bounded. */
-    bool full = atomic_get_relaxed(&e->keyspaces.write_buffer.bytes) > e->keyspaces.room;
+    bool full = atomic_get_relaxed(&e->keyspaces.write_buffer.bytes) > e->keyspaces.buffer_limit;
     if (!(flags & APPLY_NONBLOCK)) {
         bool warms = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
         if (warms) engine_preload(e, writes, count);
         pthread_mutex_lock(&e->commit_lock);
-        if (vel_unlikely(full)) e->keyspaces.make_room(e);
+        if (vel_unlikely(full)) e->keyspaces.relieve_stall(e);
     } else if (vel_unlikely(full) || pthread_mutex_trylock(&e->commit_lock)) {
         return VEL_BUSY;
     }
@@ -53,12 +53,12 @@ void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) 
     if (vel_unlikely(e->limbo.bytes > LIMBO_KEPT)) epoch_collect(&e->limbo, &e->slab);
     e->limbo.attached = false;
     bool watched = e->changes && !e->options.sync_writes;
-    bool prepare = background_asks_region(e) | log_wants_ahead(&e->log);
+    bool prepare = background_request_region(e) | log_needs_prealloc(&e->log);
     bool keep = keyspaces_should_flush(&e->keyspaces) && !e->keyspaces.checkpointer_notified;
     if (vel_unlikely(keep)) e->keyspaces.checkpointer_notified = true;
     pthread_mutex_unlock(&e->commit_lock);
     if (vel_unlikely(wake)) background_wake_flusher(e);
-    if (vel_unlikely(prepare)) background_wake_preparer(e);
+    if (vel_unlikely(prepare)) background_wake_preallocator(e);
     if (vel_unlikely(keep)) background_wake_checkpointer(e);
     if (vel_unlikely(watched)) changes_wake(e);
 }

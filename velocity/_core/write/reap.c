@@ -102,8 +102,8 @@ static vel_status reap_batch(vel_engine *e, int64_t now, bool *more, vel_error *
     if (r->count)
         status = engine_apply(e, r->writes, r->count, now, APPLY_NO_WAIT, &outcome, error);
     pthread_mutex_lock(&e->commit_lock);
-    bool room = !expiry_reserve(&e->expiry, count);
-    for (size_t i = 0; room && i < count; i++)
+    bool reserved = !expiry_reserve(&e->expiry, count);
+    for (size_t i = 0; reserved && i < count; i++)
         if (status || again[i])
             expiry_push(&e->expiry, due[i].expiry, due[i].collection, due[i].hash);
     if (!status) e->expired_count += r->count;

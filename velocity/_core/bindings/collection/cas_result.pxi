@@ -80,11 +80,11 @@ def cas_result_of(success, version, value):
     """A CASResult of these, for a copy or a transaction. The record has its version alone."""
     cdef vel_record r
     cdef vel_buffer record
-    cdef uint8_t room[256]
+    cdef uint8_t stack[256]
     cdef CASResult result
     memset(&r, 0, sizeof(r))
     r.version = version
-    buffer_borrow(&record, room, sizeof(room))
+    buffer_borrow(&record, stack, sizeof(stack))
     if version:
         record.size = record_measure(&r)
         record_write(&r, record.data)

@@ -31,11 +31,11 @@ cdef class _Held:
 cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
                             bint attached, vel_buffer *blocks, vel_error *error) noexcept nogil:
     """Read each READ_TOGETHER records into a block that is no larger than they are."""
-    cdef uint8_t room[ARENA_ROOM]
+    cdef uint8_t stack[ARENA_STACK_BYTES]
     cdef vel_buffer arena
     cdef vel_status status = VEL_OK
     cdef size_t i
-    buffer_borrow(&arena, room, sizeof(room))
+    buffer_borrow(&arena, stack, sizeof(stack))
     for i in range(0, count, READ_TOGETHER):
         arena.size = 0
         status = engine_read_many(e, c, keys + i, min(count - i, <size_t>READ_TOGETHER), attached,
@@ -531,7 +531,7 @@ cdef class CollectionBase:
         cdef vel_error error
         cdef vel_status status
         cdef vel_buffer body
-        cdef uint8_t room[BODY_ROOM]
+        cdef uint8_t stack[BODY_STACK_BYTES]
         cdef int64_t now
         if consistency is not None:
             self._check_level(consistency, True)
@@ -545,7 +545,7 @@ cdef class CollectionBase:
         if kind == WRITE_DELETE:
             status = self._apply_one(&w, now, 0, &outcome, &error)
         else:
-            buffer_borrow(&body, room, sizeof(room))
+            buffer_borrow(&body, stack, sizeof(stack))
             try:
                 document_encode(self, id, fields, &body)
                 w.body = body.data
@@ -696,8 +696,8 @@ cdef class CollectionBase:
         cdef vel_error error
         cdef vel_status status
         cdef vel_buffer body
-        cdef uint8_t room[BODY_ROOM]
-        cdef uint8_t current_room[BODY_ROOM]
+        cdef uint8_t stack[BODY_STACK_BYTES]
+        cdef uint8_t current_stack[BODY_STACK_BYTES]
         cdef size_t split
         cdef int64_t now
         if has_moved(self):
@@ -717,13 +717,13 @@ cdef class CollectionBase:
             if type(expected) is Document:
                 expected = (<Document>expected).to_dict()  # as it was read
         self._begin(&w, id, WRITE_PUT, REQUIRE_NONE)
-        buffer_borrow(&outcome.current, current_room, sizeof(current_room))
+        buffer_borrow(&outcome.current, current_stack, sizeof(current_stack))
         error.path[0] = error.what[0] = 0
         now = clock_wall_ns()
         if ttl is not None:
             w.expiry = expiry_of(ttl, now)
         swap_require(&w, expected is not None, expected_version, replace)
-        buffer_borrow(&body, room, sizeof(room))
+        buffer_borrow(&body, stack, sizeof(stack))
         try:
             document_encode(self, id, value, &body)
             split = body.size

@@ -96,7 +96,7 @@ cdef class Scan:
         """Look again at one that was read. None: it is gone; self: others may have come before it,
         or it is on disk."""
         cdef CollectionBase c = self.collection
-        cdef uint8_t record[BODY_ROOM]
+        cdef uint8_t record[BODY_STACK_BYTES]
         cdef const uint8_t *id
         cdef Py_ssize_t id_size
         cdef size_t size

@@ -285,13 +285,13 @@ cdef class Engine:
         """Rewrite all segments that hold garbage now; returns bytes given back."""
         cdef vel_error error
         cdef vel_status status
-        cdef uint64_t given_back
+        cdef uint64_t reclaimed
         self._check(True)
         with nogil:
-            status = engine_compact(self.e, COMPACT_ALL, &given_back, &error)
+            status = engine_compact(self.e, COMPACT_ALL, &reclaimed, &error)
         if status:
             raise_status(self.e, status, &error)
-        return given_back
+        return reclaimed
 
     cdef int _reap(self) except -1:
         """Remove what has expired, so that counts are right. What cannot be removed stays due."""

@@ -33,7 +33,7 @@ def has_input(int fd):
 def exchange(connection not None, HotCall call not None):
     """Send a call over a client's connection, and give what `answer` gives of the answer; or ENDED
     or WAITING, after the connection's `silence` at most."""
-    cdef uint8_t room[ANSWER_ROOM]
+    cdef uint8_t stack[REPLY_STACK_BYTES]
     cdef ConnectionState state = connection.state
     cdef uint32_t id = state.next_request()
     cdef bytes request = call.payload
@@ -45,17 +45,18 @@ def exchange(connection not None, HotCall call not None):
     if size > FRAME_PAYLOAD_MAX:
         raise ValueError("a call that takes several frames")
     with nogil:
-        come = frame_exchange(fd, id, call.kind, payload, size, ms, &state.spin, room, sizeof(room))
+        come = frame_exchange(fd, id, call.kind, payload, size, ms, &state.spin, stack,
+                              sizeof(stack))
         gil_want()
     gil_got()
     if come < 0:
         return ENDED
     # One whole frame, with the head that it must have, but for its size.
-    if (come > FRAME_HEAD and load_u32(room) == come - 4 and load_u32(room + 4) == id
-            and load_u32(room + 8) == <uint32_t>call.kind):
-        return call._finish(room + FRAME_HEAD, come - FRAME_HEAD)
+    if (come > FRAME_HEAD and load_u32(stack) == come - 4 and load_u32(stack + 4) == id
+            and load_u32(stack + 8) == <uint32_t>call.kind):
+        return call._finish(stack + FRAME_HEAD, come - FRAME_HEAD)
     connection.waits = True
-    connection.put_back(PyBytes_FromStringAndSize(<const char *>room, come))
+    connection.put_back(PyBytes_FromStringAndSize(<const char *>stack, come))
     return WAITING
 
 

@@ -40,7 +40,7 @@ cdef extern from "Python.h":
 AGAIN = object()  # what HotCall.answer gives when the call has to be sent once more
 ENDED = object()  # what an exchange gives when the server has not looked at it,
 WAITING = object()  # or when the answer is still to come
-DEF ANSWER_ROOM = 32768
+DEF REPLY_STACK_BYTES = 32768
 
 DEF VERB_GET = 0
 DEF VERB_GET_MANY = 1
@@ -223,15 +223,15 @@ cdef class HotCall:
     cdef object _id, _fields, _expected, _version  # _id: or a list of ids or pairs
 
     cdef int _encode(self) except -1:
-        cdef uint8_t room[BODY_ROOM * 2]
+        cdef uint8_t stack[BODY_STACK_BYTES * 2]
         cdef vel_buffer items, out
-        cdef uint8_t out_room[BODY_ROOM * 2]
+        cdef uint8_t out_stack[BODY_STACK_BYTES * 2]
         cdef const vel_names *names = NULL
         cdef uint32_t known, count = 1
         self._names = self._of._names
         known = self._confirmed = self._names.shared
-        buffer_borrow(&items, room, sizeof(room))
-        buffer_borrow(&out, out_room, sizeof(out_room))
+        buffer_borrow(&items, stack, sizeof(stack))
+        buffer_borrow(&out, out_stack, sizeof(out_stack))
         try:
             if self._verb in (VERB_GET_MANY, VERB_WRITE_MANY, VERB_DELETE_MANY):
                 count = len(<list>self._id)
@@ -287,7 +287,7 @@ cdef class HotCall:
         """Append an operation."""
         cdef vel_write w
         cdef vel_buffer body
-        cdef uint8_t room[BODY_ROOM]
+        cdef uint8_t stack[BODY_STACK_BYTES]
         cdef Py_ssize_t id_size
         cdef const char *bytes = id_bytes(id, &id_size)
         cdef size_t split
@@ -297,7 +297,7 @@ cdef class HotCall:
             w.flags = WRITE_KEEP_EXPIRY
         if self._verb == VERB_SWAP:
             swap_require(&w, self._expected is not None, self._version, self._replace)
-        buffer_borrow(&body, room, sizeof(room))
+        buffer_borrow(&body, stack, sizeof(stack))
         try:
             if self._write_kind != WRITE_DELETE:
                 self._of._encode(self._names, id, fields, &body)

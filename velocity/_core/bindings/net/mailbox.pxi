@@ -14,7 +14,7 @@ cdef extern from "serve/mailbox.h" nogil:
         ANSWER_HERE, ANSWER_BY_FRAME, ANSWER_NEVER, ANSWER_UNKNOWN, ANSWER_LATE, ANSWER_SIGNAL
     vel_mailbox *mailbox_map(int fd)
     void mailbox_unmap(vel_mailbox *box)
-    void mail_put(mail_head *m, uint8_t *room, uint32_t count, uint32_t request, uint8_t kind,
+    void mail_put(mail_head *m, uint8_t *buffer, uint32_t count, uint32_t request, uint8_t kind,
                   const void *payload, uint32_t size)
     mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin)
 
@@ -81,16 +81,16 @@ cdef class Mailbox:
     cpdef ask(self, uint32_t request, HotCall call, object still_there):
         """What `answer` gives of the answer to a call; ENDED; or WAITING: it comes over the
         connection, or the server has ended while it was at it."""
-        cdef uint8_t room[ANSWER_ROOM]
+        cdef uint8_t buffer[REPLY_STACK_BYTES]
         cdef size_t size
         cdef mail_answer come = self._wait(request, call.kind, call.payload, still_there)
         if come != ANSWER_HERE:
             return ENDED if come == ANSWER_NEVER else WAITING
         size = self.box.answered.size
-        if size > ANSWER_ROOM:
+        if size > REPLY_STACK_BYTES:
             return call.answer(PyBytes_FromStringAndSize(<const char *>self.box.answer, size))
-        memcpy(room, self.box.answer, size)  # the server could change it while it is read
-        return call._finish(room, size)
+        memcpy(buffer, self.box.answer, size)  # the server could change it while it is read
+        return call._finish(buffer, size)
 
     def exchange(self, uint32_t request, uint8_t kind, bytes payload not None):
         """The payload of the answer to any request, or as `ask`."""

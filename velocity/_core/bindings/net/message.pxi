@@ -141,10 +141,10 @@ cdef bytes written(writer *w):
 
 
 cdef inline int put_count(writer *w, size_t count) except -1:
-    cdef uint8_t room[5]
+    cdef uint8_t stack[5]
     if count > BODY_FIELDS_MAX:
         raise SchemaError(f"a message holds at most {BODY_FIELDS_MAX} values side by side")
-    return put_bytes(w, room, <size_t>(varint_write(room, <uint32_t>count) - room))
+    return put_bytes(w, stack, <size_t>(varint_write(stack, <uint32_t>count) - stack))
 
 
 cdef int put_fields(writer *w, dict fields, mark, int depth) except -1:

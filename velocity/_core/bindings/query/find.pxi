@@ -279,9 +279,9 @@ cdef class QueryBase(QueryRuns):
         cdef _Shape kept
         cdef asked a
         cdef vel_buffer body
-        cdef uint8_t room[BODY_ROOM]
+        cdef uint8_t stack[BODY_STACK_BYTES]
         asked_open(&a)
-        buffer_borrow(&body, room, BODY_ROOM)
+        buffer_borrow(&body, stack, BODY_STACK_BYTES)
         try:
             kept = self._kept(filter, sort, 1, &a)
             if kept is None or not kept.is_plain():
@@ -307,9 +307,9 @@ cdef class QueryBase(QueryRuns):
         cdef vel_outcome outcome
         cdef vel_error error
         cdef vel_status status = VEL_BUSY
-        cdef uint8_t current_room[BODY_ROOM]
+        cdef uint8_t current_stack[BODY_STACK_BYTES]
         self._check_soon(True)
-        buffer_borrow(&outcome.current, current_room, BODY_ROOM)
+        buffer_borrow(&outcome.current, current_stack, BODY_STACK_BYTES)
         error.path[0] = error.what[0] = 0
         q.e, q.c, q.attached = self.e, self.c, True
         try:
@@ -351,8 +351,8 @@ cdef class QueryBase(QueryRuns):
         cdef vel_error error
         cdef vel_status status
         cdef vel_buffer body
-        cdef uint8_t body_room[BODY_ROOM]
-        cdef uint8_t current_room[BODY_ROOM]
+        cdef uint8_t body_stack[BODY_STACK_BYTES]
+        cdef uint8_t current_stack[BODY_STACK_BYTES]
         cdef int64_t now = clock_wall_ns()
         id = document.id
         self._begin(&w, id, WRITE_MERGE if merge else WRITE_PUT, REQUIRE_PRESENT)
@@ -360,8 +360,8 @@ cdef class QueryBase(QueryRuns):
         w.expected_stamp = record_stamp(document._record)
         if ttl is not None:
             w.expiry = expiry_of(ttl, now)
-        buffer_borrow(&body, body_room, BODY_ROOM)
-        buffer_borrow(&outcome.current, current_room, BODY_ROOM)
+        buffer_borrow(&body, body_stack, BODY_STACK_BYTES)
+        buffer_borrow(&outcome.current, current_stack, BODY_STACK_BYTES)
         error.path[0] = error.what[0] = 0
         try:
             document_encode(self, id, fields, &body)

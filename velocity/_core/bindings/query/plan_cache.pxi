@@ -5,7 +5,7 @@
 # keys. py/kept_plan.py says what is kept of a plan.
 
 DEF SHAPES_ALIKE = 4       # of one hash (256 there are) that one handle keeps
-DEF RANGES_ROOM = 512      # bytes on the stack for the ends of ranges
+DEF RANGES_STACK_BYTES = 512      # bytes on the stack for the ends of ranges
 DEF SHAPE_FILTERS = 64     # compiled ones that a plan keeps
 DEF PATIENCE = 1000        # entries that a kept plan may look at, however few it was made for
 DEF TEMPORARY_USES = 64    # lookups of a temporary plan, after which the walk is tried again
@@ -17,7 +17,7 @@ cdef struct asked:             # by a kept plan
     query_shape shape          # and the values
     vel_query q
     vel_buffer bytes           # of the ranges' ends
-    uint8_t room[RANGES_ROOM]
+    uint8_t stack[RANGES_STACK_BYTES]
     query_range ranges[SHAPE_RANGES]
     size_t range_count
     query_source sources[SHAPE_SOURCES]
@@ -29,7 +29,7 @@ cdef inline void asked_open(asked *a) noexcept:
     a.shape.part_count = a.shape.value_count = 0
     a.range_count = a.source_count = 0
     a.budget = UINT64_MAX
-    buffer_borrow(&a.bytes, a.room, RANGES_ROOM)
+    buffer_borrow(&a.bytes, a.stack, RANGES_STACK_BYTES)
     query_clear(&a.q)
 
 

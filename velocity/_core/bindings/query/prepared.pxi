@@ -86,7 +86,7 @@ cdef class PreparedClaim:
         other values, or no plan can be kept. The caller has to look for itself."""
         cdef vel_query q
         cdef vel_buffer body
-        cdef uint8_t room[BODY_ROOM]
+        cdef uint8_t stack[BODY_STACK_BYTES]
         cdef int64_t now = clock_wall_ns()
         cdef _Ready ready
         with cython.critical_section(self):
@@ -96,7 +96,7 @@ cdef class PreparedClaim:
         if ready is None or not self._collection._is_current(ready.kept):
             ready = self._prepare()
         if ready is not None:
-            buffer_borrow(&body, room, BODY_ROOM)
+            buffer_borrow(&body, stack, BODY_STACK_BYTES)
             query_clear(&q)
             ready.ask(&q)
             try:

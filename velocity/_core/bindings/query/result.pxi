@@ -42,7 +42,7 @@ cdef extern from "eval/sort.h" nogil:
     const uint8_t *sort_record(const vel_sort *s, uint64_t i)
 
 cdef extern from "query/column_cache.h" nogil:
-    bint column_cache_pays(vel_collection *c)
+    bint column_cache_is_worthwhile(vel_collection *c)
 
 cdef extern from "query/column_top.h" nogil:
     vel_status engine_top_cached(vel_engine *e, vel_collection *c, vel_filter *f, vel_sort *order,

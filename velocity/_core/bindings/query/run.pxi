@@ -136,7 +136,7 @@ cdef class QueryRuns(ColumnsBase):
         """How many documents match, if cached columns know; else None."""
         cdef uint64_t count = 0
         cdef vel_status status
-        if not column_cache_pays(self.c):
+        if not column_cache_is_worthwhile(self.c):
             return None
         with nogil:
             status = engine_enter(self.e)
@@ -181,7 +181,7 @@ cdef class QueryRuns(ColumnsBase):
         try:
             sort_fields(&sorting, order)
             if (entries > collection_count(self.c) // CACHED_SHARE
-                    and column_cache_pays(self.c) and self._top_cached(filter, &sorting)):
+                    and column_cache_is_worthwhile(self.c) and self._top_cached(filter, &sorting)):
                 q.documents_examined = sort_count(&sorting)
             else:
                 self._walk(q, &sorting)
@@ -276,11 +276,11 @@ cdef class QueryRuns(ColumnsBase):
         """A document found, with these fields in place of its own."""
         cdef vel_record r
         cdef vel_buffer body, record
-        cdef uint8_t body_room[BODY_ROOM]
-        cdef uint8_t record_room[BODY_ROOM]
+        cdef uint8_t body_stack[BODY_STACK_BYTES]
+        cdef uint8_t record_stack[BODY_STACK_BYTES]
         record_read(document._record, &r)
-        buffer_borrow(&body, body_room, BODY_ROOM)
-        buffer_borrow(&record, record_room, BODY_ROOM)
+        buffer_borrow(&body, body_stack, BODY_STACK_BYTES)
+        buffer_borrow(&record, record_stack, BODY_STACK_BYTES)
         try:
             body_encode(fields, self.c.names, &body)
             r.body, r.body_size = body.data, <uint32_t>body.size

@@ -1,5 +1,5 @@
-/* living.c: see living.h. */
-#include "compaction/living.h"
+/* liveness.c: see liveness.h. */
+#include "compaction/liveness.h"
 
 #include "db/catalog.h"
 #include "db/wake.h"
@@ -7,7 +7,7 @@
 
 #define TOGETHER 256u  /* puts that are looked up under one hold of commit_lock */
 
-vel_status living_ask(living *l, const vel_collection *c, uint64_t hash, uint64_t address) {
+vel_status liveness_add(liveness *l, const vel_collection *c, uint64_t hash, uint64_t address) {
     radix_item item = {(uint64_t)c->id << 32 | table_tag(hash), l->addresses.size / sizeof address};
     if (buffer_reserve(&l->addresses, sizeof address) || buffer_reserve(&l->open, sizeof item))
         return VEL_E_NOMEM;
@@ -28,7 +28,7 @@ vel_status living_ask(living *l, const vel_collection *c, uint64_t hash, uint64_
 }
 
 /* Answer for puts of one tag. */
-static vel_status settle_tag(living *l, keydir_cursor *m, const radix_item *items, size_t count) {
+static vel_status settle_tag(liveness *l, keydir_cursor *m, const radix_item *items, size_t count) {
     const uint64_t met = (uint64_t)1 << 63, tag = (uint32_t)items->key, hash = table_hash(tag);
     uint64_t *addresses = (uint64_t *)(void *)l->addresses.data;
     bool nonresident = partition_is_nonresident(m->c, hash);
@@ -49,7 +49,7 @@ static vel_status settle_tag(living *l, keydir_cursor *m, const radix_item *item
 }
 
 /* Answer for some puts of one collection, from *at on. */
-static vel_status settle_some(living *l, const radix_item *items, size_t count, size_t *at,
+static vel_status settle_some(liveness *l, const radix_item *items, size_t count, size_t *at,
                               vel_error *error) {
     uint32_t id = (uint32_t)(items[*at].key >> 32);
     vel_status status = VEL_OK;
@@ -66,19 +66,19 @@ static vel_status settle_some(living *l, const radix_item *items, size_t count, 
     return status == VEL_BUSY ? VEL_OK : status;
 }
 
-vel_status living_settle(living *l, vel_error *error) {
+vel_status liveness_resolve(liveness *l, vel_error *error) {
     size_t count = l->open.size / sizeof(radix_item);
     vel_status status = buffer_reserve(&l->open, l->open.size);
     radix_item *items = (radix_item *)(void *)l->open.data;
     if (!status && count) radix_sort(items, items + count, count);
     for (size_t at = 0; !status && at < count;) {
-        if (at) background_give_way();
+        if (at) background_yield();
         status = settle_some(l, items, count, &at, error);
     }
     return status;
 }
 
-void living_free(living *l) {
+void liveness_free(liveness *l) {
     buffer_free(&l->addresses);
     buffer_free(&l->open);
 }

@@ -1,4 +1,4 @@
-/* slab_pack.c: moves the free blocks of each class to its end. See slab.h.
+/* slab_defragment.c: moves the free blocks of each class to its end. See slab.h.
  *
  * The blocks of a class are in the order of their references, but its fresh region comes last. */
 #include "heap/slab_region.h"
@@ -77,7 +77,7 @@ bool slab_sort(vel_slab *s) {
     return true;
 }
 
-vel_ref slab_better_place(vel_slab *s, vel_ref ref) {
+vel_ref slab_relocation_target(vel_slab *s, vel_ref ref) {
     const region *r = &s->p->regions[ref >> SLAB_REF_REGION_SHIFT];
     if (r->class >= CLASS_COUNT) return 0;
     const slab_class *c = &s->p->classes[r->class];

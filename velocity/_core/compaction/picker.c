@@ -1,5 +1,5 @@
-/* compaction_choice.c: see compaction_choice.h. */
-#include "compaction/compaction_choice.h"
+/* picker.c: see picker.h. */
+#include "compaction/picker.h"
 
 #include "compaction/compaction.h"
 
@@ -26,7 +26,7 @@ uint32_t compaction_merges(const vel_log *log) {
     return merges;
 }
 
-bool compaction_pays(vel_engine *e) {
+bool compaction_is_worthwhile(vel_engine *e) {
     engine_requires_lock(e);
     uint64_t garbage = 0, used = 0;
     if (e->options.read_only) return false;
@@ -37,7 +37,7 @@ bool compaction_pays(vel_engine *e) {
         used += s->tail;
     }
     return (garbage > GARBAGE_MIN && garbage > used / GARBAGE_RATIO) ||
-           compaction_merges(&e->log) > MERGES_MAX || e->log.replaced_bytes;
+           compaction_merges(&e->log) > MERGES_MAX || e->log.obsolete_bytes;
 }
 
 bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stamp) {
@@ -49,17 +49,17 @@ bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stam
     return true;
 }
 
-bool compaction_ends_active(const compaction_choice *c) {
+bool compaction_ends_active(const compaction_picker *c) {
     engine_requires_lock(c->e);
     const vel_log *log = &c->e->log;
     if (!log->active || log->seq > c->held) return false;
     if (c->extent == COMPACT_ALL) return garbage_of(log->active) > 0;
     /* Not after a failure, or each try would leave one more file. */
-    return c->extent == COMPACT_PAYING && !c->e->compaction_delay &&
+    return c->extent == COMPACT_WORTHWHILE && !c->e->compaction_delay &&
            garbage_of(log->active) * 4 > log->active->tail;
 }
 
-void compaction_choose(compaction_choice *c) {
+void compaction_pick(compaction_picker *c) {
     engine_requires_lock(c->e);
     const vel_log *log = &c->e->log;
     uint64_t tombstones = 0, used = 0;
@@ -68,16 +68,16 @@ void compaction_choose(compaction_choice *c) {
         used += log->list[i]->tail;
     }
     /* Many tombstones can only go when nothing dead is left before them. */
-    if (c->extent == COMPACT_PAYING && tombstones > used / 8) c->extent = COMPACT_ALL;
+    if (c->extent == COMPACT_WORTHWHILE && tombstones > used / 8) c->extent = COMPACT_ALL;
     c->merge = compaction_merges(log) > (c->extent == COMPACT_ALL ? 0 : MERGES_MAX);
 }
 
-static bool can_go(const compaction_choice *c, const vel_segment *s) {
+static bool can_go(const compaction_picker *c, const vel_segment *s) {
     if (!s->sealed || s->last_seq > c->held) return false;
     return !s->damaged || (c->extent == COMPACT_ALL && s->damaged != c->pass);
 }
 
-bool compaction_is_dead(const compaction_choice *c, uint32_t position) {
+bool compaction_is_dead(const compaction_picker *c, uint32_t position) {
     engine_requires_lock(c->e);
     const vel_segment *s = c->e->log.list[position];
     if (!can_go(c, s) || s->live_bytes) return false;
@@ -85,7 +85,7 @@ bool compaction_is_dead(const compaction_choice *c, uint32_t position) {
 }
 
 /* Whether the garbage of a segment is worth a rewrite. */
-static bool pays(const compaction_choice *c, uint32_t position) {
+static bool pays(const compaction_picker *c, uint32_t position) {
     const vel_segment *s = c->e->log.list[position];
     uint64_t garbage = dead_puts(s);
     if (c->extent == COMPACT_SMALL) return false;
@@ -94,7 +94,7 @@ static bool pays(const compaction_choice *c, uint32_t position) {
     return c->extent == COMPACT_ALL ? garbage > 0 : garbage * 10 > s->tail;
 }
 
-uint32_t compaction_run_end(const compaction_choice *c, uint32_t position) {
+uint32_t compaction_inputs_end(const compaction_picker *c, uint32_t position) {
     engine_requires_lock(c->e);
     const vel_log *log = &c->e->log;
     uint64_t size = log_segment_size(log), merged = log_merged_size(log), bytes = 0;

@@ -1,5 +1,5 @@
-/* log_room.c: room for the next frame: files of segments, allocated and zeroed ahead of need. See
- * log.h. */
+/* log_preallocate.c: room for the next frame: files of segments, allocated and zeroed ahead of
+ * need. See log.h. */
 #include "log/log.h"
 
 #include <fcntl.h>
@@ -56,7 +56,7 @@ uint64_t log_segment_size(const vel_log *log) {
     return (wished < SEGMENT_SIZE_MAX ? wished : SEGMENT_SIZE_MAX) & ~(PAGE - 1);
 }
 
-/* --- appending ------------------------------------------------------------------------------ */
+/* --- appending -------------------------------------------------------------------------------- */
 
 /* Write zeros up to `needed` and some more. A first store to a block that was only allocated costs
  * two page faults and a journal entry at the next sync (measured 3.9 us a page, against 1.8 with
@@ -90,13 +90,13 @@ static uint64_t bytes_left(const vel_log *log) {
 
 /* The same for what the next frame cannot do without: a delete may fill the disk. */
 static uint64_t bytes_left_at_least(const vel_log *log) {
-    return log->makes_room ? 0 : bytes_left(log);
+    return log->frees_space ? 0 : bytes_left(log);
 }
 
 /* Blocks for the file up to `end`, with `left` bytes free on the disk after it. */
 static vel_status segment_allocate(vel_segment *s, uint64_t end, uint64_t left, vel_error *error) {
     uint64_t from = s->allocated, size = end - from;
-    if (left && file_system_room(s->fd) < size + left)
+    if (left && file_system_free(s->fd) < size + left)
         return file_fail(error, ENOSPC, s->path, "grow the log by %llu bytes",
                          (unsigned long long)size);
     vel_status status = file_allocate(s->fd, s->path, from, size, error);
@@ -133,7 +133,7 @@ static vel_status segment_create(const vel_log *log, uint64_t id, uint64_t map_s
     return status;
 }
 
-/* A new active segment with room for at least one frame of `size` bytes. Requires ahead_lock. */
+/* A new active segment with room for at least one frame of `size` bytes. Requires prealloc_lock. */
 static vel_status segment_begin(vel_log *log, uint64_t size, vel_error *error) {
     uint64_t wanted = (SEGMENT_HEADER_SIZE + size + PAGE - 1) & ~(PAGE - 1);
     vel_segment *s = log->next;
@@ -141,7 +141,7 @@ static vel_status segment_begin(vel_log *log, uint64_t size, vel_error *error) {
     if (s && s->ready < wanted) {
         log_segment_drop(log, s);  /* one with a lower id must not be left behind */
         s = log->next = NULL;
-        log->ahead_id = 0;
+        log->prealloc_id = 0;
     }
     if (!s) {
         uint64_t usual = log_segment_size(log);
@@ -167,7 +167,7 @@ static vel_status segment_begin(vel_log *log, uint64_t size, vel_error *error) {
     }
     log->next_address += s->map_size / 8;
     log->next = NULL;
-    log->ahead_id = log->ahead_asked = 0;
+    log->prealloc_id = log->prealloc_requested = 0;
     log->active = s;
     log->watermark_slot = 0;
     return VEL_OK;
@@ -186,7 +186,7 @@ static vel_status segment_grow(const vel_log *log, uint64_t size, vel_error *err
     if (wanted > s->map_size) wanted = s->map_size;
     vel_status status = segment_allocate(s, wanted, bytes_left(log), error);
     /* The last blocks of a nearly full disk. */
-    if (status && (wanted > needed || log->makes_room))
+    if (status && (wanted > needed || log->frees_space))
         status = segment_allocate(s, needed, bytes_left_at_least(log), error);
     return status ? status : segment_make_ready(s, needed, error);
 }
@@ -199,8 +199,8 @@ static bool seals_first(const vel_log *log) {
     return log->count >= limit && !log->list[log->count - limit]->sealed;
 }
 
-vel_status log_make_room(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
-                         vel_error *error) {
+vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
+                       vel_error *error) {
     if (size > SEGMENT_SIZE_MAX - SEGMENT_HEADER_SIZE)
         return vel_fail(error, VEL_E_TOO_LARGE, 0, NULL, 0, "a batch of %llu bytes is larger than "
                         "a log segment may be (1 GiB); split it", (unsigned long long)size);
@@ -208,11 +208,11 @@ vel_status log_make_room(vel_log *log, uint64_t size, bool nonblock, uint8_t **t
     vel_segment *s = log->active;
     bool begins = !s || s->tail + size > s->map_size;
     if (begins && seals_first(log)) return VEL_BUSY;
-    if (pthread_mutex_trylock(&log->ahead_lock)) return VEL_BUSY;
+    if (pthread_mutex_trylock(&log->prealloc_lock)) return VEL_BUSY;
     vel_status status;
     if (begins) status = segment_begin(log, size, error);
     else status = segment_grow(log, size, error);
-    pthread_mutex_unlock(&log->ahead_lock);
+    pthread_mutex_unlock(&log->prealloc_lock);
     /* The disk accepts write calls, but not stores to the same pages. */
     if (!status && log->lost_seq == log->seq && log->lost_stores >= STORES_MAX) {
         log->lost_stores = 0;
@@ -249,9 +249,9 @@ vel_status log_store_again(vel_log *log, vel_error *error) {
     return VEL_BUSY;
 }
 
-bool log_probe_room(vel_log *log, pthread_mutex_t *commit_lock) {
+bool log_probe_space(vel_log *log, pthread_mutex_t *commit_lock) {
     vel_segment *probe = NULL;
-    pthread_mutex_lock(&log->ahead_lock);  /* no writer competes with the probe for space */
+    pthread_mutex_lock(&log->prealloc_lock);  /* no writer competes with the probe for space */
     pthread_mutex_lock(commit_lock);
     bool full = log->full_text[0];
     uint64_t id = full ? log->next_id++ : 0, left = bytes_left(log);
@@ -264,7 +264,7 @@ bool log_probe_room(vel_log *log, pthread_mutex_t *commit_lock) {
         pthread_mutex_unlock(commit_lock);
         full = false;
     }
-    pthread_mutex_unlock(&log->ahead_lock);
+    pthread_mutex_unlock(&log->prealloc_lock);
     return !full;
 }
 
@@ -273,15 +273,15 @@ void log_roll(vel_log *log) {
     log->active = NULL;
 }
 
-/* --- ahead of need -------------------------------------------------------------------------- */
+/* --- ahead of need ---------------------------------------------------------------------------- */
 
-void log_ahead_wait(vel_log *log) {
-    pthread_mutex_lock(&log->ahead_lock);
-    pthread_mutex_unlock(&log->ahead_lock);
+void log_prealloc_wait(vel_log *log) {
+    pthread_mutex_lock(&log->prealloc_lock);
+    pthread_mutex_unlock(&log->prealloc_lock);
 }
 
-vel_status log_wait_room(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error) {
-    log_ahead_wait(log);
+vel_status log_wait_space(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error) {
+    log_prealloc_wait(log);
     pthread_mutex_lock(commit_lock);
     bool seals = seals_first(log);
     pthread_mutex_unlock(commit_lock);
@@ -290,16 +290,16 @@ vel_status log_wait_room(vel_log *log, pthread_mutex_t *commit_lock, vel_error *
 
 /* Remove the prepared segment, and take as many ids as told: returns the first. */
 static uint64_t next_remove(vel_log *log, pthread_mutex_t *commit_lock, uint64_t ids) {
-    pthread_mutex_lock(&log->ahead_lock);
+    pthread_mutex_lock(&log->prealloc_lock);
     pthread_mutex_lock(commit_lock);
     vel_segment *s = log->next;
     uint64_t id = log->next_id;
     log->next = NULL;
-    log->ahead_id = 0;
+    log->prealloc_id = 0;
     log->next_id += ids;
     pthread_mutex_unlock(commit_lock);
     if (s) file_discard(log->directory, s->path);
-    pthread_mutex_unlock(&log->ahead_lock);
+    pthread_mutex_unlock(&log->prealloc_lock);
     if (s) segment_free(s);
     return id;
 }
@@ -311,7 +311,7 @@ uint64_t log_take_id(vel_log *log, pthread_mutex_t *commit_lock) {
 }
 
 /* Grow a copy of the active segment's record; the file is the same. */
-static bool grow_ahead(vel_segment *s, uint64_t size, uint64_t left) {
+static bool preallocate_active(vel_segment *s, uint64_t size, uint64_t left) {
     uint64_t end = s->ready + size;
     if (end > s->map_size) end = s->map_size;
     end &= ~(PAGE - 1);
@@ -323,55 +323,55 @@ static void next_prepare(vel_log *log, pthread_mutex_t *commit_lock, uint64_t si
                          uint64_t left) {
     vel_segment *next = NULL;
     pthread_mutex_lock(commit_lock);
-    bool wanted = !log->ahead_id && log->active;
+    bool wanted = !log->prealloc_id && log->active;
     uint64_t id = log->next_id, map_size = log_segment_size(log);
     if (size > map_size) size = map_size;
-    if (wanted) log->ahead_id = log->next_id++;
+    if (wanted) log->prealloc_id = log->next_id++;
     pthread_mutex_unlock(commit_lock);
     if (!wanted) return;
     bool made = !segment_create(log, id, map_size, size & ~(PAGE - 1), left, &next, NULL);
     pthread_mutex_lock(commit_lock);
     log->next = next;
-    if (!made) log->ahead_id = 0;
+    if (!made) log->prealloc_id = 0;
     pthread_mutex_unlock(commit_lock);
 }
 
 void log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
     log_drop_next(log, commit_lock);
-    pthread_mutex_lock(&log->ahead_lock);
+    pthread_mutex_lock(&log->prealloc_lock);
     pthread_mutex_lock(commit_lock);
     vel_segment *s = log->active;
-    uint64_t end = s ? ((s->tail + PAGE - 1) & ~(PAGE - 1)) + LOG_AHEAD_MIN : 0;
+    uint64_t end = s ? ((s->tail + PAGE - 1) & ~(PAGE - 1)) + LOG_PREALLOC_MIN : 0;
     bool trims = s && s->allocated > end;
     if (trims) {
         s->allocated = end;
         if (s->ready > end) s->ready = end;
-        log->ahead_asked = 0;
+        log->prealloc_requested = 0;
     }
     pthread_mutex_unlock(commit_lock);
     /* Writers go on in what is left. A file that could not be cut is cut when it is sealed. */
     if (trims) (void)file_truncate(s->fd, s->path, end, NULL);
-    pthread_mutex_unlock(&log->ahead_lock);
+    pthread_mutex_unlock(&log->prealloc_lock);
 }
 
-void log_ahead(vel_log *log, pthread_mutex_t *commit_lock) {
-    pthread_mutex_lock(&log->ahead_lock);
+void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
+    pthread_mutex_lock(&log->prealloc_lock);
     pthread_mutex_lock(commit_lock);
     vel_segment *s = log->active, copy;
-    uint64_t size = s ? log_ahead_size(log) : 0, left = bytes_left(log);
+    uint64_t size = s ? log_prealloc_size(log) : 0, left = bytes_left(log);
     if (s) {  /* but for `synced`, which is the syncing thread's */
         copy = (vel_segment){.fd = s->fd, .map_size = s->map_size, .allocated = s->allocated,
                              .ready = s->ready, .piece = s->piece};
         memcpy(copy.path, s->path, sizeof copy.path);
     }
     pthread_mutex_unlock(commit_lock);
-    /* ahead_lock keeps the segment from being sealed, and its file from growing otherwise. */
-    if (size && !atomic_get_acquire(&log->failed) && grow_ahead(&copy, size, left)) {
+    /* prealloc_lock keeps the segment from being sealed, and its file from growing otherwise. */
+    if (size && !atomic_get_acquire(&log->failed) && preallocate_active(&copy, size, left)) {
         pthread_mutex_lock(commit_lock);
         s->allocated = copy.allocated;
         s->ready = copy.ready;
         pthread_mutex_unlock(commit_lock);
         if (copy.map_size - copy.ready < PAGE) next_prepare(log, commit_lock, size, left);
     }
-    pthread_mutex_unlock(&log->ahead_lock);
+    pthread_mutex_unlock(&log->prealloc_lock);
 }

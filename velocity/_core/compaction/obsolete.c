@@ -1,18 +1,18 @@
-/* replaced.c: see replaced.h. */
-#include "compaction/replaced.h"
+/* obsolete.c: see obsolete.h. */
+#include "compaction/obsolete.h"
 
 #include "checkpoint/checkpoint.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
 
-vel_status replaced_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *with) {
+vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *with) {
     engine_requires_lock(e);
     vel_log *log = &e->log;
-    vel_segment *first = log->replaced;
+    vel_segment *first = log->obsolete;
     uint64_t bytes = 0, live_bytes = 0, live_count = 0;
     for (uint32_t i = from; i < to; i++) {
         vel_segment *s = log->list[i];
-        s->next_replaced = first;
+        s->next_obsolete = first;
         first = s;
         bytes += s->allocated;
         live_bytes += s->live_bytes;
@@ -20,9 +20,9 @@ vel_status replaced_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
     }
     vel_status status = log_replace_segments(log, from, to, with);
     if (status) return status;
-    log->replaced = first;
-    log->replaced_bytes += bytes;
-    log->withholds = true;
+    log->obsolete = first;
+    log->obsolete_bytes += bytes;
+    log->defers_replacement = true;
     log->replacement = with;
     if (with) {
         with->live_bytes = live_bytes;
@@ -32,9 +32,9 @@ vel_status replaced_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
     return VEL_OK;
 }
 
-vel_status replaced_remove(vel_engine *e, uint64_t *given_back, vel_error *error) {
+vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error) {
     checkpoint_await_manifest(e);
-    log_end_withholding(&e->log, &e->commit_lock);
+    log_end_deferral(&e->log, &e->commit_lock);
     vel_status status = catalog_sync_and_store(e, false, error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
@@ -42,21 +42,21 @@ vel_status replaced_remove(vel_engine *e, uint64_t *given_back, vel_error *error
     pthread_mutex_unlock(&e->commit_lock);
     epoch_wait();
     log_maps_free(maps);
-    while (e->log.replaced) {
-        vel_segment *s = e->log.replaced;
-        *given_back += s->allocated;
+    while (e->log.obsolete) {
+        vel_segment *s = e->log.obsolete;
+        *reclaimed += s->allocated;
         pthread_mutex_lock(&e->commit_lock);
-        e->log.replaced = s->next_replaced;
-        e->log.replaced_bytes -= s->allocated;
+        e->log.obsolete = s->next_obsolete;
+        e->log.obsolete_bytes -= s->allocated;
         pthread_mutex_unlock(&e->commit_lock);
         log_segment_drop(&e->log, s);  /* a file that stays is removed when next opened */
-        background_tell_pass(e, PASS_MADE_ROOM);
+        background_notify_pass(e, PASS_RECLAIMED);
     }
     (void)directory_sync(e->directory, NULL);  /* a file that comes back is removed likewise */
     return VEL_OK;
 }
 
-vel_status replaced_remove_dead(const compaction_choice *c, uint64_t *given_back,
+vel_status obsolete_remove_dead(const compaction_picker *c, uint64_t *reclaimed,
                                 vel_error *error) {
     vel_engine *e = c->e;
     bool any = false;
@@ -71,8 +71,8 @@ vel_status replaced_remove_dead(const compaction_choice *c, uint64_t *given_back
     epoch_wait();
     pthread_mutex_lock(&e->commit_lock);
     for (uint32_t i = e->log.count; !status && i-- > 0;)
-        if (e->log.list[i]->dead) status = replaced_add(e, i, i + 1, NULL);
+        if (e->log.list[i]->dead) status = obsolete_add(e, i, i + 1, NULL);
     pthread_mutex_unlock(&e->commit_lock);
-    vel_status removed = replaced_remove(e, given_back, error);  /* also if not all were added */
+    vel_status removed = obsolete_remove(e, reclaimed, error);  /* also if not all were added */
     return removed ? removed : status;
 }

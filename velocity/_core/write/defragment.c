@@ -1,5 +1,5 @@
-/* repack.c: see repack.h. */
-#include "write/repack.h"
+/* defragment.c: see defragment.h. */
+#include "write/defragment.h"
 
 #include "db/block.h"
 #include "index/index.h"
@@ -16,8 +16,8 @@ typedef struct {
 static vel_ref move(void *context, vel_ref ref) {
     packer *p = context;
     vel_slab *s = &p->e->slab;
-    vel_ref to = array_reserve(p->left, p->count, p->capacity, 1, 256) ? 0
-                                                                       : slab_better_place(s, ref);
+    vel_ref to =
+        array_reserve(p->left, p->count, p->capacity, 1, 256) ? 0 : slab_relocation_target(s, ref);
     if (!to) return ref;
     store_u64(slab_at(s, to), block_header(slab_at(s, ref)));
     memcpy(slab_at(s, to) + 8, slab_at(s, ref) + 8, slab_block_size(s, ref) - 8);
@@ -63,7 +63,7 @@ static bool sort_free_blocks(vel_engine *e) {
     return slab_sort(&e->slab);
 }
 
-void repack(vel_engine *e, uint64_t turnover) {
+void defragment(vel_engine *e, uint64_t turnover) {
     engine_requires_lock(e);
     uint64_t idle = e->slab.memory - e->slab.used, *least = &e->idle_memory;
     *least -= turnover / IDLE_SHARE < *least ? turnover / IDLE_SHARE : *least;
