@@ -49,15 +49,15 @@ static void index_close(indexed *x) {
 }
 
 static const uint8_t *key_at(const index_keys *k, size_t i, uint32_t *size) {
-    *size = index_keys_spots(k)[i].size;
-    return k->bytes.data + index_keys_spots(k)[i].at;
+    *size = index_keys_spans(k)[i].size;
+    return k->bytes.data + index_keys_spans(k)[i].at;
 }
 
 static bool read_keys(indexed *x, const document *d, index_keys *k) {
     vel_error error = {0};
     vel_status status = index_keys_of(&x->index, d->body, d->size, k, &error);
     if (status) {
-        CHECK(status == VEL_E_UNFIT ? error.what[0] : status == VEL_E_CORRUPT && !d->valid);
+        CHECK(status == VEL_E_UNINDEXABLE ? error.what[0] : status == VEL_E_CORRUPT && !d->valid);
         return false;
     }
     const uint8_t *key, *before = NULL;
@@ -88,7 +88,7 @@ static void check_found(indexed *x, const document *d, const index_value *values
     index_body b = {d->body, d->size};
     vel_error error = {0};
     index_keys_open(&found);
-    if (index_takes(&x->index, b, values))
+    if (index_includes(&x->index, b, values))
         CHECK(index_keys_found(&x->index, b, values, &found, &error) == VEL_OK);
     check_same(&found, wanted);
     index_keys_free(&found);
@@ -110,7 +110,8 @@ static void compare(indexed *x, const document *a, const document *b) {
     if (both && a->valid && b->valid) {
         check_found(x, a, list->fields->before, &of_a);
         check_found(x, b, list->fields->after, &of_b);
-        if (!((x->index.looks_at | x->index.where_looks_at) & changed)) check_same(&of_a, &of_b);
+        if (!((x->index.field_mask | x->index.where_field_mask) & changed))
+            check_same(&of_a, &of_b);
     }
     index_keys_free(&of_a);
     index_keys_free(&of_b);

@@ -164,8 +164,8 @@ def rfc3339(data):
 
 
 def packed(data):
-    plain = storage.block_unpack(data[2:], int.from_bytes(data[:2], "little"))
-    assert storage.block_unpack(storage.block_pack(plain), len(plain)) == plain
+    plain = storage.block_decompress(data[2:], int.from_bytes(data[:2], "little"))
+    assert storage.block_decompress(storage.block_compress(plain), len(plain)) == plain
 
 
 def backup(data):

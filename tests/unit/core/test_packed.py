@@ -6,7 +6,7 @@ import pytest
 
 from support.crash.files import flip, segments
 from velocity import CorruptionError, verify
-from velocity._core.testing.storage import block_pack, block_unpack
+from velocity._core.testing.storage import block_compress, block_decompress
 
 RANDOM = random.Random(11)
 DATA = {
@@ -22,20 +22,20 @@ DATA = {
 @pytest.mark.parametrize("data", DATA.values(), ids=DATA)
 def test_blocks_come_back(data):
     for size in {len(data), *range(min(len(data), 40)), len(data) // 3}:
-        packed = block_pack(data[:size])
-        assert block_unpack(packed, size) == data[:size]
+        packed = block_compress(data[:size])
+        assert block_decompress(packed, size) == data[:size]
         with pytest.raises(ValueError):
-            block_unpack(packed, size + 1)
+            block_decompress(packed, size + 1)
 
 
 def test_any_bytes_are_unpacked_or_refused():
-    packed = bytearray(block_pack(DATA["documents"]))
+    packed = bytearray(block_compress(DATA["documents"]))
     for _ in range(5000):
         broken = bytearray(packed)
         for _ in range(3):
             broken[RANDOM.randrange(len(broken))] = RANDOM.randrange(256)
         try:
-            assert len(block_unpack(bytes(broken), len(DATA["documents"]))) == len(
+            assert len(block_decompress(bytes(broken), len(DATA["documents"]))) == len(
                 DATA["documents"]
             )
         except ValueError:

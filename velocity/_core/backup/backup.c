@@ -121,7 +121,7 @@ typedef struct { vel_backup *b; uint32_t collection; uint64_t before; } scanning
 static vel_status visit(void *context, const uint8_t *record, uint64_t header) {
     const scanning *s = context;
     if ((header & BLOCK_ADDRESS) < s->before)
-        return backup_out_kept(&s->b->out, s->collection, record);
+        return backup_out_unchanged(&s->b->out, s->collection, record);
     return backup_out_record(&s->b->out, s->collection, record);
 }
 
@@ -242,7 +242,7 @@ static vel_status choose_extent(vel_backup *b, bool continues) {
     vel_engine *e = b->e;
     backup_header *h = &b->out.header;
     uint64_t floor, newest;
-    h->extent = BACKUP_WHOLE;
+    h->extent = BACKUP_FULL;
     if (continues) {
         uint64_t since = b->base->sequence;
         vel_status status =

@@ -17,7 +17,7 @@ static vel_status bad(const char **why, const char *text) {
     return VEL_E_CORRUPT;
 }
 
-/* --- header --------------------------------------------------------------------------------- */
+/* --- header ----------------------------------------------------------------------------------- */
 
 void backup_header_write(const backup_header *h, uint8_t *to) {
     memcpy(to, MAGIC, 8);
@@ -58,7 +58,7 @@ uint64_t backup_hash(uint32_t collection, const uint8_t *id, size_t id_size) {
     return xxh3_64(id, id_size, collection);
 }
 
-/* --- blocks --------------------------------------------------------------------------------- */
+/* --- blocks ----------------------------------------------------------------------------------- */
 
 void backup_block_seal(const backup_block *b, uint64_t seed, uint8_t *block) {
     size_t padded = vel_align8(b->size);
@@ -124,15 +124,15 @@ vel_status backup_block_read(const uint8_t *from, size_t size, uint64_t seed, ba
                           load_u32(from + 12), from[4]};
     if (load_u32(from + 4) != out->kind || !all_zero(out->payload + out->size, from + wanted - 8))
         return bad(why, "a block has values that this version does not know");
-    bool counts = out->kind == BACKUP_RECORDS || out->kind == BACKUP_KEPT;
-    if ((!counts && out->count) || (out->kind == BACKUP_KEPT && out->size / 8 != out->count))
+    bool counts = out->kind == BACKUP_RECORDS || out->kind == BACKUP_UNCHANGED;
+    if ((!counts && out->count) || (out->kind == BACKUP_UNCHANGED && out->size / 8 != out->count))
         return bad(why, "a block has another number of records");
     switch (out->kind) {
     case BACKUP_NAMES:
         status = define_check(out->payload, out->size, &wanted, why);
         return status || wanted == out->size ? status : bad(why, "names are followed by others");
     case BACKUP_RECORDS: return VEL_OK;
-    case BACKUP_KEPT:
+    case BACKUP_UNCHANGED:
         return out->size % 8 ? bad(why, "a hash is cut off") : VEL_OK;
     case BACKUP_COLLECTION: return check_collection(out, why);
     case BACKUP_END:
@@ -142,7 +142,7 @@ vel_status backup_block_read(const uint8_t *from, size_t size, uint64_t seed, ba
     }
 }
 
-/* --- payloads ------------------------------------------------------------------------------- */
+/* --- payloads --------------------------------------------------------------------------------- */
 
 vel_status backup_collection_write(const backup_collection *c, vel_buffer *to) {
     size_t size = COLLECTION_HEADER + (size_t)c->name_size + c->metadata_size;

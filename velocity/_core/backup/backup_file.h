@@ -23,7 +23,7 @@
 
 typedef enum {
     BACKUP_CHANGES = 0,       /* what was written after an earlier backup */
-    BACKUP_WHOLE = 1,         /* all documents: it needs no other backup */
+    BACKUP_FULL = 1,         /* all documents: it needs no other backup */
     BACKUP_DIFFERENCE = 2     /* documents that an earlier one does not have, and which of its
                                * documents are still there */
 } backup_extent;
@@ -43,7 +43,7 @@ typedef enum {
                                * it was deleted */
     BACKUP_COLLECTION = 3,    /* that there is one: backup_collection */
     BACKUP_END = 4,           /* backup_end */
-    BACKUP_KEPT = 5           /* `count` times backup_hash of a document that stays as it was */
+    BACKUP_UNCHANGED = 5          /* `count` times backup_hash of a document that stays as it was */
 } backup_kind;
 
 typedef struct {

@@ -9,9 +9,9 @@
 #define BATCH_WRITES 512u                /* documents that are written together, */
 #define BATCH_BYTES ((size_t)1 << 20)    /* unless they are large */
 
-/* --- reading -------------------------------------------------------------------------------- */
+/* --- reading ---------------------------------------------------------------------------------- */
 
-static vel_status damaged(const backup_reader *r, uint64_t at, const char *why, vel_error *error) {
+static vel_status corrupt(const backup_reader *r, uint64_t at, const char *why, vel_error *error) {
     return vel_fail(error, VEL_E_CORRUPT, 0, r->path, at, "%s", why);
 }
 
@@ -20,10 +20,10 @@ static vel_status load(backup_reader *r, uint64_t at, size_t size, vel_error *er
     size_t got = 0;
     r->data.size = 0;
     if (at > r->size || size > r->size - at)
-        return damaged(r, at, "the backup is cut off", error);
+        return corrupt(r, at, "the backup is cut off", error);
     vel_status status = buffer_reserve(&r->data, size);
     if (!status) status = file_read(r->fd, r->path, at, r->data.data, size, &got, error);
-    if (!status && got < size) return damaged(r, at, "the backup is cut off", error);
+    if (!status && got < size) return corrupt(r, at, "the backup is cut off", error);
     r->data.size = size;
     return status;
 }
@@ -46,17 +46,17 @@ vel_status backup_read_open(backup_reader *r, int fd, const char *path, vel_erro
     if (status) return status;
     size_t head = r->size < BACKUP_HEADER_SIZE ? r->size : BACKUP_HEADER_SIZE;
     if ((status = load(r, 0, head, error))) return status;
-    if (backup_header_read(r->data.data, head, &r->header, &why)) return damaged(r, 0, why, error);
+    if (backup_header_read(r->data.data, head, &r->header, &why)) return corrupt(r, 0, why, error);
     backup_read_first(r);
     uint64_t end = r->size - BACKUP_END_SIZE;
     if (r->size < BACKUP_HEADER_SIZE + BACKUP_END_SIZE)
-        return damaged(r, r->size, "the backup is cut off", error);
+        return corrupt(r, r->size, "the backup is cut off", error);
     if ((status = load(r, end, BACKUP_END_SIZE, error))) return status;
     uint64_t number = load_u64(r->data.data + BACKUP_BLOCK_HEADER);
     uint64_t seed = backup_seed(&r->header, number);
     if (backup_block_read(r->data.data, BACKUP_END_SIZE, seed, &last, &why) ||
         last.kind != BACKUP_END)
-        return damaged(r, end, "the backup is cut off, or its end is damaged", error);
+        return corrupt(r, end, "the backup is cut off, or its end is damaged", error);
     backup_end_read(last.payload, &r->end);
     return VEL_OK;
 }
@@ -67,14 +67,14 @@ vel_status backup_read_next(backup_reader *r, backup_block *out, vel_error *erro
     if (r->at == r->size) return VEL_END;
     vel_status status = load(r, r->at, BACKUP_BLOCK_HEADER, error);
     if (status) return status;
-    if (backup_block_measure(r->data.data, &size, &why)) return damaged(r, r->at, why, error);
+    if (backup_block_measure(r->data.data, &size, &why)) return corrupt(r, r->at, why, error);
     if ((status = load(r, r->at, size, error))) return status;
     if (backup_block_read(r->data.data, size, backup_seed(&r->header, r->number), out, &why))
-        return damaged(r, r->at, why, error);
+        return corrupt(r, r->at, why, error);
     r->number++;
     r->at += size;
     if ((out->kind == BACKUP_END) != (r->at == r->size))
-        return damaged(r, r->at, "something follows the end of the backup", error);
+        return corrupt(r, r->at, "something follows the end of the backup", error);
     return VEL_OK;
 }
 
@@ -82,12 +82,12 @@ vel_status backup_read_check(const backup_reader *r, const backup_block *b, uint
                              vel_error *error) {
     const char *why;
     if (b->kind != BACKUP_RECORDS || !backup_records_check(b, names, &why)) return VEL_OK;
-    return damaged(r, r->at - backup_block_size(b->size), why, error);
+    return corrupt(r, r->at - backup_block_size(b->size), why, error);
 }
 
 void backup_read_close(backup_reader *r) { buffer_free(&r->data); }
 
-/* --- taking in ------------------------------------------------------------------------------ */
+/* --- taking in -------------------------------------------------------------------------------- */
 
 /* The position of a collection among the targets, or `count`. */
 static size_t find_target(const backup_target *targets, size_t count, uint32_t id) {
@@ -123,7 +123,7 @@ static vel_status apply_some(vel_engine *e, vel_collection *c, const backup_bloc
 vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
                              vel_error *error) {
     if (!names_read(c->names, b->payload, b->size)) return VEL_OK;
-    return damaged(r, r->at, "names of fields contradict others", error);
+    return corrupt(r, r->at, "names of fields contradict others", error);
 }
 
 static vel_status apply_block(backup_reader *r, vel_engine *e, const backup_target *t,
@@ -137,7 +137,7 @@ static vel_status apply_block(backup_reader *r, vel_engine *e, const backup_targ
     return status;
 }
 
-/* --- what is not there any more ------------------------------------------------------------- */
+/* --- what is not there any more --------------------------------------------------------------- */
 
 /* A set of hashes: those of the documents of one collection that a difference names or holds. */
 typedef struct { uint64_t *slots; size_t count, capacity; } hash_set;
@@ -173,7 +173,7 @@ static uint64_t hash_of(uint32_t collection, const uint8_t *record) {
 /* Note what a block names or holds. */
 static vel_status note_block(hash_set *s, const backup_block *b) {
     vel_status status = VEL_OK;
-    for (uint32_t i = 0; b->kind == BACKUP_KEPT && i < b->count && !status; i++) {
+    for (uint32_t i = 0; b->kind == BACKUP_UNCHANGED && i < b->count && !status; i++) {
         uint64_t hash = load_u64(b->payload + 8 * (size_t)i);
         status = set_add(s, hash ? hash : 1);
     }
@@ -217,7 +217,7 @@ static vel_status delete_missing(vel_engine *e, const backup_target *t, const ha
     return status;
 }
 
-/* --- the whole ------------------------------------------------------------------------------ */
+/* --- the whole -------------------------------------------------------------------------------- */
 
 vel_status backup_load(backup_reader *r, vel_engine *e, const backup_target *targets, size_t count,
                        backup_progress progress, void *context, vel_error *error) {

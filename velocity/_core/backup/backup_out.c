@@ -46,18 +46,18 @@ vel_status backup_out_begin(backup_out *o) {
     return status ? status : put(o, header, sizeof header);
 }
 
-static vel_status write_kept(backup_out *o) {
+static vel_status write_unchanged(backup_out *o) {
     vel_buffer *kept = &o->kept;
     vel_status status = VEL_OK;
     uint32_t count = (uint32_t)(kept->size - BACKUP_BLOCK_HEADER) / 8;
     if (kept->size > BACKUP_BLOCK_HEADER)
-        status = block_end(o, kept, BACKUP_KEPT, o->collection, count);
+        status = block_end(o, kept, BACKUP_UNCHANGED, o->collection, count);
     kept->size = 0;
     return status;
 }
 
 vel_status backup_out_records(backup_out *o) {
-    vel_status status = write_kept(o);
+    vel_status status = write_unchanged(o);
     if (status || !o->count) return status;
     status = o->before ? o->before(o, o->collection) : VEL_OK;
     if (!status) status = block_end(o, &o->block, BACKUP_RECORDS, o->collection, o->count);
@@ -65,10 +65,10 @@ vel_status backup_out_records(backup_out *o) {
     return status ? status : block_begin(&o->block);
 }
 
-vel_status backup_out_kept(backup_out *o, uint32_t collection, const uint8_t *record) {
+vel_status backup_out_unchanged(backup_out *o, uint32_t collection, const uint8_t *record) {
     vel_status status = VEL_OK;
     if (o->collection != collection) status = backup_out_records(o);
-    else if (o->kept.size > BLOCK_SIZE) status = write_kept(o);
+    else if (o->kept.size > BLOCK_SIZE) status = write_unchanged(o);
     if (!status && !o->kept.size) status = block_begin(&o->kept);
     if (!status) status = buffer_reserve(&o->kept, 8);
     if (status) return status;

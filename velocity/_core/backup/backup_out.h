@@ -28,7 +28,7 @@ vel_status backup_out_begin(backup_out *o);
 /* Add a record to those that are written together. */
 vel_status backup_out_record(backup_out *o, uint32_t collection, const uint8_t *record);
 /* Note a document that stays as an earlier backup has it. */
-vel_status backup_out_kept(backup_out *o, uint32_t collection, const uint8_t *record);
+vel_status backup_out_unchanged(backup_out *o, uint32_t collection, const uint8_t *record);
 /* Write the records and hashes that were added. */
 vel_status backup_out_records(backup_out *o);
 /* Write a block of another kind. Records that wait stay, and come after it. */

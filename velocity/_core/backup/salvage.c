@@ -3,8 +3,8 @@
 
 #include "base/random.h"
 #include "db/collection.h"
+#include "log/compressed.h"
 #include "log/manifest.h"
-#include "log/packed.h"
 #include "log/segment.h"
 
 #include <fcntl.h>
@@ -58,7 +58,7 @@ static bool decode_manifest(const uint8_t *data, size_t size, void *out) {
 
 /* Read one whose checksum is wrong. Unless a single bit corrects it, its parts are used where they
  * are consistent. */
-static vel_status read_damaged_manifest(salvager *s) {
+static vel_status read_corrupt_manifest(salvager *s) {
     vel_buffer data = {0};
     uint64_t where;
     const char *why;
@@ -79,7 +79,7 @@ static vel_status read_manifest(salvager *s) {
     status = manifest_load(&s->directory, &s->m, s->out->error);
     if (status == VEL_E_CORRUPT || status == VEL_NOT_FOUND) {
         lose(s, 0, 0);
-        if (status == VEL_E_CORRUPT) status = read_damaged_manifest(s);
+        if (status == VEL_E_CORRUPT) status = read_corrupt_manifest(s);
     }
     s->listed = !status;
     s->durable_seq = s->listed ? s->m.durable_seq : 0;
@@ -169,11 +169,11 @@ static void find_missing(salvager *s) {
 
 /* --- reading a segment ------------------------------------------------------------------------ */
 
-static vel_status load_packed(salvager *s, const salvage_file *f) {
+static vel_status load_compressed(salvager *s, const salvage_file *f) {
     int fd;
     vel_status status = file_open(&s->directory, s->path, O_RDONLY, &fd, s->out->error);
     if (status) return status;
-    status = packed_salvage(fd, s->path, f->kind, f->salt, f->size, &s->data, s->out->error);
+    status = compressed_salvage(fd, s->path, f->kind, f->salt, f->size, &s->data, s->out->error);
     file_close(fd);
     return status;
 }
@@ -181,7 +181,7 @@ static vel_status load_packed(salvager *s, const salvage_file *f) {
 /* Have the segment in s->data. */
 static vel_status load(salvager *s, const salvage_file *f) {
     s->data.size = 0;
-    if (segment_kind_packed(f->kind)) return load_packed(s, f);
+    if (segment_kind_compressed(f->kind)) return load_compressed(s, f);
     return file_load(&s->directory, s->path, SEGMENT_SIZE_MAX, &s->data, s->out->error);
 }
 
@@ -259,7 +259,7 @@ static vel_status keep(salvager *s, const segment_op *op) {
 }
 
 /* The operation that damaged bytes were, if it can be seen. */
-static bool damaged_put(const uint8_t *op, uint64_t size, const uint8_t **id, size_t *id_size) {
+static bool corrupt_put(const uint8_t *op, uint64_t size, const uint8_t **id, size_t *id_size) {
     if (size < OP_SIZE_MIN || load_u32(op) != size || op[12] != OP_PUT) return false;
     const uint8_t *record = op + OP_HEADER_SIZE;
     *id_size = record_id_size(record);
@@ -272,10 +272,10 @@ static void lose_bytes(salvager *s, uint64_t from, uint64_t to) {
     const uint8_t *op = s->data.data + from, *id;
     size_t id_size;
     char name[COLLECTION_NAME_MAX + 1];
-    bool found = damaged_put(op, to - from, &id, &id_size);
+    bool found = corrupt_put(op, to - from, &id, &id_size);
     if (!found && to - from > FRAME_HEADER_SIZE) {  /* the first one of its frame */
         op += FRAME_HEADER_SIZE;
-        found = damaged_put(op, to - from - FRAME_HEADER_SIZE, &id, &id_size);
+        found = corrupt_put(op, to - from - FRAME_HEADER_SIZE, &id, &id_size);
     }
     if (!found) lose(s, from, to);
     else s->lost(s->context, s->path, from, to, name_of(s, load_u32(op + 8), name, sizeof name),
@@ -290,7 +290,7 @@ static bool is_end(const salvager *s, const salvage_file *f) {
 
 static vel_status walk(salvager *s, const salvage_file *f) {
     const uint8_t *data = s->data.data;
-    uint64_t size = s->data.size, at = SEGMENT_HEADER_SIZE, damage = 0;
+    uint64_t size = s->data.size, at = SEGMENT_HEADER_SIZE, corruption = 0;
     vel_status status = VEL_OK;
     if (f->size && size > f->size) size = s->data.size = f->size;
     while (at < size && !status) {
@@ -298,8 +298,8 @@ static vel_status walk(salvager *s, const salvage_file *f) {
         segment_op op;
         const char *why;
         if (!frame_read(data, size, at, f->salt, &frame, &why)) {
-            if (damage) lose_bytes(s, damage, at);
-            damage = 0;
+            if (corruption) lose_bytes(s, corruption, at);
+            corruption = 0;
             s->seq = frame.seq;
             if (frame.durable_seq > s->durable_seq) s->durable_seq = frame.durable_seq;
             uint64_t end = at + frame.length;
@@ -309,16 +309,16 @@ static vel_status walk(salvager *s, const salvage_file *f) {
             }
         } else if (!op_read(data + at, data + size, f->salt, &op, &why)) {
             /* Of a damaged frame. Its header holds no document. */
-            if (damage && at - damage != FRAME_HEADER_SIZE) lose_bytes(s, damage, at);
-            damage = 0;
+            if (corruption && at - corruption != FRAME_HEADER_SIZE) lose_bytes(s, corruption, at);
+            corruption = 0;
             status = keep(s, &op);
             at += op.size;
         } else {
-            if (!damage) damage = at;
+            if (!corruption) corruption = at;
             at += 8;
         }
     }
-    if (!status && damage && !is_end(s, f)) lose_bytes(s, damage, size);
+    if (!status && corruption && !is_end(s, f)) lose_bytes(s, corruption, size);
     return status;
 }
 
@@ -387,7 +387,7 @@ static vel_status salvage(salvager *s) {
 vel_status salvage_directory(const char *path, backup_out *out, salvage_lost lost, void *context) {
     salvager s = {.out = out, .lost = lost, .context = context};
     vel_status status = directory_open(&s.directory, path, out->error);
-    out->header.extent = BACKUP_WHOLE;
+    out->header.extent = BACKUP_FULL;
     out->header.made = clock_wall_ns();
     if (!status) status = random_bytes(out->header.id, sizeof out->header.id, out->error);
     if (!status) status = backup_out_begin(out);

@@ -51,7 +51,7 @@ typedef enum VEL_NODISCARD {
     VEL_E_FAILED = -10,       /* latched by an earlier I/O failure: read-only until reopened */
     VEL_E_FULL = -11,         /* no room, no descriptor: nothing was changed, try again later */
     VEL_E_UNIQUE = -12,       /* another document has the key: see conflict */
-    VEL_E_UNFIT = -13,        /* an index cannot take a document, or cannot exist itself */
+    VEL_E_UNINDEXABLE = -13,        /* an index cannot take a document, or cannot exist itself */
     VEL_E_SCHEMA = -14,       /* a document does not fit its collection's schema */
     VEL_E_READ_ONLY = -15     /* a write to what was opened to be read */
 } vel_status;

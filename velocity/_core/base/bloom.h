@@ -14,6 +14,6 @@ VEL_INLINE uint64_t bloom_bits(uint64_t key) {
     for (int i = 0; i < 4; i++, mixed <<= 6) bits |= (uint64_t)1 << (mixed >> 58);
     return bits;
 }
-VEL_INLINE bool bloom_denies(uint64_t word, uint64_t key) { return bloom_bits(key) & ~word; }
+VEL_INLINE bool bloom_excludes(uint64_t word, uint64_t key) { return bloom_bits(key) & ~word; }
 
 #endif

@@ -72,7 +72,7 @@ static uint8_t *write_literals(uint8_t *to, const uint8_t *from, size_t count, s
     return to + count;
 }
 
-size_t lz_pack(const uint8_t *from, size_t size, uint8_t *to) {
+size_t lz_compress(const uint8_t *from, size_t size, uint8_t *to) {
     const uint8_t *start = to;
     size_t at = 0, plain = 0;  /* literals from `plain` on are not written yet */
     lz_table table;
@@ -105,8 +105,8 @@ VEL_INLINE bool read_more(const uint8_t **p, const uint8_t *end, size_t *count) 
     return true;
 }
 
-bool lz_unpack(const uint8_t *packed, size_t packed_size, uint8_t *to, size_t size) {
-    const uint8_t *p = packed, *end = packed + packed_size;
+bool lz_decompress(const uint8_t *compressed, size_t compressed_size, uint8_t *to, size_t size) {
+    const uint8_t *p = compressed, *end = compressed + compressed_size;
     uint8_t *out = to, *out_end = to + size;
     while (p < end) {
         uint8_t token = *p++;
@@ -136,8 +136,8 @@ bool lz_unpack(const uint8_t *packed, size_t packed_size, uint8_t *to, size_t si
     return false;
 }
 
-size_t lz_packed_size(const uint8_t *packed, size_t available, size_t size) {
-    const uint8_t *p = packed, *end = packed + available;
+size_t lz_compressed_size(const uint8_t *compressed, size_t available, size_t size) {
+    const uint8_t *p = compressed, *end = compressed + available;
     for (size_t unpacked = 0; p < end && unpacked <= size;) {
         uint8_t token = *p++;
         size_t count = token >> 4, match = token & 15;
@@ -145,7 +145,7 @@ size_t lz_packed_size(const uint8_t *packed, size_t available, size_t size) {
         if (count > (size_t)(end - p)) return 0;
         p += count;
         unpacked += count;
-        if (unpacked == size) return (size_t)(p - packed);
+        if (unpacked == size) return (size_t)(p - compressed);
         if (end - p < 2) return 0;
         p += 2;
         if (match == 15 && !read_more(&p, end, &match)) return 0;

@@ -86,7 +86,7 @@ void vel_report(report_level level, const char *path, const char *format, ...) {
     pthread_mutex_unlock(&lock);
 }
 
-void reports_keep(void) { keeping = true; }
+void reports_capture(void) { keeping = true; }
 
 report *reports_take(void) {
     if (keeping) {

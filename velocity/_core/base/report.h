@@ -26,7 +26,7 @@ void vel_report(report_level level, const char *path, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 /* Keep the reports of this thread from now on, until it calls reports_take. */
-void reports_keep(void);
+void reports_capture(void);
 /* Take the reports that this thread has kept, and end the keeping. A thread that does not keep any
  * takes those of the others. Returns a list, oldest first, whose members the caller frees; NULL:
  * there are none. */

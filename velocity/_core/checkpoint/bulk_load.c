@@ -2,9 +2,9 @@
 #include "checkpoint/bulk_load.h"
 
 vel_status bulk_load_add(bulk_load *g, vel_index *ix, const index_keys *keys, uint64_t hash) {
-    if (keys->lists) index_lists_add(ix, keys->lists);
+    if (keys->lists) index_multikey_add(ix, keys->lists);
     for (size_t i = 0; i < keys->count; i++) {
-        const index_spot *spot = &index_keys_spots(keys)[i];
+        const index_key_span *spot = &index_keys_spans(keys)[i];
         uint32_t size = spot->size + INDEX_HASH_SIZE;
         radix_item item = {0, g->strings.size};
         if (buffer_reserve(&g->strings, sizeof size + size + STRING_SLACK) ||

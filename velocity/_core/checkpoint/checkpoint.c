@@ -283,7 +283,8 @@ static bool merge_group(vel_engine *e, uint32_t group, const uint32_t busy[RUN_G
     free(j.keyspaces);
     if (!status || status == VEL_E_CLOSED) return !status;
     runs_reset_seeks(runs);
-    if (choice.sought && file_met_full_disk(&error)) return false;  /* the runs do as they are */
+    if (choice.sought && file_error_is_disk_full(&error)) return false;  /* the runs do as they
+                                                                          * are */
     pthread_mutex_lock(&e->commit_lock);
     note_lost(e, &error);
     pthread_mutex_unlock(&e->commit_lock);

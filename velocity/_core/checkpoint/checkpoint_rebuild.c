@@ -8,7 +8,7 @@
 #include "keydir/read.h"
 #include "write/ids.h"
 
-typedef struct { vel_btree tree; index_lists lists; index_state state; } contents;
+typedef struct { vel_btree tree; index_multikey_state lists; index_state state; } contents;
 
 /* Exchange what an index has for nothing. Who reads it waits for commit_lock then. */
 static vel_status empty(vel_engine *e, vel_index *ix, contents *old) {
@@ -20,7 +20,7 @@ static vel_status empty(vel_engine *e, vel_index *ix, contents *old) {
     latch_close(&ix->latch);
     *old = (contents){ix->tree, ix->lists, index_state_of(ix)};
     ix->tree = tree;
-    ix->lists = (index_lists){.fields = ((old->lists.fields >> 32) + 1) << 32};
+    ix->lists = (index_multikey_state){.fields = ((old->lists.fields >> 32) + 1) << 32};
     atomic_set_release(&ix->state, INDEX_BUILDING);
     latch_open(&ix->latch);
     return VEL_OK;

@@ -14,7 +14,7 @@
 vel_status index_name_document(vel_status status, const uint8_t *record, vel_error *error) {
     char why[VEL_WHAT_MAX];
     int size = record_id_size(record) < 100 ? record_id_size(record) : 100;
-    if (status != VEL_E_UNFIT) return status;
+    if (status != VEL_E_UNINDEXABLE) return status;
     memcpy(why, error->what, sizeof why);
     return vel_fail(error, status, 0, NULL, 0, "%.200s (document %.*s)", why, size,
                     (const char *)record_id(record));
@@ -44,7 +44,7 @@ static vel_status begin(vel_engine *e, vel_collection *c, const index_definition
     if (status) return status;
     (*out)->covered = covered;
     pthread_mutex_lock(&e->commit_lock);
-    status = index_enlist(e, c, *out);
+    status = index_register(e, c, *out);
     pthread_mutex_unlock(&e->commit_lock);
     if (status) index_release(*out);
     return status;
@@ -73,7 +73,7 @@ static bool take(vel_engine *e, vel_index *ix) {
         x = keyspaces_adopt(e, &ix->tree, ix->collection->id, ix->old_definition);
     if (!x) return false;
     uint64_t count = x->count;
-    ix->lists = (index_lists){x->fields, x->documents, x->ever, false};
+    ix->lists = (index_multikey_state){x->fields, x->documents, x->ever, false};
     atomic_set_release(&ix->state, INDEX_READY);
     e->keyspaces.replaying = e->keyspaces.tail != NULL;
     vel_status status = e->keyspaces.tail ? tail_index(e, ix, &count, &error) : VEL_OK;
@@ -82,7 +82,7 @@ static bool take(vel_engine *e, vel_index *ix) {
         btree_begin_unloaded(&ix->tree, count);
         return true;
     }
-    ix->lists = (index_lists){0};
+    ix->lists = (index_multikey_state){0};
     atomic_set_release(&ix->state, INDEX_BUILDING);
     keyspaces_add(e, &ix->tree);
     return false;

@@ -13,8 +13,8 @@
 /* Create an index and build it, also while others write. Returns VEL_OK with *out, held for the
  * caller (index_release);
  * VEL_MISMATCH: there is one of that name; VEL_NOT_FOUND: the collection was dropped, or the index
- * meanwhile; VEL_E_UNIQUE: error->conflict lists some; VEL_E_UNFIT: error->what says which document
- * cannot be indexed and why, or what is wrong with the definition; VEL_E_CLOSED, _NOMEM,
+ * meanwhile; VEL_E_UNIQUE: error->conflict lists some; VEL_E_UNINDEXABLE: error->what says which
+ * document cannot be indexed and why, or what is wrong with the definition; VEL_E_CLOSED, _NOMEM,
  * _MEMORY_LIMIT, _IO, _CORRUPT. On failure nothing is left of it. Without the GIL. */
 vel_status index_create(vel_engine *e, vel_collection *c, const index_definition *d,
                         vel_index **out, vel_error *error);

@@ -43,7 +43,7 @@ static vel_status add_document(void *context, const uint8_t *record, uint64_t he
         vel_index *ix = list->at[i];
         size += bulk_load_size(&f->of[i]);
         if (index_state_of(ix) != INDEX_BUILDING || !index_covers(ix, hash) ||
-            !index_takes(ix, body, list->fields->after))
+            !index_includes(ix, body, list->fields->after))
             continue;
         status = index_keys_found(ix, body, list->fields->after, &f->keys, f->error);
         if (!status) status = bulk_load_add(&f->of[i], ix, &f->keys, hash);

@@ -24,7 +24,7 @@ typedef struct {
     bool nonresident;                /* only what tables lack is wanted (keydir/partition.h) */
     uint64_t durable_seq;     /* the highest that anything read so far gives */
     bool changed;             /* the directory no longer is as the manifest says */
-    bool unborn;              /* the segment last opened has no whole header: it never was synced */
+    bool headerless;          /* the segment last opened has no whole header: it never was synced */
     vel_error *error;
 } recovery;
 

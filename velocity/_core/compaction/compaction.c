@@ -40,7 +40,7 @@ typedef struct {
     compaction_picker choice;
     vel_segment *out;             /* being written; NULL between runs */
     vel_buffer bytes;             /* the whole output segment */
-    vel_buffer packed;            /* its file */
+    vel_buffer compressed;            /* its file */
     uint32_t ops;                 /* operations in it */
     uint64_t next;                /* address behind the last one */
     uint32_t first, last;         /* list positions of the run: inputs are [first, last) */
@@ -187,10 +187,11 @@ static void out_seal(compaction *k) {
 
 static vel_status out_store(compaction *k) {
     vel_segment *s = k->out;
-    const vel_buffer *file = &k->packed;
-    k->packed.size = 0;
+    const vel_buffer *file = &k->compressed;
+    k->compressed.size = 0;
     out_seal(k);
-    vel_status status = packed_write(k->bytes.data, k->bytes.size, s->first, s->salt, &k->packed);
+    vel_status status =
+        compressed_write(k->bytes.data, k->bytes.size, s->first, s->salt, &k->compressed);
     if (status) return status;
     s->tail = s->synced = k->bytes.size;
     s->allocated = file->size;
@@ -200,7 +201,8 @@ static vel_status out_store(compaction *k) {
     if (!status) status = file_write(s->fd, s->path, 0, file->data, file->size, k->error);
     if (!status) status = file_sync(s->fd, s->path, k->error);
     if (!status)
-        status = packed_open(s->fd, s->path, file->size, s->kind, s->salt, &s->packed, k->error);
+        status =
+            compressed_open(s->fd, s->path, file->size, s->kind, s->salt, &s->compressed, k->error);
     if (!status) status = directory_sync(k->e->directory, k->error);
     return status;
 }
@@ -212,7 +214,7 @@ static vel_status replace_run(compaction *k) {
     vel_engine *e = k->e;
     vel_segment *with = k->ops ? k->out : NULL;
     vel_status status = with ? out_store(k) : VEL_OK;
-    k->no_space = status && file_met_full_disk(k->error);
+    k->no_space = status && file_error_is_disk_full(k->error);
     if (!status) status = log_sync_all(&e->log, &e->commit_lock, k->error);
     if (status) return status;
     epoch_wait();
@@ -239,7 +241,7 @@ static void out_abandon(compaction *k) {
         file_close(k->out->fd);
         file_discard(k->e->directory, k->out->path);
     }
-    free(k->out->packed);
+    free(k->out->compressed);
     free(k->out);
     k->out = NULL;
 }
@@ -260,7 +262,7 @@ static vel_status compact_run(compaction *k) {
         if (unreadable) status = VEL_E_CORRUPT;  /* the pass skips it in the same way */
         if (status != VEL_E_CORRUPT) continue;
         pthread_mutex_lock(&e->commit_lock);
-        inputs[i]->damaged = k->choice.pass;
+        inputs[i]->corrupt = k->choice.pass;
         inputs[i]->reread_at = unreadable ? clock_monotonic_ns() + REREAD_DELAY : 0;
         pthread_mutex_unlock(&e->commit_lock);
     }
@@ -313,22 +315,22 @@ static vel_status compact_pass(compaction *k) {
         k->last = end;
         status = compact_run(k);
         make_way(e);
-        bool damaged = status == VEL_E_CORRUPT;
-        if (damaged || k->no_space) {
+        bool corrupt = status == VEL_E_CORRUPT;
+        if (corrupt || k->no_space) {
             if (!passed_over.status) passed_over = *k->error;
             status = VEL_OK;
         }
-        if (!damaged) position = k->last;  /* else once more, without the damaged one */
+        if (!corrupt) position = k->last;  /* else once more, without the damaged one */
     }
     if (!status && passed_over.status) *k->error = passed_over;
     return status ? status : passed_over.status;
 }
 
 /* One in which damage was found, if any. Requires commit_lock. */
-static const vel_segment *damaged_segment(const vel_engine *e) {
+static const vel_segment *corrupt_segment(const vel_engine *e) {
     engine_requires_lock(e);
     for (uint32_t i = 0; i < e->log.count; i++)
-        if (e->log.list[i]->damaged) return e->log.list[i];
+        if (e->log.list[i]->corrupt) return e->log.list[i];
     return NULL;
 }
 
@@ -338,10 +340,10 @@ static void note_pass(const compaction *k, vel_status status) {
     char *text = e->compaction_text;
     size_t size = sizeof e->compaction_text;
     pthread_mutex_lock(&e->commit_lock);
-    const vel_segment *damaged = damaged_segment(e);
+    const vel_segment *corrupt = corrupt_segment(e);
     e->compaction_count++;
     e->compaction_reclaimed += k->reclaimed;
-    bool helped = k->reclaimed && file_met_full_disk(k->error), was_well = !*text;
+    bool helped = k->reclaimed && file_error_is_disk_full(k->error), was_well = !*text;
     bool failed = status && status != VEL_E_CLOSED && !helped;
     int64_t delay = 2 * e->compaction_delay;
     if (delay < DELAY_MIN) delay = DELAY_MIN;
@@ -350,9 +352,9 @@ static void note_pass(const compaction *k, vel_status status) {
     e->compaction_unfinished = status && status != VEL_E_CLOSED;
     if (e->compaction_unfinished) background_retry_later(e);
     if (e->compaction_unfinished) snprintf(text, size, "%.250s", k->error->what);
-    else if (damaged && damaged->reread_at)
-        snprintf(text, size, "cannot read %.200s", damaged->path);
-    else if (damaged) snprintf(text, size, "damage in synced data: %.200s", damaged->path);
+    else if (corrupt && corrupt->reread_at)
+        snprintf(text, size, "cannot read %.200s", corrupt->path);
+    else if (corrupt) snprintf(text, size, "damage in synced data: %.200s", corrupt->path);
     else *text = 0;
     if (was_well && *text)
         vel_report(REPORT_WARNING, e->directory->path, "compaction failed: %.250s", text);
@@ -367,7 +369,7 @@ void compaction_retry(vel_engine *e) {
         vel_segment *s = e->log.list[i];
         later |= now < s->reread_at;
         if (!s->reread_at || now < s->reread_at) continue;
-        s->damaged = 0;
+        s->corrupt = 0;
         s->reread_at = 0;
         e->compaction_unfinished = true;
     }
@@ -403,7 +405,7 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     k.choice.pass = e->compaction_count + 1;
     background_notify_pass(e, PASS_BEGINS);
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
-    else status = manifest_check_there(e->directory, error);
+    else status = manifest_check_exists(e->directory, error);
     if (!status) status = compact_pass(&k);
     if ((int64_t)k.reclaimed < 0) k.reclaimed = 0;  /* merging alone may cost a few bytes */
     note_pass(&k, status);
@@ -412,7 +414,7 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     pthread_mutex_unlock(&e->compaction_lock);
     background_wake_flusher(e);  /* the runs and their list are behind now */
     buffer_free(&k.bytes);
-    buffer_free(&k.packed);
+    buffer_free(&k.compressed);
     buffer_free(&k.input);
     *reclaimed = k.reclaimed;
     engine_leave(e);

@@ -21,7 +21,7 @@ uint32_t compaction_merges(const vel_log *log) {
     uint32_t merges = 0;
     for (uint32_t i = 1; i < log->count; i++) {
         const vel_segment *a = log->list[i - 1], *b = log->list[i];
-        merges += a->sealed && b->sealed && !a->damaged && !b->damaged && kept(a) + kept(b) <= most;
+        merges += a->sealed && b->sealed && !a->corrupt && !b->corrupt && kept(a) + kept(b) <= most;
     }
     return merges;
 }
@@ -33,7 +33,7 @@ bool compaction_is_worthwhile(vel_engine *e) {
     if (e->compaction_delay && clock_monotonic_ns() < e->compaction_next) return false;
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *s = e->log.list[i];
-        if (!s->damaged) garbage += garbage_of(s);
+        if (!s->corrupt) garbage += garbage_of(s);
         used += s->tail;
     }
     return (garbage > GARBAGE_MIN && garbage > used / GARBAGE_RATIO) ||
@@ -74,7 +74,7 @@ void compaction_pick(compaction_picker *c) {
 
 static bool can_go(const compaction_picker *c, const vel_segment *s) {
     if (!s->sealed || s->last_seq > c->held) return false;
-    return !s->damaged || (c->extent == COMPACT_ALL && s->damaged != c->pass);
+    return !s->corrupt || (c->extent == COMPACT_ALL && s->corrupt != c->pass);
 }
 
 bool compaction_is_dead(const compaction_picker *c, uint32_t position) {

@@ -15,7 +15,8 @@ vel_calls *calls_begin(vel_calls **at) {
 
 uint64_t calls_count(const vel_calls *c, vel_call kind) {
     uint64_t sum = 0;
-    for (size_t i = 0; i < CALL_LANES; i++) sum += atomic_get_relaxed(&c->lanes[i].counts[kind]);
+    for (size_t i = 0; i < CALL_STRIPES; i++)
+        sum += atomic_get_relaxed(&c->stripes[i].counts[kind]);
     return sum;
 }
 
@@ -28,11 +29,11 @@ vel_call calls_kind(const vel_write *w, bool with_current) {
 
 void calls_add_write(vel_calls *c, vel_call kind, int64_t now, bool waited) {
     bool timed = calls_add(c, kind);
-    if (waited) times_add(&c->times[kind], clock_wall_ns() - now, 1);
-    else if (timed) times_add(&c->times[kind], clock_wall_ns() - now, CALL_SAMPLE);
+    if (waited) histogram_add(&c->times[kind], clock_wall_ns() - now, 1);
+    else if (timed) histogram_add(&c->times[kind], clock_wall_ns() - now, CALL_SAMPLE);
 }
 
 void calls_add_detached(vel_calls *c, vel_call kind, int64_t start) {
-    atomic_add_relaxed(&c->lanes[thread_lane()].counts[kind], 1);
-    times_add(&c->times[kind], clock_monotonic_ns() - start, 1);
+    atomic_add_relaxed(&c->stripes[thread_stripe()].counts[kind], 1);
+    histogram_add(&c->times[kind], clock_monotonic_ns() - start, 1);
 }

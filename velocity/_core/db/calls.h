@@ -9,8 +9,8 @@
 #ifndef VEL_CALLS_H
 #define VEL_CALLS_H
 
-#include "base/tally.h"
-#include "base/times.h"
+#include "base/counter.h"
+#include "base/histogram.h"
 #include "db/write.h"
 
 typedef enum {
@@ -20,9 +20,9 @@ typedef enum {
 
 #define CALL_SAMPLE 64
 #ifdef VEL_FREE_THREADED
-#define CALL_LANES THREAD_LANES
+#define CALL_STRIPES THREAD_STRIPES
 #else
-#define CALL_LANES (THREAD_LANES + 1)  /* the last one is for the GIL's holder */
+#define CALL_STRIPES (THREAD_STRIPES + 1)  /* the last one is for the GIL's holder */
 #endif
 
 typedef struct vel_calls {
@@ -30,23 +30,23 @@ typedef struct vel_calls {
     struct {
         uint64_t counts[CALL_KINDS];
         char pad[64 - CALL_KINDS % 8 * 8];
-    } lanes[CALL_LANES];
-    vel_times times[CALL_KINDS];
+    } stripes[CALL_STRIPES];
+    vel_histogram times[CALL_KINDS];
 } vel_calls;
 
 /* Begin to count, for good. Returns the counters at *at, which it makes if there are none. NULL: no
  * memory. */
 vel_calls *calls_begin(vel_calls **at);
 uint64_t calls_count(const vel_calls *c, vel_call kind);
-VEL_INLINE vel_times *calls_times(vel_calls *c, vel_call kind) { return &c->times[kind]; }
+VEL_INLINE vel_histogram *calls_times(vel_calls *c, vel_call kind) { return &c->times[kind]; }
 
 /* Count a call of a thread that holds the GIL. Returns whether to time it even if it does not
  * wait. */
 VEL_INLINE bool calls_add(vel_calls *c, vel_call kind) {
 #ifdef VEL_FREE_THREADED
-    return atomic_add_relaxed(&c->lanes[thread_lane()].counts[kind], 1) % CALL_SAMPLE == 0;
+    return atomic_add_relaxed(&c->stripes[thread_stripe()].counts[kind], 1) % CALL_SAMPLE == 0;
 #else
-    uint64_t *count = &c->lanes[THREAD_LANES].counts[kind], before = atomic_get_relaxed(count);
+    uint64_t *count = &c->stripes[THREAD_STRIPES].counts[kind], before = atomic_get_relaxed(count);
     atomic_set_relaxed(count, before + 1);
     return before % CALL_SAMPLE == 0;
 #endif
@@ -57,7 +57,7 @@ VEL_INLINE int64_t calls_start(vel_calls *c, vel_call kind) {
 }
 /* Note the end of a call that did not wait. */
 VEL_INLINE void calls_end(vel_calls *c, vel_call kind, int64_t start) {
-    times_add(&c->times[kind], clock_monotonic_ns() - start, CALL_SAMPLE);
+    histogram_add(&c->times[kind], clock_monotonic_ns() - start, CALL_SAMPLE);
 }
 
 /* Which call a write was. with_current: it was asked for the document, too. */

@@ -150,7 +150,7 @@ vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *
     return status;
 }
 
-vel_status catalog_keep_metadata(vel_collection *c, const uint8_t *data, size_t size) {
+vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t size) {
     return size ? catalog_copy(data, size, &c->metadata, &c->metadata_size) : VEL_OK;
 }
 

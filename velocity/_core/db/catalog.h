@@ -16,7 +16,7 @@ vel_status catalog_list(vel_engine *e, vel_buffer *out);
  * commit_lock. */
 vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *out);
 /* Give a new collection its metadata (recovery). Requires: not shared yet, or commit_lock. */
-vel_status catalog_keep_metadata(vel_collection *c, const uint8_t *data, size_t size);
+vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t size);
 /* Bytes that a collection takes beside its table and its field names, until it is dropped. */
 uint64_t catalog_own_memory(uint32_t name_size);
 /* Add without logging (recovery). Requires: not shared yet, or commit_lock. */

@@ -29,8 +29,8 @@
 #define VEL_ENGINE_H
 
 #include "base/base.h"
-#include "base/tally.h"
-#include "base/times.h"
+#include "base/counter.h"
+#include "base/histogram.h"
 #include "base/xxh3.h"
 #include "db/cache.h"
 #include "db/changes.h"
@@ -131,7 +131,7 @@ struct vel_engine {
     pthread_cond_t watch_wake;
 
     /* Statistics and health; atomics or commit_lock. */
-    vel_tally cache_hits, cache_misses;
+    vel_counter cache_hits, cache_misses;
     uint64_t compaction_count, compaction_reclaimed;
     int64_t compaction_delay, compaction_next;  /* ns; 0 unless the last one failed; commit_lock */
     bool compaction_unfinished;         /* a failure has left work for a pass; commit_lock */
@@ -156,7 +156,9 @@ VEL_INLINE vel_status engine_usable(const vel_engine *e) {
     return engine_is_inherited(e) ? VEL_E_LOCKED : VEL_OK;
 }
 VEL_INLINE uint64_t engine_recovered(const vel_engine *e) { return e->recovered_seq; }
-VEL_INLINE const vel_times *engine_sync_times(const vel_engine *e) { return &e->log.sync_times; }
+VEL_INLINE const vel_histogram *engine_sync_times(const vel_engine *e) {
+    return &e->log.sync_times;
+}
 /* Whether documents that leave memory are gone: no directory has them, too. */
 VEL_INLINE bool engine_is_cache(const vel_engine *e) {
     return e->options.bounded && !e->directory;

@@ -173,8 +173,8 @@ vel_status keyspaces_next(vel_engine *e, uint32_t keyspace, vel_error *error) {
 
 vel_status keyspaces_repair(vel_engine *e, vel_status status, vel_error *error) {
     engine_requires_lock(e);
-    bool damaged = status == VEL_E_CORRUPT || status == VEL_E_IO;
-    if (!damaged || e->closed || e->keyspaces.replaying) return status;
+    bool corrupt = status == VEL_E_CORRUPT || status == VEL_E_IO;
+    if (!corrupt || e->closed || e->keyspaces.replaying) return status;
     status = e->keyspaces.rebuild(e, error);
     return status ? status : VEL_BUSY;
 }

@@ -30,8 +30,8 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema) {
     return status;
 }
 
-vel_status rules_judge(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size, int mode,
-                       vel_buffer *out, vel_error *error) {
+vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
+                          int mode, vel_buffer *out, vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
     const vel_schema *schema = c->rules ? c->rules->schema : NULL;
     vel_status status = schema ? schema_fit(schema, body, size, mode, out, error) : VEL_OK;
@@ -49,8 +49,8 @@ static void note(vel_rules *r, const uint8_t *id, size_t size) {
     r->noted.size += size + 2;
 }
 
-vel_status rules_meet_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,
-                           size_t body_size, vel_error *error) {
+vel_status rules_check_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,
+                            size_t body_size, vel_error *error) {
     if (!r->next) return VEL_OK;
     vel_status status = schema_fit(r->next, body, body_size, SCHEMA_FILL, NULL, error);
     if (status == VEL_MISMATCH) return VEL_OK;  /* evolve_fill will see to it */

@@ -27,11 +27,11 @@ void rules_free(vel_rules *r);
  */
 vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema);
 /* Judge a body as schema_fit does, by the schema there is now. Takes commit_lock. */
-vel_status rules_judge(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size, int mode,
-                       vel_buffer *out, vel_error *error);
+vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
+                          int mode, vel_buffer *out, vel_error *error);
 /* Check a whole document against `next` before it is written (evolve.h). Requires commit_lock.
  * VEL_OK or VEL_E_SCHEMA. */
-vel_status rules_meet_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,
-                           size_t body_size, vel_error *error);
+vel_status rules_check_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,
+                            size_t body_size, vel_error *error);
 
 #endif

@@ -9,7 +9,7 @@ static bool are_ahead(const vel_stamps *s, int64_t now) {
     return s->last - now > STAMP_AHEAD_MAX && now > CLOCK_EARLIEST;
 }
 
-int64_t stamp_set_back(vel_engine *e) {
+int64_t stamp_rewind(vel_engine *e) {
     engine_requires_lock(e);
     vel_stamps *s = &e->stamps;
     if (e->options.steady) return s->last;

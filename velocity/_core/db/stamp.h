@@ -26,10 +26,10 @@ typedef struct {
 } vel_stamps;
 
 /* Both return the time that the next stamp must be above. */
-int64_t stamp_set_back(struct vel_engine *e);
+int64_t stamp_rewind(struct vel_engine *e);
 VEL_INLINE int64_t stamp_before(struct vel_engine *e, const vel_stamps *s, int64_t now) {
     if (vel_likely(now > s->last)) return now - 1;
-    return vel_likely(s->last - now <= STAMP_AHEAD_MAX) ? s->last : stamp_set_back(e);
+    return vel_likely(s->last - now <= STAMP_AHEAD_MAX) ? s->last : stamp_rewind(e);
 }
 /* Make segments forget that they were cleaned in the future, because that keeps stamps from going
  * back. Returns whether the manifest must be stored for it. The caller then clears `unsaved`. */

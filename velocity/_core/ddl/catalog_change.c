@@ -88,7 +88,7 @@ static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *er
     vel_manifest m;
     if (e->options.read_only) return log_refuse(&e->log, error);
     /* Opening makes the first one. */
-    vel_status status = e->threads_started ? manifest_check_there(e->directory, error) : VEL_OK;
+    vel_status status = e->threads_started ? manifest_check_exists(e->directory, error) : VEL_OK;
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
     status = describe(e, clean, &m);
@@ -119,7 +119,7 @@ vel_status catalog_store(void *engine, vel_error *error) {
     return status;
 }
 
-void catalog_let_stamps_back(vel_engine *e) {
+void catalog_rewind_stamps(vel_engine *e) {
     vel_error error;
     if (e->options.read_only) return;
     pthread_mutex_lock(&e->commit_lock);
@@ -170,7 +170,7 @@ static void change_make(vel_engine *e, catalog_change *x) {
 static vel_status store_collection(vel_engine *e, const vel_collection *c, bool *in_place,
                                    vel_error *error) {
     manifest_collection m = {0};
-    vel_status status = manifest_check_there(e->directory, error);
+    vel_status status = manifest_check_exists(e->directory, error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
     bool dropped = !c->listed;
@@ -264,7 +264,7 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
             e->next_collection_id++;
             c->dropped = 1;
             c->listed = false;
-            status = catalog_keep_metadata(c, metadata, metadata_size);
+            status = catalog_init_metadata(c, metadata, metadata_size);
         }
     }
     pthread_mutex_unlock(&e->commit_lock);

@@ -32,6 +32,6 @@ vel_status catalog_store(void *engine, vel_error *error);
 vel_status catalog_sync_and_store(vel_engine *e, bool clean, vel_error *error);
 /* Let stamps go back with a clock that was ahead (stamp.h), and store the manifest where that needs
  * it. After a failure the next call tries again. */
-void catalog_let_stamps_back(vel_engine *e);
+void catalog_rewind_stamps(vel_engine *e);
 
 #endif

@@ -44,7 +44,7 @@ void evolve_end(vel_engine *e, vel_collection *c, bool take) {
     schema_free(old);
 }
 
-/* --- looking for documents that break it ---------------------------------------------------- */
+/* --- looking for documents that break it ------------------------------------------------------ */
 
 typedef struct {
     const vel_schema *next;
@@ -58,14 +58,14 @@ typedef struct {
 } search;
 
 /* VEL_E_SCHEMA: a body does not fit `next`, or an index would refuse what is to be stored of it. */
-static vel_status judge(search *s, const vel_record *r, vel_error *error) {
+static vel_status validate(search *s, const vel_record *r, vel_error *error) {
     s->fitted.size = 0;
     vel_status status = schema_fit(s->next, r->body, r->body_size, SCHEMA_FILL, &s->fitted, error);
     if (status != VEL_MISMATCH) return status;
     status = VEL_OK;
     for (size_t i = 0; i < s->index_count && !status; i++)
         status = index_keys_of(s->indexes[i], s->fitted.data, s->fitted.size, &s->keys, error);
-    return status == VEL_E_UNFIT ? VEL_E_SCHEMA : status;
+    return status == VEL_E_UNINDEXABLE ? VEL_E_SCHEMA : status;
 }
 
 /* Append u16 size, bytes. */
@@ -82,7 +82,7 @@ static vel_status look_at(void *context, vel_engine *e, const uint8_t *record) {
     search *s = context;
     vel_record r;
     record_read(record, &r);
-    vel_status status = judge(s, &r, s->error);
+    vel_status status = validate(s, &r, s->error);
     if (status != VEL_E_SCHEMA) return status;
     if ((status = put_text(&s->ids, r.id, r.id_size))) return status;
     return ++s->count < FOUND_MAX ? VEL_OK : VEL_END;
@@ -111,7 +111,7 @@ static vel_status report_one(vel_engine *e, vel_collection *c, search *s, const 
     if (status || !found.ref) return status;
     record_read(found.record ? found.record : e->scratch.data + found.scratch_at, &r);
     if (engine_is_expired(r.expiry)) return VEL_OK;
-    status = judge(s, &r, &wrong);
+    status = validate(s, &r, &wrong);
     if (status != VEL_E_SCHEMA || is_reported(report, id, size)) return VEL_OK;
     status = put_text(report, id, size);
     if (!status) status = put_text(report, wrong.what, strlen(wrong.what));
@@ -174,7 +174,7 @@ vel_status evolve_check(vel_engine *e, vel_collection *c, vel_index *const *inde
                     "looked at; try again");
 }
 
-/* --- storing documents as it wants them ----------------------------------------------------- */
+/* --- storing documents as it wants them ------------------------------------------------------- */
 
 typedef struct {
     vel_collection *c;

@@ -56,15 +56,15 @@ typedef struct { const uint8_t *at, *end; } filter_value;
 
 /* A quick test for common values. */
 typedef enum {
-    QUICK_NONE,
-    QUICK_RANGE,                /* an int is tested against `range` */
-    QUICK_SAME                  /* the bytes of a short string or a bool are compared */
-} filter_quick;
+    SHORTCUT_NONE,
+    SHORTCUT_RANGE,                /* an int is tested against `range` */
+    SHORTCUT_SAME                  /* the bytes of a short string or a bool are compared */
+} filter_shortcut;
 
 typedef struct {
     uint8_t op;                 /* filter_op */
     bool negated;
-    uint8_t quick;              /* filter_quick, once sealed */
+    uint8_t shortcut;              /* filter_shortcut, once sealed */
     uint32_t path;              /* index in paths + 1; 0: none, the current value itself */
     uint32_t first, last, next; /* children and next sibling: indexes in nodes, 0: none */
     uint32_t value, value_count;       /* in values; IN: sorted */
@@ -74,7 +74,7 @@ typedef struct {
         uint64_t size;
         uint32_t text;
         struct { int64_t divisor, remainder; } mod;
-        struct { int64_t low, high; } range;  /* QUICK_RANGE; both included */
+        struct { int64_t low, high; } range;  /* SHORTCUT_RANGE; both included */
         struct { bool any, set; } bits;
         struct { uint32_t path, text; uint8_t signs; } order;
     };

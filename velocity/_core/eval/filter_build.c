@@ -60,7 +60,7 @@ vel_status filter_add_value(vel_filter *f, uint32_t node, size_t start) {
     return VEL_OK;
 }
 
-/* --- sealing -------------------------------------------------------------------------------- */
+/* --- sealing ---------------------------------------------------------------------------------- */
 
 static int compare_values(const vel_filter *f, const filter_value *a, const filter_value *b) {
     return value_order(f->names, a->at, a->end, b->at, b->end);
@@ -156,9 +156,9 @@ static void fuse(vel_filter *f) {
 }
 
 /* Find the short way of a comparison with an int, a string or a bool. */
-static void seal_quick(filter_node *n) {
+static void seal_shortcut(filter_node *n) {
     if ((n->parts.kind == KIND_STRING || n->parts.kind == KIND_BOOL) && n->op == FILTER_EQ)
-        n->quick = QUICK_SAME;
+        n->shortcut = SHORTCUT_SAME;
     if (n->parts.kind != KIND_INT) return;
     int64_t limit = n->parts.number, low = INT64_MIN, high = INT64_MAX;
     switch ((filter_op)n->op) {
@@ -182,7 +182,7 @@ static void seal_quick(filter_node *n) {
     default:
         return;
     }
-    n->quick = QUICK_RANGE;
+    n->shortcut = SHORTCUT_RANGE;
     n->range.low = low;
     n->range.high = high;
 }
@@ -196,7 +196,7 @@ void filter_seal(vel_filter *f) {
         filter_node *n = &f->nodes[i];
         if (n->value_count && n->op != FILTER_IN) n->parts = parts_read(f->values[n->value].at);
         else if (n->value_count) sort_values(f, f->values + n->value, n->value_count);
-        if (n->value_count == 1 && n->op != FILTER_IN) seal_quick(n);
+        if (n->value_count == 1 && n->op != FILTER_IN) seal_shortcut(n);
         order_children(f, n);
     }
     fuse(f);

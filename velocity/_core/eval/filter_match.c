@@ -27,7 +27,7 @@ VEL_INLINE filter_answer negate(const filter_node *n, filter_answer a) {
     return a == FILTER_YES ? FILTER_NO : FILTER_YES;
 }
 
-/* --- one value ------------------------------------------------------------------------------ */
+/* --- one value -------------------------------------------------------------------------------- */
 
 static bool is_equal(const vel_filter *f, const filter_node *n, const uint8_t *v,
                      const uint8_t *end) {
@@ -208,7 +208,7 @@ static filter_answer test_value(evaluation *e, const filter_node *n, const uint8
     }
 }
 
-/* --- what a path leads to ------------------------------------------------------------------- */
+/* --- what a path leads to --------------------------------------------------------------------- */
 
 /* Whether a condition looks at the elements of the list that its path ends in, too. */
 VEL_INLINE bool looks_into_lists(const filter_node *n) {
@@ -258,7 +258,7 @@ static filter_answer along_path(evaluation *e, const filter_node *n, const subje
     return at.answer;
 }
 
-/* --- whole documents ------------------------------------------------------------------------ */
+/* --- whole documents -------------------------------------------------------------------------- */
 
 static filter_answer fits_document(evaluation *e, uint32_t condition, const subject *on) {
     if (!on->body) return FILTER_NO;
@@ -286,7 +286,7 @@ static filter_answer is_ordered(evaluation *e, const filter_node *n, const subje
                                                                       : ORDER_EQUAL));
 }
 
-/* --- trees ---------------------------------------------------------------------------------- */
+/* --- trees ------------------------------------------------------------------------------------ */
 
 static filter_answer evaluate(evaluation *e, const filter_node *n, const subject *on);
 
@@ -310,20 +310,20 @@ static filter_answer evaluate(evaluation *e, const filter_node *n, const subject
     return negate(n, n->path ? along_path(e, n, on) : test_value(e, n, on->value, on->end));
 }
 
-/* --- the top -------------------------------------------------------------------------------- */
+/* --- the top ---------------------------------------------------------------------------------- */
 
 /* test_leaf of a value of a field, by the short way when there is one. */
 VEL_INLINE filter_answer test_top(evaluation *e, const filter_node *n, const uint8_t *v,
                                   const uint8_t *end) {
-    if (n->quick == QUICK_RANGE && *v >= TAG_FIXINT) {
+    if (n->shortcut == SHORTCUT_RANGE && *v >= TAG_FIXINT) {
         int64_t number = (int64_t)*v - FIXINT_ZERO;
         return answer_of(number >= n->range.low && number <= n->range.high);
     }
-    if (n->quick == QUICK_RANGE && *v >= TAG_I8 && *v <= TAG_I64) {
+    if (n->shortcut == SHORTCUT_RANGE && *v >= TAG_I8 && *v <= TAG_I64) {
         int64_t number = parts_read(v).number;
         return answer_of(number >= n->range.low && number <= n->range.high);
     }
-    if (n->quick == QUICK_SAME && (*v >= TAG_SHORT || *v <= TAG_TRUE)) {
+    if (n->shortcut == SHORTCUT_SAME && (*v >= TAG_SHORT || *v <= TAG_TRUE)) {
         const filter_value *want = &e->f->values[n->value];
         return answer_of(*v == *want->at && want->end - want->at == end - v &&
                          memcmp(v, want->at, (size_t)(end - v)) == 0);

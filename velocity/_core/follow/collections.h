@@ -14,8 +14,8 @@ vel_status collections_follow(vel_follower *f, const vel_manifest *m, vel_buffer
                               vel_error *error);
 /* Free the documents of these collections, and the buffer. Requires not commit_lock. */
 void collections_clear(vel_engine *e, vel_buffer *dropped);
-/* Drop all indexes of a collection, because one of them cannot hold a document (VEL_E_UNFIT): the
- * owner did not have it then. The Python layer rebuilds the others. Requires commit_lock. */
+/* Drop all indexes of a collection, because one of them cannot hold a document (VEL_E_UNINDEXABLE):
+ * the owner did not have it then. The Python layer rebuilds the others. Requires commit_lock. */
 void collections_drop_indexes(vel_follower *f, uint32_t id);
 
 #endif

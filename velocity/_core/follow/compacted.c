@@ -28,8 +28,8 @@ static vel_status open_listed(const vel_log *log, const manifest_segment *m, vel
     segment_name(s->path, sizeof s->path, log->directory, m->id, "seg");
     vel_status status = file_open(log->directory, s->path, O_RDONLY, &s->fd, error);
     if (!status) status = file_size(s->fd, s->path, &size, error);
-    if (!status && segment_kind_packed(m->kind))
-        status = packed_open(s->fd, s->path, size, m->kind, m->salt, &s->packed, error);
+    if (!status && segment_kind_compressed(m->kind))
+        status = compressed_open(s->fd, s->path, size, m->kind, m->salt, &s->compressed, error);
     if (status) {
         segment_free(s);
         return status;

@@ -85,7 +85,7 @@ static vel_status apply_frame(vel_follower *f, const uint8_t *frame, vel_error *
     vel_engine *e = f->e;
     vel_segment *s = f->current;
     vel_status status;
-    while ((status = replay_frame(e, s, s->tail, frame, &f->done, error)) == VEL_E_UNFIT)
+    while ((status = replay_frame(e, s, s->tail, frame, &f->done, error)) == VEL_E_UNINDEXABLE)
         collections_drop_indexes(f, replay_collection(frame, f->done));
     if (status == VEL_NOT_FOUND)
         return vel_fail(error, VEL_E_CORRUPT, 0, s->path, s->tail,

@@ -28,7 +28,7 @@ static bool is_owned(const vel_directory *in) {
 static void probe_begin(owner_probe *p, const char *path) {
     *p = (owner_probe){.in.fd = -1, .manifest.fd = -1};
     if (directory_open(&p->in, path, NULL)) return;
-    if (manifest_open(&p->in, &p->manifest, NULL) || manifest_mark(&p->in, &p->manifest, NULL))
+    if (manifest_open(&p->in, &p->manifest, NULL) || manifest_snapshot(&p->in, &p->manifest, NULL))
         manifest_close(&p->manifest);
     p->owned = is_owned(&p->in);
 }
@@ -68,7 +68,7 @@ static vel_status open_beside(const vel_options *options, vel_engine **out, vel_
 uint64_t follower_limit(vel_follower *f, uint64_t durable) {
     int64_t now = clock_monotonic_ns();
     if (f->asked_id != f->trail.known_id || (f->limited && now - f->asked > SYNC_ASKED)) {
-        f->syncs = lock_says_synced(f->e->directory);
+        f->syncs = lock_owner_syncs(f->e->directory);
         f->asked = now;
         f->asked_id = f->trail.known_id;
     }
@@ -86,7 +86,7 @@ static uint64_t durable_in_manifest(const vel_follower *f) {
 /* What opening has read may be undone until the owner's disk has it. */
 static vel_status wait_synced(vel_follower *f, vel_error *error) {
     int64_t end = clock_monotonic_ns() + SYNC_WAIT;
-    while (f->current && lock_says_synced(f->e->directory)) {
+    while (f->current && lock_owner_syncs(f->e->directory)) {
         uint64_t durable;
         vel_status status = trail_look(&f->trail, error);
         if (!status) status = trail_durable(&f->trail, f->current, &durable, error);
@@ -133,7 +133,7 @@ vel_status follow_open(const vel_options *options, follow_hold hold, vel_followe
     wanted.read_only = wanted.existing = true;
     wanted.sync_writes = false;
     if (!wanted.cache_size) wanted.cache_size = CACHE_USUAL;
-    f->trail.unborn = f->manifest_file.fd = -1;
+    f->trail.headerless = f->manifest_file.fd = -1;
     f->hold = hold;
     vel_status status = open_beside(&wanted, &f->e, error);
     if (status) {

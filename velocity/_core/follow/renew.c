@@ -39,7 +39,7 @@ static vel_status copy_segment(vel_log *log, vel_segment *from, vel_segment **ou
         return status;
     }
     *s = *from;
-    s->packed = NULL;
+    s->compressed = NULL;
     s->files = NULL;
     s->live_bytes = s->live_count = 0;
     s->fd = file_duplicate(from->fd);
@@ -47,9 +47,10 @@ static vel_status copy_segment(vel_log *log, vel_segment *from, vel_segment **ou
     segment_name(s->path, sizeof s->path, log->directory, s->id, "seg");
     if (s->fd < 0)
         status = file_fail(error, errno, s->path, "open the file again");
-    else if (from->packed)
-        status = packed_open(s->fd, s->path, s->allocated, s->kind, s->salt, &s->packed, error);
-    segment_let(from);
+    else if (from->compressed)
+        status =
+            compressed_open(s->fd, s->path, s->allocated, s->kind, s->salt, &s->compressed, error);
+    segment_release(from);
     if (status) {
         segment_free(s);
         return status;
@@ -208,7 +209,7 @@ static vel_status load_put(renewal *x, vel_engine *of, uint64_t header, segment_
 
 static vel_status apply(renewal *x, uint64_t address, const segment_op *op) {
     vel_status status;
-    while ((status = replay_operation(x->e, address, op, x->error)) == VEL_E_UNFIT)
+    while ((status = replay_operation(x->e, address, op, x->error)) == VEL_E_UNINDEXABLE)
         collections_drop_indexes(x->f, op->collection);
     return status;
 }

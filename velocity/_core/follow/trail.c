@@ -4,7 +4,7 @@
 #include <fcntl.h>
 
 void trail_open(vel_trail *t, vel_log *log) {
-    *t = (vel_trail){.log = log, .unborn = -1};
+    *t = (vel_trail){.log = log, .headerless = -1};
     for (uint32_t i = 0; i < log->count; i++) {
         const vel_segment *s = log->list[i];
         if (s->kind == SEGMENT_LOG && s->id > t->known_id) t->known_id = s->id;
@@ -12,14 +12,14 @@ void trail_open(vel_trail *t, vel_log *log) {
     }
 }
 
-static void forget_unborn(vel_trail *t) {
-    file_close(t->unborn);
-    t->unborn = -1;
-    t->unborn_id = 0;
+static void forget_headerless(vel_trail *t) {
+    file_close(t->headerless);
+    t->headerless = -1;
+    t->headerless_id = 0;
 }
 
 void trail_close(vel_trail *t) {
-    forget_unborn(t);
+    forget_headerless(t);
     for (uint32_t i = 0; i < t->count; i++) segment_free(t->ahead[i]);
     free(t->ahead);
     t->ahead = NULL;
@@ -71,13 +71,13 @@ static vel_status meet(vel_trail *t, int *fd, const segment_header *h) {
     return VEL_OK;
 }
 
-static vel_status look_at_unborn(vel_trail *t) {
+static vel_status poll_headerless(vel_trail *t) {
     char path[VEL_PATH_MAX];
     segment_header h;
-    segment_name(path, sizeof path, t->log->directory, t->unborn_id, "seg");
-    if (!header_load(t->unborn, path, &h)) return VEL_OK;
-    vel_status status = meet(t, &t->unborn, &h);
-    if (!status) forget_unborn(t);
+    segment_name(path, sizeof path, t->log->directory, t->headerless_id, "seg");
+    if (!header_load(t->headerless, path, &h)) return VEL_OK;
+    vel_status status = meet(t, &t->headerless, &h);
+    if (!status) forget_headerless(t);
     return status;
 }
 
@@ -106,11 +106,11 @@ static vel_status list_new(const vel_trail *t, vel_buffer *ids, vel_error *error
 }
 
 vel_status trail_look(vel_trail *t, vel_error *error) {
-    if (!mark_moved(&t->mark, t->log->directory))
-        return t->unborn >= 0 ? look_at_unborn(t) : VEL_OK;
+    if (!file_version_changed(&t->version, t->log->directory))
+        return t->headerless >= 0 ? poll_headerless(t) : VEL_OK;
     vel_buffer ids = {0};
     vel_status status = list_new(t, &ids, error);
-    forget_unborn(t);
+    forget_headerless(t);
     for (size_t at = 0; at < ids.size && !status; at += sizeof(uint64_t)) {
         char path[VEL_PATH_MAX];
         segment_header h;
@@ -123,15 +123,15 @@ vel_status trail_look(vel_trail *t, vel_error *error) {
         } else if (header_load(fd, path, &h)) {
             status = meet(t, &fd, &h);
         } else {
-            forget_unborn(t);
-            t->unborn = fd;
-            t->unborn_id = id;
+            forget_headerless(t);
+            t->headerless = fd;
+            t->headerless_id = id;
             fd = -1;
         }
         file_close(fd);
     }
     buffer_free(&ids);
-    if (status) t->mark = (file_mark){0};  /* list it again */
+    if (status) t->version = (file_version){0};  /* list it again */
     return status;
 }
 

@@ -9,8 +9,8 @@
 #ifndef VEL_TRAIL_H
 #define VEL_TRAIL_H
 
+#include "log/file_version.h"
 #include "log/log.h"
-#include "log/mark.h"
 
 typedef struct {
     vel_log *log;
@@ -18,9 +18,9 @@ typedef struct {
     uint32_t count, capacity;
     uint64_t known_id;        /* segments up to it are in the log, or of no interest */
     uint64_t old_id;          /* some up to it may be left over from a compaction */
-    int unborn;               /* the newest file, while it has no header; -1: none */
-    uint64_t unborn_id;
-    file_mark mark;           /* of the directory */
+    int headerless;               /* the newest file, while it has no header; -1: none */
+    uint64_t headerless_id;
+    file_version version;           /* of the directory */
 } vel_trail;
 
 /* Begin behind the last segment of the log. */

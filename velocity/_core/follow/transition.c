@@ -23,7 +23,7 @@ static vel_status find_instant(vel_follower *f, snapshot *s, vel_error *error) {
         return vel_fail(error, VEL_E_IO, ENOENT, in->path, 0, "the database was removed");
     if (!status) status = trail_look(&f->trail, error);
     for (int i = 0; i < SNAPSHOT_TRIES && !status; i++) {
-        status = manifest_mark(in, &s->file, error);
+        status = manifest_snapshot(in, &s->file, error);
         if (!status) status = trail_durable(&f->trail, f->current, &s->seq, error);
         if (!status && manifest_is_current(in, &s->file)) return VEL_OK;
     }

@@ -58,7 +58,7 @@ typedef struct {
     uint64_t documents;       /* with a list at one of them */
     uint32_t ever;            /* bit i: there was one at field i since the index was created */
     bool unsure;              /* `documents` is not known: `fields` only grows */
-} index_lists;
+} index_multikey_state;
 
 typedef struct vel_index {
     /* Constant after creation. */
@@ -75,7 +75,7 @@ typedef struct vel_index {
     uint32_t holds;           /* atomic: the collection's, and those of index_find */
     uint32_t state;           /* atomic: index_state; changed under commit_lock, latch closed */
     uint64_t covered;         /* it has the documents with tags below this one; commit_lock */
-    index_lists lists;
+    index_multikey_state lists;
     vel_latch latch;
     vel_btree tree;           /* see Threads, above */
     size_t batch_inserts;     /* while a batch reserves; commit_lock */
@@ -83,7 +83,7 @@ typedef struct vel_index {
     uint32_t fields[INDEX_FIELDS_MAX];        /* that the paths begin with */
     uint32_t where_fields[FILTER_FUSED_MAX];  /* of `where`'s conditions on fields */
     /* Bit i % 64 for each field i that a path, or one of `where`'s, begins with. */
-    uint64_t looks_at, where_looks_at;
+    uint64_t field_mask, where_field_mask;
 } vel_index;
 
 /* The indexes of a collection, in the order of creation. Guarded by commit_lock. NULL: none. */
@@ -103,7 +103,7 @@ VEL_INLINE bool index_covers(const vel_index *ix, uint64_t hash) {
 /* The fields at which some document may have a list. Bit i stands for field i, and is set before
  * such a document has entries. The upper half counts the changes of these bits. So a caller that
  * finds the same number again knows that there was no list in between. Any thread. */
-#define INDEX_LISTS 0xFFFFFFFFu
+#define INDEX_MULTIKEY_MASK 0xFFFFFFFFu
 VEL_INLINE uint64_t index_multikey(const vel_index *ix) {
     return atomic_get_acquire(&ix->lists.fields);
 }
@@ -156,42 +156,43 @@ uint64_t index_memory(const vel_collection *c);
 /* --- index_keys.c: makes keys of documents ---------------------------------------------------- */
 
 /* The keys of one document in one index: distinct, in order, without the hash. */
-typedef struct { uint32_t at, size; } index_spot;
+typedef struct { uint32_t at, size; } index_key_span;
 typedef struct {
     vel_buffer bytes;
-    vel_buffer spots;         /* of index_spot */
+    vel_buffer spans;         /* of index_key_span */
     size_t count;
     uint32_t lists;           /* bit i: there is a list at field i */
     uint8_t bytes_few[256];
-    index_spot spots_few[8];
+    index_key_span spans_few[8];
 } index_keys;
 void index_keys_open(index_keys *k);
 void index_keys_free(index_keys *k);
-VEL_INLINE const index_spot *index_keys_spots(const index_keys *k) {
-    return (const index_spot *)(const void *)k->spots.data;
+VEL_INLINE const index_key_span *index_keys_spans(const index_keys *k) {
+    return (const index_key_span *)(const void *)k->spans.data;
 }
 
-/* Replace *k by the keys of a body. Returns VEL_OK; VEL_E_UNFIT with error->what: a key over
+/* Replace *k by the keys of a body. Returns VEL_OK; VEL_E_UNINDEXABLE with error->what: a key over
  * INDEX_KEY_MAX, or lists in two fields; VEL_E_CORRUPT; VEL_E_NOMEM. Any thread. */
 vel_status index_keys_of(vel_index *ix, const uint8_t *body, size_t size, index_keys *k,
                          vel_error *error);
-/* The same in two steps, for a body whose values index_fields has found. index_takes tells whether
- * the document belongs in the index, and index_keys_found makes its keys. Both require commit_lock.
+/* The same in two steps, for a body whose values index_fields has found. index_includes tells
+ * whether the document belongs in the index, and index_keys_found makes its keys. Both require
+ * commit_lock.
  */
-bool index_takes(const vel_index *ix, index_body b, const index_value *values);
+bool index_includes(const vel_index *ix, index_body b, const index_value *values);
 vel_status index_keys_found(vel_index *ix, index_body b, const index_value *values, index_keys *k,
                             vel_error *error);
 
-/* --- index_lists.c: which fields have lists. All require commit_lock -------------------------- */
+/* --- index_multikey.c: which fields have lists. All require commit_lock ----------------------- */
 
 /* Count a document that has lists at these fields, before its entries come. Stop counting it after
  * they have gone. */
-void index_lists_add(vel_index *ix, uint32_t fields);
-void index_lists_remove(vel_index *ix);
+void index_multikey_add(vel_index *ix, uint32_t fields);
+void index_multikey_remove(vel_index *ix);
 /* Note that a counted document has lists at these fields, too. */
-void index_lists_mark(vel_index *ix, uint32_t fields);
+void index_multikey_mark(vel_index *ix, uint32_t fields);
 /* Call it when writes are undone. Documents may have lists again wherever there were any. */
-void index_lists_restore(vel_collection *c);
+void index_multikey_restore(vel_collection *c);
 
 /* --- index_apply.c: changes indexes together with the writes of a batch ----------------------- */
 
@@ -229,8 +230,8 @@ typedef struct index_batch {
     index_change *changes;    /* in the order of operations */
     size_t count, capacity;
     size_t published;         /* changes that were made */
-    uint32_t *places;         /* of unique indexes' keys: index + 1 of the newest change */
-    size_t place_count;       /* a power of two, or 0 */
+    uint32_t *slots;         /* of unique indexes' keys: index + 1 of the newest change */
+    size_t slot_count;       /* a power of two, or 0 */
     index_undo *undos;        /* of operations that are not published yet, in order */
     index_keys before, after; /* of the operation at hand */
     btree_path paths_ahead[INDEX_AHEAD];  /* of change i, from the first on, at i % INDEX_AHEAD */
@@ -247,13 +248,13 @@ typedef struct {
     bool expired;             /* what was before no longer counted: its keys are checked anew */
     bool again;               /* `before` is what the batch itself has made */
     bool in_table;            /* the document was there before the batch */
-    bool twin;                /* the batch has changed another document of the hash before */
+    bool collision;                /* the batch has changed another document of the hash before */
     bool alone;               /* index_plan's: surely no other document has this hash */
 } index_write;
 
 /* Note what an operation will change in its collection's indexes. Nothing changes yet. Returns
- * VEL_OK; VEL_E_UNIQUE with error->conflict; VEL_E_UNFIT; VEL_BUSY (a document on disk must be
- * read, and nonblock); VEL_E_NOMEM, _IO, _CORRUPT. Requires commit_lock. */
+ * VEL_OK; VEL_E_UNIQUE with error->conflict; VEL_E_UNINDEXABLE; VEL_BUSY (a document on disk must
+ * be read, and nonblock); VEL_E_NOMEM, _IO, _CORRUPT. Requires commit_lock. */
 vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
                       vel_error *error);
 /* Do every part of the noted changes that can fail. Most insertions are made at once, because
@@ -276,7 +277,7 @@ void index_undo_apply(const index_undo *u);
 /* An index goes: forget it. */
 void index_undo_forget(index_undo *u, const vel_index *ix);
 
-/* --- index_twin.c: documents of one hash ------------------------------------------------------ */
+/* --- index_collision.c: documents of one hash ------------------------------------------------- */
 
 VEL_INLINE void index_store_hash(uint8_t *p, uint64_t hash) {
     store_u64(p, __builtin_bswap64(hash));
@@ -288,15 +289,15 @@ typedef struct {
     const uint8_t *id;        /* NULL: there is none. Of the batch, of the slab, or of `cold` */
     uint32_t id_size;
     vel_buffer cold;
-} index_twin;
+} index_collision;
 /* Whether there is surely no twin. Requires commit_lock, and partitions_fault_in for the hash. */
-bool index_has_no_twin(const index_write *w);
+bool index_has_no_collision(const index_write *w);
 /* Find a twin that has a key, as the earlier operations of the batch have left it. A twin that has
  * expired by `now` does not count. The caller frees out->cold. VEL_OK, VEL_BUSY, VEL_E_*. Requires
  * the same. */
-vel_status index_find_twin(vel_engine *e, vel_index *ix, const index_write *w, const uint8_t *key,
-                           uint32_t size, int64_t now, bool nonblock, index_twin *out,
-                           vel_error *error);
+vel_status index_find_collision(vel_engine *e, vel_index *ix, const index_write *w,
+                                const uint8_t *key, uint32_t size, int64_t now, bool nonblock,
+                                index_collision *out, vel_error *error);
 
 /* --- index_scan.c: reading -------------------------------------------------------------------- */
 

@@ -3,7 +3,7 @@
 #include "index/index.h"
 #include "keydir/partition.h"
 
-#define PLACES_MIN 64u
+#define SLOTS_MIN 64u
 #define BYTES_AHEAD 1024u  /* of what a batch notes are being fetched */
 
 VEL_INLINE bool change_tree(vel_index *ix, const uint8_t *entry, uint32_t size, bool insert) {
@@ -18,21 +18,21 @@ void index_batch_clear(index_batch *b) {
     for (size_t i = b->published; i < b->count; i++) {
         const index_change *c = &b->changes[i];
         if (c->early) change_tree(c->index, b->bytes.data + c->at, c->size, false);
-        if (c->counted) index_lists_remove(c->index);
+        if (c->counted) index_multikey_remove(c->index);
     }
     b->count = b->published = b->bytes.size = 0;
-    if (b->place_count) memset(b->places, 0, b->place_count * sizeof *b->places);
+    if (b->slot_count) memset(b->slots, 0, b->slot_count * sizeof *b->slots);
     while (b->undos) {
         index_undo *next = b->undos->next;
         free(b->undos);
         b->undos = next;
     }
-    if (b->place_count > 16 * PLACES_MIN) index_batch_free(b);  /* kept small between batches */
+    if (b->slot_count > 16 * SLOTS_MIN) index_batch_free(b);  /* kept small between batches */
 }
 
 void index_batch_free(index_batch *b) {
     free(b->changes);
-    free(b->places);
+    free(b->slots);
     buffer_free(&b->bytes);
     index_keys_free(&b->before);
     index_keys_free(&b->after);
@@ -46,32 +46,32 @@ static uint32_t *place_of(const index_batch *b, const vel_index *ix, const uint8
                           uint32_t size) {
     uint64_t at = xxh3_64(key, size, (uint64_t)(uintptr_t)ix);
     for (;; at++) {
-        uint32_t *place = &b->places[at & (b->place_count - 1)];
-        if (!*place) return place;
-        const index_change *c = &b->changes[*place - 1];
+        uint32_t *slot = &b->slots[at & (b->slot_count - 1)];
+        if (!*slot) return slot;
+        const index_change *c = &b->changes[*slot - 1];
         if (c->index == ix && c->size - INDEX_HASH_SIZE == size &&
             memcmp(b->bytes.data + c->at, key, size) == 0)
-            return place;
+            return slot;
     }
 }
 
 static void place_change(index_batch *b, size_t i) {
     index_change *c = &b->changes[i];
-    uint32_t *place = place_of(b, c->index, b->bytes.data + c->at, c->size - INDEX_HASH_SIZE);
-    c->next = *place;
-    *place = (uint32_t)i + 1;
+    uint32_t *slot = place_of(b, c->index, b->bytes.data + c->at, c->size - INDEX_HASH_SIZE);
+    c->next = *slot;
+    *slot = (uint32_t)i + 1;
 }
 
 /* At most half full. */
-static vel_status places_reserve(index_batch *b) {
-    if (b->place_count >= 2 * (b->count + 1)) return VEL_OK;
-    size_t count = b->place_count ? 2 * b->place_count : PLACES_MIN;
+static vel_status key_slots_reserve(index_batch *b) {
+    if (b->slot_count >= 2 * (b->count + 1)) return VEL_OK;
+    size_t count = b->slot_count ? 2 * b->slot_count : SLOTS_MIN;
     while (count < 2 * (b->count + 1)) count *= 2;
-    uint32_t *places = calloc(count, sizeof *places);
-    if (!places) return VEL_E_NOMEM;
-    free(b->places);
-    b->places = places;
-    b->place_count = count;
+    uint32_t *slots = calloc(count, sizeof *slots);
+    if (!slots) return VEL_E_NOMEM;
+    free(b->slots);
+    b->slots = slots;
+    b->slot_count = count;
     for (size_t i = 0; i < b->count; i++)
         if (b->changes[i].index->unique) place_change(b, i);
     return VEL_OK;
@@ -107,7 +107,7 @@ VEL_INLINE vel_status add_change(index_batch *b, vel_index *ix, const index_writ
                                  const uint8_t *key, uint32_t size, bool insert, bool shared) {
     vel_status status = buffer_reserve(&b->bytes, size + INDEX_HASH_SIZE);
     if (!status) status = array_reserve(b->changes, b->count, b->capacity, 1, 16);
-    if (!status && ix->unique) status = places_reserve(b);
+    if (!status && ix->unique) status = key_slots_reserve(b);
     if (status) return status;
     uint8_t *to = b->bytes.data + b->bytes.size;
     __builtin_prefetch(to + BYTES_AHEAD, 1);
@@ -116,7 +116,7 @@ VEL_INLINE vel_status add_change(index_batch *b, vel_index *ix, const index_writ
     index_store_hash(to + size, w->hash);
     b->changes[b->count] =
         (index_change){.index = ix, .at = b->bytes.size, .size = size + INDEX_HASH_SIZE,
-                       .write = w->write, .insert = insert, .again = w->again || w->twin,
+                       .write = w->write, .insert = insert, .again = w->again || w->collision,
                        .shared = shared, .id = w->id, .id_size = w->id_size};
     b->bytes.size += size + INDEX_HASH_SIZE;
     if (ix->unique) place_change(b, b->count);
@@ -181,12 +181,12 @@ static vel_status check_holder(vel_engine *e, vel_index *ix, const index_write *
                                const uint8_t *key, uint32_t size, uint64_t hash, int64_t now,
                                bool nonblock, vel_error *error) {
     index_write any = *w;
-    index_twin holder;
+    index_collision holder;
     any.hash = hash;
-    any.in_table = any.twin = false;
+    any.in_table = any.collision = false;
     vel_status status = partitions_fault_in(e, ix->collection, hash, nonblock, error);
     if (status) return status;
-    status = index_find_twin(e, ix, &any, key, size, now, nonblock, &holder, error);
+    status = index_find_collision(e, ix, &any, key, size, now, nonblock, &holder, error);
     if (!status && holder.id) status = refuse(ix, w, key, size, holder.id, holder.id_size, error);
     buffer_free(&holder.cold);
     return status;
@@ -207,13 +207,13 @@ static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *
                                const uint8_t *key, uint32_t size, int64_t now, bool nonblock,
                                vel_error *error) {
     const index_batch *b = e->index_batch;
-    index_twin other = {0};
+    index_collision other = {0};
     vel_status status = VEL_OK;
-    if (!w->alone) status = index_find_twin(e, ix, w, key, size, now, nonblock, &other, error);
+    if (!w->alone) status = index_find_collision(e, ix, w, key, size, now, nonblock, &other, error);
     if (!status && other.id) status = refuse(ix, w, key, size, other.id, other.id_size, error);
     buffer_free(&other.cold);
     if (status) return status;
-    uint32_t chain = b->place_count ? *place_of(b, ix, key, size) : 0;
+    uint32_t chain = b->slot_count ? *place_of(b, ix, key, size) : 0;
     for (uint32_t i = chain; i; i = b->changes[i - 1].next) {
         const index_change *c = &b->changes[i - 1];
         uint64_t hash = index_load_hash(b->bytes.data + c->at + size);
@@ -237,10 +237,10 @@ static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *
 
 /* --- planning --------------------------------------------------------------------------------- */
 
-static int compare_spots(const index_keys *a, size_t i, const index_keys *b, size_t j) {
+static int compare_spans(const index_keys *a, size_t i, const index_keys *b, size_t j) {
     if (i == a->count) return 1;
     if (j == b->count) return -1;
-    const index_spot *x = &index_keys_spots(a)[i], *y = &index_keys_spots(b)[j];
+    const index_key_span *x = &index_keys_spans(a)[i], *y = &index_keys_spans(b)[j];
     int order = memcmp(a->bytes.data + x->at, b->bytes.data + y->at,
                        x->size < y->size ? x->size : y->size);
     return order ? order : (x->size > y->size) - (x->size < y->size);
@@ -253,23 +253,24 @@ static vel_status note_difference(vel_engine *e, vel_index *ix, const index_writ
     vel_status status = VEL_OK;
     bool checks = ix->unique && index_state_of(ix) != INDEX_BUILDING;
     for (size_t i = 0, j = 0; !status && (i < before->count || j < after->count);) {
-        int order = compare_spots(before, i, after, j);
-        const index_spot *spot = order < 0 ? &index_keys_spots(before)[i]
-                                           : &index_keys_spots(after)[j];
+        int order = compare_spans(before, i, after, j);
+        const index_key_span *spot = order < 0 ? &index_keys_spans(before)[i]
+                                           : &index_keys_spans(after)[j];
         const uint8_t *key = (order < 0 ? before : after)->bytes.data + spot->at;
         /* What had expired counts again: noted for operations behind; its entry is there. */
         bool comes = order > 0 || (order == 0 && checks && w->expired);
         if (checks && comes)
             status = check_unique(e, ix, w, key, spot->size, now, nonblock, error);
-        index_twin other = {0};
+        index_collision other = {0};
         if (!status && (order < 0 || (order && ix->tree.unloaded_count)) &&
             vel_unlikely(!w->alone)) {
-            status = index_find_twin(e, ix, w, key, spot->size, INT64_MIN, nonblock, &other, error);
+            status =
+                index_find_collision(e, ix, w, key, spot->size, INT64_MIN, nonblock, &other, error);
             buffer_free(&other.cold);
         }
         /* A change may be blind if it is sure to change something. */
         if (vel_unlikely(ix->tree.unloaded_count) && !status &&
-            (order ? !e->keyspaces.read || w->twin || other.id : comes))
+            (order ? !e->keyspaces.read || w->collision || other.id : comes))
             status = index_fault_in(e, ix, key, spot->size, w->hash, nonblock, error);
         if (!status && (order || comes))
             status = add_change(e->index_batch, ix, w, key, spot->size, comes, !comes && other.id);
@@ -288,7 +289,7 @@ static vel_status note_lists(vel_engine *e, vel_index *ix, const index_write *w,
     int8_t listed = (int8_t)((after != 0) - (b->before.lists != 0));
     if (!listed && !(after & ~(uint32_t)index_multikey(ix))) return VEL_OK;
     if (b->count == first) {  /* its keys stay as they are: one comes that is there */
-        const index_spot *spot = index_keys_spots(&b->after);
+        const index_key_span *spot = index_keys_spans(&b->after);
         const uint8_t *key = b->after.bytes.data + spot->at;
         vel_status status = index_fault_in(e, ix, key, spot->size, w->hash, nonblock, error);
         if (!status) status = add_change(b, ix, w, key, spot->size, true, true);
@@ -305,12 +306,13 @@ static vel_status plan_one(vel_engine *e, vel_index *ix, const index_write *w, u
                            int64_t now, bool nonblock, vel_error *error) {
     const index_fields *f = w->collection->indexes->fields;
     index_keys *before = &e->index_batch->before, *after = &e->index_batch->after;
-    bool was_in = w->before.body && index_takes(ix, w->before, f->before);
-    bool same = w->before.body && !(ix->where_looks_at & changed);
-    bool is_in = w->after.body && (same ? was_in : index_takes(ix, w->after, f->after));
+    bool was_in = w->before.body && index_includes(ix, w->before, f->before);
+    bool same = w->before.body && !(ix->where_field_mask & changed);
+    bool is_in = w->after.body && (same ? was_in : index_includes(ix, w->after, f->after));
     vel_status status = VEL_OK;
     /* Only what `where` looks at has changed, and the document stays where it was. */
-    if (was_in == is_in && !(ix->looks_at & changed) && !(w->expired && ix->unique)) return VEL_OK;
+    if (was_in == is_in && !(ix->field_mask & changed) && !(w->expired && ix->unique))
+        return VEL_OK;
     before->count = after->count = before->lists = after->lists = 0;
     if (is_in) status = index_keys_found(ix, w->after, f->after, after, error);
     /* An index that is being built refuses what does not fit, and takes the rest in its turn. */
@@ -331,15 +333,15 @@ vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
     vel_status status = VEL_OK;
     if (vel_unlikely(!list->fields || list->fields->names_seen != names_count(names)))
         status = index_fields_make(list, names);
-    if (status || index_fields_spared(list->fields, w->changes)) return status;
+    if (status || index_fields_untouched(list->fields, w->changes)) return status;
     uint64_t changed = index_fields_find(list->fields, w->before, w->after, w->changes);
     for (uint32_t i = 0; i < list->count && !status; i++) {
         vel_index *ix = list->at[i];
-        if (!((ix->looks_at | ix->where_looks_at) & changed) && !(w->expired && ix->unique))
+        if (!((ix->field_mask | ix->where_field_mask) & changed) && !(w->expired && ix->unique))
             continue;
         /* Once for all the entries that go, or that come blindly. */
         if ((w->before.body || ix->tree.unloaded_count) && !w->alone)
-            w->alone = index_has_no_twin(w);
+            w->alone = index_has_no_collision(w);
         status = plan_one(e, ix, w, changed, now, nonblock, error);
     }
     return status;
@@ -379,8 +381,8 @@ static vel_status make_undos(index_batch *b) {
 
 /* A document comes to have lists, or has them at other fields. */
 static void note_listed(index_change *c) {
-    if ((c->counted = c->listed > 0)) index_lists_add(c->index, c->lists);
-    else index_lists_mark(c->index, c->lists);
+    if ((c->counted = c->listed > 0)) index_multikey_add(c->index, c->lists);
+    else index_multikey_mark(c->index, c->lists);
 }
 
 /* In a tree an insertion may split a node of every level: room for many at once would be a multiple
@@ -434,7 +436,7 @@ index_undo *index_publish(vel_engine *e, size_t write) {
         if (c->write != write) break;
         __builtin_prefetch((const uint8_t *)c + BYTES_AHEAD);
         if (is_made_late(c)) changed = make_change(b, b->published);
-        if (vel_unlikely(c->listed < 0)) index_lists_remove(c->index);
+        if (vel_unlikely(c->listed < 0)) index_multikey_remove(c->index);
         size_t ahead = b->published + INDEX_AHEAD;
         if (ahead < b->count && is_made_late(&b->changes[ahead])) approach(b, ahead);
         if (u && !changed) u->items[i].index = NULL;  /* it is not undone either */

@@ -28,7 +28,7 @@ static vel_status check_document(checker *k, const uint8_t *record, const char *
         return VEL_E_CORRUPT;
     }
     for (size_t i = 0; i < k->keys.count; i++) {
-        const index_spot *spot = &index_keys_spots(&k->keys)[i];
+        const index_key_span *spot = &index_keys_spans(&k->keys)[i];
         memcpy(entry, k->keys.bytes.data + spot->at, spot->size);
         store_u64(entry + spot->size,
                   __builtin_bswap64(engine_hash(k->e, r.id, r.id_size)));

@@ -7,7 +7,7 @@
 /* Position + 1 of a field, 0: no index looks at it. */
 VEL_INLINE uint32_t find_name(const index_fields *f, uint32_t number, const uint8_t *name,
                               uint32_t size) {
-    uint32_t i = f->places[number % INDEX_FIELD_PLACES];
+    uint32_t i = f->slots[number % INDEX_FIELD_SLOTS];
     if (vel_likely(number)) {
         while (i && f->names[i - 1].number != number) i = f->names[i - 1].next;
         return i;
@@ -25,24 +25,24 @@ static uint32_t add_name(index_fields *f, const vel_path *path) {
     uint32_t number = atomic_get_relaxed(&part->number);
     uint32_t found = find_name(f, number, part->name, part->size);
     if (found) return found - 1;
-    uint32_t *place = &f->places[number % INDEX_FIELD_PLACES];
-    f->names[f->count] = (index_field_name){part, number, *place};
-    *place = f->count + 1;
+    uint32_t *slot = &f->slots[number % INDEX_FIELD_SLOTS];
+    f->names[f->count] = (index_field_name){part, number, *slot};
+    *slot = f->count + 1;
     return f->count++;
 }
 
 static void add_index(index_fields *f, vel_index *ix, const vel_names *names) {
-    ix->looks_at = ix->where_looks_at = 0;
+    ix->field_mask = ix->where_field_mask = 0;
     for (uint32_t i = 0; i < ix->field_count; i++) {
         path_resolve(&ix->paths[i], names);
         ix->fields[i] = add_name(f, &ix->paths[i]);
-        ix->looks_at |= (uint64_t)1 << ix->fields[i] % 64;
+        ix->field_mask |= (uint64_t)1 << ix->fields[i] % 64;
     }
     vel_filter *where = ix->where;
     if (!where) return;
     filter_resolve(where);
     for (uint32_t i = 0; i < where->path_count; i++)
-        ix->where_looks_at |= (uint64_t)1 << add_name(f, &where->paths[i]) % 64;
+        ix->where_field_mask |= (uint64_t)1 << add_name(f, &where->paths[i]) % 64;
     for (uint32_t i = 0; i < where->fused_count; i++)
         ix->where_fields[i] = add_name(f, filter_fused_path(where, i));
 }
@@ -59,7 +59,7 @@ vel_status index_fields_make(index_list *list, const vel_names *names) {
     list->fields = f;
     f->names_seen = names_findable(names);
     f->count = 0;
-    memset(f->places, 0, sizeof f->places);
+    memset(f->slots, 0, sizeof f->slots);
     f->before = (index_value *)(void *)&f->names[most];
     f->after = f->before + most;
     for (uint32_t i = 0; i < list->count; i++) add_index(f, list->at[i], names);
@@ -103,7 +103,7 @@ VEL_INLINE uint64_t find_values(const index_fields *f, index_body b, index_value
     return changed;
 }
 
-bool index_fields_spared(const index_fields *f, index_body changes) {
+bool index_fields_untouched(const index_fields *f, index_body changes) {
     vel_fields it;
     const uint8_t *value;
     if (!changes.body || fields_begin(&it, changes.body, changes.size) != VEL_OK) return false;

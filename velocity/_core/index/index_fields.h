@@ -21,7 +21,7 @@ typedef struct { const uint8_t *body; size_t size; } index_body;
 /* A value in a body. */
 typedef struct { const uint8_t *at, *end; } index_value;  /* at NULL: missing */
 
-#define INDEX_FIELD_PLACES 64u
+#define INDEX_FIELD_SLOTS 64u
 
 typedef struct {
     const path_part *name;     /* an index's, or its filter's */
@@ -32,7 +32,7 @@ typedef struct {
 typedef struct index_fields {
     uint32_t names_seen;       /* names there were when it was made */
     uint32_t count;
-    uint32_t places[INDEX_FIELD_PLACES];  /* by number: position + 1 of the first; 0: none */
+    uint32_t slots[INDEX_FIELD_SLOTS];  /* by number: position + 1 of the first; 0: none */
     index_value *before, *after;          /* of the operation at hand, by position */
     index_field_name names[];
 } index_fields;
@@ -47,6 +47,6 @@ vel_status index_fields_make(index_list *list, const vel_names *names);
 uint64_t index_fields_find(index_fields *f, index_body before, index_body after,
                            index_body changes);
 /* Whether a merge surely names none of the fields. Then its document need not be looked at. */
-bool index_fields_spared(const index_fields *f, index_body changes);
+bool index_fields_untouched(const index_fields *f, index_body changes);
 
 #endif

@@ -7,38 +7,39 @@
 
 void index_keys_open(index_keys *k) {
     buffer_borrow(&k->bytes, k->bytes_few, sizeof k->bytes_few);
-    buffer_borrow(&k->spots, (uint8_t *)k->spots_few, sizeof k->spots_few);
+    buffer_borrow(&k->spans, (uint8_t *)k->spans_few, sizeof k->spans_few);
     k->count = k->lists = 0;
 }
 
 void index_keys_free(index_keys *k) {
     buffer_free(&k->bytes);
-    buffer_free(&k->spots);
+    buffer_free(&k->spans);
 }
 
 static vel_status unfit(const vel_index *ix, vel_status status, const vel_path *path,
                         const char *why, vel_error *error) {
     if (status == VEL_E_CORRUPT) return body_unreadable(error);
-    if (status != VEL_E_TOO_LARGE && status != VEL_E_UNFIT) return status;
+    if (status != VEL_E_TOO_LARGE && status != VEL_E_UNINDEXABLE) return status;
     int size = path->text_size < 80 ? (int)path->text_size : 80;
-    return vel_fail(error, VEL_E_UNFIT, 0, NULL, 0, "index %.60s of collection %.60s: %.*s %s",
-                    ix->name, ix->collection->name, size, (const char *)path->text, why);
+    return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0,
+                    "index %.60s of collection %.60s: %.*s %s", ix->name, ix->collection->name,
+                    size, (const char *)path->text, why);
 }
 
 #define TOO_LONG "has a value whose key is longer than 1,024 bytes; an index takes no longer ones"
 #define TWO_LISTS "and another of its fields lead to lists; an index takes one per document"
 
-static vel_status add_spot(index_keys *k, size_t start) {
-    vel_status status = buffer_reserve(&k->spots, sizeof(index_spot));
+static vel_status add_span(index_keys *k, size_t start) {
+    vel_status status = buffer_reserve(&k->spans, sizeof(index_key_span));
     if (status) return status;
-    index_spot *spot = (index_spot *)(void *)(k->spots.data + k->spots.size);
-    *spot = (index_spot){(uint32_t)start, (uint32_t)(k->bytes.size - start)};
-    k->spots.size += sizeof(index_spot);
+    index_key_span *spot = (index_key_span *)(void *)(k->spans.data + k->spans.size);
+    *spot = (index_key_span){(uint32_t)start, (uint32_t)(k->bytes.size - start)};
+    k->spans.size += sizeof(index_key_span);
     k->count++;
     return VEL_OK;
 }
 
-/* --- one field ------------------------------------------------------------------------------- */
+/* --- one field -------------------------------------------------------------------------------- */
 
 typedef struct {
     index_keys *keys;
@@ -52,7 +53,7 @@ static void add_value(field_reader *r, const uint8_t *value, const uint8_t *end)
     size_t start = bytes->size;
     r->status = value_key(value, end, r->names, start + INDEX_KEY_MAX, bytes);
     if (!r->status && r->descending) value_key_invert(bytes->data + start, bytes->size - start);
-    if (!r->status) r->status = add_spot(r->keys, start);
+    if (!r->status) r->status = add_span(r->keys, start);
 }
 
 static bool is_list(const uint8_t *value) { return *value == TAG_LIST8 || *value == TAG_LIST32; }
@@ -88,22 +89,22 @@ static int compare_placed(const void *a, const void *b) {
     return order ? order : (x->size > y->size) - (x->size < y->size);
 }
 
-static vel_status sort_spots(index_keys *k) {
-    index_spot *spots = (index_spot *)(void *)k->spots.data;
+static vel_status sort_spans(index_keys *k) {
+    index_key_span *spans = (index_key_span *)(void *)k->spans.data;
     size_t kept = 0;
     if (k->count < 2) return VEL_OK;
     placed *keys = malloc(k->count * sizeof *keys);
     if (!keys) return VEL_E_NOMEM;
     for (size_t i = 0; i < k->count; i++)
-        keys[i] = (placed){k->bytes.data + spots[i].at, spots[i].size};
+        keys[i] = (placed){k->bytes.data + spans[i].at, spans[i].size};
     qsort(keys, k->count, sizeof *keys, compare_placed);
     for (size_t i = 0; i < k->count; i++) {
         if (i && compare_placed(&keys[i - 1], &keys[i]) == 0) continue;
-        spots[kept++] = (index_spot){(uint32_t)(keys[i].key - k->bytes.data), keys[i].size};
+        spans[kept++] = (index_key_span){(uint32_t)(keys[i].key - k->bytes.data), keys[i].size};
     }
     free(keys);
     k->count = kept;
-    k->spots.size = kept * sizeof *spots;
+    k->spans.size = kept * sizeof *spans;
     return VEL_OK;
 }
 
@@ -111,7 +112,7 @@ static vel_status sort_spots(index_keys *k) {
 static vel_status read_field(vel_index *ix, uint32_t i, const uint8_t *body, size_t size,
                              index_keys *k, bool *list, vel_error *error) {
     field_reader r = {k, ix->collection->names, ix->descending[i] != 0, false, VEL_OK};
-    k->bytes.size = k->spots.size = k->count = 0;
+    k->bytes.size = k->spans.size = k->count = 0;
     path_visit(&ix->paths[i], body, size, visit_value, &r);
     /* Nothing to enter in the list on the way. */
     if (!r.status && !k->count) {
@@ -120,16 +121,16 @@ static vel_status read_field(vel_index *ix, uint32_t i, const uint8_t *body, siz
     }
     if (r.status) return unfit(ix, r.status, &ix->paths[i], TOO_LONG, error);
     *list = r.list;
-    return sort_spots(k);
+    return sort_spans(k);
 }
 
-/* --- a document ------------------------------------------------------------------------------ */
+/* --- a document ------------------------------------------------------------------------------- */
 
 /* Strings `more` behind every key of *k; one of both has one key. */
 static vel_status join(index_keys *k, const index_keys *more) {
     index_keys joined;
     vel_status status = VEL_OK;
-    const index_spot *head = index_keys_spots(k), *tail = index_keys_spots(more);
+    const index_key_span *head = index_keys_spans(k), *tail = index_keys_spans(more);
     index_keys_open(&joined);
     for (size_t i = 0; i < k->count && !status; i++) {
         for (size_t j = 0; j < more->count && !status; j++) {
@@ -142,17 +143,17 @@ static vel_status join(index_keys *k, const index_keys *more) {
             memcpy(joined.bytes.data + start + head[i].size, more->bytes.data + tail[j].at,
                    tail[j].size);
             joined.bytes.size += sum;
-            status = add_spot(&joined, start);
+            status = add_span(&joined, start);
         }
     }
-    k->bytes.size = k->spots.size = k->count = 0;
+    k->bytes.size = k->spans.size = k->count = 0;
     if (!status) status = buffer_reserve(&k->bytes, joined.bytes.size);
-    if (!status) status = buffer_reserve(&k->spots, joined.spots.size);
+    if (!status) status = buffer_reserve(&k->spans, joined.spans.size);
     if (!status) {
         memcpy(k->bytes.data, joined.bytes.data, joined.bytes.size);
-        memcpy(k->spots.data, joined.spots.data, joined.spots.size);
+        memcpy(k->spans.data, joined.spans.data, joined.spans.size);
         k->bytes.size = joined.bytes.size;
-        k->spots.size = joined.spots.size;
+        k->spans.size = joined.spans.size;
         k->count = joined.count;
     }
     index_keys_free(&joined);
@@ -171,7 +172,7 @@ static vel_status read_lists(vel_index *ix, const uint8_t *body, size_t size, in
     for (uint32_t i = 1; i < ix->field_count && !status; i++) {
         status = read_field(ix, i, body, size, &field, &list, error);
         if (!status && list && lists)
-            status = unfit(ix, VEL_E_UNFIT, &ix->paths[i], TWO_LISTS, error);
+            status = unfit(ix, VEL_E_UNINDEXABLE, &ix->paths[i], TWO_LISTS, error);
         if (!status) lists |= (uint32_t)list << i;
         if (!status)
             status = unfit(ix, join(k, &field), &ix->paths[i], TOO_LONG, error);
@@ -182,7 +183,7 @@ static vel_status read_lists(vel_index *ix, const uint8_t *body, size_t size, in
 }
 
 /* values NULL, here and below: they are to be looked for. */
-bool index_takes(const vel_index *ix, index_body b, const index_value *values) {
+bool index_includes(const vel_index *ix, index_body b, const index_value *values) {
     const vel_filter *where = ix->where;
     if (vel_likely(!where)) return true;
     if (!values) return filter_matches(where, b.body, b.size);
@@ -210,7 +211,7 @@ VEL_INLINE index_value find_value(const vel_index *ix, uint32_t i, index_body b,
 
 vel_status index_keys_found(vel_index *ix, index_body b, const index_value *values, index_keys *k,
                             vel_error *error) {
-    k->bytes.size = k->spots.size = k->count = k->lists = 0;
+    k->bytes.size = k->spans.size = k->count = k->lists = 0;
     for (uint32_t i = 0; i < ix->field_count; i++) {
         bool list = false;
         index_value v = find_value(ix, i, b, values, &list);
@@ -222,7 +223,7 @@ vel_status index_keys_found(vel_index *ix, index_body b, const index_value *valu
         if (ix->descending[i])
             value_key_invert(k->bytes.data + start, k->bytes.size - start);
     }
-    return add_spot(k, 0);
+    return add_span(k, 0);
 }
 
 vel_status index_keys_of(vel_index *ix, const uint8_t *body, size_t size, index_keys *k,
@@ -232,5 +233,5 @@ vel_status index_keys_of(vel_index *ix, const uint8_t *body, size_t size, index_
         path_resolve(&ix->paths[i], ix->collection->names);
     if (ix->where) filter_resolve(ix->where);
     k->count = k->lists = 0;
-    return index_takes(ix, b, NULL) ? index_keys_found(ix, b, NULL, k, error) : VEL_OK;
+    return index_includes(ix, b, NULL) ? index_keys_found(ix, b, NULL, k, error) : VEL_OK;
 }

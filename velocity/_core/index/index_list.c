@@ -13,7 +13,7 @@ void index_release(vel_index *ix) {
 }
 
 static vel_status unfit(vel_error *error, const char *what) {
-    return vel_fail(error, VEL_E_UNFIT, 0, NULL, 0, "%s", what);
+    return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0, "%s", what);
 }
 
 /* Add a string and a flag to a hash. The flag is input, never part of the seed (xxh3.h). */
@@ -54,15 +54,16 @@ static vel_status fill(vel_index *ix, const index_definition *d, vel_error *erro
         const index_field *f = &d->fields[i];
         vel_status status = path_compile(&ix->paths[i], f->path, f->size);
         if (status == VEL_E_INVALID)
-            return vel_fail(error, VEL_E_UNFIT, 0, NULL, 0, "%.*s is no path to a field",
+            return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0, "%.*s is no path to a field",
                             f->size < 200 ? (int)f->size : 200, (const char *)f->path);
         if (status) return status;
         ix->descending[i] = f->descending;
         for (uint32_t j = 0; j < i; j++)
             if (ix->paths[j].text_size == f->size &&
                 memcmp(ix->paths[j].text, f->path, f->size) == 0)
-                return vel_fail(error, VEL_E_UNFIT, 0, NULL, 0, "the field %.*s is named twice",
-                                f->size < 200 ? (int)f->size : 200, (const char *)f->path);
+                return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0,
+                                "the field %.*s is named twice", f->size < 200 ? (int)f->size : 200,
+                                (const char *)f->path);
     }
     return VEL_OK;
 }
@@ -98,7 +99,7 @@ static vel_index *find_named(const vel_collection *c, const char *name) {
     return NULL;
 }
 
-vel_status index_enlist(vel_engine *e, vel_collection *c, vel_index *ix) {
+vel_status index_register(vel_engine *e, vel_collection *c, vel_index *ix) {
     engine_requires_lock(e);
     vel_status status = engine_usable(e);
     if (status) return status;

@@ -208,8 +208,8 @@ vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *read
         if (status == VEL_BUSY && !attached) status = read_anywhere(&r, locked);
     }
     if (e->options.bounded && e->directory) {
-        tally_add(&e->cache_hits, r.hits);
-        tally_add(&e->cache_misses, r.misses);
+        counter_add(&e->cache_hits, r.hits);
+        counter_add(&e->cache_misses, r.misses);
     }
     return status;
 }

@@ -27,7 +27,8 @@ VEL_INLINE void keydir_record(vel_engine *e, const vel_collection *c, uint64_t h
         write_buffer_begin(&e->keyspaces.write_buffer, c->keydir, KEYDIR_KEY_SIZE, inserted);
     if (!key) return;
     uint64_t reads = c->documents > KEYDIR_LARGE;
-    if (!inserted && (header & BLOCK_ADDRESS) < e->log.packed_end) reads += KEYDIR_DECOMPRESS_COST;
+    if (!inserted && (header & BLOCK_ADDRESS) < e->log.compressed_end)
+        reads += KEYDIR_DECOMPRESS_COST;
     if (vel_unlikely(reads))
         atomic_set_relaxed(&e->keyspaces.tail_reads, e->keyspaces.tail_reads + reads);
     store_u32(key, __builtin_bswap32((uint32_t)table_tag(hash)));

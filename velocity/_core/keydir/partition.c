@@ -171,7 +171,7 @@ vel_status partitions_fault_in(vel_engine *e, vel_collection *c, uint64_t hash, 
     uint64_t tag = table_tag(hash), partition = tag >> c->partitions->shift;
     /* A part may change while it is away if the reader sees that. */
     bool by_tag = e->keyspaces.read && !(c->partition_seq & SEQ_REBUILDING);
-    if (by_tag && (table_has_tag(&c->table, hash) || tag_filter_denies(c->filter, tag)))
+    if (by_tag && (table_has_tag(&c->table, hash) || tag_filter_excludes(c->filter, tag)))
         return VEL_OK;
     if (nonblock) return VEL_BUSY;
     if (!error) error = &own;

@@ -96,8 +96,8 @@ vel_status engine_readable(const vel_engine *e, const vel_collection *c) {
 /* Where documents go for good, an id that is not there is a miss. */
 VEL_INLINE void count_read(vel_engine *e, vel_status status) {
     if (!e->options.bounded) return;
-    if (!status) tally_add(&e->cache_hits, 1);
-    else if (status == VEL_NOT_FOUND && engine_is_cache(e)) tally_add(&e->cache_misses, 1);
+    if (!status) counter_add(&e->cache_hits, 1);
+    else if (status == VEL_NOT_FOUND && engine_is_cache(e)) counter_add(&e->cache_misses, 1);
 }
 
 vel_status engine_read(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
@@ -226,7 +226,7 @@ static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, 
     if (status != VEL_END) return status;
     key->at = s.at + 1;
     if (s.cold) engine_admit(e, c, key->hash, s.cold, out->data + s.at);
-    if (e->options.bounded) tally_add(s.cold ? &e->cache_misses : &e->cache_hits, 1);
+    if (e->options.bounded) counter_add(s.cold ? &e->cache_misses : &e->cache_hits, 1);
     return VEL_OK;
 }
 
@@ -280,8 +280,8 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
         *done += !status;
     }
     if (e->options.bounded) {
-        tally_add(&e->cache_hits, hits);
-        tally_add(&e->cache_misses, misses);
+        counter_add(&e->cache_hits, hits);
+        counter_add(&e->cache_misses, misses);
     }
     return status;
 }
@@ -330,7 +330,7 @@ static size_t without_new(vel_engine *e, const vel_write **writes, size_t count)
     for (size_t i = 0; i < count; i++)
         tag_filter_prefetch(writes[i]->collection->filter, table_tag(writes[i]->hash));
     for (size_t i = 0; i < count; i++)
-        if (!tag_filter_denies(writes[i]->collection->filter, table_tag(writes[i]->hash)))
+        if (!tag_filter_excludes(writes[i]->collection->filter, table_tag(writes[i]->hash)))
             writes[left++] = writes[i];
     pthread_mutex_unlock(&e->commit_lock);
     return left;

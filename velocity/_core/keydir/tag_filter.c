@@ -14,9 +14,9 @@ void tag_filter_add(tag_filter *f, uint64_t tag) {
     f->tags++;
 }
 
-bool tag_filter_denies(tag_filter *f, uint64_t tag) {
+bool tag_filter_excludes(tag_filter *f, uint64_t tag) {
     if (!f) return false;
-    return (tag < f->known && bloom_denies(*tag_filter_word(f, tag), tag)) ||
+    return (tag < f->known && bloom_excludes(*tag_filter_word(f, tag), tag)) ||
            f->misses[tag % FILTER_MISSES] == tag + 1;
 }
 

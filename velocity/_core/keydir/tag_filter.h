@@ -31,7 +31,7 @@ VEL_INLINE void tag_filter_prefetch(tag_filter *f, uint64_t tag) {
 }
 void tag_filter_add(tag_filter *f, uint64_t tag);
 /* Whether surely no document has the tag. f may be NULL. */
-bool tag_filter_denies(tag_filter *f, uint64_t tag);
+bool tag_filter_excludes(tag_filter *f, uint64_t tag);
 /* Note that the map has no document with this tag. VEL_OK, or as keydir_next. Requires:
  * keyspaces.read. */
 vel_status tag_filter_miss(vel_engine *e, vel_collection *c, uint64_t tag, vel_error *error);

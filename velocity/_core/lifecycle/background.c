@@ -58,7 +58,7 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
         /* In sync_writes mode what a background thread wrote, which waited for nothing. */
         if (e->options.sync_writes) changes_wake(e);
         (void)log_seal(&e->log, &e->commit_lock, false, &error);
-        catalog_let_stamps_back(e);
+        catalog_rewind_stamps(e);
         keep_opening_fast(e, stored);
     }
     /* What is still due then comes after the next sync, which others wait for. */

@@ -29,13 +29,13 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
     vel_status status = e->options.existing ? VEL_OK : directory_make(path, error);
     if (!status) status = directory_open(e->directory, path, error);
     e->options.data_dir = e->directory->path; /* the caller's goes */
-    e->directory->only_read = e->options.read_only;
+    e->directory->read_only = e->options.read_only;
     if (!status) status = engine_refuse_foreign(e, error);
     if (!status && !e->options.read_only)
         status = lock_take(e->directory, e->options.sync_writes, &e->lock_fd, &pid, error);
     if (status == VEL_E_LOCKED && error) error->offset = (uint64_t)pid;
     if (!status) status = engine_recover(e, error);
-    if (e->options.read_only) log_only_read(&e->log);
+    if (e->options.read_only) log_set_read_only(&e->log);
     return status;
 }
 
@@ -179,7 +179,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     }
     reserve_write_buffer(e);
     enable_memtables(e);
-    catalog_let_stamps_back(e);
+    catalog_rewind_stamps(e);
     compaction_begin(e);
     e->opened = true;
     e->log.guard = &e->commit_lock;
@@ -204,7 +204,7 @@ static vel_status store_all(vel_engine *e, vel_error *error) {
     if (atomic_get_acquire(&e->log.failed))
         return log_refuse(&e->log, error);
     log_drop_next(&e->log, &e->commit_lock);
-    vel_status status = log_check_there(&e->log, &e->commit_lock, true, error);
+    vel_status status = log_check_exists(&e->log, &e->commit_lock, true, error);
     if (!status) status = log_seal(&e->log, &e->commit_lock, true, error);
     pthread_mutex_lock(&e->catalog_lock);
     if (!status) checkpoint_close(e);

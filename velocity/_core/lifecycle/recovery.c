@@ -85,7 +85,7 @@ static vel_status open_segment(recovery *r, const manifest_segment *m, uint64_t 
                           "a segment that the manifest lists is missing");
     if (!status) status = file_size(s->fd, s->path, &size, r->error);
     if (!status) status = file_read(s->fd, s->path, 0, bytes, sizeof bytes, &got, r->error);
-    r->unborn = !status && segment_header_torn(bytes, got);
+    r->headerless = !status && segment_header_torn(bytes, got);
     if (!status && segment_header_read(bytes, got, &h, &why)) {
         status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, 0,
                           "a segment's header is damaged: %s", why);
@@ -94,9 +94,9 @@ static vel_status open_segment(recovery *r, const manifest_segment *m, uint64_t 
                           "the segment is not the one its name and the manifest say");
     } else if (!status && !m && segment_was_listed(&h)) {
         status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, 0, SEGMENT_TOO_NEW);
-    } else if (!status && m && segment_kind_packed(h.kind)) {
-        status = packed_open(s->fd, s->path, size, h.kind, h.salt, &s->packed, r->error);
-        if (!status && m->size != s->packed->size)
+    } else if (!status && m && segment_kind_compressed(h.kind)) {
+        status = compressed_open(s->fd, s->path, size, h.kind, h.salt, &s->compressed, r->error);
+        if (!status && m->size != s->compressed->size)
             status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, size,
                               "the segment has not the size that the manifest says");
     } else if (!status && m && m->size > size) {
@@ -167,7 +167,7 @@ static vel_status open_segments(recovery *r) {
         } else if (!status) {
             r->changed = true;
             status = append_segment(log, s);
-        } else if (r->unborn) {
+        } else if (r->headerless) {
             /* A compaction's output, or a log segment: then those after it do not follow on. */
             status = VEL_OK;
         }
@@ -177,8 +177,8 @@ static vel_status open_segments(recovery *r) {
 
 /* --- step 2: where the log ends --------------------------------------------------------------- */
 
-static vel_status damage(recovery *r, const vel_segment *s, uint64_t at, uint64_t seq,
-                         const char *why) {
+static vel_status corruption(recovery *r, const vel_segment *s, uint64_t at, uint64_t seq,
+                             const char *why) {
     return vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, at,
                     "damage in synced data (frame %llu, synced up to %llu): %s",
                     (unsigned long long)seq, (unsigned long long)r->durable_seq, why);
@@ -194,8 +194,8 @@ static vel_status walk_segment(recovery *r, vel_segment *s, vel_entries *entries
     *torn = false;
     if (!status && s->base_seq != e->log.seq + 1) {
         if (e->log.seq < r->durable_seq)
-            return damage(r, s, 24, e->log.seq + 1,
-                          "frames before this segment are missing; " BACKUP_ADVICE);
+            return corruption(r, s, 24, e->log.seq + 1,
+                              "frames before this segment are missing; " BACKUP_ADVICE);
         *torn = true;
         s->tail = at;
         return VEL_OK;
@@ -220,7 +220,7 @@ static vel_status walk_segment(recovery *r, vel_segment *s, vel_entries *entries
     if (status) return status;
     if ((*torn && e->log.seq < r->durable_seq) ||
         frame_search_durable(r->data.data, s->tail, at, s->salt, e->log.seq + 1))
-        return damage(r, s, at, e->log.seq + 1, why);
+        return corruption(r, s, at, e->log.seq + 1, why);
     if (*torn) e->torn_bytes += s->tail - at;
     s->tail = at;
     return VEL_OK;

@@ -50,8 +50,8 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     out->column_memory = e->column_memory;
     if (engine_evicts_tables(e))
         out->memory_beside_cache = e->cache.budget / EVICT_SHARE + CHECKPOINT_MEMORY;
-    out->cache_hits = tally_sum(&e->cache_hits);
-    out->cache_misses = tally_sum(&e->cache_misses);
+    out->cache_hits = counter_sum(&e->cache_hits);
+    out->cache_misses = counter_sum(&e->cache_misses);
     out->sequence = e->log.seq;
     out->durable_sequence = atomic_get_relaxed(&e->log.durable_seq);
     out->writes = e->write_count;
@@ -66,8 +66,8 @@ void engine_health(vel_engine *e, vel_health *out) {
     memset(out, 0, sizeof *out);
     vel_status status = VEL_OK;
     /* Compaction removes files that a reader still has. */
-    if (e->options.read_only) status = manifest_check_there(e->directory, &error);
-    else if (e->directory) status = log_check_there(&e->log, &e->commit_lock, true, &error);
+    if (e->options.read_only) status = manifest_check_exists(e->directory, &error);
+    else if (e->directory) status = log_check_exists(&e->log, &e->commit_lock, true, &error);
     bool gone = status != VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
     if (gone) snprintf(out->log, sizeof out->log, "%s", error.what);

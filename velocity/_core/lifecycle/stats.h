@@ -7,7 +7,7 @@
 #define VEL_STATS_H
 
 #include "base/base.h"
-#include "base/tally.h"
+#include "base/counter.h"
 
 struct vel_engine;
 

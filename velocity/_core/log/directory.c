@@ -83,7 +83,7 @@ static vel_status sync_opened(int at, const char *name, const char *path, vel_er
     if (!call_end(&call, e)) return VEL_OK;
     vel_status status = file_fail(error, e, path, opens ? "sync the directory to disk"
                                                         : "open the directory to sync it");
-    if (opens || !file_passes(e)) return status;
+    if (opens || !file_error_is_transient(e)) return status;
     /* No sync was tried, so that the next one loses nothing. */
     if (error) error->status = VEL_E_FULL;
     return VEL_E_FULL;

@@ -15,7 +15,7 @@
 
 typedef struct {
     int fd;                   /* -1: not open */
-    bool only_read;           /* no file in it is made, changed or removed */
+    bool read_only;           /* no file in it is made, changed or removed */
     char path[VEL_PATH_MAX];  /* the path that was opened */
 } vel_directory;
 

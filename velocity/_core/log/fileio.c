@@ -95,7 +95,7 @@ vel_status file_open(const vel_directory *in, const char *path, int mode, int *f
     return file_fail(error, e, path, mode & O_CREAT ? "open or create the file" : "open the file");
 }
 
-vel_status file_open_nameless(const char *path, int *fd, vel_error *error) {
+vel_status file_open_temporary(const char *path, int *fd, vel_error *error) {
     *fd = file_open_anonymous();
     return *fd >= 0 ? VEL_OK : file_fail(error, errno, path, "make a file without a name");
 }
@@ -358,7 +358,7 @@ void file_unmap(uint8_t *map, uint64_t size) {
 
 /* ---- whole files ---- */
 
-bool file_passes(int sys_errno) {
+bool file_error_is_transient(int sys_errno) {
     return sys_errno == ENOSPC || sys_errno == EDQUOT || sys_errno == EMFILE ||
            sys_errno == ENFILE || sys_errno == ENOMEM;
 }
@@ -369,8 +369,9 @@ static vel_status name_staged(char out[VEL_PATH_MAX], const char *path, vel_erro
     return vel_fail(error, VEL_E_INVALID, 0, path, 0, "the path is too long");
 }
 
-static vel_status full_if_it_passes(vel_status status, vel_error *error) {
-    return status && error && file_passes(error->sys_errno) ? error->status = VEL_E_FULL : status;
+static vel_status full_if_transient(vel_status status, vel_error *error) {
+    return status && error && file_error_is_transient(error->sys_errno) ? error->status = VEL_E_FULL
+                                                                        : status;
 }
 
 vel_status file_stage(const vel_directory *in, const char *path, const void *from, size_t size,
@@ -385,20 +386,20 @@ vel_status file_stage(const vel_directory *in, const char *path, const void *fro
         file_close(fd);
         if (status) file_discard(in, staged);
     }
-    return full_if_it_passes(status, error);
+    return full_if_transient(status, error);
 }
 
-vel_status file_take_staged(const vel_directory *in, const char *path, vel_error *error) {
+vel_status file_commit_staged(const vel_directory *in, const char *path, vel_error *error) {
     char staged[VEL_PATH_MAX];
     vel_status status = name_staged(staged, path, error);
     if (!status && (status = file_rename(in, staged, path, error))) file_discard(in, staged);
-    return full_if_it_passes(status, error);
+    return full_if_transient(status, error);
 }
 
 vel_status file_exchange(const vel_directory *in, const char *path, const void *from, size_t size,
                          vel_error *error) {
     vel_status status = file_stage(in, path, from, size, error);
-    return status ? status : file_take_staged(in, path, error);
+    return status ? status : file_commit_staged(in, path, error);
 }
 
 vel_status file_replace(const vel_directory *in, const char *path, const void *from, size_t size,

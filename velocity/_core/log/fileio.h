@@ -32,9 +32,9 @@ vel_status file_fail(vel_error *error, int e, const char *path, const char *form
     __attribute__((format(printf, 4, 5)));
 
 /* Whether a call failed because something is used up that may soon be free again. */
-bool file_passes(int sys_errno);
+bool file_error_is_transient(int sys_errno);
 /* Whether a call failed because the disk has no room. */
-VEL_INLINE bool file_met_full_disk(const vel_error *error) {
+VEL_INLINE bool file_error_is_disk_full(const vel_error *error) {
     return error->sys_errno == ENOSPC || error->sys_errno == EDQUOT;
 }
 
@@ -66,7 +66,7 @@ vel_status file_remove(const vel_directory *in, const char *path, vel_error *err
 /* Remove a file and ignore a failure: it does no harm if it stays. */
 void file_discard(const vel_directory *in, const char *path);
 /* Open a new file that has no name, and goes when it is closed. `path` is for messages. */
-vel_status file_open_nameless(const char *path, int *fd, vel_error *error);
+vel_status file_open_temporary(const char *path, int *fd, vel_error *error);
 /* Also true if this cannot be found out: opening the file will say why. */
 bool file_exists(const vel_directory *in, const char *path);
 /* Map `size` bytes shared and writable, also beyond the end of the file. Forks do not inherit the
@@ -89,7 +89,7 @@ vel_status file_exchange(const vel_directory *in, const char *path, const void *
 #define FILE_STAGED ".tmp"
 vel_status file_stage(const vel_directory *in, const char *path, const void *from, size_t size,
                       vel_error *error);
-vel_status file_take_staged(const vel_directory *in, const char *path, vel_error *error);
+vel_status file_commit_staged(const vel_directory *in, const char *path, vel_error *error);
 /* Append a whole file to *out. VEL_E_TOO_LARGE: it has more than size_max bytes. VEL_NOT_FOUND:
  * there is none. */
 vel_status file_load(const vel_directory *in, const char *path, uint64_t size_max, vel_buffer *out,

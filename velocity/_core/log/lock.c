@@ -154,7 +154,7 @@ vel_status lock_probe(const vel_directory *in, int64_t *holder_pid, vel_error *e
     return status;
 }
 
-bool lock_says_synced(const vel_directory *in) {
+bool lock_owner_syncs(const vel_directory *in) {
     char text[OWNER_MAX];
     int64_t pid;
     int fd = file_open_at(in->fd, "LOCK", O_RDONLY);

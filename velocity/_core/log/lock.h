@@ -22,7 +22,7 @@ vel_status lock_take(const vel_directory *in, bool synced, int *fd, int64_t *hol
 /* VEL_OK if nobody owns the directory, else as lock_take. Writes nothing. */
 vel_status lock_probe(const vel_directory *in, int64_t *holder_pid, vel_error *error);
 /* Whether there is an owner that has said `synced`. Writes nothing. */
-bool lock_says_synced(const vel_directory *in);
+bool lock_owner_syncs(const vel_directory *in);
 /* Release the locks. An fd below 0 is ignored. `in` must still be open. */
 void lock_release(const vel_directory *in, int fd);
 

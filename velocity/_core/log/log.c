@@ -68,7 +68,8 @@ static vel_log_map *map_new(vel_log *log, uint32_t count) {
 
 static void map_segment(vel_log *log, vel_log_map *map, uint32_t i) {
     map->items[i] = (log_item){log->list[i]->first, log->list[i]};
-    if (i && segment_kind_packed(log->list[i - 1]->kind)) log->packed_end = log->list[i]->first;
+    if (i && segment_kind_compressed(log->list[i - 1]->kind))
+        log->compressed_end = log->list[i]->first;
 }
 
 /* Have a map of the list. */
@@ -150,7 +151,7 @@ void log_fail(vel_log *log, const vel_error *error) {
                log->failed_text);
 }
 
-void log_only_read(vel_log *log) { atomic_set_release(&log->failed, LOG_READ_ONLY); }
+void log_set_read_only(vel_log *log) { atomic_set_release(&log->failed, LOG_READ_ONLY); }
 
 vel_status log_refuse(const vel_log *log, vel_error *error) {
     if (atomic_get_acquire(&log->failed) == LOG_READ_ONLY)
@@ -212,9 +213,9 @@ static vel_status check_named(const vel_segment *s, vel_error *error) {
     return vel_fail(error, VEL_E_IO, ENOENT, s->path, 0, REMOVED);
 }
 
-vel_status log_check_there(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
-                           vel_error *error) {
-    vel_status status = manifest_check_there(log->directory, error);
+vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
+                            vel_error *error) {
+    vel_status status = manifest_check_exists(log->directory, error);
     pthread_mutex_lock(commit_lock);
     for (uint32_t i = all ? 0 : log->count - !!log->count; i < log->count && !status; i++)
         if (!file_exists(log->directory, log->list[i]->path))
@@ -237,7 +238,7 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
         status = file_sync_mapped(s->fd, s->path, s->map, tails[i], error);
         if (!status) status = check_named(s, error);
     }
-    if (!status && count) status = manifest_check_there(log->directory, error);
+    if (!status && count) status = manifest_check_exists(log->directory, error);
     if (!status && created) status = directory_sync(log->directory, error);
     if (!status && created) {
         pthread_mutex_lock(commit_lock);
@@ -285,7 +286,7 @@ vel_status log_sync(vel_log *log, pthread_mutex_t *commit_lock, uint64_t seq, ve
     if (sync_queue_enter(&log->syncs, seq, &log->durable_seq, &log->failed)) {
         int64_t start = clock_monotonic_ns();
         vel_status status = sync_unsealed(log, commit_lock, error);
-        times_add(&log->sync_times, clock_monotonic_ns() - start, 1);
+        histogram_add(&log->sync_times, clock_monotonic_ns() - start, 1);
         sync_note(log, commit_lock, status, error);
         sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
         return status;

@@ -18,7 +18,7 @@
 #define VEL_LOG_H
 
 #include "base/base.h"
-#include "base/times.h"
+#include "base/histogram.h"
 #include "log/fileio.h"
 #include "log/mapped.h"
 #include "log/segment.h"
@@ -68,9 +68,9 @@ typedef struct vel_log {
      * segments (checkpoint/checkpoint.h). commit_lock. */
     bool defers_replacement;
     const vel_segment *replacement;
-    uint64_t packed_end;      /* no address from here on is in a packed segment; commit_lock */
+    uint64_t compressed_end;      /* no address from here on is in a packed segment; commit_lock */
     vel_sync_queue syncs;     /* decides which thread syncs or seals */
-    vel_times sync_times;     /* of syncs */
+    vel_histogram sync_times;     /* of syncs */
     /* Atomic: an I/O failure that may have lost acknowledged data: read-only until reopened. Or
      * LOG_READ_ONLY. */
     uint32_t failed;
@@ -235,8 +235,8 @@ vel_status log_sync_all(vel_log *log, pthread_mutex_t *commit_lock, vel_error *e
 void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock);
 /* Whether the manifest and the newest segment, or all, are still in the directory in which they are
  * open: VEL_OK, or VEL_E_IO with ENOENT. */
-vel_status log_check_there(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
-                           vel_error *error);
+vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
+                            vel_error *error);
 /* Sync, cut and unmap the segments that are full. With `all` seal the active one, too. Requires not
  * commit_lock. */
 vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_error *error);
@@ -250,7 +250,7 @@ void log_discard(vel_log *log);
 /* Latch a failure. */
 void log_fail(vel_log *log, const vel_error *error);
 /* Latch that nothing is to be written. */
-void log_only_read(vel_log *log);
+void log_set_read_only(vel_log *log);
 /* The error for a write to a latched log: VEL_E_FAILED with the reason, or VEL_E_READ_ONLY.
  * Requires: it is latched. */
 vel_status log_refuse(const vel_log *log, vel_error *error);

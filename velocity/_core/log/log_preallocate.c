@@ -120,7 +120,7 @@ static vel_status segment_create(const vel_log *log, uint64_t id, uint64_t map_s
     s->tail = SEGMENT_HEADER_SIZE;
     segment_name(s->path, sizeof s->path, log->directory, s->id, "seg");
     /* In a directory that was emptied it would look like what is left of a database. */
-    vel_status status = manifest_check_there(log->directory, error);
+    vel_status status = manifest_check_exists(log->directory, error);
     if (!status)
         status = file_open(log->directory, s->path, O_RDWR | O_CREAT | O_EXCL, &s->fd, error);
     if (!status) segment_opened(s);

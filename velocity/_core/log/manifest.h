@@ -25,8 +25,8 @@
 #define VEL_MANIFEST_H
 
 #include "base/base.h"
+#include "log/file_version.h"
 #include "log/fileio.h"
-#include "log/mark.h"
 
 #define MANIFEST_FORMAT 2
 #define MANIFEST_HEADER_SIZE 64u
@@ -78,7 +78,7 @@ typedef struct {
     int fd;                   /* -1: closed */
     /* Read before the size is taken, so that its slots count no entry beyond that size. */
     uint8_t header[MANIFEST_HEADER_SIZE];
-    file_mark mark;
+    file_version version;
 } manifest_file;
 
 /* The manifest's path, into `out` (VEL_PATH_MAX bytes). VEL_E_INVALID: it is too long. */
@@ -87,7 +87,7 @@ vel_status manifest_path(char *out, const vel_directory *in, vel_error *error);
 bool manifest_exists(const vel_directory *in);
 /* Whether the database is still in the directory in which it is open: VEL_OK, or VEL_E_IO with
  * ENOENT. Requires: its manifest was stored. */
-vel_status manifest_check_there(const vel_directory *in, vel_error *error);
+vel_status manifest_check_exists(const vel_directory *in, vel_error *error);
 /* Read the manifest. Returns VEL_NOT_FOUND when there is none, or VEL_E_CORRUPT with an offset. For
  * a newer format it returns VEL_E_CORRUPT, too, and says so. The caller calls manifest_free. */
 vel_status manifest_load(const vel_directory *in, vel_manifest *out, vel_error *error);
@@ -96,7 +96,7 @@ vel_status manifest_reload_collections(const vel_directory *in, vel_manifest *m,
 /* The steps of manifest_load: open the file; choose the instant, as often as needed; read what it
  * held at that instant; close it, also after a failure. */
 vel_status manifest_open(const vel_directory *in, manifest_file *file, vel_error *error);
-vel_status manifest_mark(const vel_directory *in, manifest_file *file, vel_error *error);
+vel_status manifest_snapshot(const vel_directory *in, manifest_file *file, vel_error *error);
 vel_status manifest_read(const vel_directory *in, const manifest_file *file, vel_manifest *out,
                          vel_error *error);
 void manifest_close(manifest_file *file);

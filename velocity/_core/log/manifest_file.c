@@ -13,7 +13,7 @@ vel_status manifest_path(char *out, const vel_directory *in, vel_error *error) {
 
 bool manifest_exists(const vel_directory *in) { return file_exists(in, "MANIFEST"); }
 
-vel_status manifest_check_there(const vel_directory *in, vel_error *error) {
+vel_status manifest_check_exists(const vel_directory *in, vel_error *error) {
     if (vel_likely(manifest_exists(in))) return VEL_OK;
     return vel_fail(error, VEL_E_IO, ENOENT, in->path, 0,
                     "the database was removed while it was open: nothing can be written; what can "
@@ -33,15 +33,15 @@ vel_status manifest_open(const vel_directory *in, manifest_file *file, vel_error
     return file_read(file->fd, path, 0, file->header, sizeof file->header, &got, error);
 }
 
-vel_status manifest_mark(const vel_directory *in, manifest_file *file, vel_error *error) {
-    if (mark_file(&file->mark, file->fd)) return VEL_OK;
+vel_status manifest_snapshot(const vel_directory *in, manifest_file *file, vel_error *error) {
+    if (file_version_read(&file->version, file->fd)) return VEL_OK;
     return file_fail(error, errno, in->path, "get the size of MANIFEST");
 }
 
 vel_status manifest_read(const vel_directory *in, const manifest_file *file, vel_manifest *out,
                          vel_error *error) {
     char path[VEL_PATH_MAX];
-    uint64_t where, size = file->mark.size;
+    uint64_t where, size = file->version.size;
     const char *why;
     size_t got;
     memset(out, 0, sizeof *out);
@@ -67,14 +67,14 @@ void manifest_close(manifest_file *file) {
 }
 
 bool manifest_is_current(const vel_directory *in, const manifest_file *file) {
-    return file->fd >= 0 && mark_matches(&file->mark, in, "MANIFEST");
+    return file->fd >= 0 && file_version_matches(&file->version, in, "MANIFEST");
 }
 
 vel_status manifest_load(const vel_directory *in, vel_manifest *out, vel_error *error) {
     manifest_file file;
     memset(out, 0, sizeof *out);
     vel_status status = manifest_open(in, &file, error);
-    if (!status) status = manifest_mark(in, &file, error);
+    if (!status) status = manifest_snapshot(in, &file, error);
     if (!status) status = manifest_read(in, &file, out, error);
     manifest_close(&file);
     return status;
@@ -134,7 +134,7 @@ static vel_status append(const vel_directory *in, const char *path, const manife
      * full disk may refuse it. */
     manifest_encode_slot(slot, size, tail->checksum);
     if (!status && file_write(fd, path, manifest_slot(tail->slot), slot, sizeof slot, error) &&
-        !file_met_full_disk(error))
+        !file_error_is_disk_full(error))
         status = VEL_E_IO;
     file_close(fd);
     return status;

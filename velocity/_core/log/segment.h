@@ -46,9 +46,9 @@
 #define VEL_SEGMENT_H
 
 #include "base/base.h"
+#include "base/xxh3.h"
 #include "log/directory.h"
 #include "value/record.h"
-#include "base/xxh3.h"
 
 #define SEGMENT_FORMAT 2
 #define SEGMENT_HEADER_SIZE 128u
@@ -60,12 +60,12 @@
 #define OP_SIZE_MAX (OP_HEADER_SIZE + (uint32_t)vel_align8(RECORD_SIZE_MAX))
 
 /* Format 1 has compacted segments of kinds 2 and 3, which are not written. */
-enum { SEGMENT_LOG = 1, SEGMENT_COMPACTED = 2, SEGMENT_PACKED = 3, SEGMENT_SPARSE = 4 };
+enum { SEGMENT_LOG = 1, SEGMENT_COMPACTED = 2, SEGMENT_COMPRESSED = 3, SEGMENT_SPARSE = 4 };
 VEL_INLINE bool segment_kind_known(uint32_t kind) {
     return kind >= SEGMENT_LOG && kind <= SEGMENT_SPARSE;
 }
-/* Whether the file is packed (packed.h). */
-VEL_INLINE bool segment_kind_packed(uint32_t kind) { return kind >= SEGMENT_PACKED; }
+/* Whether the file is packed (compressed.h). */
+VEL_INLINE bool segment_kind_compressed(uint32_t kind) { return kind >= SEGMENT_COMPRESSED; }
 enum { OP_PUT = 1, OP_DELETE = 2, OP_DEFINE = 3, OP_SKIP = 4 };
 #define OP_GAP_MAX (((uint32_t)1 << 24) - 1)
 

@@ -42,8 +42,8 @@ void open_files_keep(vel_open_files *f) {
 static void close_file(vel_segment *s) {
     if (s->fd >= 0) file_close(s->fd);
     s->fd = -1;
-    free(s->packed);
-    s->packed = NULL;
+    free(s->compressed);
+    s->compressed = NULL;
 }
 
 /* Close one that nobody reads, if possible one that was not read lately. Requires the lock. */
@@ -80,7 +80,7 @@ void segment_share(vel_segment *s, vel_open_files *f) {
     s->files = f;
     add(f, s);
     pthread_mutex_unlock(&f->lock);
-    segment_let(s);
+    segment_release(s);
 }
 
 void segment_free(vel_segment *s) {
@@ -120,8 +120,8 @@ static vel_status open_file(vel_segment *s, vel_error *error) {
                     h.salt != s->salt || h.kind != s->kind))
         status = vel_fail(error, VEL_E_CORRUPT, 0, s->path, 0,
                           "the file was damaged or replaced while the database was open");
-    if (!status && segment_kind_packed(s->kind))
-        status = packed_open(s->fd, s->path, size, s->kind, s->salt, &s->packed, error);
+    if (!status && segment_kind_compressed(s->kind))
+        status = compressed_open(s->fd, s->path, size, s->kind, s->salt, &s->compressed, error);
     if (status) close_file(s);
     return status;
 }
@@ -152,15 +152,16 @@ vel_status segment_hold(vel_segment *s, vel_error *error) {
     return VEL_OK;
 }
 
-void segment_let(vel_segment *s) { __atomic_sub_fetch(&s->holds, 1, __ATOMIC_RELEASE); }
+void segment_release(vel_segment *s) { __atomic_sub_fetch(&s->holds, 1, __ATOMIC_RELEASE); }
 
 vel_status segment_read(vel_segment *s, uint64_t offset, void *to, size_t size, size_t *got,
                         vel_error *error) {
     vel_status status = segment_hold(s, error);
     if (status) return status;
-    if (s->packed) status = packed_read(s->packed, s->fd, s->path, offset, to, size, got, error);
+    if (s->compressed)
+        status = compressed_read(s->compressed, s->fd, s->path, offset, to, size, got, error);
     else status = file_read(s->fd, s->path, offset, to, size, got, error);
-    segment_let(s);
+    segment_release(s);
     return status;
 }
 
@@ -172,7 +173,8 @@ vel_status segment_read_op(vel_segment *s, uint64_t address, void *to, size_t si
     }
     vel_status status = segment_hold(s, error);
     if (status) return status;
-    status = packed_read_op(s->packed, s->fd, s->path, address, to, size, got, offset, error);
-    segment_let(s);
+    status =
+        compressed_read_op(s->compressed, s->fd, s->path, address, to, size, got, offset, error);
+    segment_release(s);
     return status;
 }

@@ -4,14 +4,14 @@
  * more often, because a process may open only few files, and a log has hundreds. The file of a
  * segment that is written stays open.
  *
- * Threads: segment_hold and segment_let take no lock while the file is open. The lock of
+ * Threads: segment_hold and segment_release take no lock while the file is open. The lock of
  * vel_open_files is the innermost one.
  */
 #ifndef VEL_SEGMENT_FILE_H
 #define VEL_SEGMENT_FILE_H
 
+#include "log/compressed.h"
 #include "log/fileio.h"
-#include "log/packed.h"
 
 typedef struct vel_segment vel_segment;
 
@@ -32,7 +32,7 @@ struct vel_segment {
     uint8_t *map;             /* NULL once it is sealed */
     uint64_t map_size;        /* also the most it may grow to */
     uint64_t allocated;       /* bytes of blocks in the file */
-    vel_packed *packed;       /* owned, as long as the file is open; NULL: that is plain */
+    vel_compressed *compressed;       /* owned, as long as the file is open; NULL: that is plain */
     uint64_t ready;           /* bytes written, with zeros or frames: storing there is cheap */
     uint32_t piece;           /* bytes that one write of zeros makes ready */
     uint64_t tail;            /* bytes in use; the size once sealed */
@@ -41,7 +41,7 @@ struct vel_segment {
     bool on_disk;             /* header and directory entry are synced: the manifest may list it */
     bool dead;                /* compaction takes it out of the list. catalog_lock */
     vel_segment *next_obsolete; /* the next one that is not in the list any more; catalog_lock */
-    uint64_t damaged;         /* the compaction that found damage in it; 0: none. commit_lock */
+    uint64_t corrupt;         /* the compaction that found damage in it; 0: none. commit_lock */
     int64_t reread_at;        /* ns: when compaction tries again after a read error; likewise */
     /* Bytes of operations: all puts, the puts that are documents now (both as class_size says),
      * deletes. commit_lock. */
@@ -71,10 +71,10 @@ void segment_share(vel_segment *s, vel_open_files *f);
 /* Close the file and free the segment. Requires: only its maker holds it. */
 void segment_free(vel_segment *s);
 
-/* Keep its file open until segment_let. Meanwhile `fd` and `packed` are valid. VEL_E_IO or
+/* Keep its file open until segment_release. Meanwhile `fd` and `compressed` are valid. VEL_E_IO or
  * VEL_E_CORRUPT: the file is gone, or it is another one. */
 vel_status segment_hold(vel_segment *s, vel_error *error);
-void segment_let(vel_segment *s);
+void segment_release(vel_segment *s);
 /* Read bytes of a segment, packed or not. As file_read; damage is VEL_E_CORRUPT. */
 vel_status segment_read(vel_segment *s, uint64_t offset, void *to, size_t size, size_t *got,
                         vel_error *error);

@@ -3,14 +3,14 @@
 
 #define WAIT_NS ((int64_t)1000000)
 
-uint32_t gil_wanted;
+uint32_t gil_waiters;
 
 static pthread_mutex_t lock;   /* guards `turns` */
 static pthread_cond_t turned;
 static uint32_t waiting;       /* atomic: threads in gil_wait_turn */
 
 static void begin(void) {
-    gil_wanted = waiting = 0;
+    gil_waiters = waiting = 0;
     mutex_begin(&lock);
     cond_init(&turned);
 }
@@ -23,30 +23,30 @@ void gil_init(void) {
 }
 
 #ifdef VEL_FREE_THREADED
-void gil_want(void) {}
-void gil_got(void) {}
+void gil_request(void) {}
+void gil_acquired(void) {}
 
-void gil_block_calls(void) { __atomic_fetch_add(&gil_wanted, 1, __ATOMIC_SEQ_CST); }
+void gil_block_calls(void) { __atomic_fetch_add(&gil_waiters, 1, __ATOMIC_SEQ_CST); }
 
 void gil_unblock_calls(void) {
     pthread_mutex_lock(&lock);
-    __atomic_fetch_sub(&gil_wanted, 1, __ATOMIC_SEQ_CST);
+    __atomic_fetch_sub(&gil_waiters, 1, __ATOMIC_SEQ_CST);
     pthread_cond_broadcast(&turned);
     pthread_mutex_unlock(&lock);
 }
 
 void gil_wait_turn(void) {
     pthread_mutex_lock(&lock);
-    while (atomic_get_seq(&gil_wanted)) pthread_cond_wait(&turned, &lock);
+    while (atomic_get_seq(&gil_waiters)) pthread_cond_wait(&turned, &lock);
     pthread_mutex_unlock(&lock);
 }
 #else
 static uint64_t turns;  /* how often one got it while others waited for that */
 
-void gil_want(void) { __atomic_fetch_add(&gil_wanted, 1, __ATOMIC_SEQ_CST); }
+void gil_request(void) { __atomic_fetch_add(&gil_waiters, 1, __ATOMIC_SEQ_CST); }
 
-void gil_got(void) {
-    __atomic_fetch_sub(&gil_wanted, 1, __ATOMIC_SEQ_CST);
+void gil_acquired(void) {
+    __atomic_fetch_sub(&gil_waiters, 1, __ATOMIC_SEQ_CST);
     if (!atomic_get_seq(&waiting)) return;
     pthread_mutex_lock(&lock);
     turns++;
@@ -62,7 +62,7 @@ void gil_wait_turn(void) {
     pthread_mutex_lock(&lock);
     uint64_t before = turns;
     __atomic_fetch_add(&waiting, 1, __ATOMIC_SEQ_CST);
-    while (turns == before && atomic_get_seq(&gil_wanted) && left > 0) {
+    while (turns == before && atomic_get_seq(&gil_waiters) && left > 0) {
         cond_wait_ns(&turned, &lock, left);
         left = end - clock_monotonic_ns();
     }

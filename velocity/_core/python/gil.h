@@ -10,13 +10,13 @@
 
 #include "base/base.h"
 
-extern uint32_t gil_wanted;  /* atomic: threads that have said so and not got it yet */
+extern uint32_t gil_waiters;  /* atomic: threads that have said so and not got it yet */
 
 /* Once, before the others. */
 void gil_init(void);
 /* Say that the thread is about to take the GIL, and then that it has it. */
-void gil_want(void);
-void gil_got(void);
+void gil_request(void);
+void gil_acquired(void);
 /* Wait until somebody who wanted the GIL has got it, at most a millisecond. Without the GIL. */
 void gil_wait_turn(void);
 /* Free-threaded builds only: make gil_wait_turn block between these two, which keeps new calls out

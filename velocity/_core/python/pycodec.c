@@ -385,7 +385,7 @@ static int walk_fields(encoder *e, PyObject *dict, frame *here) {
     if ((uint64_t)count > BODY_SIZE_MAX) return make_room(e, SIZE_MAX);
     uint8_t *p = varint_write(e->p, (uint32_t)count);
     uint32_t last = e->last;
-    pydict_view view = pydict_look(dict);
+    pydict_view view = pydict_view_of(dict);
     for (; pydict_next(&view, &position, &key, &value); written++) {
         uint8_t *next = plain_field_write(e, p, &last, key, value);
         if (vel_likely(next != NULL)) {
@@ -403,7 +403,7 @@ static int walk_fields(encoder *e, PyObject *dict, frame *here) {
         if (vel_unlikely(failed)) return -1;
         p = e->p;
         last = e->last;
-        view = pydict_look(dict);
+        view = pydict_view_of(dict);
     }
     e->p = p;
     e->last = last;

@@ -7,7 +7,7 @@ bool pydict_layout_holds;
 static bool walks(PyObject *dict) {
     Py_ssize_t at = 0, expected_at = 0;
     PyObject *key, *value, *expected_key, *expected_value;
-    pydict_view view = pydict_look(dict);
+    pydict_view view = pydict_view_of(dict);
     while (PyDict_Next(dict, &expected_at, &expected_key, &expected_value))
         if (!pydict_next(&view, &at, &key, &value) || key != expected_key ||
             value != expected_value)

@@ -50,7 +50,7 @@ typedef struct {
 #endif
 } pydict_view;
 
-VEL_INLINE pydict_view pydict_look(PyObject *dict) {
+VEL_INLINE pydict_view pydict_view_of(PyObject *dict) {
     pydict_view view = {.dict = dict};
 #ifdef PYDICT_LAYOUT_KNOWN
     const PyDictObject *d = (const PyDictObject *)dict;
@@ -109,7 +109,7 @@ VEL_INLINE void pairs_prefetch(PyObject *pairs, Py_ssize_t at) {
         __builtin_prefetch((const char *)((PyDictObject *)fields)->ma_keys + 64);
     }
     if ((fields = pairs_fields(pairs, at + 2)) && PyDict_CheckExact(fields)) {
-        pydict_view view = pydict_look(fields);
+        pydict_view view = pydict_view_of(fields);
         for (Py_ssize_t position = 0; position < 8 && pydict_next(&view, &position, &key, &value);)
             __builtin_prefetch(value);
     }

@@ -131,7 +131,7 @@ bool dict_has_operators(PyObject *dict) {
     Py_ssize_t position = 0;
     bool has = false;
     LOCK_CONTAINER(dict);
-    pydict_view view = pydict_look(dict);
+    pydict_view view = pydict_view_of(dict);
     while (!has && pydict_next(&view, &position, &key, &value))
         has = is_operator(key);
     UNLOCK_CONTAINER();

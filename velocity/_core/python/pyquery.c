@@ -72,8 +72,8 @@ static bool add_entries(query_shape *s, PyObject *dict,
     Py_ssize_t position = 0;
     PyObject *key, *value;
     LOCK_CONTAINER(dict);
-    for (pydict_view view = pydict_look(dict);
-         simple && pydict_next(&view, &position, &key, &value); view = pydict_look(dict)) {
+    for (pydict_view view = pydict_view_of(dict);
+         simple && pydict_next(&view, &position, &key, &value); view = pydict_view_of(dict)) {
         Py_INCREF(value);
         simple = add(s, key, value);
         Py_DECREF(value);

@@ -46,7 +46,7 @@ uint8_t column_one_type(const uint8_t *types, size_t count) {
     return differ || !count ? 0 : types[0];
 }
 
-bool column_filter_ask(column_filter *x, vel_filter *f, column_request *r) {
+bool column_filter_request(column_filter *x, vel_filter *f, column_request *r) {
     *x = (column_filter){.filter = f};
     if (!f) return true;
     filter_resolve(f);
@@ -89,9 +89,9 @@ static void test_rows(const column_filter *x, uint32_t i, const cached_column *c
     const filter_node *n = &x->filter->nodes[x->filter->fused[i].node];
     const uint8_t *types = column->types + from, *answers = x->answers[i];
     const int64_t *values = column->values + from, low = n->range.low, high = n->range.high;
-    bool quick = n->quick == QUICK_RANGE, negated = n->negated;
+    bool shortcut = n->shortcut == SHORTCUT_RANGE, negated = n->negated;
     uint8_t type = column_one_type(types, count);
-    if (type == COLUMN_INT && quick) {
+    if (type == COLUMN_INT && shortcut) {
         column_keep_range(values, count, low, high, negated, matches);
         return;
     }
@@ -100,7 +100,7 @@ static void test_rows(const column_filter *x, uint32_t i, const cached_column *c
         return;
     }
     for (size_t at = 0; at < count; at++) {
-        if (types[at] == COLUMN_INT && quick)
+        if (types[at] == COLUMN_INT && shortcut)
             matches[at] &= ((values[at] >= low) & (values[at] <= high)) != negated;
         else if (types[at] == COLUMN_OTHER)
             matches[at] &= answers[values[at]];

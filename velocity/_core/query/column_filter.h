@@ -21,7 +21,7 @@ typedef struct {
 } column_filter;
 
 /* Ask for the columns of a filter, which may be NULL. False: only the documents can answer. */
-bool column_filter_ask(column_filter *x, vel_filter *f, column_request *r);
+bool column_filter_request(column_filter *x, vel_filter *f, column_request *r);
 /* Call it after column_cache_enter. VEL_OK or VEL_E_NOMEM. Call column_filter_close in both
  * cases. */
 vel_status column_filter_open(column_filter *x, const column_request *r);

@@ -116,7 +116,7 @@ static vel_status read_cached(vel_engine *e, vel_collection *c, vel_column_scan 
         if (!column_request_add(&r, s->columns.columns[i].number, &place) || place != i)
             return VEL_NOT_FOUND;
     if (status) return status;
-    if (!column_filter_ask(&filter, s->filter, &r) || !column_cache_enter(e, c, &r))
+    if (!column_filter_request(&filter, s->filter, &r) || !column_cache_enter(e, c, &r))
         return VEL_NOT_FOUND;
     status = column_filter_open(&filter, &r);
     if (!status) status = columns_begin(&s->columns, c->names, r.rows);

@@ -181,7 +181,7 @@ static vel_status attempt(vel_engine *e, vel_collection *c, vel_filter *f, vel_s
     uint32_t place;
     t->count = t->types = 0;
     t->barred = false;
-    if (!column_filter_ask(&filter, f, &r) ||
+    if (!column_filter_request(&filter, f, &r) ||
         !column_request_add(&r, order->fields->path.parts[0].number, &place) ||
         !column_cache_enter(e, c, &r))
         return VEL_NOT_FOUND;

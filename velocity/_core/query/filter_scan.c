@@ -38,7 +38,8 @@ vel_status engine_count_cached(vel_engine *e, vel_collection *c, vel_filter *f, 
     column_filter filter;
     uint8_t matches[COLUMN_BLOCK];
     *found = 0;
-    if (!column_filter_ask(&filter, f, &r) || !column_cache_enter(e, c, &r)) return VEL_NOT_FOUND;
+    if (!column_filter_request(&filter, f, &r) || !column_cache_enter(e, c, &r))
+        return VEL_NOT_FOUND;
     vel_status status = column_filter_open(&filter, &r);
     for (size_t at = 0, count; !status && (count = column_filter_next(&filter, &r, at, matches));
          at += count)

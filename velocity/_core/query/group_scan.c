@@ -76,7 +76,7 @@ static vel_status group_cached(vel_engine *e, vel_collection *c, vel_filter *f, 
     group_columns columns = {0};
     column_filter filter;
     uint8_t matches[COLUMN_BLOCK];
-    if (!ask_columns(g, &r, &columns) || !column_filter_ask(&filter, f, &r) ||
+    if (!ask_columns(g, &r, &columns) || !column_filter_request(&filter, f, &r) ||
         !column_cache_enter(e, c, &r))
         return VEL_NOT_FOUND;
     vel_status status = column_filter_open(&filter, &r);

@@ -16,10 +16,10 @@ static void restart(vel_query *q) {
 }
 
 static vel_status set_open(hash_set *s) {
-    s->places = calloc(SET_MIN, sizeof *s->places);
+    s->slots = calloc(SET_MIN, sizeof *s->slots);
     s->mask = SET_MIN - 1;
     s->count = 0;
-    return s->places ? VEL_OK : VEL_E_NOMEM;
+    return s->slots ? VEL_OK : VEL_E_NOMEM;
 }
 
 vel_status query_open(vel_query *q) {
@@ -37,10 +37,10 @@ void query_close(vel_query *q) {
     buffer_free(&q->slice);
     buffer_free(&q->records);
     free(q->merge);
-    free(q->seen.places);
-    free(q->both.places);
+    free(q->seen.slots);
+    free(q->both.slots);
     q->merge = NULL;
-    q->seen.places = q->both.places = NULL;
+    q->seen.slots = q->both.slots = NULL;
 }
 
 /* --- documents met ---------------------------------------------------------------------------- */
@@ -50,15 +50,15 @@ void query_close(vel_query *q) {
 static uint64_t *set_place(const hash_set *s, uint64_t hash) {
     if (!hash) hash = ~hash;
     uint64_t i = hash & s->mask;
-    while (s->places[i] && s->places[i] != hash) i = (i + 1) & s->mask;
-    return &s->places[i];
+    while (s->slots[i] && s->slots[i] != hash) i = (i + 1) & s->mask;
+    return &s->slots[i];
 }
 
 /* Returns whether it is new. Requires: set_reserve. */
 static bool set_add(hash_set *s, uint64_t hash) {
-    uint64_t *place = set_place(s, hash);
-    if (*place) return false;
-    *place = hash ? hash : ~hash;
+    uint64_t *slot = set_place(s, hash);
+    if (*slot) return false;
+    *slot = hash ? hash : ~hash;
     s->count++;
     return true;
 }
@@ -66,18 +66,18 @@ static bool set_add(hash_set *s, uint64_t hash) {
 /* Room for a slice. */
 static vel_status set_reserve(hash_set *s) {
     if (s->count + QUERY_SLICE <= s->mask / 2) return VEL_OK;
-    hash_set larger = {calloc(4 * s->mask + 4, sizeof *s->places), 4 * s->mask + 3, 0};
-    if (!larger.places) return VEL_E_NOMEM;
+    hash_set larger = {calloc(4 * s->mask + 4, sizeof *s->slots), 4 * s->mask + 3, 0};
+    if (!larger.slots) return VEL_E_NOMEM;
     for (uint64_t i = 0; i <= s->mask; i++)
-        if (s->places[i]) set_add(&larger, s->places[i]);
-    free(s->places);
+        if (s->slots[i]) set_add(&larger, s->slots[i]);
+    free(s->slots);
     *s = larger;
     return VEL_OK;
 }
 
 /* The same, of a set that need not be open yet. */
 static vel_status set_ready(hash_set *s) {
-    return s->places ? set_reserve(s) : set_open(s);
+    return s->slots ? set_reserve(s) : set_open(s);
 }
 
 /* --- slices ----------------------------------------------------------------------------------- */
@@ -123,7 +123,7 @@ static vel_status holds(vel_query *q, const query_range *range, bool once, const
     vel_status status = index_keys_of(s->index, r->body, r->body_size, &q->keys, error);
     *in = false;
     for (size_t i = 0; !status && i < q->keys.count && !*in; i++) {
-        index_spot spot = index_keys_spots(&q->keys)[i];
+        index_key_span spot = index_keys_spans(&q->keys)[i];
         for (size_t n = 0; n < count && !*in; n++)
             *in = in_range(&first[n], q->keys.bytes.data + spot.at, spot.size);
     }
@@ -148,7 +148,7 @@ static vel_status read_documents(vel_query *q, uint64_t turn, index_read *reads,
 
 /* Python may run a signal handler, and that may close the database, which waits until everybody has
  * left the engine. */
-static vel_status judge_in_python(vel_query *q, const vel_record *r, bool *matches) {
+static vel_status evaluate_in_python(vel_query *q, const vel_record *r, bool *matches) {
     bool entered = q->entered;
     q->entered = false;
     if (entered) engine_leave(q->e);
@@ -161,8 +161,8 @@ static vel_status judge_in_python(vel_query *q, const vel_record *r, bool *match
 }
 
 /* once: the document is not met again. */
-static vel_status judge(vel_query *q, const query_range *range, bool once, const uint8_t *record,
-                        bool *matches, vel_error *error) {
+static vel_status evaluate(vel_query *q, const query_range *range, bool once, const uint8_t *record,
+                           bool *matches, vel_error *error) {
     vel_record r;
     record_read(record, &r);
     q->documents_examined++;
@@ -177,7 +177,7 @@ static vel_status judge(vel_query *q, const query_range *range, bool once, const
         *matches = filter_matches(q->filter, r.body, r.body_size);
         return VEL_OK;
     }
-    return judge_in_python(q, &r, matches);
+    return evaluate_in_python(q, &r, matches);
 }
 
 /* Documents that are still wanted; the number of entries that is worth reading at once. */
@@ -245,8 +245,8 @@ static vel_status read_slice(vel_query *q, const query_range *range, index_read 
     return status;
 }
 
-static vel_status judge_slice(vel_query *q, const query_range *range, const index_read *reads,
-                              size_t count, vel_error *error) {
+static vel_status evaluate_slice(vel_query *q, const query_range *range, const index_read *reads,
+                                 size_t count, vel_error *error) {
     for (size_t i = 0; i < count && wanted(q); i++) {
         bool once = q->distinct || reads[i].count > 1;
         q->keys_examined++;
@@ -258,7 +258,7 @@ static vel_status judge_slice(vel_query *q, const query_range *range, const inde
         const uint8_t *record = q->slice.data + reads[i].at;
         for (uint32_t n = 0; n < reads[i].count && wanted(q); n++) {
             bool matches;
-            vel_status status = judge(q, range, once, record, &matches, error);
+            vel_status status = evaluate(q, range, once, record, &matches, error);
             if (!status && matches && q->found++ >= q->skip && !q->count_only)
                 status = record_append(&q->records, record);
             if (matches) q->hash = reads[i].hash;
@@ -320,7 +320,7 @@ static vel_status read_first(vel_query *q, bool attached, vel_error *error) {
     q->first_only = false;
     q->positioned = read.count < 2 && count == 1;  /* else the first comes again */
     q->keys_examined += q->positioned;
-    if (read.count == 1) status = judge(q, range, false, q->records.data, &q->done, error);
+    if (read.count == 1) status = evaluate(q, range, false, q->records.data, &q->done, error);
     if (q->done) q->found = 1;
     else q->records.size = 0;
     q->hash = read.hash;
@@ -332,7 +332,7 @@ vel_status query_step(vel_query *q, bool attached, vel_error *error) {
     index_read reads[QUERY_SLICE];
     size_t count = 0;
     if (!q->other_read) return read_other(q, attached, error);
-    if (q->patience && q->keys_examined > q->patience) return VEL_MISMATCH;
+    if (q->entry_limit && q->keys_examined > q->entry_limit) return VEL_MISMATCH;
     const query_range *range = wanted(q) ? range_at(q) : NULL;
     if (!range) {
         q->done = true;
@@ -341,7 +341,7 @@ vel_status query_step(vel_query *q, bool attached, vel_error *error) {
     vel_status status = q->distinct ? set_ready(&q->seen) : VEL_OK;
     if (!status) status = read_slice(q, range, reads, &count, attached, error);
     if (!status) {
-        status = judge_slice(q, range, reads, count, error);
+        status = evaluate_slice(q, range, reads, count, error);
         q->done = !wanted(q);
     } else if (status == VEL_NOT_FOUND) {
         range_end(q);

@@ -9,7 +9,7 @@
  * `distinct` no document comes twice. Documents with the same hash share entries. They come at the
  * place of the first of them, and never twice.
  *
- * `patience` ends a query after so many entries: its plan was made for other values, and another
+ * `entry_limit` ends a query after so many entries: its plan was made for other values, and another
  * plan may be better for these.
  *
  * Ranges of one index can be merged. The entries of a merged range all begin with the same prefix,
@@ -49,7 +49,7 @@ typedef struct {
 typedef struct query_merge query_merge;
 
 /* Hashes of documents: open addressing, 0 empty. */
-typedef struct { uint64_t *places, mask, count; } hash_set;
+typedef struct { uint64_t *slots, mask, count; } hash_set;
 
 typedef struct {
     /* The question. The caller keeps what the pointers lead to. */
@@ -66,7 +66,7 @@ typedef struct {
     bool settled;               /* no index changed while the slice at hand was read */
     vel_filter *filter;         /* NULL: all that the ranges hold */
     uint64_t skip, limit;
-    uint64_t patience;          /* entries looked at after which to give up; 0: never */
+    uint64_t entry_limit;          /* entries looked at after which to give up; 0: never */
     /* The state of the query. */
     size_t source, range, other_range;
     bool other_read;

@@ -83,12 +83,12 @@ vel_status segment_file_load(const vel_directory *in, const char *path, vel_buff
     if (status) return error->sys_errno == ENOENT ? VEL_NOT_FOUND : status;
     status = file_size(s.fd, path, &s.tail, error);
     if (!status) status = file_read(s.fd, path, 0, bytes, sizeof bytes, &got, error);
-    if (!status && !segment_header_read(bytes, got, &h, &why) && segment_kind_packed(h.kind)) {
-        status = packed_open(s.fd, path, s.tail, h.kind, h.salt, &s.packed, error);
-        if (!status) s.tail = s.packed->size;
+    if (!status && !segment_header_read(bytes, got, &h, &why) && segment_kind_compressed(h.kind)) {
+        status = compressed_open(s.fd, path, s.tail, h.kind, h.salt, &s.compressed, error);
+        if (!status) s.tail = s.compressed->size;
     }
     if (!status) status = segment_load(&s, out, error);
-    free(s.packed);
+    free(s.compressed);
     file_close(s.fd);
     return status;
 }

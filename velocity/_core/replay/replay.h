@@ -13,8 +13,8 @@
 
 /* Apply the operations of a frame that frame_read has accepted, from operation *done on. `frame`
  * has the bytes of the frame, which lie at frame_at in the segment. *done counts on, so that the
- * call can be repeated after a failure. Returns VEL_OK, an error of reading, VEL_E_UNFIT if an
- * index cannot hold a document, or VEL_NOT_FOUND for a collection id that was never assigned. */
+ * call can be repeated after a failure. Returns VEL_OK, an error of reading, VEL_E_UNINDEXABLE if
+ * an index cannot hold a document, or VEL_NOT_FOUND for a collection id that was never assigned. */
 vel_status replay_frame(vel_engine *e, vel_segment *s, uint64_t frame_at, const uint8_t *frame,
                         uint32_t *done, vel_error *error);
 /* The collection id of the operation at which replay_frame has stopped. */

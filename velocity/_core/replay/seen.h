@@ -13,10 +13,10 @@
 #include "base/base.h"
 
 /* An empty item is all zeros. No used one is, because a collection's number is above 0. */
-typedef struct { uint64_t hash; uint32_t check, collection; } seen_place;
+typedef struct { uint64_t hash; uint32_t check, collection; } seen_slot;
 
 typedef struct {
-    seen_place *places;
+    seen_slot *slots;
     uint64_t count;
     uint64_t mask;     /* places - 1 */
 } vel_seen;

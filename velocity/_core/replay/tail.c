@@ -3,18 +3,18 @@
 
 #include "db/engine.h"
 
-#define PLACES_MIN 1024u
+#define SLOTS_MIN 1024u
 
 vel_status tail_new(uint32_t position, uint64_t offset, runs_tail **out) {
     runs_tail *t = calloc(1, sizeof *t);
-    if (t) t->places = calloc(PLACES_MIN, sizeof *t->places);
-    if (!t || !t->places) {
+    if (t) t->slots = calloc(SLOTS_MIN, sizeof *t->slots);
+    if (!t || !t->slots) {
         free(t);
         return VEL_E_NOMEM;
     }
     t->position = position;
     t->offset = offset;
-    t->mask = PLACES_MIN - 1;
+    t->mask = SLOTS_MIN - 1;
     *out = t;
     return VEL_OK;
 }
@@ -22,7 +22,7 @@ vel_status tail_new(uint32_t position, uint64_t offset, runs_tail **out) {
 void tail_free(runs_tail *t) {
     if (!t) return;
     free(t->documents);
-    free(t->places);
+    free(t->slots);
     buffer_free(&t->records);
     free(t);
 }
@@ -33,19 +33,19 @@ void tail_free(runs_tail *t) {
 static uint32_t *place_of(const runs_tail *t, uint32_t collection, uint64_t hash, uint32_t check) {
     size_t at = (hash ^ check) & t->mask;
     for (;; at = (at + 1) & t->mask) {
-        const tail_document *d = t->places[at] ? &t->documents[t->places[at] - 1] : NULL;
+        const tail_document *d = t->slots[at] ? &t->documents[t->slots[at] - 1] : NULL;
         if (!d || (d->hash == hash && d->check == check && d->collection == collection))
-            return &t->places[at];
+            return &t->slots[at];
     }
 }
 
 static vel_status grow(runs_tail *t) {
     size_t capacity = t->capacity;
-    if (array_reserve(t->documents, t->count, capacity, 1, PLACES_MIN / 2)) return VEL_E_NOMEM;
-    uint32_t *places = calloc(2 * capacity, sizeof *places);
-    if (!places) return VEL_E_NOMEM;
-    free(t->places);
-    t->places = places;
+    if (array_reserve(t->documents, t->count, capacity, 1, SLOTS_MIN / 2)) return VEL_E_NOMEM;
+    uint32_t *slots = calloc(2 * capacity, sizeof *slots);
+    if (!slots) return VEL_E_NOMEM;
+    free(t->slots);
+    t->slots = slots;
     t->capacity = capacity;
     t->mask = 2 * capacity - 1;
     for (size_t i = 0; i < t->count; i++) {
@@ -88,8 +88,8 @@ static int compare_collections(const void *a, const void *b) {
 
 void tail_sort(runs_tail *t) {
     if (t->count) qsort(t->documents, t->count, sizeof *t->documents, compare_collections);
-    free(t->places);
-    t->places = NULL;
+    free(t->slots);
+    t->slots = NULL;
 }
 
 /* --- what is lacking -------------------------------------------------------------------------- */
@@ -129,13 +129,13 @@ static vel_status add_entry(lacking *l, const tail_document *d, const uint8_t *k
     vel_btree *t = &l->ix->tree;
     uint8_t entry[INDEX_ENTRY_MAX];
     vel_record r;
-    index_twin other = {0};
+    index_collision other = {0};
     if (!inserted) {  /* another document of the hash may keep the entry */
         record_read(l->e->keyspaces.tail->records.data + d->before - 1, &r);
         const index_write w = {.collection = l->ix->collection, .hash = d->hash, .id = r.id,
                                .id_size = r.id_size, .in_table = d->after != 0};
-        vel_status status = index_find_twin(l->e, l->ix, &w, key, size, INT64_MIN, false, &other,
-                                            l->error);
+        vel_status status =
+            index_find_collision(l->e, l->ix, &w, key, size, INT64_MIN, false, &other, l->error);
         buffer_free(&other.cold);
         if (status || other.id) return status;
     }
@@ -151,7 +151,7 @@ static vel_status add_difference(lacking *l, const tail_document *d) {
     const index_keys *before = &l->before, *after = &l->after;
     vel_status status = VEL_OK;
     for (size_t i = 0, j = 0; !status && (i < before->count || j < after->count);) {
-        const index_spot *x = &index_keys_spots(before)[i], *y = &index_keys_spots(after)[j];
+        const index_key_span *x = &index_keys_spans(before)[i], *y = &index_keys_spans(after)[j];
         int order = i == before->count ? 1 : j == after->count ? -1
                     : bytes_order(before->bytes.data + x->at, x->size, after->bytes.data + y->at,
                                   y->size);
@@ -175,8 +175,8 @@ vel_status tail_index(vel_engine *e, vel_index *ix, uint64_t *count, vel_error *
         if (!status) status = keys_of(&l, d->after, &l.after);
         if (!status) status = add_difference(&l, d);
         if (status) break;
-        if (l.before.lists) index_lists_remove(ix);
-        if (l.after.lists) index_lists_add(ix, l.after.lists);
+        if (l.before.lists) index_multikey_remove(ix);
+        if (l.after.lists) index_multikey_add(ix, l.after.lists);
     }
     index_keys_free(&l.before);
     index_keys_free(&l.after);

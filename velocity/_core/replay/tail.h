@@ -24,7 +24,7 @@ typedef struct runs_tail {
     uint64_t offset;
     tail_document *documents;     /* after tail_sort by collection */
     size_t count, capacity;
-    uint32_t *places;             /* index + 1 by hash; 0: none */
+    uint32_t *slots;             /* index + 1 by hash; 0: none */
     size_t mask;
     vel_buffer records;
 } runs_tail;

@@ -67,7 +67,7 @@ static bool lacks_head(vel_memtable *u, const vel_write_buffer *j, uint64_t head
         uint64_t its = run_key_head(entry + 5);
         u->heads[run_filter_word(its, HEADS_PAGES)] |= bloom_bits(its);
     }
-    return bloom_denies(u->heads[run_filter_word(head, HEADS_PAGES)], head);
+    return bloom_excludes(u->heads[run_filter_word(head, HEADS_PAGES)], head);
 }
 
 vel_status memtable_add(vel_memtable **u, const vel_write_buffer *j, uint32_t keyspace,

@@ -95,7 +95,7 @@ bool run_manifest_load_staged(const vel_directory *in, run_manifest *out) {
 vel_status run_manifest_commit(const vel_directory *in, vel_error *error) {
     char path[VEL_PATH_MAX];
     run_manifest_path(path, sizeof path, in);
-    vel_status status = file_take_staged(in, path, error);
+    vel_status status = file_commit_staged(in, path, error);
     return status ? status : directory_sync(in, error);
 }
 

@@ -34,7 +34,7 @@
 typedef struct {
     uint64_t definition;      /* of the index (index.h), or as above */
     uint64_t count;           /* of keys */
-    uint64_t documents;       /* with lists, as index_lists has it and the following */
+    uint64_t documents;       /* with lists, as index_multikey_state has it and the following */
     uint32_t keyspace, collection;
     uint32_t fields, ever;
 } run_manifest_tree;

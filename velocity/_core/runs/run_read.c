@@ -4,7 +4,7 @@
 #include "log/fileio.h"
 #include "runs/run.h"
 
-static vel_status damaged(const run_cursor *c, uint32_t page, const char *why, vel_error *error) {
+static vel_status corrupt(const run_cursor *c, uint32_t page, const char *why, vel_error *error) {
     return vel_fail(error, VEL_E_CORRUPT, 0, c->run->path, (uint64_t)page * RUN_PAGE_SIZE,
                     "a page is damaged: %s", why);
 }
@@ -27,7 +27,7 @@ static vel_status pages_fetch(const run_cursor *c, uint32_t number, uint8_t *to,
     vel_status status = file_read(c->run->fd, c->run->path, (uint64_t)number * RUN_PAGE_SIZE, to,
                                   (size_t)*count * RUN_PAGE_SIZE, &got, error);
     *count = status ? 0 : (uint32_t)(got / RUN_PAGE_SIZE);
-    return status || *count ? status : damaged(c, number, "the file ends inside it", error);
+    return status || *count ? status : corrupt(c, number, "the file ends inside it", error);
 }
 
 static vel_status leaf_fetch_ahead(const run_cursor *c, uint32_t number, uint8_t *to,
@@ -50,10 +50,10 @@ static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number
                                            : pages_fetch(c, number, to, &(uint32_t){1}, error);
     if (status) return status;
     if (load_u32(to) != (uint32_t)xxh3_64(to + 4, RUN_PAGE_SIZE - 4, r->info.salt + number))
-        return damaged(c, number, "its checksum is wrong", error);
+        return corrupt(c, number, "its checksum is wrong", error);
     bool is_node = load_u32(to + 8) && load_u32(to + 12) <= RUN_PAGE_SIZE;
     if (load_u32(to + 4) != level || (level != RUN_FILTER_LEVEL && !is_node))
-        return damaged(c, number, "its header is wrong", error);
+        return corrupt(c, number, "its header is wrong", error);
     return VEL_OK;
 }
 
@@ -91,7 +91,7 @@ vel_status run_may_have(run_cursor *c, uint64_t head, vel_error *error) {
     vel_status status =
         page_keep(c, RUN_FILTER_LEVEL, first + (uint32_t)(word / RUN_FILTER_WORDS), &page, error);
     if (status) return status;
-    bool denies = bloom_denies(load_u64(page + 8 + word % RUN_FILTER_WORDS * 8), head);
+    bool denies = bloom_excludes(load_u64(page + 8 + word % RUN_FILTER_WORDS * 8), head);
     return denies ? VEL_NOT_FOUND : VEL_OK;
 }
 
@@ -139,7 +139,7 @@ VEL_INLINE vel_status node_take(run_cursor *c, run_node *n, const entry *x, vel_
     n->child = load_u32(n->bytes + x->end - 12);
     n->sum = load_i64(n->bytes + x->end - 8);
     bool there = n->child && n->child < c->run->info.pages;
-    return there ? VEL_OK : damaged(c, n->number, "an entry has no child", error);
+    return there ? VEL_OK : corrupt(c, n->number, "an entry has no child", error);
 }
 
 /* VEL_OK, VEL_END behind the last, VEL_E_CORRUPT. */
@@ -151,7 +151,7 @@ VEL_INLINE vel_status node_next(run_cursor *c, run_node *n, vel_error *error) {
     }
     if (!n->left) return VEL_END;
     if (!entry_read(n, n != c->nodes, n->at, n->size, &x))
-        return damaged(c, n->number, "an entry is too long", error);
+        return corrupt(c, n->number, "an entry is too long", error);
     run_key_copy(n->key + x.shared, n->bytes + x.at, x.rest);
     n->shared = x.shared;
     n->left--;
@@ -188,7 +188,7 @@ VEL_INLINE vel_status node_pass(run_cursor *c, run_node *n, bool inner, const ui
     uint64_t before = 0;
     for (; left; left--, last = x) {
         if (!entry_read(n, inner, last.end, last.shared + last.rest, &x))
-            return damaged(c, n->number, "an entry is too long", error);
+            return corrupt(c, n->number, "an entry is too long", error);
         const uint8_t *rest = n->bytes + x.at;
         if (x.shared <= matched) {
             uint32_t more = run_keys_share(rest, x.rest, key + x.shared, size - x.shared);
@@ -302,7 +302,7 @@ vel_status run_verify(vel_run *r, vel_error *error) {
     while (!status && !(status = run_next(c, error)))
         status = run_may_have(c, run_key_head(c->nodes->key), error);
     if (status == VEL_NOT_FOUND)
-        status = damaged(c, c->nodes->number, "the filter lacks one of its keys", error);
+        status = corrupt(c, c->nodes->number, "the filter lacks one of its keys", error);
     free(c->cache);
     free(c);
     return status == VEL_END ? VEL_OK : status;

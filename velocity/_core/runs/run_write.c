@@ -48,7 +48,7 @@ void run_release(vel_run *r) {
 }
 
 void run_discard(const vel_directory *in, vel_run *r) {
-    if (r->fd >= 0 && !in->only_read) file_discard(in, r->path);
+    if (r->fd >= 0 && !in->read_only) file_discard(in, r->path);
     run_release(r);
 }
 
@@ -101,7 +101,7 @@ vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64
 }
 
 static vel_status file_make(const vel_directory *in, vel_run *r, vel_error *error) {
-    return in->only_read ? file_open_nameless(r->path, &r->fd, error)
+    return in->read_only ? file_open_temporary(r->path, &r->fd, error)
                          : file_open(in, r->path, O_RDWR | O_CREAT | O_TRUNC, &r->fd, error);
 }
 
@@ -112,7 +112,7 @@ static vel_status pages_flush(run_writer *w, vel_error *error) {
         status = file_write(r->fd, r->path, w->written, w->pages.data, w->pages.size, error);
     w->written += w->pages.size;
     w->pages.size = 0;
-    if (!status && w->written % SYNCED_TOGETHER == 0 && !w->in->only_read)
+    if (!status && w->written % SYNCED_TOGETHER == 0 && !w->in->read_only)
         status = file_sync(r->fd, r->path, error);
     return status;
 }

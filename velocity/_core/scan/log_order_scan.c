@@ -3,7 +3,7 @@
 
 #include "keydir/partition.h"
 #include "keydir/read.h"
-#include "log/packed.h"
+#include "log/compressed.h"
 
 #define PIECE_MAX ((uint64_t)1 << 20)  /* bytes read at a time */
 #define PIECE_SPARSE ((size_t)64 << 10)
@@ -100,7 +100,7 @@ static size_t sparse_size(const radix_item *places, size_t count) {
     uint64_t size = block_bytes(places[0].value);
     for (size_t n = 1; n < count; n++) {
         uint64_t at = (places[n].key - places[0].key) * 8, end = at + block_bytes(places[n].value);
-        if (at > size + PACKED_BLOCK || end > PIECE_SPARSE) break;
+        if (at > size + COMPRESSED_BLOCK || end > PIECE_SPARSE) break;
         size = end;
     }
     return size;

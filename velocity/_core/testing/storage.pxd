@@ -6,8 +6,8 @@ cdef extern from "base/lz.h" nogil:
     enum:
         LZ_SIZE_MAX
     size_t lz_bound(size_t size)
-    size_t lz_pack(const uint8_t *data, size_t size, uint8_t *to)
-    bint lz_unpack(const uint8_t *packed, size_t packed_size, uint8_t *to, size_t size)
+    size_t lz_compress(const uint8_t *data, size_t size, uint8_t *to)
+    bint lz_decompress(const uint8_t *compressed, size_t compressed_size, uint8_t *to, size_t size)
 
 cdef extern from "base/base.h" nogil:
     ctypedef int vel_status

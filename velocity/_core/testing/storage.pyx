@@ -442,18 +442,18 @@ def segment_name(directory, uint64_t id, str suffix="seg"):
 
 # ---- blocks of packed segments ----
 
-def block_pack(bytes data not None):
+def block_compress(bytes data not None):
     """A block of a packed segment."""
     cdef bytearray out = bytearray(lz_bound(len(data)))
     if len(data) > LZ_SIZE_MAX:
         raise ValueError(f"a block has at most {LZ_SIZE_MAX} bytes")
-    return bytes(out[:lz_pack(data, len(data), <uint8_t *><char *>out)])
+    return bytes(out[:lz_compress(data, len(data), <uint8_t *><char *>out)])
 
 
-def block_unpack(bytes data not None, size_t size):
+def block_decompress(bytes data not None, size_t size):
     """The reverse: exactly `size` bytes, or ValueError."""
     cdef bytearray out = bytearray(size)
-    if not lz_unpack(data, len(data), <uint8_t *><char *>out, size):
+    if not lz_decompress(data, len(data), <uint8_t *><char *>out, size):
         raise ValueError("no packed block of this size")
     return bytes(out)
 

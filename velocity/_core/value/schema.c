@@ -271,7 +271,7 @@ static vel_status complete(const verdict *v, const uint8_t *body, size_t size, v
     const vel_schema *s = v->s;
     uint8_t present[SCHEMA_FIELDS_MAX / 8 + 1] = {0};
     uint32_t fills = 0;
-    bool whole = v->mode == SCHEMA_PART || v->met == s->wanted;
+    bool whole = v->mode == SCHEMA_PARTIAL || v->met == s->wanted;
     if (!whole) mark_present(s, body, size, present);
     for (uint32_t i = 0; !whole && i < s->count; i++) {
         const schema_field *field = &s->fields[i];
@@ -293,8 +293,8 @@ static vel_status complete(const verdict *v, const uint8_t *body, size_t size, v
 }
 
 /* A value of another type than its field's: null, one that is stored otherwise, or refused. */
-static vel_status judge_other(verdict *v, const schema_field *field, const vel_field *f,
-                              vel_error *error) {
+static vel_status validate_other(verdict *v, const schema_field *field, const vel_field *f,
+                                 vel_error *error) {
     uint8_t unused[17];
     if (type_of(*f->value) == TYPE_NULL && !field->required) return VEL_OK;
     if (!convert(field->type, f, unused)) return refuse_value(field, f, error);
@@ -316,10 +316,10 @@ vel_status schema_fit(const vel_schema *s, const uint8_t *body, size_t size, int
         }
         v.met += slot.wanted;
         if (vel_unlikely(type_of(*f.value) != slot.type))
-            status = judge_other(&v, &s->fields[slot.place - 1], &f, error);
+            status = validate_other(&v, &s->fields[slot.place - 1], &f, error);
     }
     if (vel_unlikely(status == VEL_E_CORRUPT)) return body_unreadable(error);
     if (status != VEL_END) return status;
-    if (vel_likely(!v.converted && (mode == SCHEMA_PART || v.met == s->wanted))) return VEL_OK;
+    if (vel_likely(!v.converted && (mode == SCHEMA_PARTIAL || v.met == s->wanted))) return VEL_OK;
     return complete(&v, body, size, out, error);
 }

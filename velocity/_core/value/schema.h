@@ -35,9 +35,9 @@ vel_status schema_add(vel_schema *s, const uint8_t *name, size_t name_size, sche
 
 /* What a body is. */
 enum {
-    SCHEMA_WHOLE = 0,  /* a whole document */
+    SCHEMA_FULL = 0,  /* a whole document */
     SCHEMA_FILL = 1,   /* a whole document; missing fields get their defaults */
-    SCHEMA_PART = 2    /* some fields of a document */
+    SCHEMA_PARTIAL = 2    /* some fields of a document */
 };
 
 /* Check whether a body fits. Some fields are stored differently from what was given: an INT takes a

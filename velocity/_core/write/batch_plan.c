@@ -10,7 +10,7 @@
 #include "write/ids.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, and then records, are fetched together */
-#define FEW_PLACES 256u
+#define FEW_SLOTS 256u
 #define LINEAR_MAX 8  /* batches up to this size look for earlier operations by walking back */
 
 /* engine_find, inlined where every write comes by. */
@@ -53,20 +53,20 @@ vel_status engine_find(vel_engine *e, vel_collection *c, uint64_t hash, const ui
 /* --- earlier operations of the batch on the same id ------------------------------------------- */
 
 /* A place has the top half of a hash, and the index + 1 of an operation. */
-typedef struct { uint64_t *places; uint32_t mask; } batch_index;
+typedef struct { uint64_t *slots; uint32_t mask; } batch_index;
 
-/* few: FEW_PLACES of the caller's, which usual batches need no more than. */
+/* few: FEW_SLOTS of the caller's, which usual batches need no more than. */
 VEL_INLINE vel_status index_open(batch_index *x, size_t count, uint64_t *few) {
     *x = (batch_index){0};
     if (count <= LINEAR_MAX) return VEL_OK;
     size_t capacity = 16;
     while (capacity < 2 * count) capacity *= 2;
     x->mask = (uint32_t)(capacity - 1);
-    if (capacity > FEW_PLACES) {
-        x->places = calloc(capacity, sizeof *x->places);
-        return x->places ? VEL_OK : VEL_E_NOMEM;
+    if (capacity > FEW_SLOTS) {
+        x->slots = calloc(capacity, sizeof *x->slots);
+        return x->slots ? VEL_OK : VEL_E_NOMEM;
     }
-    x->places = memset(few, 0, capacity * sizeof *few);
+    x->slots = memset(few, 0, capacity * sizeof *few);
     return VEL_OK;
 }
 
@@ -75,13 +75,13 @@ VEL_INLINE uint32_t index_home(const batch_index *x, const vel_write *w) {
 }
 
 VEL_INLINE void index_prefetch(const batch_index *x, const vel_write *w) {
-    __builtin_prefetch(&x->places[index_home(x, w)], 1);
+    __builtin_prefetch(&x->slots[index_home(x, w)], 1);
 }
 
 /* What the operations before one have to do with it. */
 typedef struct {
     uint32_t previous;  /* index + 1 of the last one on the same document; 0: none */
-    bool twin;          /* one is on another document of the same hash */
+    bool collision;          /* one is on another document of the same hash */
 } earlier;
 
 /* Note what operation j is to a later one. Returns whether it is on the same document. */
@@ -91,7 +91,7 @@ VEL_INLINE bool index_meet(const vel_write *writes, size_t j, const vel_write *w
         return false;
     bool same = other->id_size == w->id_size && memcmp(other->id, w->id, w->id_size) == 0;
     if (same) found->previous = (uint32_t)j + 1;
-    else found->twin = true;
+    else found->collision = true;
     return same;
 }
 
@@ -99,18 +99,18 @@ VEL_INLINE bool index_meet(const vel_write *writes, size_t j, const vel_write *w
 static earlier index_add(batch_index *x, const vel_write *writes, size_t i) {
     const vel_write *w = &writes[i];
     earlier found = {0};
-    if (!x->places) {
+    if (!x->slots) {
         for (size_t j = 0; j < i; j++) index_meet(writes, j, w, &found);
         return found;
     }
     uint64_t *own = NULL;
     uint32_t at = index_home(x, w);
-    for (; x->places[at]; at = (at + 1) & x->mask) {
-        uint64_t *place = &x->places[at];
-        if (*place >> 32 == w->hash >> 32 && index_meet(writes, (uint32_t)*place - 1, w, &found))
-            own = place;
+    for (; x->slots[at]; at = (at + 1) & x->mask) {
+        uint64_t *slot = &x->slots[at];
+        if (*slot >> 32 == w->hash >> 32 && index_meet(writes, (uint32_t)*slot - 1, w, &found))
+            own = slot;
     }
-    *(own ? own : &x->places[at]) = w->hash >> 32 << 32 | (i + 1);
+    *(own ? own : &x->slots[at]) = w->hash >> 32 << 32 | (i + 1);
     return found;
 }
 
@@ -133,7 +133,7 @@ typedef struct {
     vel_outcome *outcome;
     vel_error *error;
     batch_index index;
-    bool twin;              /* of the operation at hand, as in `earlier` */
+    bool collision;              /* of the operation at hand, as in `earlier` */
     given_fields merged;    /* by the operation at hand; size 0: it is no merge */
 } planner;
 
@@ -255,8 +255,8 @@ VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
     if (w->kind == WRITE_FILL) {
         if (!p->present || (status = fit_present(b, w, p, &fields)) || !fields.at) return status;
     } else if (vel_unlikely(rules != NULL)) {
-        int mode = merges ? SCHEMA_PART
-                   : w->flags & WRITE_NO_DEFAULTS ? SCHEMA_WHOLE : SCHEMA_FILL;
+        int mode = merges ? SCHEMA_PARTIAL
+                   : w->flags & WRITE_NO_DEFAULTS ? SCHEMA_FULL : SCHEMA_FILL;
         if ((status = fit_fields(b, w, mode, &fields))) return status;
     }
     if (merges) {
@@ -268,8 +268,8 @@ VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
         r->body_size = fields.size;
     }
     if (vel_unlikely(rules != NULL && rules->next) &&
-        (status = rules_meet_next(rules, w->id, w->id_size, plan_body(b->e, p), r->body_size,
-                                  b->error)))
+        (status = rules_check_next(rules, w->id, w->id_size, plan_body(b->e, p), r->body_size,
+                                   b->error)))
         return status;
     r->modified = b->stamp += b->step;
     /* Not after it: it may be from a clock that was ahead. */
@@ -345,7 +345,7 @@ static vel_status plan_indexes(planner *b, size_t i, const write_plan *before) {
     index_body changes = {b->merged.size ? given_body(b, &b->merged) : NULL, b->merged.size};
     index_write x = {w->collection, (uint32_t)i, w->hash, w->id, w->id_size,
                      stored_body(b, before), stored_body(b, p), changes, !before->present,
-                     p->previous != 0, before->old.ref != 0, b->twin, false};
+                     p->previous != 0, before->old.ref != 0, b->collision, false};
     return index_plan(b->e, &x, b->now, b->nonblock, b->error);
 }
 
@@ -439,23 +439,23 @@ static void prefetch_ahead(const vel_engine *e, const vel_write *writes, size_t 
 }
 
 VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
-    uint64_t few[FEW_PLACES];
+    uint64_t few[FEW_SLOTS];
     vel_status status = index_open(&b->index, count, few);
     for (size_t i = 0; !status && i < count; i++) {
         plan_begin(&b->plans[i]);
         if (count > 1 && b->writes[i].kind != WRITE_UNCHANGED) {
             earlier found = index_add(&b->index, b->writes, i);
             b->plans[i].previous = found.previous;
-            b->twin = found.twin;
+            b->collision = found.collision;
         }
         b->outcome->failed = i;
-        if (b->index.mask >= FEW_PLACES && i + 2 * PREFETCH_GROUP < count)
+        if (b->index.mask >= FEW_SLOTS && i + 2 * PREFETCH_GROUP < count)
             index_prefetch(&b->index, &b->writes[i + 2 * PREFETCH_GROUP]);
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         status = plan_one(b, i, flags);
         if (count > 1 && flags & APPLY_IN_TURN) b->stamp = ++b->now;
     }
-    if (b->index.mask >= FEW_PLACES) free(b->index.places);
+    if (b->index.mask >= FEW_SLOTS) free(b->index.slots);
     return status;
 }
 

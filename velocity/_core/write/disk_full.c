@@ -5,7 +5,7 @@
 
 bool disk_full_retry(vel_engine *e, int flags, uint64_t *seen, const vel_error *error) {
     background_retry_later(e);
-    if (!file_met_full_disk(error) || flags & (APPLY_NONBLOCK | APPLY_NO_WAIT)) return false;
+    if (!file_error_is_disk_full(error) || flags & (APPLY_NONBLOCK | APPLY_NO_WAIT)) return false;
     pthread_mutex_lock(&e->commit_lock);
     bool failed = e->compaction_delay && clock_monotonic_ns() < e->compaction_next;
     pthread_mutex_unlock(&e->commit_lock);

@@ -31,5 +31,5 @@ vel_status engine_flush(vel_engine *e, vel_error *error) {
     if (!e->directory || e->options.read_only) return VEL_OK;
     vel_status status = log_sync(&e->log, &e->commit_lock, atomic_get_acquire(&e->log.seq), error);
     if (!status && atomic_get_acquire(&e->log.failed)) return log_refuse(&e->log, error);
-    return status ? status : log_check_there(&e->log, &e->commit_lock, false, error);
+    return status ? status : log_check_exists(&e->log, &e->commit_lock, false, error);
 }

@@ -10,7 +10,7 @@ static void undo_one(vel_engine *e, const vel_undo *u) {
     vel_collection *c = u->collection;
     if (c->dropped) return;
     ids_close(c);
-    index_lists_restore(c);
+    index_multikey_restore(c);
     vel_published old = {u->old_ref, u->old_size, u->old_expiry};
     vel_published with = {0, u->new_size, u->new_expiry};
     if (u->new_size) {

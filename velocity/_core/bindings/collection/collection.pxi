@@ -58,7 +58,7 @@ cdef class CollectionBase:
     cdef public object _moved
     cdef vel_engine *e
     cdef vel_collection *c
-    cdef PyObject *holds[THREAD_LANES]  # made when first used, then constant
+    cdef PyObject *holds[THREAD_STRIPES]  # made when first used, then constant
 
     def __cinit__(self, Engine engine not None, name):
         cdef vel_status status
@@ -79,28 +79,28 @@ cdef class CollectionBase:
         self.c = c
 
     def __dealloc__(self):
-        cdef int lane
-        for lane in range(THREAD_LANES):
-            Py_XDECREF(self.holds[lane])
+        cdef int stripe
+        for stripe in range(THREAD_STRIPES):
+            Py_XDECREF(self.holds[stripe])
         if self.c != NULL:
             collection_release(self.c)
 
     @cython.final
     cdef inline object _hold(self):
         """What the documents that this thread reads one by one belong to."""
-        cdef PyObject *hold = object_get_acquire(&self.holds[thread_lane()])
-        return <object>hold if hold != NULL else self._hold_new(thread_lane())
+        cdef PyObject *hold = object_get_acquire(&self.holds[thread_stripe()])
+        return <object>hold if hold != NULL else self._hold_new(thread_stripe())
 
     @cython.final
-    cdef object _hold_new(self, uint32_t lane):
+    cdef object _hold_new(self, uint32_t stripe):
         cdef _Hold hold = _Hold.__new__(_Hold)
         hold.engine = self._engine.root
         hold.c = self.c
         collection_hold(self.c)
         with cython.critical_section(self):
-            if self.holds[lane] == NULL:
+            if self.holds[stripe] == NULL:
                 Py_INCREF(hold)
-                object_set_release(&self.holds[lane], <PyObject *>hold)
+                object_set_release(&self.holds[stripe], <PyObject *>hold)
         return hold
 
     def __reduce__(self):
@@ -163,7 +163,7 @@ cdef class CollectionBase:
     @cython.final
     cdef inline int _check_soon(self, bint write) except -1:
         """_check, where every call comes by."""
-        give_way()
+        yield_gil()
         if self._engine._limits or engine_usable(self.e) or collection_dropped(self.c):
             return self._check(write)
         return 0
@@ -179,7 +179,7 @@ cdef class CollectionBase:
         cdef size_t size
         cdef vel_status status
         cdef int64_t start = calls_start(self.e.calls, CALL_GET)
-        give_way()
+        yield_gil()
         if self._engine._limits & (SHUT | BESIDE_OWNER):
             self._check()
         status = engine_read(self.e, self.c, hash, bytes, id_size, buffer, sizeof(buffer), &size)
@@ -246,8 +246,8 @@ cdef class CollectionBase:
             if not status:
                 status = engine_read_cold(self.e, self.c, hash, bytes, id_size, &record, &error)
                 engine_leave(self.e)
-            gil_want()
-        gil_got()
+            gil_request()
+        gil_acquired()
         try:
             if status == VEL_NOT_FOUND:
                 if collection_dropped(self.c):
@@ -284,7 +284,7 @@ cdef class CollectionBase:
             bytes = <const uint8_t *>id_bytes(id, &id_size)
         except SchemaError:
             return False
-        give_way()
+        yield_gil()
         if self._engine._limits & (SHUT | BESIDE_OWNER):
             self._check()
         status = engine_has(self.e, self.c, engine_hash(self.e, bytes, id_size), bytes, id_size)
@@ -323,7 +323,7 @@ cdef class CollectionBase:
         cdef vel_key keys[READ_AT_ONCE]
         cdef Py_ssize_t id_size
         cdef size_t i, count = min(<size_t>len(ids) - at, <size_t>READ_AT_ONCE)
-        give_way()
+        yield_gil()
         for i in range(count):
             keys[i].id = <const uint8_t *>id_bytes(ids[at + i], &id_size)
             keys[i].id_size = <uint32_t>id_size
@@ -351,8 +351,8 @@ cdef class CollectionBase:
                     if not status:
                         status = read_blocks(self.e, self.c, keys, count, False, blocks, &error)
                         engine_leave(self.e)
-                    gil_want()
-                gil_got()
+                    gil_request()
+                gil_acquired()
             if status:
                 self._check()
                 raise_status(self.e, status, &error)
@@ -499,15 +499,15 @@ cdef class CollectionBase:
         cdef bint waited = False
         if self._engine._limits:
             return VEL_E_CLOSED if self._engine._limits & SHUT else VEL_E_READ_ONLY
-        give_way()
+        yield_gil()
         engine_prefetch_record(e, w.collection, w.hash)
         if not e.options.sync_writes:
             status = engine_apply(e, w, 1, now, APPLY_NONBLOCK | flags, outcome, error)
         if status == VEL_BUSY:
             with nogil:
                 status = apply_waiting(e, w, 1, now, flags, outcome, error)
-                gil_want()
-            gil_got()
+                gil_request()
+            gil_acquired()
             waited = True
         if e.calls != NULL:
             calls_add_write(e.calls, calls_kind(w, flags != 0), now, waited)

@@ -69,7 +69,7 @@ cdef class Index:
     @property
     def multikey(self):
         """Whether some document may have a list in one of the fields."""
-        return index_multikey(self.ix) & INDEX_LISTS != 0
+        return index_multikey(self.ix) & INDEX_MULTIKEY_MASK != 0
 
     @property
     def multikey_fields(self):

@@ -52,7 +52,7 @@ cdef class Scan:
         return self._take(False)
 
     cdef object _take(self, bint wait):
-        give_way()
+        yield_gil()
         with cython.critical_section(self):
             while self.left:
                 item = self._next_ahead() if self.rest is None else self._next_slowly(wait)

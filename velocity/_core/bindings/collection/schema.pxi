@@ -109,7 +109,7 @@ def fitted_fields(CollectionBase collection not None, id, fields, bint fill):
     cdef vel_status status
     cdef vel_error error
     cdef vel_buffer body, fitted
-    cdef int mode = SCHEMA_FILL if fill else SCHEMA_WHOLE
+    cdef int mode = SCHEMA_FILL if fill else SCHEMA_FULL
     memset(&body, 0, sizeof(body))
     memset(&fitted, 0, sizeof(fitted))
     error.path[0] = error.what[0] = 0
@@ -117,8 +117,8 @@ def fitted_fields(CollectionBase collection not None, id, fields, bint fill):
         collection._begin(&w, id, WRITE_CHECK, REQUIRE_NONE)
         document_encode(collection, id, fields, &body)
         with nogil:
-            status = rules_judge(collection.e, collection.c, body.data, body.size, mode, &fitted,
-                                 &error)
+            status = rules_validate(collection.e, collection.c, body.data, body.size, mode, &fitted,
+                                    &error)
         if status == VEL_E_SCHEMA:
             raise_unfit(&w, &error)
         if status < 0:

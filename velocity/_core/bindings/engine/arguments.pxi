@@ -1,8 +1,8 @@
 # What calls begin with: letting others in, and reading their arguments. Included by engine.pyx.
 
-cdef inline void give_way() noexcept:
+cdef inline void yield_gil() noexcept:
     """Stands first in calls that keep the GIL: others may want it (python/gil.h)."""
-    if atomic_get_relaxed(&gil_wanted):
+    if atomic_get_relaxed(&gil_waiters):
         wait_turn()
 
 

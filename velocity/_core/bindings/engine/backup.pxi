@@ -10,7 +10,7 @@ cdef extern from "backup/backup.h" nogil:
         int64_t made
         int extent
     enum:
-        BACKUP_WHOLE
+        BACKUP_FULL
     ctypedef struct backup_end:
         uint64_t sequence, records, documents, address
     ctypedef struct backup_out:
@@ -109,7 +109,7 @@ cdef int raise_told(Engine engine, vel_status status, list state, vel_error *err
 cdef dict header_dict(const backup_header *h, const backup_end *end):
     return {
         "database": h.database[:16], "id": h.id[:16], "before": h.before[:16],
-        "since": h.since, "made": h.made, "whole": h.extent == BACKUP_WHOLE,
+        "since": h.since, "made": h.made, "whole": h.extent == BACKUP_FULL,
         "sequence": end.sequence, "records": end.records, "documents": end.documents,
         "address": end.address,
     }
@@ -145,7 +145,7 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
             base.collections = <const uint32_t *><const char *>collections
             base.collection_count = len(collections) // sizeof(uint32_t)
     with nogil:
-        reports_keep()
+        reports_capture()
         status = backup_open(&b, engine.e, &base if follows else NULL, &error)
     try:
         give_reports()

@@ -166,15 +166,15 @@ cdef class _Batch:
             w[i].body = self.bodies.data + <size_t>w[i].body
             if w[i].expiry:
                 w[i].expiry = w[i].expiry + now if w[i].expiry > 0 else -w[i].expiry
-        give_way()
+        yield_gil()
         if (count <= APPLY_ATTACHED_MAX and self.bodies.size <= APPLY_ATTACHED_BYTES
                 and not e.options.sync_writes):
             status = engine_apply(e, w, count, now, APPLY_NONBLOCK | flags, outcome, error)
         if status == VEL_BUSY:
             with nogil:
                 status = apply_waiting(e, w, count, now, flags, outcome, error)
-                gil_want()
-            gil_got()
+                gil_request()
+            gil_acquired()
         self.seq = outcome.seq
         return status
 

@@ -1,11 +1,11 @@
 # Counts and times of calls (db/calls.h), and queries that take long. Included by engine.pyx.
 
-cdef extern from "base/times.h" nogil:
-    enum: TIMES_FIRST, TIMES_BUCKETS
-    ctypedef struct vel_times:
+cdef extern from "base/histogram.h" nogil:
+    enum: HISTOGRAM_FIRST, HISTOGRAM_BUCKETS
+    ctypedef struct vel_histogram:
         uint64_t *buckets
         uint64_t ns
-    void times_add(vel_times *t, int64_t ns, uint64_t weight)
+    void histogram_add(vel_histogram *t, int64_t ns, uint64_t weight)
 
 cdef extern from "db/calls.h" nogil:
     ctypedef int vel_call
@@ -13,7 +13,7 @@ cdef extern from "db/calls.h" nogil:
         CALL_GET, CALL_GET_MANY, CALL_BATCH, CALL_KINDS
     vel_calls *calls_begin(vel_calls **at)
     uint64_t calls_count(const vel_calls *c, vel_call kind)
-    vel_times *calls_times(vel_calls *c, vel_call kind)
+    vel_histogram *calls_times(vel_calls *c, vel_call kind)
     bint calls_add(vel_calls *c, vel_call kind)
     int64_t calls_start(vel_calls *c, vel_call kind)
     void calls_end(vel_calls *c, vel_call kind, int64_t start)
@@ -21,7 +21,7 @@ cdef extern from "db/calls.h" nogil:
     void calls_add_write(vel_calls *c, vel_call kind, int64_t now, bint waited)
 
 cdef extern from "db/engine.h" nogil:
-    const vel_times *engine_sync_times(const vel_engine *e)
+    const vel_histogram *engine_sync_times(const vel_engine *e)
 
 # In the order of vel_call.
 CALLS = ("get", "get_many", "put", "update", "delete", "compare_and_swap", "batch", "find",
@@ -39,9 +39,9 @@ def watch_calls(Engine engine not None, slow=None):
         calls.slow_ns = <int64_t>(slow * 1e9)
 
 
-cdef tuple times_of(const vel_times *t):
+cdef tuple times_of(const vel_histogram *t):
     cdef int i
-    return t.ns / 1e9, [t.buckets[i] for i in range(TIMES_BUCKETS)]
+    return t.ns / 1e9, [t.buckets[i] for i in range(HISTOGRAM_BUCKETS)]
 
 
 def call_times(Engine engine not None):
@@ -60,7 +60,7 @@ def sync_times(Engine engine not None):
     return times_of(engine_sync_times(engine.e))
 
 
-TIME_BOUNDS = tuple([(TIMES_FIRST << i) / 1e9 for i in range(TIMES_BUCKETS - 1)])
+TIME_BOUNDS = tuple([(HISTOGRAM_FIRST << i) / 1e9 for i in range(HISTOGRAM_BUCKETS - 1)])
 
 
 cdef object document_timed(CollectionBase c, const uint8_t *record, int64_t start):
@@ -77,7 +77,7 @@ cdef object read_waiting(CollectionBase c, object id, object default, uint64_t h
         return c._read_slow(id, default, hash)
     start = clock_monotonic_ns()
     document = c._read_slow(id, default, hash)
-    times_add(calls_times(c.e.calls, CALL_GET), clock_monotonic_ns() - start, 1)
+    histogram_add(calls_times(c.e.calls, CALL_GET), clock_monotonic_ns() - start, 1)
     return document
 
 
@@ -96,6 +96,6 @@ def watched_query(CollectionBase c not None, str name not None, call, what, *mor
         return call(what, *more)
     finally:
         ns = clock_monotonic_ns() - start
-        times_add(calls_times(calls, kind), ns, 1)
+        histogram_add(calls_times(calls, kind), ns, 1)
         if ns >= calls.slow_ns:
             c._tell_slow(name, ns / 1e9, what, *more)

@@ -157,8 +157,8 @@ cdef class ChangeReader:
         self.collection._check()
         with nogil:
             status = changes_wait(&self.r, sequence, ns)
-            gil_want()
-        gil_got()
+            gil_request()
+        gil_acquired()
         if status == VEL_E_CLOSED:
             raise DatabaseClosedError("the database is closed: open it again")
         return status != VEL_BUSY

@@ -51,7 +51,7 @@ cdef class Engine:
         options.max_memory = max_memory
         options.flush_interval = <int64_t>(flush_interval * 1e9)
         with nogil:
-            reports_keep()
+            reports_capture()
             if read_only:
                 status = follow_open(&options, hold_readers, &follower, &error)
             else:
@@ -112,7 +112,7 @@ cdef class Engine:
         if write and limits:
             raise_status(self.e, VEL_E_READ_ONLY, NULL)
         if limits:  # read-only: see hold_readers
-            give_way()
+            yield_gil()
         if limits & BESIDE_OWNER:
             follow_local_owner(self._root)
         return 0
@@ -164,7 +164,7 @@ cdef class Engine:
             return
         memset(&error, 0, sizeof(error))
         with nogil:
-            reports_keep()
+            reports_capture()
             status = engine_close(self.e, &error)
         give_reports()
         if status and status != VEL_E_CLOSED:

@@ -8,7 +8,7 @@ cdef extern from "base/report.h" nogil:
         report *next
         int level
         char text[1]
-    void reports_keep()
+    void reports_capture()
     report *reports_take()
     void reports_begin(void (*deliver)() noexcept nogil)
     void reports_end(int64_t ns)

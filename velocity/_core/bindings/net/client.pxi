@@ -47,8 +47,8 @@ def exchange(connection not None, HotCall call not None):
     with nogil:
         come = frame_exchange(fd, id, call.kind, payload, size, ms, &state.spin, stack,
                               sizeof(stack))
-        gil_want()
-    gil_got()
+        gil_request()
+    gil_acquired()
     if come < 0:
         return ENDED
     # One whole frame, with the head that it must have, but for its size.

@@ -60,8 +60,8 @@ cdef class Mailbox:
                      <uint32_t>size)
             come = mailbox_wait(self.box, self.count, self.fd, self.silence,
                                 &self.spin)
-            gil_want()
-        gil_got()
+            gil_request()
+        gil_acquired()
         while come == ANSWER_LATE or come == ANSWER_SIGNAL:
             if come == ANSWER_SIGNAL:
                 PyErr_CheckSignals()
@@ -70,8 +70,8 @@ cdef class Mailbox:
             with nogil:
                 come = mailbox_wait(self.box, self.count, self.fd, self.silence,
                                     &self.spin)
-                gil_want()
-            gil_got()
+                gil_request()
+            gil_acquired()
         if come == ANSWER_HERE and (self.box.answered.request != request
                                     or self.box.answered.size > MAIL_ANSWER_MAX):
             raise_unreadable()

@@ -225,8 +225,8 @@ cdef class SocketServer:
             pyfork_idle()
             job = server_take(self.s, lane, ns)
             pyfork_busy()
-            gil_want()
-        gil_got()
+            gil_request()
+        gil_acquired()
         if job == NULL:
             return None
         request = Request.__new__(Request)

@@ -109,7 +109,7 @@ cdef class QueryBase(QueryRuns):
             rest = kept.prepare(self, <dict>filter, limit, &a)
             if rest is None:
                 return []
-            a.q.patience += kept.each * skip
+            a.q.entry_limit += kept.each * skip
             if kept.order is None:
                 return self._run_query(&a.q, None, (), 0, skip, limit)
             return self._run_query(&a.q, rest, kept.order, range_entries(&a, &exact), skip, limit)
@@ -269,11 +269,11 @@ cdef class QueryBase(QueryRuns):
         changes = None if ttl is not None or array_filters is not None else simple_changes(update)
         if changes is None or fields is not None:
             return None
-        return self._claim_quick(filter, changes, sort, return_new, PATIENCE)
+        return self._claim_quick(filter, changes, sort, return_new, ENTRY_LIMIT)
 
     @cython.final
     cdef object _claim_quick(self, object filter, dict changes, object sort, bint return_new,
-                             uint64_t patience):
+                             uint64_t entry_limit):
         """The step under one lock, for a shape whose plan is kept; None: not that way. patience:
         entries that it may look at, if the plan allows more."""
         cdef _Shape kept
@@ -289,7 +289,7 @@ cdef class QueryBase(QueryRuns):
             alive = kept.prepare(self, <dict>filter, 1, &a)
             if alive is None:
                 return None
-            a.q.patience = min(a.q.patience, patience)
+            a.q.entry_limit = min(a.q.entry_limit, entry_limit)
             body_encode(changes, self.c.names, &body)
             return self._claim_first(&a.q, &body, clock_wall_ns(), return_new, None)
         except (IndexGone, SchemaError):
@@ -329,8 +329,8 @@ cdef class QueryBase(QueryRuns):
                 q.attached = False
                 with nogil:
                     status = claim_waiting(self.e, &w, q, now, &outcome, &error)
-                    gil_want()
-                gil_got()
+                    gil_request()
+                gil_acquired()
             if status == VEL_OK:
                 if return_new:
                     return document_new(self._hold(), self.c.names, outcome.current.data)

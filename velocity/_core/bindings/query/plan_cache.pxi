@@ -7,7 +7,7 @@
 DEF SHAPES_ALIKE = 4       # of one hash (256 there are) that one handle keeps
 DEF RANGES_STACK_BYTES = 512      # bytes on the stack for the ends of ranges
 DEF SHAPE_FILTERS = 64     # compiled ones that a plan keeps
-DEF PATIENCE = 1000        # entries that a kept plan may look at, however few it was made for
+DEF ENTRY_LIMIT = 1000        # entries that a kept plan may look at, however few it was made for
 DEF TEMPORARY_USES = 64    # lookups of a temporary plan, after which the walk is tried again
 DEF WALK_SLACK = 64        # entries that a walk may read however few a rival has
 DEF WALK_LEAST = 4.0       # entries that it is expected to read per match: 1 / MATCHES_RESIDUAL
@@ -273,8 +273,8 @@ cdef class _Shape:
         if not self.ask(a):
             return None
         a.q.limit = limit if self.order is None else UINT64_MAX
-        a.q.patience = PATIENCE + (self.all if a.q.limit == UINT64_MAX else self.each * limit)
-        a.q.patience = min(a.q.patience, a.budget)
+        a.q.entry_limit = ENTRY_LIMIT + (self.all if a.q.limit == UINT64_MAX else self.each * limit)
+        a.q.entry_limit = min(a.q.entry_limit, a.budget)
         if not self.rest:
             return self
         rest = self.rest_filter(collection, filter, a)

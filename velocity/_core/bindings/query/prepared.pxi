@@ -8,7 +8,7 @@ cdef class _Ready:
     cdef _Shape kept
     cdef object rest           # keeps the filter alive
     cdef vel_filter *filter
-    cdef uint64_t patience
+    cdef uint64_t entry_limit
     cdef vel_buffer bytes      # of the ranges' ends; owned
     cdef query_range ranges[SHAPE_RANGES]
     cdef query_source source   # of the one index
@@ -20,14 +20,14 @@ cdef class _Ready:
         """Fill in a query of one document."""
         q.sources, q.source_count = &self.source, 1
         q.reverse, q.recheck = self.kept.reverse, True
-        q.limit, q.patience, q.filter = 1, self.patience, self.filter
+        q.limit, q.entry_limit, q.filter = 1, self.entry_limit, self.filter
 
 
 cdef _Ready ready_of(_Shape kept, object rest, const asked *a):
     """Take over what a query was filled in with."""
     cdef _Ready made = _Ready.__new__(_Ready)
     cdef size_t i
-    made.kept, made.rest, made.filter, made.patience = kept, rest, a.q.filter, a.q.patience
+    made.kept, made.rest, made.filter, made.entry_limit = kept, rest, a.q.filter, a.q.entry_limit
     append(&made.bytes, a.bytes.data, a.bytes.size)
     for i in range(a.range_count):
         made.ranges[i] = a.ranges[i]
@@ -161,7 +161,7 @@ cdef class PreparedClaim:
         current, that stays so."""
         cdef _KeptSource source = kept.source
         paths = {path for path, _ in source.index.fields}
-        return not source.multikey & INDEX_LISTS and all([
+        return not source.multikey & INDEX_MULTIKEY_MASK and all([
             path in paths for path, wanted in self._filter.items()
             if self._listless.get(path, self) != wanted])
 

@@ -87,7 +87,7 @@ cdef extern from "query/query.h" nogil:
         const query_source *other
         bint reverse, recheck, distinct, count_only, attached, entered, done
         vel_filter *filter
-        uint64_t skip, limit, patience, found, keys_examined, documents_examined
+        uint64_t skip, limit, entry_limit, found, keys_examined, documents_examined
         vel_buffer records
     void query_clear(vel_query *q)
     vel_status query_open(vel_query *q)

@@ -156,7 +156,7 @@ cdef class QueryRuns(ColumnsBase):
         self._check()
         sources = _Sources(plan.sources)
         self._ask(&q, sources, plan, filter)
-        q.patience = budget
+        q.entry_limit = budget
         try:
             documents = self._run_query(&q, filter, () if plan.ordered else order, plan.estimate,
                                         skip, most)

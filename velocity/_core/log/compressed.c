@@ -1,32 +1,32 @@
-/* packed.c: see packed.h. */
-#include "log/packed.h"
+/* compressed.c: see compressed.h. */
+#include "log/compressed.h"
 
 #include "base/xxh3.h"
 #include "log/segment.h"
 
 #define READ_AT_ONCE 64u  /* blocks */
 #define READ_FEW 2u       /* for so many the stack has room */
-#define PLAIN_ITEM 8u     /* bytes of an item of the table in a SEGMENT_PACKED */
+#define PLAIN_ITEM 8u     /* bytes of an item of the table in a SEGMENT_COMPRESSED */
 
 static uint32_t block_checksum(const uint8_t *block, size_t size, uint64_t salt, uint32_t at) {
     return (uint32_t)xxh3_64(block, size, salt + at);
 }
 
 VEL_INLINE uint64_t block_count(uint64_t size) {
-    return (size - SEGMENT_HEADER_SIZE + PACKED_BLOCK - 1) / PACKED_BLOCK;
+    return (size - SEGMENT_HEADER_SIZE + COMPRESSED_BLOCK - 1) / COMPRESSED_BLOCK;
 }
 /* Where a block begins in the segment, and its size there. */
 VEL_INLINE uint64_t block_from(uint32_t i) {
-    return SEGMENT_HEADER_SIZE + (uint64_t)i * PACKED_BLOCK;
+    return SEGMENT_HEADER_SIZE + (uint64_t)i * COMPRESSED_BLOCK;
 }
 VEL_INLINE size_t block_size(uint64_t segment_size, uint32_t i) {
     uint64_t left = segment_size - block_from(i);
-    return left < PACKED_BLOCK ? left : PACKED_BLOCK;
+    return left < COMPRESSED_BLOCK ? left : COMPRESSED_BLOCK;
 }
 
 /* Note the operations that blocks begin with. */
 static void note_operations(const uint8_t *segment, uint64_t size, uint64_t first,
-                            packed_block *table, uint64_t count) {
+                            compressed_block *table, uint64_t count) {
     segment_op op = {.at = SEGMENT_HEADER_SIZE + FRAME_HEADER_SIZE};
     uint64_t next = first, address = first;
     for (uint32_t i = 0; i <= count; i++) {
@@ -45,11 +45,11 @@ static void note_operations(const uint8_t *segment, uint64_t size, uint64_t firs
     }
 }
 
-vel_status packed_write(const uint8_t *segment, uint64_t size, uint64_t first, uint64_t salt,
-                        vel_buffer *out) {
+vel_status compressed_write(const uint8_t *segment, uint64_t size, uint64_t first, uint64_t salt,
+                            vel_buffer *out) {
     uint64_t count = block_count(size);
-    size_t table_size = (count + 1) * sizeof(packed_block), start = out->size;
-    packed_block *table = calloc(1, table_size);
+    size_t table_size = (count + 1) * sizeof(compressed_block), start = out->size;
+    compressed_block *table = calloc(1, table_size);
     vel_status status = table ? buffer_reserve(out, SEGMENT_HEADER_SIZE) : VEL_E_NOMEM;
     if (!status) {
         memcpy(out->data + start, segment, SEGMENT_HEADER_SIZE);
@@ -58,15 +58,15 @@ vel_status packed_write(const uint8_t *segment, uint64_t size, uint64_t first, u
     for (uint32_t i = 0; !status && i < count; i++) {
         const uint8_t *from = segment + block_from(i);
         size_t plain = block_size(size, i);
-        if ((status = buffer_reserve(out, lz_bound(PACKED_BLOCK)))) break;
+        if ((status = buffer_reserve(out, lz_bound(COMPRESSED_BLOCK)))) break;
         uint8_t *to = out->data + out->size;
-        size_t packed = lz_pack(from, plain, to);
-        if (packed >= plain) memcpy(to, from, packed = plain);
+        size_t compressed = lz_compress(from, plain, to);
+        if (compressed >= plain) memcpy(to, from, compressed = plain);
         table[i].at = (uint32_t)(out->size - start);
-        table[i].checksum = block_checksum(to, packed, salt, table[i].at);
-        out->size += packed;
+        table[i].checksum = block_checksum(to, compressed, salt, table[i].at);
+        out->size += compressed;
     }
-    if (!status) status = buffer_reserve(out, table_size + PACKED_FOOTER_SIZE);
+    if (!status) status = buffer_reserve(out, table_size + COMPRESSED_FOOTER_SIZE);
     if (!status) {
         table[count].at = (uint32_t)(out->size - start);
         note_operations(segment, size, first, table, count);
@@ -75,15 +75,15 @@ vel_status packed_write(const uint8_t *segment, uint64_t size, uint64_t first, u
         store_u64(footer, size);
         store_u64(footer + 8, xxh3_64(table, table_size, salt));
         store_u64(footer + 16, xxh3_64(footer, 16, salt));
-        out->size += table_size + PACKED_FOOTER_SIZE;
+        out->size += table_size + COMPRESSED_FOOTER_SIZE;
     }
     free(table);
     return status;
 }
 
-/* --- reading --------------------------------------------------------------------------------- */
+/* --- reading ---------------------------------------------------------------------------------- */
 
-static vel_status damaged(const char *path, uint64_t at, const char *what, vel_error *error) {
+static vel_status corrupt(const char *path, uint64_t at, const char *what, vel_error *error) {
     return vel_fail(error, VEL_E_CORRUPT, 0, path, at, "damage in synced data: %s", what);
 }
 
@@ -91,25 +91,25 @@ static vel_status read_whole(int fd, const char *path, uint64_t at, void *to, si
                              vel_error *error) {
     size_t got = 0;
     vel_status status = file_read(fd, path, at, to, size, &got, error);
-    return !status && got < size ? damaged(path, at, "the file ends too early", error) : status;
+    return !status && got < size ? corrupt(path, at, "the file ends too early", error) : status;
 }
 
 /* Whether blocks follow one another, none larger than it may be, and end where the table begins. */
-static bool table_holds(const vel_packed *x, uint64_t table_at) {
+static bool table_holds(const vel_compressed *x, uint64_t table_at) {
     if (x->blocks[0].at != SEGMENT_HEADER_SIZE || x->blocks[x->count].at != table_at) return false;
     for (uint32_t i = 0; i < x->count; i++) {
-        const packed_block *b = &x->blocks[i], *next = b + 1;
+        const compressed_block *b = &x->blocks[i], *next = b + 1;
         if (next->at <= b->at || next->at - b->at > block_size(x->size, i)) return false;
         if (next->address < b->address || next->op < b->op) return false;
     }
     return true;
 }
 
-/* Items of a SEGMENT_PACKED, read to the table's begin. */
-static void widen(vel_packed *x) {
+/* Items of a SEGMENT_COMPRESSED, read to the table's begin. */
+static void widen(vel_compressed *x) {
     for (uint64_t i = x->count + (uint64_t)1; i-- > 0;) {
         const uint8_t *from = (const uint8_t *)x->blocks + i * PLAIN_ITEM;
-        x->blocks[i] = (packed_block){.at = load_u32(from), .checksum = load_u32(from + 4)};
+        x->blocks[i] = (compressed_block){.at = load_u32(from), .checksum = load_u32(from + 4)};
     }
 }
 
@@ -118,73 +118,75 @@ static bool is_segment_size(uint64_t size) {
 }
 
 static size_t item_size(uint32_t kind) {
-    return kind == SEGMENT_SPARSE ? sizeof(packed_block) : PLAIN_ITEM;
+    return kind == SEGMENT_SPARSE ? sizeof(compressed_block) : PLAIN_ITEM;
 }
 
 static vel_status read_footer(int fd, const char *path, uint64_t file_size, uint64_t salt,
-                              uint8_t footer[PACKED_FOOTER_SIZE], vel_error *error) {
-    if (file_size < SEGMENT_HEADER_SIZE + PACKED_FOOTER_SIZE)
-        return damaged(path, file_size, "the file ends too early", error);
-    uint64_t at = file_size - PACKED_FOOTER_SIZE;
-    vel_status status = read_whole(fd, path, at, footer, PACKED_FOOTER_SIZE, error);
+                              uint8_t footer[COMPRESSED_FOOTER_SIZE], vel_error *error) {
+    if (file_size < SEGMENT_HEADER_SIZE + COMPRESSED_FOOTER_SIZE)
+        return corrupt(path, file_size, "the file ends too early", error);
+    uint64_t at = file_size - COMPRESSED_FOOTER_SIZE;
+    vel_status status = read_whole(fd, path, at, footer, COMPRESSED_FOOTER_SIZE, error);
     if (status) return status;
     if (load_u64(footer + 16) != xxh3_64(footer, 16, salt) || !is_segment_size(load_u64(footer)))
-        return damaged(path, at, "the footer does not check", error);
+        return corrupt(path, at, "the footer does not check", error);
     return VEL_OK;
 }
 
-vel_status packed_open(int fd, const char *path, uint64_t file_size, uint32_t kind, uint64_t salt,
-                       vel_packed **out, vel_error *error) {
-    uint8_t footer[PACKED_FOOTER_SIZE];
+vel_status compressed_open(int fd, const char *path, uint64_t file_size, uint32_t kind,
+                           uint64_t salt, vel_compressed **out, vel_error *error) {
+    uint8_t footer[COMPRESSED_FOOTER_SIZE];
     vel_status status = read_footer(fd, path, file_size, salt, footer, error);
     if (status) return status;
-    uint64_t size = load_u64(footer), footer_at = file_size - PACKED_FOOTER_SIZE;
+    uint64_t size = load_u64(footer), footer_at = file_size - COMPRESSED_FOOTER_SIZE;
     uint64_t count = block_count(size), table_size = (count + 1) * item_size(kind);
     if (footer_at < SEGMENT_HEADER_SIZE + table_size)
-        return damaged(path, footer_at, "there is no room for the table of blocks", error);
+        return corrupt(path, footer_at, "there is no room for the table of blocks", error);
     uint64_t table_at = footer_at - table_size;
-    vel_packed *x = malloc(sizeof *x + (count + 1) * sizeof(packed_block));
+    vel_compressed *x = malloc(sizeof *x + (count + 1) * sizeof(compressed_block));
     if (!x) return VEL_E_NOMEM;
-    *x = (vel_packed){.salt = salt, .size = size, .count = (uint32_t)count};
+    *x = (vel_compressed){.salt = salt, .size = size, .count = (uint32_t)count};
     status = read_whole(fd, path, table_at, x->blocks, table_size, error);
     bool holds = !status && load_u64(footer + 8) == xxh3_64(x->blocks, table_size, salt);
-    if (holds && kind == SEGMENT_PACKED) widen(x);
+    if (holds && kind == SEGMENT_COMPRESSED) widen(x);
     if (!status && !(holds && table_holds(x, table_at)))
-        status = damaged(path, table_at, "the table of blocks does not check", error);
+        status = corrupt(path, table_at, "the table of blocks does not check", error);
     if (status) free(x);
     else *out = x;
     return status;
 }
 
 /* Unpack block i, of `size` bytes in the file. */
-static vel_status unpack(const vel_packed *x, uint32_t i, const uint8_t *packed, size_t size,
-                         uint8_t *to, const char *path, vel_error *error) {
+static vel_status decompress(const vel_compressed *x, uint32_t i, const uint8_t *compressed,
+                             size_t size, uint8_t *to, const char *path, vel_error *error) {
     size_t plain = block_size(x->size, i);
     uint32_t at = x->blocks[i].at;
-    if (block_checksum(packed, size, x->salt, at) != x->blocks[i].checksum)
-        return damaged(path, at, "a block does not check", error);
-    if (size == plain) memcpy(to, packed, plain);
-    else if (!lz_unpack(packed, size, to, plain))
-        return damaged(path, at, "a block cannot be unpacked", error);
+    if (block_checksum(compressed, size, x->salt, at) != x->blocks[i].checksum)
+        return corrupt(path, at, "a block does not check", error);
+    if (size == plain) memcpy(to, compressed, plain);
+    else if (!lz_decompress(compressed, size, to, plain))
+        return corrupt(path, at, "a block cannot be unpacked", error);
     return VEL_OK;
 }
 
 /* Read [offset, offset + size) out of blocks [from, to), which are read at once into `file`. */
-static vel_status read_blocks(const vel_packed *x, int fd, const char *path, uint32_t from,
+static vel_status read_blocks(const vel_compressed *x, int fd, const char *path, uint32_t from,
                               uint32_t to, uint64_t offset, uint8_t *out, size_t size,
                               uint8_t *file, vel_error *error) {
-    uint8_t part[PACKED_BLOCK];
+    uint8_t part[COMPRESSED_BLOCK];
     uint32_t start = x->blocks[from].at;
     vel_status status = read_whole(fd, path, start, file, x->blocks[to].at - start, error);
     for (uint32_t i = from; i < to && !status; i++) {
-        const uint8_t *packed = file + (x->blocks[i].at - start);
-        size_t packed_size = x->blocks[i + 1].at - x->blocks[i].at, plain = block_size(x->size, i);
+        const uint8_t *compressed = file + (x->blocks[i].at - start);
+        size_t compressed_size = x->blocks[i + 1].at - x->blocks[i].at,
+               plain = block_size(x->size, i);
         uint64_t begin = block_from(i), end = begin + plain;
         if (begin >= offset && end <= offset + size) {
-            status = unpack(x, i, packed, packed_size, out + (begin - offset), path, error);
+            status =
+                decompress(x, i, compressed, compressed_size, out + (begin - offset), path, error);
             continue;
         }
-        status = unpack(x, i, packed, packed_size, part, path, error);
+        status = decompress(x, i, compressed, compressed_size, part, path, error);
         if (status) break;
         uint64_t low = begin > offset ? begin : offset;
         uint64_t high = end < offset + size ? end : offset + size;
@@ -193,8 +195,8 @@ static vel_status read_blocks(const vel_packed *x, int fd, const char *path, uin
     return status;
 }
 
-vel_status packed_read(const vel_packed *x, int fd, const char *path, uint64_t offset, uint8_t *to,
-                       size_t size, size_t *got, vel_error *error) {
+vel_status compressed_read(const vel_compressed *x, int fd, const char *path, uint64_t offset,
+                           uint8_t *to, size_t size, size_t *got, vel_error *error) {
     vel_status status = VEL_OK;
     if (offset >= x->size) size = 0;
     if (size > x->size - offset) size = x->size - offset;
@@ -207,10 +209,11 @@ vel_status packed_read(const vel_packed *x, int fd, const char *path, uint64_t o
         size -= head;
     }
     if (status || !size) return status;
-    uint8_t few[READ_FEW * PACKED_BLOCK], *file = few;
-    uint32_t first = (uint32_t)((offset - SEGMENT_HEADER_SIZE) / PACKED_BLOCK);
-    uint32_t end = (uint32_t)((offset + size - 1 - SEGMENT_HEADER_SIZE) / PACKED_BLOCK) + 1;
-    if (end - first > READ_FEW && !(file = malloc(READ_AT_ONCE * PACKED_BLOCK))) return VEL_E_NOMEM;
+    uint8_t few[READ_FEW * COMPRESSED_BLOCK], *file = few;
+    uint32_t first = (uint32_t)((offset - SEGMENT_HEADER_SIZE) / COMPRESSED_BLOCK);
+    uint32_t end = (uint32_t)((offset + size - 1 - SEGMENT_HEADER_SIZE) / COMPRESSED_BLOCK) + 1;
+    if (end - first > READ_FEW && !(file = malloc(READ_AT_ONCE * COMPRESSED_BLOCK)))
+        return VEL_E_NOMEM;
     for (uint32_t i = first; i < end && !status; i += READ_AT_ONCE) {
         uint32_t next = end - i < READ_AT_ONCE ? end : i + READ_AT_ONCE;
         uint64_t low = i == first ? offset : block_from(i);
@@ -224,7 +227,7 @@ vel_status packed_read(const vel_packed *x, int fd, const char *path, uint64_t o
 
 /* The block in which the operation at an address begins, if it is there: the last one whose first
  * operation is not behind it. */
-static uint32_t block_of(const vel_packed *x, uint64_t address) {
+static uint32_t block_of(const vel_compressed *x, uint64_t address) {
     uint32_t low = 0;
     for (uint32_t count = x->count; count > 1;) {
         uint32_t half = count / 2;
@@ -236,8 +239,8 @@ static uint32_t block_of(const vel_packed *x, uint64_t address) {
 
 /* Walk from the first operation of a block to the one at an address. Returns its offset in the
  * segment, or 0. plain: the block, which ends at `end`. */
-static uint64_t find_op(const packed_block *b, const uint8_t *plain, uint64_t from, uint64_t end,
-                        uint64_t address) {
+static uint64_t find_op(const compressed_block *b, const uint8_t *plain, uint64_t from,
+                        uint64_t end, uint64_t address) {
     uint64_t at = (uint64_t)b->op * 8, here = b->address;
     while (here < address && at >= from && at + OP_SIZE_MIN <= end) {
         segment_op op;
@@ -252,17 +255,17 @@ static uint64_t find_op(const packed_block *b, const uint8_t *plain, uint64_t fr
     return here == address && at >= from && at < end ? at : 0;
 }
 
-vel_status packed_read_op(vel_packed *x, int fd, const char *path, uint64_t address,
-                          uint8_t *to, size_t size, size_t *got, uint64_t *offset,
-                          vel_error *error) {
+vel_status compressed_read_op(vel_compressed *x, int fd, const char *path, uint64_t address,
+                              uint8_t *to, size_t size, size_t *got, uint64_t *offset,
+                              vel_error *error) {
     bool keeps = !atomic_exchange_acq_rel(&x->taken, true);
-    uint8_t own[PACKED_BLOCK], *plain = keeps ? x->plain : own;
+    uint8_t own[COMPRESSED_BLOCK], *plain = keeps ? x->plain : own;
     uint32_t i = block_of(x, address);
     uint64_t from = block_from(i), end = from + block_size(x->size, i);
     size_t here = 0, more = 0;
     vel_status status = VEL_OK;
     if (!keeps || x->kept != i + 1)
-        status = packed_read(x, fd, path, from, plain, end - from, got, error);
+        status = compressed_read(x, fd, path, from, plain, end - from, got, error);
     if (keeps) x->kept = status ? 0 : i + 1;
     if (!status && (*offset = find_op(&x->blocks[i], plain, from, end, address))) {
         here = end - *offset < size ? end - *offset : size;
@@ -270,13 +273,14 @@ vel_status packed_read_op(vel_packed *x, int fd, const char *path, uint64_t addr
     }
     if (keeps) atomic_set_release(&x->taken, false);
     if (status) return status;
-    if (!*offset) return damaged(path, x->blocks[i].at, "an operation is missing", error);
-    if (here < size) status = packed_read(x, fd, path, end, to + here, size - here, &more, error);
+    if (!*offset) return corrupt(path, x->blocks[i].at, "an operation is missing", error);
+    if (here < size)
+        status = compressed_read(x, fd, path, end, to + here, size - here, &more, error);
     *got = here + more;
     return status;
 }
 
-/* --- salvaging ------------------------------------------------------------------------------- */
+/* --- salvaging -------------------------------------------------------------------------------- */
 
 typedef struct {
     int fd;
@@ -285,7 +289,7 @@ typedef struct {
     uint64_t salt;
     uint64_t table_at;  /* 0: the file is too short for its table */
     uint64_t next;      /* where the last block that was read ends in the file */
-    uint8_t block[PACKED_BLOCK];
+    uint8_t block[COMPRESSED_BLOCK];
 } salvaging;
 
 /* Returns how many bytes it has read: none from a bad sector. */
@@ -297,9 +301,9 @@ static size_t read_some(const salvaging *s, uint64_t at, void *to, size_t size) 
 /* Read block i where the table says that it is. Returns its size in the file, or 0 if the checksum
  * does not confirm it. */
 static size_t read_listed(salvaging *s, uint32_t i, size_t plain) {
-    uint8_t items[2 * sizeof(packed_block)];
+    uint8_t items[2 * sizeof(compressed_block)];
     size_t item = item_size(s->kind);
-    const uint8_t *place = items + (s->kind == SEGMENT_SPARSE ? offsetof(packed_block, at) : 0);
+    const uint8_t *place = items + (s->kind == SEGMENT_SPARSE ? offsetof(compressed_block, at) : 0);
     if (!s->table_at || read_some(s, s->table_at + i * item, items, 2 * item) < 2 * item) return 0;
     uint32_t at = load_u32(place), size = load_u32(place + item) - at;
     if (!size || size > plain || read_some(s, at, s->block, size) < size ||
@@ -312,16 +316,16 @@ static size_t read_listed(salvaging *s, uint32_t i, size_t plain) {
 /* Read the block after the last one, and find its size in the file from its own bytes. */
 static size_t read_following(salvaging *s, size_t plain) {
     size_t got = read_some(s, s->next, s->block, plain);
-    size_t size = lz_packed_size(s->block, got, plain);
+    size_t size = lz_compressed_size(s->block, got, plain);
     memset(s->block + got, 0, plain - got);
     if (!size) size = plain;
     s->next += size;
     return size;
 }
 
-vel_status packed_salvage(int fd, const char *path, uint32_t kind, uint64_t salt, uint64_t size,
-                          vel_buffer *out, vel_error *error) {
-    uint8_t footer[PACKED_FOOTER_SIZE];
+vel_status compressed_salvage(int fd, const char *path, uint32_t kind, uint64_t salt, uint64_t size,
+                              vel_buffer *out, vel_error *error) {
+    uint8_t footer[COMPRESSED_FOOTER_SIZE];
     uint64_t length;
     vel_status status = file_size(fd, path, &length, error);
     if (status) return status;
@@ -332,14 +336,16 @@ vel_status packed_salvage(int fd, const char *path, uint32_t kind, uint64_t salt
     uint8_t *segment = out->data + out->size;
     memset(segment, 0, size);
     out->size += size;
-    uint64_t count = block_count(size), rest = (count + 1) * item_size(kind) + PACKED_FOOTER_SIZE;
+    uint64_t count = block_count(size),
+             rest = (count + 1) * item_size(kind) + COMPRESSED_FOOTER_SIZE;
     salvaging s = {.fd = fd, .path = path, .kind = kind, .salt = salt, .next = SEGMENT_HEADER_SIZE,
                    .table_at = length > rest ? length - rest : 0};
     for (uint32_t i = 0; i < count; i++) {
         uint8_t *to = segment + block_from(i);
-        size_t plain = block_size(size, i), packed = read_listed(&s, i, plain);
-        if (!packed) packed = read_following(&s, plain);
-        if (packed == plain || !lz_unpack(s.block, packed, to, plain)) memcpy(to, s.block, plain);
+        size_t plain = block_size(size, i), compressed = read_listed(&s, i, plain);
+        if (!compressed) compressed = read_following(&s, plain);
+        if (compressed == plain || !lz_decompress(s.block, compressed, to, plain))
+            memcpy(to, s.block, plain);
     }
     return VEL_OK;
 }

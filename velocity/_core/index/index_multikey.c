@@ -1,4 +1,4 @@
-/* index_lists.c: which fields of an index have lists. See index.h.
+/* index_multikey.c: which fields of an index have lists. See index.h.
  *
  * Documents with lists are counted, so that plans for plain values hold again when the last of them
  * is gone. */
@@ -11,26 +11,26 @@ static void set_fields(vel_index *ix, uint32_t fields) {
     atomic_set_release(&ix->lists.fields, ((known >> 32) + 1) << 32 | fields);
 }
 
-void index_lists_mark(vel_index *ix, uint32_t fields) {
+void index_multikey_mark(vel_index *ix, uint32_t fields) {
     ix->lists.ever |= fields;
     set_fields(ix, (uint32_t)ix->lists.fields | fields);
 }
 
-void index_lists_add(vel_index *ix, uint32_t fields) {
+void index_multikey_add(vel_index *ix, uint32_t fields) {
     ix->lists.documents++;
-    index_lists_mark(ix, fields);
+    index_multikey_mark(ix, fields);
 }
 
-void index_lists_remove(vel_index *ix) {
+void index_multikey_remove(vel_index *ix) {
     if (ix->lists.unsure) return;
     vel_assert(ix->lists.documents);
     if (!--ix->lists.documents) set_fields(ix, 0);
 }
 
-void index_lists_restore(vel_collection *c) {
+void index_multikey_restore(vel_collection *c) {
     for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
         vel_index *ix = c->indexes->at[i];
         ix->lists.unsure = true;
-        index_lists_mark(ix, ix->lists.ever);
+        index_multikey_mark(ix, ix->lists.ever);
     }
 }

@@ -1,5 +1,5 @@
-/* mark.c: see mark.h. */
-#include "log/mark.h"
+/* file_version.c: see file_version.h. */
+#include "log/file_version.h"
 
 #include "log/fileio.h"
 
@@ -16,29 +16,29 @@ static int64_t time_changed(const struct stat *st) {
 #endif
 }
 
-static file_mark mark_of(const struct stat *st) {
-    return (file_mark){(uint64_t)st->st_ino, (uint64_t)st->st_size, time_changed(st), false};
+static file_version version_of(const struct stat *st) {
+    return (file_version){(uint64_t)st->st_ino, (uint64_t)st->st_size, time_changed(st), false};
 }
 
-static bool are_equal(file_mark a, file_mark b) {
+static bool are_equal(file_version a, file_version b) {
     return a.inode == b.inode && a.size == b.size && a.changed == b.changed;
 }
 
-bool mark_file(file_mark *m, int fd) {
+bool file_version_read(file_version *m, int fd) {
     struct stat st;
     if (RETRY_INTERRUPTED(fstat(fd, &st))) return false;
-    *m = mark_of(&st);
+    *m = version_of(&st);
     return true;
 }
 
-bool mark_matches(const file_mark *m, const vel_directory *in, const char *name) {
+bool file_version_matches(const file_version *m, const vel_directory *in, const char *name) {
     struct stat st;
-    return !RETRY_INTERRUPTED(fstatat(in->fd, name, &st, 0)) && are_equal(*m, mark_of(&st));
+    return !RETRY_INTERRUPTED(fstatat(in->fd, name, &st, 0)) && are_equal(*m, version_of(&st));
 }
 
-bool mark_moved(file_mark *m, const vel_directory *in) {
-    file_mark now = {0};
-    if (mark_file(&now, in->fd)) {
+bool file_version_changed(file_version *m, const vel_directory *in) {
+    file_version now = {0};
+    if (file_version_read(&now, in->fd)) {
         if (m->settled && are_equal(*m, now)) return false;
         int64_t age = clock_wall_ns() - now.changed;
         now.settled = age > TICK || age < 0;

@@ -1,4 +1,4 @@
-/* index_twin.c: documents of one hash, which share their entries. See index.h. */
+/* index_collision.c: documents of one hash, which share their entries. See index.h. */
 #include "db/block.h"
 #include "index/index.h"
 #include "keydir/read.h"
@@ -36,14 +36,14 @@ static const index_change *last_change(const index_batch *b, const vel_index *ix
 
 static bool has_key(const index_keys *keys, const uint8_t *key, uint32_t size) {
     for (size_t i = 0; i < keys->count; i++) {
-        const index_spot *spot = &index_keys_spots(keys)[i];
+        const index_key_span *spot = &index_keys_spans(keys)[i];
         if (spot->size == size && memcmp(keys->bytes.data + spot->at, key, size) == 0) return true;
     }
     return false;
 }
 
-static void find_twin_in_batch(const index_batch *b, const vel_index *ix, const index_write *w,
-                               const uint8_t *key, uint32_t size, index_twin *out) {
+static void find_collision_in_batch(const index_batch *b, const vel_index *ix, const index_write *w,
+                                    const uint8_t *key, uint32_t size, index_collision *out) {
     for (size_t i = 0; i < b->count && !out->id; i++) {
         const index_change *c = &b->changes[i];
         if ((c->id_size == w->id_size && memcmp(c->id, w->id, w->id_size) == 0) || !c->insert ||
@@ -55,25 +55,25 @@ static void find_twin_in_batch(const index_batch *b, const vel_index *ix, const 
 }
 
 /* Mostly there is no other candidate in the table, and nothing is read. */
-bool index_has_no_twin(const index_write *w) {
+bool index_has_no_collision(const index_write *w) {
     table_probe probe;
     uint32_t position, candidates = 0;
-    if (vel_unlikely(w->twin)) return false;
+    if (vel_unlikely(w->collision)) return false;
     table_probe_begin(&w->collection->table, w->hash, &probe);
     while (table_probe_next(&probe, &position)) candidates++;
     return candidates <= w->in_table;
 }
 
-vel_status index_find_twin(vel_engine *e, vel_index *ix, const index_write *w, const uint8_t *key,
-                            uint32_t size, int64_t now, bool nonblock, index_twin *out,
-                            vel_error *error) {
+vel_status index_find_collision(vel_engine *e, vel_index *ix, const index_write *w,
+                                const uint8_t *key, uint32_t size, int64_t now, bool nonblock,
+                                index_collision *out, vel_error *error) {
     engine_requires_lock(e);
     table_probe probe;
     const uint8_t *record;
     index_keys keys;
-    *out = (index_twin){0};
-    if (vel_likely(index_has_no_twin(w))) return VEL_OK;
-    if (w->twin) find_twin_in_batch(e->index_batch, ix, w, key, size, out);
+    *out = (index_collision){0};
+    if (vel_likely(index_has_no_collision(w))) return VEL_OK;
+    if (w->collision) find_collision_in_batch(e->index_batch, ix, w, key, size, out);
     if (out->id) return VEL_OK;
     index_keys_open(&keys);
     table_probe_begin(&ix->collection->table, w->hash, &probe);
@@ -91,5 +91,5 @@ vel_status index_find_twin(vel_engine *e, vel_index *ix, const index_write *w, c
         break;
     }
     index_keys_free(&keys);
-    return status == VEL_END || status == VEL_E_UNFIT ? VEL_OK : status;
+    return status == VEL_END || status == VEL_E_UNINDEXABLE ? VEL_OK : status;
 }
