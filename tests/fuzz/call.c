@@ -1,6 +1,6 @@
 /* call.c: a call of the replicated log, as the core reads the plain ones. */
 #include "documents.h"
-#include "value/value_spelled.h"
+#include "value/value_inline.h"
 #include "write/plain_call.h"
 
 static uint32_t count_fields(const uint8_t *body, const uint8_t *end) {
@@ -11,8 +11,8 @@ static uint32_t count_fields(const uint8_t *body, const uint8_t *end) {
 
 static void check_way_back(const vel_buffer *body, const vel_names *names) {
     vel_buffer spelled = {0}, again = {0};
-    CHECK(spelled_of_body(body->data, body->size, names, &spelled));
-    CHECK(body_of_spelled(spelled.data, spelled.data + spelled.size, names, &again));
+    CHECK(body_to_inline(body->data, body->size, names, &spelled));
+    CHECK(body_from_inline(spelled.data, spelled.data + spelled.size, names, &again));
     CHECK(again.size == body->size && !memcmp(again.data, body->data, body->size));
     buffer_free(&spelled);
     buffer_free(&again);
@@ -25,7 +25,7 @@ static void check_call(const vel_plain_call *call, const uint8_t *data, size_t s
     CHECK(call->end == data + size);
     vel_names *names = names_make(NAMES);
     vel_buffer body = {0};
-    if (body_of_spelled(call->fields, call->end, names, &body)) {
+    if (body_from_inline(call->fields, call->end, names, &body)) {
         document made = document_of(body.data, body.size, NAMES);
         const uint8_t *spelled = call->fields + (*call->fields == TAG_OBJECT8 ? 2 : 5);
         CHECK(made.valid);

@@ -8,7 +8,7 @@ from contextlib import closing
 
 import velocity
 from support.serving import MailCaller
-from velocity._core.engine import WAITING, Answers, Merge, RemoteNames
+from velocity._core.engine import WAITING, Answers, LastWriteWinsBatch, RemoteNames
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Replica
@@ -91,7 +91,7 @@ def sent(data):
     """A node stores the write that the bytes are decoded to, and its note."""
     with velocity.open(storage_mode="memory-only") as db:
         documents, notes = db.create_collection("documents"), db.create_collection("notes")
-        Merge(documents, notes, [data], None, unspelled).apply()
+        LastWriteWinsBatch(documents, notes, [data], None, unspelled).apply()
         id, clock, node, version, _, _, fields = unspelled(data)
         assert notes[id].fields == {"clock": clock, "node": node}
         assert [(each.version, each.fields) for each in documents.scan()] == (

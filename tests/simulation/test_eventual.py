@@ -6,7 +6,7 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from velocity._core.engine import hold_clock  # noqa: E402
+from velocity._core.engine import set_fixed_time  # noqa: E402
 from velocity.py.cluster.raft.log import Members  # noqa: E402
 from velocity.py.cluster.state import outbox  # noqa: E402
 from velocity.py.cluster.state.chunks import merge_arguments  # noqa: E402
@@ -88,7 +88,7 @@ def pair():
     for node in made.nodes:
         made.send(node, made.nodes)
     yield made
-    hold_clock(0)
+    set_fixed_time(0)
 
 
 def test_a_promise_outlasts_a_power_cut_and_a_clock_that_goes_back(pair):
@@ -147,7 +147,7 @@ def test_a_second_snapshot_leaves_what_the_first_one_had_before_the_log():
         world.send(one, world.nodes)
         assert two.values() == three.values() == {"x": (1, 1)}
     finally:
-        hold_clock(0)
+        set_fixed_time(0)
 
 
 def test_the_first_writes_of_a_new_collection_need_no_look_at_all_documents(pair, monkeypatch):

@@ -34,9 +34,9 @@ class CallEncoder:
         """With the field "kwargs", unless there are none, and then "args"."""
 
 def message_decode(
-    message: bytes, unmark: Callable[[Any], Any], spelled: int = -1
+    message: bytes, unmark: Callable[[Any], Any], raw_level: int = -1
 ) -> dict[str, Any]:
-    """The dict of a message. unmark: gives the value for what stands for it. spelled: a list that
+    """The dict of a message. unmark: gives the value for what stands for it. raw_level: a list that
     lies in so many lists and objects of a field is given as its bytes. Raises:
     ValueError when it is malformed."""
 

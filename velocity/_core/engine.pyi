@@ -52,8 +52,8 @@ class Engine:
         max_memory: int = 0,
         sync_writes: bool = False,
         flush_interval: float = 0.05,
-        dictated: bool = False,
-        steady: bool = False,
+        deterministic: bool = False,
+        monotonic_stamps: bool = False,
     ) -> None: ...
     @property
     def root(self) -> Engine: ...
@@ -449,7 +449,7 @@ class HistoryPin:
 
 _Compiled = tuple[bool, list[tuple[Any, ...]]]
 
-def hold_clock(ns: int) -> None:
+def set_fixed_time(ns: int) -> None:
     """The time is this, ns since 1970, for what this thread does; 0: the time of day again."""
 
 def has_expired(engine: Engine) -> bool:
@@ -464,7 +464,7 @@ class Marker:
     def __init__(self, collection: CollectionBase, id: str) -> None: ...
     def set(self, fields: dict[str, Any] | None) -> None: ...
 
-class QuickApply:
+class BatchApplier:
     """Executes calls of an entry that write one document each, up to one that is something else."""
     def __init__(
         self,
@@ -574,9 +574,9 @@ def is_follower(engine: Engine) -> bool: ...
 def catalog_changes(engine: Engine) -> int: ...
 def index_names(collection: CollectionBase) -> list[str]: ...
 def index_matches(index: Index, fields: Any, unique: bool, where: Any) -> bool: ...
-def following_lag(engine: Engine) -> float: ...
-def follow_now(engine: Engine, timeout: float) -> None: ...
-def follow_on(engine: Engine, seconds: float) -> bool: ...
+def follower_lag(engine: Engine) -> float: ...
+def follow_catch_up(engine: Engine, timeout: float) -> None: ...
+def follow_run(engine: Engine, seconds: float) -> bool: ...
 def after_fork(handler: Callable[[], None]) -> Callable[[], None]: ...
 def detect_fork() -> None: ...
 def forget_plans(collection: CollectionBase) -> None: ...
@@ -631,14 +631,14 @@ def pack_documents(documents: list[Document]) -> tuple[bytes, bytes] | None:
 def unpack_documents(names: bytes, records: bytes) -> list[Document]:
     """The documents again. Raises ValueError for what pack_documents does not give."""
 
-def keep_last(changes: Iterable[Any], found: dict[str, Document]) -> tuple[int, int, int]:
+def coalesce_changes(changes: Iterable[Any], found: dict[str, Document]) -> tuple[int, int, int]:
     """Keep the last document of each id; how many more, their bytes, and the last one's stamp."""
 
 def pack_writes(documents: list[Any], node: str) -> bytes | None:
     """The writes that have made documents on a node, as a list of a message; None: encode them."""
 
 @final
-class Merge:
+class LastWriteWinsBatch:
     """A batch of those eventual writes that are newer than what is there: see write_codec.pxi."""
 
     newest: int

@@ -59,13 +59,13 @@ void clock_wall_shift(int64_t ns) { atomic_set_relaxed(&wall_shift, ns); }
 static __thread int64_t held_time;  /* 0: the clock runs */
 static bool ever_held;              /* atomic */
 
-void clock_hold(int64_t ns) {
+void clock_set_fixed(int64_t ns) {
     if (!atomic_get_relaxed(&ever_held)) atomic_set_relaxed(&ever_held, true);
     held_time = ns;
 }
-bool clock_is_held(void) { return vel_unlikely(atomic_get_relaxed(&ever_held)) && held_time; }
+bool clock_is_fixed(void) { return vel_unlikely(atomic_get_relaxed(&ever_held)) && held_time; }
 int64_t clock_wall_ns(void) {
-    if (clock_is_held()) return held_time;
+    if (clock_is_fixed()) return held_time;
     return clock_ns(CLOCK_REALTIME) + atomic_get_relaxed(&wall_shift);
 }
 int64_t clock_monotonic_ns(void) { return clock_ns(CLOCK_MONOTONIC); }

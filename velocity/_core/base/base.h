@@ -232,8 +232,8 @@ int64_t clock_wall_ns(void);
 /* For tests: put the wall clock that far ahead of the system's. */
 void clock_wall_shift(int64_t ns);
 /* Stop the wall clock at that time for this thread; 0 lets it run again. */
-void clock_hold(int64_t ns);
-bool clock_is_held(void);
+void clock_set_fixed(int64_t ns);
+bool clock_is_fixed(void);
 int64_t clock_monotonic_ns(void);
 /* The same, but it goes on while the machine sleeps. */
 int64_t clock_steady_ns(void);

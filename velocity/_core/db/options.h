@@ -12,8 +12,8 @@ typedef struct {
      * directory: documents go for good when max_memory is reached (write/cache_mode.h). */
     bool bounded;
     bool sync_writes;
-    bool dictated;            /* writes come from a replicated log, with its times (clock_hold) */
-    bool steady;              /* stamps never go back with the clock: others compare them */
+    bool deterministic;    /* writes come from a replicated log, with its times (clock_set_fixed) */
+    bool monotonic_stamps;            /* stamps never go back with the clock: others compare them */
     uint64_t cache_size, max_memory;  /* bytes; max_memory 0: none */
     int64_t flush_interval;   /* ns */
 } vel_options;

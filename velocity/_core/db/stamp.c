@@ -12,7 +12,7 @@ static bool are_ahead(const vel_stamps *s, int64_t now) {
 int64_t stamp_rewind(vel_engine *e) {
     engine_requires_lock(e);
     vel_stamps *s = &e->stamps;
-    if (e->options.steady) return s->last;
+    if (e->options.monotonic_stamps) return s->last;
     int64_t now = clock_wall_ns();  /* the caller read it before it waited */
     if (!are_ahead(s, now) || s->unsaved) return s->last;
     for (uint32_t i = 0; i < e->log.count; i++)

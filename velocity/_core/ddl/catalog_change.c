@@ -10,7 +10,7 @@
 #include "log/manifest.h"
 #include "write/cache_mode.h"
 #include "write/ids.h"
-#include "write/mark.h"
+#include "write/request_mark.h"
 
 /* --- the manifest ----------------------------------------------------------------------------- */
 

@@ -114,7 +114,7 @@ static vel_status put_in_place(vel_follower *f, exchange *x) {
     return status;
 }
 
-vel_status compacted_take(vel_follower *f, vel_error *error) {
+vel_status compacted_adopt(vel_follower *f, vel_error *error) {
     exchange x = {.log = &f->e->log};
     size_t most = (size_t)x.log->count + f->manifest.segment_count + 1;
     vel_segment **all = malloc(3 * most * sizeof *all);

@@ -12,6 +12,6 @@
 /* Requires the follower's lock, and that every frame is applied that was on disk when the manifest
  * was stored: compaction has left out what was dead by then. VEL_BUSY: somebody still reads changes
  * in them; VEL_E_*: some file is gone already, and a newer manifest will say more. */
-vel_status compacted_take(vel_follower *f, vel_error *error);
+vel_status compacted_adopt(vel_follower *f, vel_error *error);
 
 #endif

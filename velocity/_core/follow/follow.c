@@ -5,15 +5,15 @@
 #include "db/wake.h"
 #include "follow/compacted.h"
 #include "follow/frames.h"
-#include "follow/renew.h"
+#include "follow/resync.h"
 #include "follow/transition.h"
 #include "keydir/prune.h"
 
 #include <unistd.h>
 
-#define LOOK_SOON ((int64_t)1000000)       /* ns between two looks while there are writes */
-#define LOOK_IDLE ((int64_t)20000000)      /* and at most */
-#define LOOK_FAILED ((int64_t)200000000)   /* and after a failure, which may be costly to repeat */
+#define POLL_BUSY ((int64_t)1000000)       /* ns between two looks while there are writes */
+#define POLL_IDLE ((int64_t)20000000)      /* and at most */
+#define POLL_FAILED ((int64_t)200000000)   /* and after a failure, which may be costly to repeat */
 #define FILES_AGAIN ((int64_t)200000000)   /* ns until files that are in use are looked at again */
 
 /* Apply the next frames, or the manifest if it has changed. Returns as transition, or VEL_END at
@@ -22,8 +22,8 @@ static vel_status step(vel_follower *f, uint64_t *target, vel_error *error) {
     vel_engine *e = f->e;
     frame_cursor c = frames_begin(f);
     uint64_t durable;
-    vel_status status = trail_look(&f->trail, error);
-    if (!status) status = trail_durable(&f->trail, f->current, &durable, error);
+    vel_status status = tailer_poll(&f->tailer, error);
+    if (!status) status = tailer_durable(&f->tailer, f->current, &durable, error);
     if (!status) status = frames_read(f, &c, durable, follower_limit(f, durable), error);
     /* After the read: these frames may have been written after a catalog change. */
     if (transition_is_due(f)) return transition(f, target, error);
@@ -40,7 +40,7 @@ static vel_status catch_up(vel_follower *f, int64_t end, vel_error *error) {
     uint64_t target = UINT64_MAX;
     for (;;) {
         vel_status status = step(f, &target, error);
-        if (status == VEL_NOT_FOUND) status = renew(f, &target, error);
+        if (status == VEL_NOT_FOUND) status = resync(f, &target, error);
         if (status == VEL_END || (!status && f->e->log.seq >= target)) return VEL_OK;
         if (status < 0) return status;
         if (atomic_get_relaxed(&f->e->closing)) return VEL_E_CLOSED;
@@ -51,14 +51,14 @@ static vel_status catch_up(vel_follower *f, int64_t end, vel_error *error) {
 /* Let files go that compaction has replaced. One that is missing was replaced since: the manifest
  * that says so comes next. */
 static vel_status take_files(vel_follower *f, vel_error *error) {
-    vel_status status = compacted_take(f, error);
+    vel_status status = compacted_adopt(f, error);
     if (status != VEL_BUSY) f->files_wait = false;
     bool missing = status == VEL_E_IO && error->sys_errno == ENOENT;
     return status == VEL_BUSY || missing ? VEL_OK : status;
 }
 
 /* Log a failure once, and keep its text for health until a look succeeds. Requires: lock. */
-static void note_look(vel_follower *f, vel_status status, const vel_error *error) {
+static void note_poll(vel_follower *f, vel_status status, const vel_error *error) {
     bool failed = status < 0 && status != VEL_E_CLOSED;
     const char *what = error->what[0] ? error->what : "out of memory";
     if (failed && !f->failure[0])
@@ -83,12 +83,12 @@ static vel_status look(vel_follower *f, int64_t end, vel_error *error) {
         pthread_mutex_unlock(&e->commit_lock);
     }
     if (!status) atomic_set_release(&f->complete, clock_monotonic_ns());
-    note_look(f, status, error);
+    note_poll(f, status, error);
     engine_leave(e);
     return status;
 }
 
-vel_status follow_look(vel_follower *f, int64_t ns, vel_error *error) {
+vel_status follow_poll(vel_follower *f, int64_t ns, vel_error *error) {
     int64_t end = clock_monotonic_ns() + ns;
     while (pthread_mutex_trylock(&f->lock)) {
         if (clock_monotonic_ns() > end) return VEL_BUSY;
@@ -99,7 +99,7 @@ vel_status follow_look(vel_follower *f, int64_t ns, vel_error *error) {
     return status;
 }
 
-vel_status follow_on(vel_follower *f, int64_t ns) {
+vel_status follow_run(vel_follower *f, int64_t ns) {
     vel_engine *e = f->e;
     vel_error error;
     int64_t end = clock_monotonic_ns() + ns;
@@ -114,14 +114,14 @@ vel_status follow_on(vel_follower *f, int64_t ns) {
             f->reported = follow_catalog_changes(f);
             return VEL_OK;
         }
-        if (status < 0 && status != VEL_E_CLOSED) usleep((useconds_t)(LOOK_FAILED / 1000));
+        if (status < 0 && status != VEL_E_CLOSED) usleep((useconds_t)(POLL_FAILED / 1000));
         if (clock_monotonic_ns() > end) {
             buffers_trim();  /* opening has left some */
             return VEL_BUSY;
         }
         f->pause = seq != atomic_get_relaxed(&e->log.seq) ? 0 : 2 * f->pause;
-        if (f->pause < LOOK_SOON) f->pause = LOOK_SOON;
-        if (f->pause > LOOK_IDLE) f->pause = LOOK_IDLE;
+        if (f->pause < POLL_BUSY) f->pause = POLL_BUSY;
+        if (f->pause > POLL_IDLE) f->pause = POLL_IDLE;
         usleep((useconds_t)(f->pause / 1000));
     }
     return VEL_E_CLOSED;

@@ -10,7 +10,7 @@
  * (transition.h), so that only states that existed can be observed.
  *
  * Files that compaction has removed stay readable while they are open. A follower begins anew
- * (renew.h) if it has missed frames that are gone.
+ * (resync.h) if it has missed frames that are gone.
  *
  * With sync_writes the owner may undo a write until the disk has it. The owner says so in LOCK. A
  * follower then applies only what is on disk.
@@ -31,7 +31,7 @@ typedef int (*follow_hold)(int held);
 
 /* Open a directory to read it. options->cache_size 0: what was read stays in memory. Returns as
  * engine_open, or VEL_BUSY if the owner stands still, so that nobody knows what is on disk. Its
- * catalog and documents agree only after the first follow_look. The caller calls engine_close and
+ * catalog and documents agree only after the first follow_poll. The caller calls engine_close and
  * then follow_free. Without the GIL. */
 vel_status follow_open(const vel_options *options, follow_hold hold, vel_follower **out,
                        vel_error *error);
@@ -39,10 +39,10 @@ vel_engine *follow_engine(const vel_follower *f);
 /* Apply everything that was written before the call. Returns VEL_OK; VEL_BUSY if that takes longer
  * than `ns`; VEL_E_CLOSED; VEL_E_* if it cannot be read: then the state stays as it is. Without the
  * GIL. */
-vel_status follow_look(vel_follower *f, int64_t ns, vel_error *error);
+vel_status follow_poll(vel_follower *f, int64_t ns, vel_error *error);
 /* Look for frames again and again for `ns`. Returns VEL_OK earlier if follow_catalog_changes has
  * risen, VEL_BUSY when the time is over, or VEL_E_CLOSED. Without the GIL. */
-vel_status follow_on(vel_follower *f, int64_t ns);
+vel_status follow_run(vel_follower *f, int64_t ns);
 /* Rises when collections are added, dropped, get other metadata or lose their indexes. */
 uint64_t follow_catalog_changes(const vel_follower *f);
 /* A collection is marked as dropped at the start of a transition. Call this before reporting the

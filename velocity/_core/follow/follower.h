@@ -6,14 +6,14 @@
 #define VEL_FOLLOWER_H
 
 #include "follow/follow.h"
-#include "follow/trail.h"
+#include "follow/tailer.h"
 #include "log/manifest.h"
 
 struct vel_follower {
     vel_engine *e;            /* constant */
     follow_hold hold;         /* constant */
     pthread_mutex_t lock;
-    vel_trail trail;
+    vel_tailer tailer;
     vel_segment *current;     /* where the next frame may come; the log's. NULL: not begun */
     uint32_t done;            /* operations of that frame that are applied */
     uint64_t torn_seq;        /* the frame at which opening has found a torn tail; 0: none */
@@ -28,9 +28,9 @@ struct vel_follower {
     bool files_wait;          /* the manifest may have other segments than the engine */
     int64_t files_after;      /* when to look at them; ns */
     uint64_t catalog_changes; /* atomic: follow_catalog_changes */
-    uint64_t reported;        /* its value when follow_on returned last. Its thread's */
+    uint64_t reported;        /* its value when follow_run returned last. Its thread's */
     int64_t complete;         /* atomic: when all was applied last; ns */
-    int64_t pause;            /* of follow_on between two looks; ns. Its thread's */
+    int64_t pause;            /* of follow_run between two looks; ns. Its thread's */
     char failure[VEL_WHAT_MAX]; /* why the last look did not apply all; "" when it did */
 };
 

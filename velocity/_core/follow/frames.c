@@ -57,7 +57,7 @@ vel_status frames_read(vel_follower *f, frame_cursor *c, uint64_t durable, uint6
         if ((f->limited = status == VEL_BUSY)) return VEL_END;
         if (status == VEL_E_CORRUPT && torn) return VEL_END;
         if (status != VEL_END) return status;
-        vel_segment *next = trail_at(&f->trail, c->entered);
+        vel_segment *next = tailer_at(&f->tailer, c->entered);
         if (!next) return c->seq < durable ? VEL_NOT_FOUND : VEL_END;
         if (next->base_seq != c->seq + 1) return torn || c->seq >= limit ? VEL_END : VEL_NOT_FOUND;
         c->segment = next;
@@ -70,11 +70,11 @@ vel_status frames_read(vel_follower *f, frame_cursor *c, uint64_t durable, uint6
 static vel_status enter_segment(vel_follower *f) {
     engine_requires_lock(f->e);
     vel_log *log = &f->e->log;
-    vel_segment *next = trail_at(&f->trail, 0);
+    vel_segment *next = tailer_at(&f->tailer, 0);
     log_assign_address(log, next);
     vel_status status = log_add_segment(log, next);
     if (status) return status;
-    f->current = trail_take(&f->trail);
+    f->current = tailer_take(&f->tailer);
     segment_share(f->current, &log->files);
     return VEL_OK;
 }

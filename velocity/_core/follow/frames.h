@@ -24,7 +24,7 @@ VEL_INLINE frame_cursor frames_begin(const vel_follower *f) {
 }
 /* Read the next frames, at least one and none after `limit`, into the follower's window. Returns
  * VEL_OK; VEL_END; VEL_NOT_FOUND if the next frame was written but is in no open segment; VEL_E_*.
- * Requires: trail_look was called after the frames up to `durable` had been synced. */
+ * Requires: tailer_poll was called after the frames up to `durable` had been synced. */
 vel_status frames_read(vel_follower *f, frame_cursor *c, uint64_t durable, uint64_t limit,
                        vel_error *error);
 /* Apply the frames that were read last. Requires commit_lock, and that all earlier ones are

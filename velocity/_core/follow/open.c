@@ -67,10 +67,10 @@ static vel_status open_beside(const vel_options *options, vel_engine **out, vel_
 /* A new owner begins a new segment. One that holds frames back may have exited. */
 uint64_t follower_limit(vel_follower *f, uint64_t durable) {
     int64_t now = clock_monotonic_ns();
-    if (f->asked_id != f->trail.known_id || (f->limited && now - f->asked > SYNC_ASKED)) {
+    if (f->asked_id != f->tailer.known_id || (f->limited && now - f->asked > SYNC_ASKED)) {
         f->syncs = lock_owner_syncs(f->e->directory);
         f->asked = now;
-        f->asked_id = f->trail.known_id;
+        f->asked_id = f->tailer.known_id;
     }
     return f->syncs ? durable : UINT64_MAX;
 }
@@ -88,8 +88,8 @@ static vel_status wait_synced(vel_follower *f, vel_error *error) {
     int64_t end = clock_monotonic_ns() + SYNC_WAIT;
     while (f->current && lock_owner_syncs(f->e->directory)) {
         uint64_t durable;
-        vel_status status = trail_look(&f->trail, error);
-        if (!status) status = trail_durable(&f->trail, f->current, &durable, error);
+        vel_status status = tailer_poll(&f->tailer, error);
+        if (!status) status = tailer_durable(&f->tailer, f->current, &durable, error);
         if (status || durable >= f->e->log.seq || durable_in_manifest(f) >= f->e->log.seq)
             return status;
         if (clock_monotonic_ns() > end) return VEL_BUSY;
@@ -104,8 +104,8 @@ void follower_begin(vel_follower *f) {
     f->current = last && last->kind == SEGMENT_LOG ? last : NULL;
     f->done = 0;
     f->asked_id = UINT64_MAX;
-    trail_close(&f->trail);
-    trail_open(&f->trail, &f->e->log);
+    tailer_close(&f->tailer);
+    tailer_open(&f->tailer, &f->e->log);
 }
 
 void follower_take_manifest(vel_follower *f, manifest_file *file, vel_manifest *m) {
@@ -133,7 +133,7 @@ vel_status follow_open(const vel_options *options, follow_hold hold, vel_followe
     wanted.read_only = wanted.existing = true;
     wanted.sync_writes = false;
     if (!wanted.cache_size) wanted.cache_size = CACHE_USUAL;
-    f->trail.headerless = f->manifest_file.fd = -1;
+    f->tailer.headerless = f->manifest_file.fd = -1;
     f->hold = hold;
     vel_status status = open_beside(&wanted, &f->e, error);
     if (status) {
@@ -154,7 +154,7 @@ vel_status follow_open(const vel_options *options, follow_hold hold, vel_followe
 vel_engine *follow_engine(const vel_follower *f) { return f->e; }
 
 void follow_free(vel_follower *f) {
-    trail_close(&f->trail);
+    tailer_close(&f->tailer);
     manifest_close(&f->manifest_file);
     manifest_free(&f->manifest);
     buffer_free(&f->window);

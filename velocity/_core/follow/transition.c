@@ -21,10 +21,10 @@ static vel_status find_instant(vel_follower *f, snapshot *s, vel_error *error) {
     vel_status status = manifest_open(in, &s->file, error);
     if (status == VEL_NOT_FOUND)
         return vel_fail(error, VEL_E_IO, ENOENT, in->path, 0, "the database was removed");
-    if (!status) status = trail_look(&f->trail, error);
+    if (!status) status = tailer_poll(&f->tailer, error);
     for (int i = 0; i < SNAPSHOT_TRIES && !status; i++) {
         status = manifest_snapshot(in, &s->file, error);
-        if (!status) status = trail_durable(&f->trail, f->current, &s->seq, error);
+        if (!status) status = tailer_durable(&f->tailer, f->current, &s->seq, error);
         if (!status && manifest_is_current(in, &s->file)) return VEL_OK;
     }
     return status ? status : VEL_BUSY;

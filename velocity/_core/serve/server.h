@@ -22,7 +22,7 @@
 #include "serve/answer.h"
 #include "serve/frame.h"
 #include "serve/job.h"
-#include "write/mark.h"
+#include "write/request_mark.h"
 
 #define SERVER_SOCKETS_MAX 16u
 #define CONNECTIONS_MAX 10000u

@@ -9,10 +9,10 @@
 #include "keydir/prune.h"
 #include "write/cache_mode.h"
 #include "write/commit.h"
-#include "write/dictated.h"
+#include "write/deterministic.h"
 #include "write/disk_full.h"
 #include "write/ids.h"
-#include "write/mark.h"
+#include "write/request_mark.h"
 #include "write/slots.h"
 #include "write/undo.h"
 
@@ -405,8 +405,8 @@ vel_status apply_batch(vel_engine *e, vel_write *w, size_t count, vel_choose cho
 static vel_status apply_any(vel_engine *e, vel_write *w, size_t count, vel_choose choose,
                             void *context, int64_t now, int flags, vel_outcome *outcome,
                             vel_error *error) {
-    if (e->options.dictated)
-        return apply_dictated(e, w, count, choose, context, now, flags, outcome, error);
+    if (e->options.deterministic)
+        return apply_deterministic(e, w, count, choose, context, now, flags, outcome, error);
     if (engine_is_cache(e))
         return apply_evicting(e, w, count, choose, context, now, flags, outcome, error);
     return apply_batch(e, w, count, choose, context, now, flags, outcome, error);
@@ -414,7 +414,7 @@ static vel_status apply_any(vel_engine *e, vel_write *w, size_t count, vel_choos
 
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) {
-    if (vel_unlikely(e->options.dictated || engine_is_cache(e)))
+    if (vel_unlikely(e->options.deterministic || engine_is_cache(e)))
         return apply_any(e, writes, count, NULL, NULL, now, flags, outcome, error);
     return apply_chosen(e, writes, count, NULL, NULL, now, flags, outcome, error);
 }

@@ -9,8 +9,8 @@
 #include "db/write.h"
 
 /* APPLY_NO_WAIT: a full disk is an error at once; the write does not wait for compaction.
- * APPLY_IN_TURN, of a dictated engine: operation i happens at now + i, as if it came alone. */
-enum { APPLY_NONBLOCK = 1, APPLY_WANT_CURRENT = 2, APPLY_NO_WAIT = 4, APPLY_IN_TURN = 8 };
+ * APPLY_SEQUENTIAL, of a dictated engine: operation i happens at now + i, as if it came alone. */
+enum { APPLY_NONBLOCK = 1, APPLY_WANT_CURRENT = 2, APPLY_NO_WAIT = 4, APPLY_SEQUENTIAL = 8 };
 
 /* Which condition of an operation does not hold. The numbers go between processes. */
 typedef enum {

@@ -453,7 +453,7 @@ VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
             index_prefetch(&b->index, &b->writes[i + 2 * PREFETCH_GROUP]);
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         status = plan_one(b, i, flags);
-        if (count > 1 && flags & APPLY_IN_TURN) b->stamp = ++b->now;
+        if (count > 1 && flags & APPLY_SEQUENTIAL) b->stamp = ++b->now;
     }
     if (b->index.mask >= FEW_SLOTS) free(b->index.slots);
     return status;
@@ -463,10 +463,11 @@ vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_
                       int64_t now, int flags, vel_outcome *outcome, vel_error *error) {
     engine_requires_lock(e);
     /* The times of a replicated log are taken as they are, for all documents of a batch. */
-    bool dictated = e->options.dictated;
-    int64_t before = dictated ? now : stamp_before(e, &e->stamps, now);
-    planner b = {e, writes, plans, now, before, !dictated, (flags & APPLY_NONBLOCK) != 0, outcome,
-                 error, {0}, false, {0}};
+    bool deterministic = e->options.deterministic;
+    int64_t before = deterministic ? now : stamp_before(e, &e->stamps, now);
+    planner b =
+        {e,       writes, plans, now,   before, !deterministic, (flags & APPLY_NONBLOCK) != 0,
+         outcome, error,  {0},   false, {0}};
     e->scratch.size = 0;
     vel_assert(!e->index_batch->count);
     return count == 1 ? plan_all(&b, 1, flags) : plan_all(&b, count, flags);

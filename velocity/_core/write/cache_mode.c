@@ -5,7 +5,7 @@
 #include "db/column_memory.h"
 #include "keydir/prune.h"
 #include "write/defragment.h"
-#include "write/dictated.h"
+#include "write/deterministic.h"
 
 #define TOGETHER ((uint64_t)4 << 10)  /* bytes: small documents go by the group */
 

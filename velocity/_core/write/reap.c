@@ -117,7 +117,7 @@ static vel_status reap_batch(vel_engine *e, int64_t now, bool *more, vel_error *
 
 vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error) {
     *more = false;
-    if (e->options.dictated && !clock_is_held()) return VEL_OK;  /* an entry says when */
+    if (e->options.deterministic && !clock_is_fixed()) return VEL_OK;  /* an entry says when */
     if (!engine_is_due(e, now) || atomic_get_relaxed(&e->log.failed)) return VEL_OK;
     if (vel_unlikely(atomic_get_acquire(&e->keyspaces.waiting))) {
         pthread_mutex_lock(&e->commit_lock);

@@ -11,7 +11,7 @@ from contextlib import ExitStack
 from dataclasses import fields
 from typing import NoReturn
 
-from velocity._core.engine import Engine, following_lag
+from velocity._core.engine import Engine, follower_lag
 from velocity._core.errors import ReadOnlyError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import BackupReport
@@ -87,7 +87,7 @@ class OfflineNode(VelocityDB):
 
     def stats(self) -> Stats:
         counters = merged_stats(self._engine, self._engines())
-        counters["lag"] = max(map(following_lag, (self._engine, *self._engines())))
+        counters["lag"] = max(map(follower_lag, (self._engine, *self._engines())))
         return self._stats(counters)
 
     def _checks(self) -> dict[str, str]:

@@ -10,7 +10,7 @@ import math
 import weakref
 from typing import Any
 
-from velocity._core.engine import catalog_changes, follow_now, follow_on
+from velocity._core.engine import catalog_changes, follow_catch_up, follow_run
 from velocity._core.errors import DatabaseClosedError, VelocityError
 from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.indexes import follow_indexes
@@ -22,7 +22,7 @@ WAIT = 0.25  # seconds between two looks at whether the program still has the da
 
 def refresh(engine: Any, timeout: float = math.inf) -> None:
     """Apply everything that was written before the call, and build the indexes."""
-    follow_now(engine, timeout)
+    follow_catch_up(engine, timeout)
     _keep_up(engine.root)
 
 
@@ -34,7 +34,7 @@ def start_following(engine: Any) -> None:
 def _follow(reference: weakref.ref[Any]) -> None:
     while (engine := reference()) is not None:
         try:
-            if follow_on(engine, WAIT):
+            if follow_run(engine, WAIT):
                 _keep_up(engine)
         except DatabaseClosedError:
             return

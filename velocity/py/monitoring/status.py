@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime, timezone
 from typing import Any
 
-from velocity._core.engine import Engine, following_lag
+from velocity._core.engine import Engine, follower_lag
 from velocity.py.config.settings import Config
 from velocity.py.embedded.call_stats import SLOW_KEPT, calls_of
 from velocity.py.monitoring.alarms import (
@@ -41,7 +41,7 @@ class Monitoring:
 
     def stats(self) -> Stats:
         """Counters: documents, memory, disk, cache, log."""
-        return self._stats({**self._engine.stats(), "lag": following_lag(self._engine)})
+        return self._stats({**self._engine.stats(), "lag": follower_lag(self._engine)})
 
     def _stats(self, counters: Mapping[str, Any]) -> Stats:
         """With what an engine does not know."""

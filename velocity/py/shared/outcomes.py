@@ -1,7 +1,8 @@
 """The file SHARED, which proves that a request to a killed owner had no effect.
 
 For each connection the owner's core records the latest request and the sequence of its first write
-(write/mark.h). The next owner replaces the file, and records the last sequence that it recovered.
+(write/request_mark.h). The next owner replaces the file, and records the last sequence that it
+recovered.
 Clients keep the old file open. docs/formats.md has the layout.
 """
 

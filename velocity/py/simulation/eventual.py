@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from velocity._core.engine import Engine, hold_clock
+from velocity._core.engine import Engine, set_fixed_time
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import merge_arguments
@@ -42,11 +42,11 @@ class SimulatedMerger(Merger):
 
     @contextmanager
     def stamps_after(self, clock: int) -> Iterator[None]:
-        hold_clock(max(self.now(), clock + 1))
+        set_fixed_time(max(self.now(), clock + 1))
         try:
             yield
         finally:
-            hold_clock(self.now())
+            set_fixed_time(self.now())
 
 
 class EventualStateMachine:
@@ -72,7 +72,7 @@ class EventualStateMachine:
         self.db = database(self.name, image)
         vars(self.db)["flush"] = self.sync
         self.local_writes = self.local_writes[: image.local_writes]
-        hold_clock(self.now())
+        set_fixed_time(self.now())
         self.restart()
 
     def restart(self) -> None:
@@ -164,7 +164,7 @@ class EventualStateMachine:
         self.step()
         _, name, image = chunks
         self.merger.install(Merger(database(name, image), name))
-        hold_clock(self.now())
+        set_fixed_time(self.now())
         self.sync()
         self.installed += 1
 
@@ -182,11 +182,11 @@ class SnapshotChunks(tuple[Any, ...]):
 
 def database(name: str, image: Image) -> EventualDatabase:
     """Create an engine with the contents of `image`, including its stamps."""
-    hold_clock(1)
+    set_fixed_time(1)
     db = EventualDatabase(EventualConfig(storage_mode=StorageMode.MEMORY_ONLY), name)
     db.arrange(LAYOUT)
     for stamp, collection, id, (version, created, expiry, fields) in image.rows:
-        hold_clock(stamp)
+        set_fixed_time(stamp)
         fields = {"places": {}} if id == WATERMARK else fields  # sequences restart
         about: Any = version, created, expiry
         Engine.apply(db._engine, [("merge", db.collection(collection), id, fields, about, None)])
@@ -214,11 +214,11 @@ class EventualNode(SimulatedNode):
         return int((EPOCH + self.world.now + self.skew) * 1e9)
 
     def do(self, call: Callable[..., Any], *values: Any) -> Any:
-        hold_clock(self.wall())
+        set_fixed_time(self.wall())
         try:
             return super().do(call, *values)
         finally:
-            hold_clock(0)
+            set_fixed_time(0)
 
     def crash(self) -> None:
         choose = self.world.random.randrange

@@ -9,7 +9,7 @@ import random
 import threading
 from datetime import datetime, timedelta, timezone
 
-from velocity._core.engine import hold_clock
+from velocity._core.engine import set_fixed_time
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
@@ -31,11 +31,11 @@ class fixed_time:
 
     def __enter__(self) -> None:
         _said.ns, _said.ids, _said.generator = self._ns, 0, None
-        hold_clock(self._ns)
+        set_fixed_time(self._ns)
 
     def __exit__(self, *_: object) -> None:
         _said.ns = 0
-        hold_clock(0)
+        set_fixed_time(0)
 
 
 def is_applying() -> bool:

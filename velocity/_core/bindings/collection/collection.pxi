@@ -119,7 +119,7 @@ cdef class CollectionBase:
 
     @property
     def _dropped(self):
-        if self._engine._limits & BESIDE_OWNER:
+        if self._engine._limits & LOCAL_OWNER:
             follow_local_owner(self._engine._root)
         return bool(collection_dropped(self.c))
 
@@ -180,7 +180,7 @@ cdef class CollectionBase:
         cdef vel_status status
         cdef int64_t start = calls_start(self.e.calls, CALL_GET)
         yield_gil()
-        if self._engine._limits & (SHUT | BESIDE_OWNER):
+        if self._engine._limits & (HANDLE_CLOSED | LOCAL_OWNER):
             self._check()
         status = engine_read(self.e, self.c, hash, bytes, id_size, buffer, sizeof(buffer), &size)
         if status == VEL_OK:
@@ -285,7 +285,7 @@ cdef class CollectionBase:
         except SchemaError:
             return False
         yield_gil()
-        if self._engine._limits & (SHUT | BESIDE_OWNER):
+        if self._engine._limits & (HANDLE_CLOSED | LOCAL_OWNER):
             self._check()
         status = engine_has(self.e, self.c, engine_hash(self.e, bytes, id_size), bytes, id_size)
         if status == VEL_OK:
@@ -498,7 +498,7 @@ cdef class CollectionBase:
         cdef vel_engine *e = self.e
         cdef bint waited = False
         if self._engine._limits:
-            return VEL_E_CLOSED if self._engine._limits & SHUT else VEL_E_READ_ONLY
+            return VEL_E_CLOSED if self._engine._limits & HANDLE_CLOSED else VEL_E_READ_ONLY
         yield_gil()
         engine_prefetch_record(e, w.collection, w.hash)
         if not e.options.sync_writes:

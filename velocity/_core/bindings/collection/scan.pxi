@@ -88,7 +88,7 @@ cdef class Scan:
         cdef CollectionBase c = self.collection
         if collection_changes(c.c) != self.changes or collection_dropped(c.c):
             return False
-        if c._engine._limits & SHUT or engine_usable(c.e):
+        if c._engine._limits & HANDLE_CLOSED or engine_usable(c.e):
             return False
         return type(item) is not str or not engine_is_due_now(c.e)
 
@@ -102,7 +102,7 @@ cdef class Scan:
         cdef size_t size
         cdef uint64_t hash
         cdef vel_status status
-        if collection_ids_added(c.c) != self.brought or c._engine._limits & SHUT:
+        if collection_ids_added(c.c) != self.brought or c._engine._limits & HANDLE_CLOSED:
             return self
         if type(item) is str:
             id = <const uint8_t *>id_bytes(item, &id_size)

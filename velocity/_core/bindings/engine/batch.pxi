@@ -8,9 +8,9 @@ cdef extern from "value/record.h" nogil:
     uint32_t record_measure(vel_record *r)
     void record_write(const vel_record *r, uint8_t *to)
 
-cdef extern from "value/value_spelled.h" nogil:
-    bint body_of_spelled(const uint8_t *value, const uint8_t *end, const vel_names *names,
-                         vel_buffer *out)
+cdef extern from "value/value_inline.h" nogil:
+    bint body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                          vel_buffer *out)
 
 # --- batches ----------------------------------------------------------------------------------
 
@@ -53,11 +53,11 @@ cdef class _Batch:
             w.expiry = expiry_of(ttl, 0)   # from the commit on
         return self._end(w)
 
-    cdef vel_write *add_spelled(self, CollectionBase c, object id, int kind, int require,
-                                const uint8_t *fields, const uint8_t *end) except? NULL:
-        """With the fields of a message. NULL: it is not added, as body_of_spelled has it."""
+    cdef vel_write *add_inline(self, CollectionBase c, object id, int kind, int require,
+                               const uint8_t *fields, const uint8_t *end) except? NULL:
+        """With the fields of a message. NULL: it is not added, as body_from_inline has it."""
         cdef vel_write *w = self._begin(c, id, kind, require)
-        return self._end(w) if body_of_spelled(fields, end, c.c.names, &self.bodies) else NULL
+        return self._end(w) if body_from_inline(fields, end, c.c.names, &self.bodies) else NULL
 
     cdef inline vel_write *_begin(self, CollectionBase c, object id, int kind,
                                   int require) except NULL:

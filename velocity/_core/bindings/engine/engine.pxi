@@ -7,8 +7,9 @@ cdef class Engine:
     data_dir: None for memory-only. bounded: documents live on disk, memory caches `cache_size`
     bytes (hybrid, persistent). Every write is in the operating system's hands when it returns (it
     survives kill -9), and on disk within flush_interval seconds; sync_writes: on disk before it
-    returns. max_memory: bytes, 0 for no limit. dictated, steady: replication/apply.pxi. Raises
-    DatabaseLockedError, CorruptionError, StorageError, MemoryLimitError, ConfigError.
+    returns. max_memory: bytes, 0 for no limit. deterministic, monotonic_stamps:
+    replication/apply.pxi. Raises DatabaseLockedError, CorruptionError, StorageError,
+    MemoryLimitError, ConfigError.
 
     of: another handle of an open engine, with everything that is its own to close: the engine is
     closed with the last of its handles. read_only: this handle refuses writes.
@@ -20,7 +21,7 @@ cdef class Engine:
     cdef uint32_t _catalog_changes  # made by an owner; a follower has applied that many of those
     cdef Engine _root       # whose handle it is; None: the engine itself
     cdef uint32_t _handles  # of the engine, open; critical section
-    cdef uint32_t _limits   # of the handle: SHUT, READ_ONLY, BESIDE_OWNER; atomic
+    cdef uint32_t _limits   # of the handle: SHUT, READ_ONLY, LOCAL_OWNER; atomic
     cdef public object default  # makes values of ours of others; None: they are refused
     # By address, the filters of partial indexes, each with its collection's number and its text:
     # an index keeps no Python object. Who reads one has its filter, too (Index).
@@ -28,7 +29,8 @@ cdef class Engine:
 
     def __cinit__(self, data_dir=None, *, Engine of=None, bint read_only=False, bint create=True,
                   bint bounded=False, cache_size=0, max_memory=0, bint sync_writes=False,
-                  double flush_interval=0.05, bint dictated=False, bint steady=False):
+                  double flush_interval=0.05, bint deterministic=False,
+                  bint monotonic_stamps=False):
         cdef vel_options options
         cdef vel_error error
         cdef vel_status status
@@ -46,7 +48,7 @@ cdef class Engine:
         options.read_only = read_only
         options.bounded = bounded
         options.sync_writes = sync_writes
-        options.dictated, options.steady = dictated, steady
+        options.deterministic, options.monotonic_stamps = deterministic, monotonic_stamps
         options.cache_size = cache_size
         options.max_memory = max_memory
         options.flush_interval = <int64_t>(flush_interval * 1e9)
@@ -66,7 +68,7 @@ cdef class Engine:
         if status == VEL_NOT_FOUND:
             raise NotFoundError(f"{data_dir}: there is no database")
         if status == VEL_BUSY:
-            raise UnavailableError(f"{data_dir}: {OWNER_STANDS_STILL}", "not-applied")
+            raise UnavailableError(f"{data_dir}: {OWNER_UNRESPONSIVE}", "not-applied")
         if status:
             raise_status(NULL, status, &error)
 
@@ -77,7 +79,7 @@ cdef class Engine:
         self._root, self.e, self.wheres = root, root.e, root.wheres
         self._limits = READ_ONLY if read_only else 0
         if root._local_owner is not None:
-            self._limits |= BESIDE_OWNER
+            self._limits |= LOCAL_OWNER
 
     cdef bint _leave(self) noexcept:
         """Shut the handle; whether the engine is to be closed."""
@@ -85,17 +87,17 @@ cdef class Engine:
         if root is None:
             return True
         with cython.critical_section(root):
-            if not self._limits & SHUT:
-                atomic_set_release(&self._limits, SHUT)
+            if not self._limits & HANDLE_CLOSED:
+                atomic_set_release(&self._limits, HANDLE_CLOSED)
                 root._handles -= 1
                 if not root._handles:
-                    atomic_set_release(&root._limits, SHUT)  # there will be no other
+                    atomic_set_release(&root._limits, HANDLE_CLOSED)  # there will be no other
         return root._handles == 0
 
     def __dealloc__(self):
         cdef vel_error error
         cdef vel_engine *e = self.e
-        if e != NULL and not self._limits & SHUT and self._leave():
+        if e != NULL and not self._limits & HANDLE_CLOSED and self._leave():
             with nogil:
                 engine_close(e, &error)
         if self.follower != NULL:
@@ -107,13 +109,13 @@ cdef class Engine:
         """Raise why the handle may not be used, or not to write, if so."""
         cdef uint32_t limits = atomic_get_acquire(&self._limits)
         raise_unusable(self.e)
-        if limits & SHUT:
+        if limits & HANDLE_CLOSED:
             raise_status(self.e, VEL_E_CLOSED, NULL)
         if write and limits:
             raise_status(self.e, VEL_E_READ_ONLY, NULL)
         if limits:  # read-only: see hold_readers
             yield_gil()
-        if limits & BESIDE_OWNER:
+        if limits & LOCAL_OWNER:
             follow_local_owner(self._root)
         return 0
 
@@ -133,7 +135,7 @@ cdef class Engine:
 
     @property
     def closed(self):
-        return bool(self._limits & SHUT) or engine_usable(self.e) == VEL_E_CLOSED
+        return bool(self._limits & HANDLE_CLOSED) or engine_usable(self.e) == VEL_E_CLOSED
 
     @property
     def reads_may_wait(self):
@@ -344,4 +346,4 @@ cdef class Engine:
         return {"log": text_of(h.log) or "ok", "disk": text_of(h.disk) or "ok",
                 "compaction": text_of(h.compaction) or "ok", "expiry": text_of(h.expiry) or "ok",
                 "recovery": f"ok: {cut}" if cut else "ok",
-                "clock": f"ok: {ahead}" if ahead else "ok", **following_health(self.root)}
+                "clock": f"ok: {ahead}" if ahead else "ok", **follower_health(self.root)}

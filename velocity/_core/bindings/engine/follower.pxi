@@ -7,8 +7,8 @@ cdef extern from "follow/follow.h" nogil:
     vel_status follow_open(const vel_options *options, follow_hold hold, vel_follower **out,
                            vel_error *error)
     vel_engine *follow_engine(const vel_follower *f)
-    vel_status c_follow_look "follow_look"(vel_follower *f, int64_t ns, vel_error *error)
-    vel_status c_follow_on "follow_on"(vel_follower *f, int64_t ns)
+    vel_status c_follow_poll "follow_poll"(vel_follower *f, int64_t ns, vel_error *error)
+    vel_status c_follow_run "follow_run"(vel_follower *f, int64_t ns)
     int64_t follow_lag(const vel_follower *f)
     void follow_failure(vel_follower *f, char *out, size_t size)
     uint64_t follow_catalog_changes(const vel_follower *f)
@@ -20,7 +20,7 @@ cdef extern from "follow/follow.h" nogil:
 
 DEF WAIT_MAX = 1e9  # seconds
 
-cdef str OWNER_STANDS_STILL = (
+cdef str OWNER_UNRESPONSIVE = (
     "what its owner wrote last is not on disk after seconds: look at that process, and at the disk")
 
 
@@ -45,7 +45,7 @@ cdef int hold_readers(int held) noexcept nogil:
     return -1
 
 
-cdef dict following_health(Engine root):
+cdef dict follower_health(Engine root):
     cdef char text[320]
     if root.follower == NULL:
         return {}
@@ -86,7 +86,7 @@ cdef void follow_local_owner(Engine root) noexcept:
     if made == applied and not follow_is_behind(root.e, owner.e):
         return
     with nogil:
-        status = c_follow_look(root.follower, <int64_t>(WAIT_MAX * 1e9), &error)
+        status = c_follow_poll(root.follower, <int64_t>(WAIT_MAX * 1e9), &error)
     with cython.critical_section(root):
         if not status and root._local_owner is owner:
             root._catalog_changes = made
@@ -127,13 +127,13 @@ def index_matches(Index index not None, fields, bint unique, where):
             condition == (None if where is None else repr(where).encode()))
 
 
-def following_lag(Engine engine not None):
+def follower_lag(Engine engine not None):
     """Seconds since everything was seen here that had been written; 0 where nobody else writes."""
     cdef Engine root = engine.root
     return 0.0 if root.follower == NULL else follow_lag(root.follower) / 1e9
 
 
-def follow_now(Engine engine not None, double timeout):
+def follow_catch_up(Engine engine not None, double timeout):
     """Return when everything is seen here that was written before. Raises UnavailableError."""
     cdef Engine root = engine.root
     cdef vel_error error
@@ -143,7 +143,7 @@ def follow_now(Engine engine not None, double timeout):
     if root.follower == NULL:
         return
     with nogil:
-        status = c_follow_look(root.follower, ns, &error)
+        status = c_follow_poll(root.follower, ns, &error)
     if status == VEL_BUSY:
         raise UnavailableError(
             f"what was written before is not seen here after {timeout:g} seconds; health() says "
@@ -175,7 +175,7 @@ def directory_owner(Engine engine not None):
     return pid or None, text_of(error.what) if status == VEL_E_LOCKED else ""
 
 
-def follow_on(Engine engine not None, double seconds):
+def follow_run(Engine engine not None, double seconds):
     """See what is written as it comes, at most that long. True as soon as catalog_changes has
     risen."""
     cdef Engine root = engine.root
@@ -183,7 +183,7 @@ def follow_on(Engine engine not None, double seconds):
     cdef int64_t ns = <int64_t>(seconds * 1e9)
     engine._check()
     with nogil:
-        status = c_follow_on(root.follower, ns)
+        status = c_follow_run(root.follower, ns)
     if status == VEL_E_CLOSED:
         raise_status(root.e, status, NULL)
     return status == VEL_OK

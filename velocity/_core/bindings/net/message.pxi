@@ -71,12 +71,12 @@ cdef class CallEncoder:
         return message
 
 
-def message_decode(bytes message not None, unmark not None, int spelled=-1):
-    """The dict of a message. unmark: gives the value for what stands for it. spelled: a list that
+def message_decode(bytes message not None, unmark not None, int raw_level=-1):
+    """The dict of a message. unmark: gives the value for what stands for it. raw_level: a list that
     lies in so many lists and objects of a field is given as its bytes. Raises: ValueError when it
     is malformed."""
     cdef const uint8_t *begin = message
-    cdef reader r = reader(<PyObject *>unmark, spelled)
+    cdef reader r = reader(<PyObject *>unmark, raw_level)
     if not message:
         raise ValueError("malformed message: it is empty")
     return get_fields(begin, begin + len(message), &r, 0)
@@ -114,7 +114,7 @@ def sized_split(bytes data not None, size_t at):
 
 cdef struct reader:
     PyObject *unmark
-    int spelled_depth
+    int raw_depth
 
 
 cdef struct writer:
@@ -270,7 +270,7 @@ cdef object get_value(const uint8_t **at, const uint8_t *end, const reader *r, i
     if depth == MESSAGE_DEPTH_MAX:
         raise ValueError("malformed message: nested too deep")
     cdef bint is_list = p[0] <= TAG_LIST32
-    if is_list and depth == r.spelled_depth:
+    if is_list and depth == r.raw_depth:
         return (<const char *>p)[:next - p]
     p += 2 if p[0] == TAG_LIST8 or p[0] == TAG_OBJECT8 else 5
     if not is_list:

@@ -60,7 +60,8 @@ MARK_SLOTS = CONNECTIONS_MAX
 
 
 def read_mark(bytes data not None):
-    """(turn, request, sequence, whether it changed the catalog) of a mark (write/mark.h)."""
+    """(turn, request, sequence, whether it changed the catalog) of a mark
+    (write/request_mark.h)."""
     cdef vel_mark mark
     if <size_t>len(data) != sizeof(mark):
         raise ValueError(f"a mark must have {MARK_SIZE} bytes, got {len(data)}")
@@ -166,7 +167,7 @@ cdef class SocketServer:
     """Serves on sockets that listen, given as descriptors, which it owns from then on. refusals:
     payloads of ERROR for when it stops, for what is no request, and for when there is no room.
     patience: seconds that a client may stand still in the middle of something. marks: where it
-    notes what it has begun and written for each connection (write/mark.h)."""
+    notes what it has begun and written for each connection (write/request_mark.h)."""
 
     cdef Answers _answers
     cdef vel_server *s

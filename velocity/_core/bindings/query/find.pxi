@@ -52,7 +52,7 @@ cdef class QueryBase(QueryRuns):
         """A cached plan that suits the query, if its indexes are still the same. limit: UINT64_MAX
         for none. A replicated log is applied without them: they differ between nodes."""
         cdef _Shape kept
-        if not self._shapes or (self.e.options.dictated and clock_is_held()):
+        if not self._shapes or (self.e.options.deterministic and clock_is_fixed()):
             return None
         if not query_shape_read(&a.shape, filter, sort, limit == UINT64_MAX):
             return None

@@ -7,8 +7,8 @@
 # a steady engine never go back with the clock.
 
 cdef extern from "base/base.h" nogil:
-    void clock_hold(int64_t ns)
-    bint clock_is_held()
+    void clock_set_fixed(int64_t ns)
+    bint clock_is_fixed()
 
 cdef extern from "write/plain_call.h" nogil:
     ctypedef struct vel_plain_call:
@@ -22,9 +22,9 @@ cdef extern from "write/plain_call.h" nogil:
     bint plain_call_read(const uint8_t *call, size_t size, vel_plain_call *out)
 
 
-def hold_clock(int64_t ns):
+def set_fixed_time(int64_t ns):
     """The time is this, ns since 1970, for what this thread does; 0: the time of day again."""
-    clock_hold(ns)
+    clock_set_fixed(ns)
 
 
 @cython.final
@@ -59,7 +59,7 @@ cdef class Marker:
 
 
 @cython.final
-cdef class QuickApply:
+cdef class BatchApplier:
     """Executes calls of an entry that write one document each: the many that a log has.
 
     marker: says before each call how far the log is applied. methods: by their names. handles: the
@@ -89,7 +89,7 @@ cdef class QuickApply:
                 count = max(<Py_ssize_t>batch.count(), 1)
                 state["clock"], state["calls"] = clock + count, at + count
                 self.marker.set(state)
-                clock_hold(clock + 1)
+                clock_set_fixed(clock + 1)
                 if not batch.count() or not self._store(batch, clock + 1, replies):
                     if count > 1:
                         alone = at + count
@@ -103,7 +103,7 @@ cdef class QuickApply:
         finally:
             state["clock"] = clock
             self.marker.set(None)
-            clock_hold(0)
+            clock_set_fixed(0)
 
     cdef CollectionBase _find(self, name, number):
         """None: it is not known, or was dropped."""
@@ -135,8 +135,8 @@ cdef class QuickApply:
             if collection is None:
                 break
             try:
-                w = batch.add_spelled(collection, value_decode(plain.id, plain.fields, any_names),
-                                      plain.kind, plain.require, plain.fields, plain.end)
+                w = batch.add_inline(collection, value_decode(plain.id, plain.fields, any_names),
+                                     plain.kind, plain.require, plain.fields, plain.end)
             except SchemaError:
                 break
             if w == NULL:
@@ -153,7 +153,7 @@ cdef class QuickApply:
         cdef vel_outcome outcome
         cdef vel_error error
         cdef size_t i
-        if batch.engine._limits or batch.apply(now, APPLY_IN_TURN, &outcome, &error):
+        if batch.engine._limits or batch.apply(now, APPLY_SEQUENTIAL, &outcome, &error):
             return False
         for i in range(batch.count()):
             replies.append(w[i].version)

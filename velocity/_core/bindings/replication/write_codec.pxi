@@ -1,21 +1,21 @@
-# Eventual writes on their way from one node's records to another's (sent.h).
+# Eventual writes on their way from one node's records to another's (write_codec.h).
 # Included by engine.pyx.
 
-cdef extern from "write/sent.h" nogil:
-    ctypedef struct vel_sent:
+cdef extern from "write/write_codec.h" nogil:
+    ctypedef struct vel_remote_write:
         const uint8_t *id
         const uint8_t *node
         const uint8_t *fields
         size_t id_size, node_size, fields_size
         int64_t clock, version, created, expiry
-    bint sent_begin(uint32_t count, vel_buffer *out)
-    bint sent_add(const uint8_t *record, const vel_names *names, const vel_buffer *node,
-                  vel_buffer *out)
-    bint sent_end(vel_buffer *out)
-    bint sent_read(const uint8_t *write, size_t size, vel_sent *out)
+    bint write_codec_begin(uint32_t count, vel_buffer *out)
+    bint write_codec_add(const uint8_t *record, const vel_names *names, const vel_buffer *node,
+                         vel_buffer *out)
+    bint write_codec_end(vel_buffer *out)
+    bint write_codec_read(const uint8_t *write, size_t size, vel_remote_write *out)
 
 
-def keep_last(changes, dict found not None):
+def coalesce_changes(changes, dict found not None):
     """Keep by their ids the documents that changes have written. Returns how many more there are,
     how many more bytes these take, and the stamp of the last one, or 0."""
     cdef Py_ssize_t count = len(found), size = 0
@@ -37,7 +37,7 @@ def pack_writes(list documents not None, str node not None):
     memset(&writes, 0, sizeof(writes))
     memset(&name, 0, sizeof(name))
     try:
-        if not sent_begin(<uint32_t>len(documents), &writes):
+        if not write_codec_begin(<uint32_t>len(documents), &writes):
             return None
         for each in documents:
             if type(each) is not Document or (<Document>each)._record == NULL:
@@ -45,9 +45,9 @@ def pack_writes(list documents not None, str node not None):
             document = <Document>each
             if not name.size:
                 value_encode(node, document._names, &name)
-            if not sent_add(document._record, document._names, &name, &writes):
+            if not write_codec_add(document._record, document._names, &name, &writes):
                 return None
-        if not sent_end(&writes):
+        if not write_codec_end(&writes):
             return None
         return PyBytes_FromStringAndSize(<const char *>writes.data, writes.size)
     finally:
@@ -56,7 +56,7 @@ def pack_writes(list documents not None, str node not None):
 
 
 @cython.final
-cdef class Merge:
+cdef class LastWriteWinsBatch:
     """A batch of those writes that are newer than what a collection has, each with its note.
 
     wins(clock, node, document, note): whether a write is newer than these; one of them may be None.
@@ -68,19 +68,19 @@ cdef class Merge:
 
     def __init__(self, CollectionBase collection not None, CollectionBase notes not None,
                  list writes not None, wins, read):
-        cdef vel_sent sent
+        cdef vel_remote_write sent
         cdef bytes write
         cdef list ids = []
         cdef dict about = {}
         self.batch = _Batch.__new__(_Batch, collection._engine)
         self.batch.expect(2 * <size_t>len(writes))
         for write in writes:
-            read_sent(write, &sent)
+            read_remote_write(write, &sent)
             ids.append(PyUnicode_DecodeUTF8(<const char *>sent.id, sent.id_size, NULL))
             self.newest = max(self.newest, sent.clock)
         cdef list documents = collection.get_many(ids), found = notes.get_many(ids)
         for at in range(len(writes)):
-            read_sent(writes[at], &sent)
+            read_remote_write(writes[at], &sent)
             id, document, note = ids[at], documents[at], found[at]
             about["clock"] = clock = sent.clock
             about["node"] = node = PyUnicode_DecodeUTF8(<const char *>sent.node, sent.node_size,
@@ -89,12 +89,13 @@ cdef class Merge:
                 expect_same(self._add(collection, id, &sent, read), document)
                 expect_same(self.batch.add(notes, id, WRITE_PUT, REQUIRE_NONE, about, None), note)
 
-    cdef vel_write *_add(self, CollectionBase c, id, const vel_sent *sent, read) except NULL:
+    cdef vel_write *_add(self, CollectionBase c, id, const vel_remote_write *sent,
+                         read) except NULL:
         cdef _Batch batch = self.batch
         if not sent.fields_size:
             return batch.add(c, id, WRITE_DELETE, REQUIRE_NONE, None, None)
-        cdef vel_write *w = batch.add_spelled(c, id, WRITE_PUT, REQUIRE_NONE, sent.fields,
-                                              sent.fields + sent.fields_size)
+        cdef vel_write *w = batch.add_inline(c, id, WRITE_PUT, REQUIRE_NONE, sent.fields,
+                                             sent.fields + sent.fields_size)
         if w == NULL:
             fields = read((<const char *>sent.fields)[:sent.fields_size])
             w = batch.add(c, id, WRITE_PUT, REQUIRE_NONE, fields, None)
@@ -107,8 +108,8 @@ cdef class Merge:
         return self.batch.seq
 
 
-cdef int read_sent(bytes write, vel_sent *out) except -1:
-    if not sent_read(write, len(write), out):
+cdef int read_remote_write(bytes write, vel_remote_write *out) except -1:
+    if not write_codec_read(write, len(write), out):
         raise ValueError("malformed message: a bad write")
     return 0
 

@@ -51,7 +51,7 @@ class EventualConfig(Config):
     """Settings of an engine whose stamps other nodes compare with theirs."""
 
     def engine_settings(self) -> dict[str, Any]:
-        return {**super().engine_settings(), "steady": True}
+        return {**super().engine_settings(), "monotonic_stamps": True}
 
 
 class TombstoneEngine(Engine):

@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.engine import Merge, hold_clock
+from velocity._core.engine import LastWriteWinsBatch, set_fixed_time
 from velocity._core.errors import ConflictError, SchemaError
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import ChunkStore
@@ -86,11 +86,11 @@ class Merger:
     def stamps_after(self, clock: int) -> Iterator[None]:
         """Give this thread's writes within the block stamps greater than `clock`."""
         if clock >= time.time_ns():
-            hold_clock(clock + 1)
+            set_fixed_time(clock + 1)
         try:
             yield
         finally:
-            hold_clock(0)
+            set_fixed_time(0)
 
     def merge_rows(self, name: str, writes: Sequence[WriteRow]) -> None:
         """Apply those of `writes` that are newer than the local documents."""
@@ -101,7 +101,7 @@ class Merger:
         self.watermark_needed = True
         while True:
             try:
-                merge = Merge(collection, clock_records, writes, self._wins, unspelled)
+                merge = LastWriteWinsBatch(collection, clock_records, writes, self._wins, unspelled)
                 with self.stamps_after(merge.newest):
                     self.merged_sequences.add(merge.apply())
                 return

@@ -15,7 +15,7 @@ from itertools import islice
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader, Engine, keep_last, pack_writes
+from velocity._core.engine import ChangeReader, Engine, coalesce_changes, pack_writes
 from velocity._core.errors import ConflictError, HistoryLostError
 from velocity.py.cluster.state.eventual import clock_of
 from velocity.py.cluster.state.last_write_wins import Merger, Write, WriteRow, write_row
@@ -59,7 +59,7 @@ def _read(reader: ChangeReader, watermark: int, budget: _Budget) -> dict[str, Do
     """
     found: dict[str, Document] = {}
     while reader.read():
-        count, size, stamp = keep_last(reader, found)
+        count, size, stamp = coalesce_changes(reader, found)
         budget.spend(count, size)
         if not budget.remains or stamp > watermark:
             break

@@ -11,7 +11,7 @@ import shutil
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 
-from velocity._core.engine import Marker, QuickApply, has_expired
+from velocity._core.engine import BatchApplier, Marker, has_expired
 from velocity._core.errors import (
     CorruptionError,
     DatabaseClosedError,
@@ -77,7 +77,7 @@ class ReplicaConfig(Config):
     """Settings of the replica engine. It need not sync writes, because the Raft log is durable."""
 
     def engine_settings(self) -> dict[str, Any]:
-        return {**super().engine_settings(), "dictated": True, "sync_writes": False}
+        return {**super().engine_settings(), "deterministic": True, "sync_writes": False}
 
 
 class ReplicaDatabase(VelocityDB):
@@ -128,7 +128,7 @@ class Replica:
             self._meta = self.db.create_collection(REPLICA_META, if_not_exists=True)
         self._marker = Marker(self._meta, APPLIED)
         methods = {name: COLLECTION_CALLS[name] for name in BY_ID}
-        self._fast_apply = QuickApply(
+        self._fast_apply = BatchApplier(
             self._marker, methods, self.db._handles, _decode_call, _failed
         )
 

@@ -15,7 +15,7 @@ import weakref
 from pathlib import Path
 from typing import Any
 
-from velocity._core.engine import follow_now
+from velocity._core.engine import follow_catch_up
 from velocity._core.errors import UnavailableError
 from velocity.py.embedded.search.files import LIST, checked_state, directories_of, path_of
 from velocity.py.runtime.interrupts import reraise_interrupt
@@ -41,7 +41,9 @@ class FollowedFiles:
                 theirs = path_of(opened)
                 sequence, _ = checked_state(theirs, fields)
                 self._link(theirs)
-                follow_now(self._engine, PATIENCE)  # the index may be ahead of what was seen here
+                follow_catch_up(
+                    self._engine, PATIENCE
+                )  # the index may be ahead of what was seen here
                 return sequence
         except (OSError, ValueError, UnavailableError) as error:
             reraise_interrupt(error)

@@ -1,5 +1,5 @@
-/* renew.c: see renew.h. */
-#include "follow/renew.h"
+/* resync.c: see resync.h. */
+#include "follow/resync.h"
 
 #include "base/radix.h"
 #include "checkpoint/index_build.h"
@@ -23,7 +23,7 @@ typedef struct {
     uint64_t end;             /* behind all locations of e's documents */
     vel_buffer operation;     /* being applied */
     vel_error *error;
-} renewal;
+} resync_state;
 
 /* --- segments --------------------------------------------------------------------------------- */
 
@@ -60,7 +60,7 @@ static vel_status copy_segment(vel_log *log, vel_segment *from, vel_segment **ou
     return VEL_OK;
 }
 
-static vel_segment *find_before(renewal *x, const vel_segment *s) {
+static vel_segment *find_before(resync_state *x, const vel_segment *s) {
     for (uint32_t i = 0; i < x->before_count; i++) {
         vel_segment *old = x->before[i];
         if (!old || old->id != s->id || old->salt != s->salt) continue;
@@ -71,7 +71,7 @@ static vel_segment *find_before(renewal *x, const vel_segment *s) {
 }
 
 /* Have the segments that the engine aside has. Requires commit_lock. */
-static vel_status take_segments(renewal *x) {
+static vel_status take_segments(resync_state *x) {
     engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
     const vel_log *from = &x->aside->log;
@@ -92,7 +92,7 @@ static vel_status take_segments(renewal *x) {
 
 /* While documents change, those until now are found in the segments until now, and those that come
  * in the others: they are behind all that the log had. Requires commit_lock. */
-static vel_status find_both(renewal *x) {
+static vel_status find_both(resync_state *x) {
     engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
     uint32_t count = 0, after_count = x->aside->log.count;
@@ -113,7 +113,7 @@ static vel_status find_both(renewal *x) {
 
 /* Find everything in the segments that the engine aside has. Requires commit_lock, and epoch_wait
  * since the documents changed. */
-static vel_status list_segments(renewal *x) {
+static vel_status list_segments(resync_state *x) {
     engine_requires_lock(x->e);
     const vel_log *from = &x->aside->log;
     for (uint32_t i = 0; i < from->count; i++) {
@@ -132,7 +132,7 @@ static vel_status list_segments(renewal *x) {
 
 /* After a failure: documents that have come stay, so those segments are needed until the log is
  * closed. Requires commit_lock. */
-static void keep_segments(renewal *x) {
+static void keep_segments(resync_state *x) {
     engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
     for (uint32_t i = 0; x->came && i < x->aside->log.count; i++) {
@@ -143,7 +143,7 @@ static void keep_segments(renewal *x) {
 }
 
 /* Free the segments that are in the log no more. */
-static void free_segments(renewal *x) {
+static void free_segments(resync_state *x) {
     pthread_mutex_lock(&x->e->commit_lock);
     vel_log_map *maps = log_take_old_maps(&x->e->log);
     pthread_mutex_unlock(&x->e->commit_lock);
@@ -199,7 +199,7 @@ static void leave_differences(vel_buffer *a, vel_buffer *b) {
 }
 
 /* Read the put that a header names, from whichever engine it is of. */
-static vel_status load_put(renewal *x, vel_engine *of, uint64_t header, segment_op *op) {
+static vel_status load_put(resync_state *x, vel_engine *of, uint64_t header, segment_op *op) {
     size_t at;
     x->operation.size = 0;
     vel_status status = engine_read_address(of, header, &x->operation, &at, x->error);
@@ -207,21 +207,21 @@ static vel_status load_put(renewal *x, vel_engine *of, uint64_t header, segment_
     return status;
 }
 
-static vel_status apply(renewal *x, uint64_t address, const segment_op *op) {
+static vel_status apply(resync_state *x, uint64_t address, const segment_op *op) {
     vel_status status;
     while ((status = replay_operation(x->e, address, op, x->error)) == VEL_E_UNINDEXABLE)
         collections_drop_indexes(x->f, op->collection);
     return status;
 }
 
-static vel_status fault_in(renewal *x, uint64_t header) {
+static vel_status fault_in(resync_state *x, uint64_t header) {
     segment_op op;
     vel_status status = load_put(x, x->aside, header, &op);
     return status ? status : apply(x, header & BLOCK_ADDRESS, &op);
 }
 
 /* Remove a document, unless another has taken its place. */
-static vel_status take_away(renewal *x, const vel_collection *c, uint64_t header) {
+static vel_status take_away(resync_state *x, const vel_collection *c, uint64_t header) {
     segment_op op;
     vel_status status = load_put(x, x->e, header, &op);
     if (status) return status;
@@ -238,7 +238,7 @@ typedef struct {
 } difference;
 
 /* Requires commit_lock. */
-static vel_status find_difference(renewal *x, vel_collection *c, difference *d) {
+static vel_status find_difference(resync_state *x, vel_collection *c, difference *d) {
     engine_requires_lock(x->e);
     vel_collection *with = catalog_by_id(x->aside, c->id);
     d->c = c;
@@ -252,7 +252,7 @@ static vel_status find_difference(renewal *x, vel_collection *c, difference *d) 
 }
 
 /* Requires commit_lock. */
-static vel_status make_difference(renewal *x, const difference *d) {
+static vel_status make_difference(resync_state *x, const difference *d) {
     engine_requires_lock(x->e);
     const radix_item *items = (const radix_item *)(const void *)d->come.data;
     vel_status status = VEL_OK;
@@ -265,7 +265,7 @@ static vel_status make_difference(renewal *x, const difference *d) {
 }
 
 /* Requires commit_lock. */
-static vel_status change_documents(renewal *x) {
+static vel_status change_documents(resync_state *x) {
     engine_requires_lock(x->e);
     vel_engine *e = x->e;
     difference *all = calloc(e->alive_count + (size_t)1, sizeof *all);
@@ -287,7 +287,7 @@ static vel_status change_documents(renewal *x) {
 /* --- all of it -------------------------------------------------------------------------------- */
 
 /* The collections of the engine aside, with all their field names. Requires commit_lock. */
-static vel_status take_collections(renewal *x, vel_buffer *dropped) {
+static vel_status take_collections(resync_state *x, vel_buffer *dropped) {
     engine_requires_lock(x->e);
     vel_engine *aside = x->aside;
     vel_manifest m = {.next_collection_id = aside->next_collection_id};
@@ -318,7 +318,7 @@ static void open_path(const vel_directory *in, char *out, size_t size) {
 #endif
 }
 
-static vel_status change_all(renewal *x) {
+static vel_status change_all(resync_state *x) {
     vel_engine *e = x->e;
     vel_buffer dropped = {0};
     pthread_mutex_lock(&x->aside->commit_lock);
@@ -365,11 +365,11 @@ static vel_status open_aside(const vel_follower *f, vel_follower **out, uint64_t
     return status;
 }
 
-vel_status renew(vel_follower *f, uint64_t *target, vel_error *error) {
+vel_status resync(vel_follower *f, uint64_t *target, vel_error *error) {
     vel_follower *aside;
     vel_status status = open_aside(f, &aside, target, error);
     if (status) return status > 0 ? VEL_BUSY : status;
-    renewal x = {.f = f, .e = f->e, .aside = aside->e, .error = error};
+    resync_state x = {.f = f, .e = f->e, .aside = aside->e, .error = error};
     if (f->current) x.end = log_address(f->current, f->current->tail);
     status = change_all(&x);
     if (!status) {

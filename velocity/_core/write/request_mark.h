@@ -1,4 +1,4 @@
-/* mark.h: records how far a client's request got, for the case that the server is killed.
+/* request_mark.h: records how far a client's request got, for the case that the server is killed.
  *
  * A mark lies in a mapped file that the client can read (docs/formats.md, "SHARED"). A write notes
  * the sequence of its frame there before the frame is complete. After a kill, recovery finds the
@@ -7,8 +7,8 @@
  * Threads: a mark belongs to one connection, and describes its latest request. All fields are
  * atomic, and are stored in an order that leaves the mark true wherever the process is killed.
  */
-#ifndef VEL_MARK_H
-#define VEL_MARK_H
+#ifndef VEL_REQUEST_MARK_H
+#define VEL_REQUEST_MARK_H
 
 #include "base/base.h"
 

@@ -1,5 +1,5 @@
-/* mark.c: see mark.h. */
-#include "write/mark.h"
+/* request_mark.c: see request_mark.h. */
+#include "write/request_mark.h"
 
 uint32_t marked_threads;
 

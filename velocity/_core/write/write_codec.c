@@ -1,9 +1,9 @@
-/* sent.c: see sent.h. */
-#include "write/sent.h"
+/* write_codec.c: see write_codec.h. */
+#include "write/write_codec.h"
 
 #include "value/record.h"
+#include "value/value_inline.h"
 #include "value/value_parts.h"
-#include "value/value_spelled.h"
 #include "value/value_write.h"
 
 #define VALUE_MAX 9u   /* bytes of a count, an int, or the head of a string */
@@ -15,12 +15,12 @@ static bool list_begin(uint32_t count, size_t more, vel_buffer *out) {
     return true;
 }
 
-bool sent_begin(uint32_t count, vel_buffer *out) { return list_begin(count, 0, out); }
+bool write_codec_begin(uint32_t count, vel_buffer *out) { return list_begin(count, 0, out); }
 
-bool sent_end(vel_buffer *out) { return container_end(true, 0, out); }
+bool write_codec_end(vel_buffer *out) { return container_end(true, 0, out); }
 
-bool sent_add(const uint8_t *record, const vel_names *names, const vel_buffer *node,
-              vel_buffer *out) {
+bool write_codec_add(const uint8_t *record, const vel_names *names, const vel_buffer *node,
+                     vel_buffer *out) {
     size_t begin = out->size;
     vel_record r;
     record_read(record, &r);
@@ -34,7 +34,7 @@ bool sent_add(const uint8_t *record, const vel_names *names, const vel_buffer *n
     to = int_write((uint8_t *)memcpy(to, node->data, node->size) + node->size, (int64_t)r.version);
     to = int_write(int_write(to, r.created), r.expiry);
     out->size = (size_t)(to - out->data);
-    return spelled_of_body(r.body, r.body_size, names, out) && container_end(true, begin, out);
+    return body_to_inline(r.body, r.body_size, names, out) && container_end(true, begin, out);
 }
 
 /* Take the value at *at apart, and go behind it. False: there is none of that kind. */
@@ -45,7 +45,7 @@ VEL_INLINE bool next_is(value_kind kind, const uint8_t **at, const uint8_t *end,
     return true;
 }
 
-bool sent_read(const uint8_t *write, size_t size, vel_sent *out) {
+bool write_codec_read(const uint8_t *write, size_t size, vel_remote_write *out) {
     const uint8_t *at = write, *end = write + size;
     value_parts list, id, clock, node, version, created, expiry, fields;
     uint32_t count;
@@ -55,8 +55,8 @@ bool sent_read(const uint8_t *write, size_t size, vel_sent *out) {
         !next_is(KIND_STRING, &at, end, &node) || !next_is(KIND_INT, &at, end, &version) ||
         !next_is(KIND_INT, &at, end, &created) || !next_is(KIND_INT, &at, end, &expiry))
         return false;
-    *out = (vel_sent){id.data, node.data, at, id.size, node.size, (size_t)(end - at),
-                      clock.number, version.number, created.number, expiry.number};
+    *out = (vel_remote_write){id.data, node.data, at, id.size, node.size, (size_t)(end - at),
+                              clock.number, version.number, created.number, expiry.number};
     if (next_is(KIND_NULL, &at, end, &fields)) out->fields_size = 0;
     else if (!next_is(KIND_OBJECT, &at, end, &fields)) return false;
     return at == end;

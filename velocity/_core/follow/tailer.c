@@ -1,10 +1,10 @@
-/* trail.c: see trail.h. */
-#include "follow/trail.h"
+/* tailer.c: see tailer.h. */
+#include "follow/tailer.h"
 
 #include <fcntl.h>
 
-void trail_open(vel_trail *t, vel_log *log) {
-    *t = (vel_trail){.log = log, .headerless = -1};
+void tailer_open(vel_tailer *t, vel_log *log) {
+    *t = (vel_tailer){.log = log, .headerless = -1};
     for (uint32_t i = 0; i < log->count; i++) {
         const vel_segment *s = log->list[i];
         if (s->kind == SEGMENT_LOG && s->id > t->known_id) t->known_id = s->id;
@@ -12,13 +12,13 @@ void trail_open(vel_trail *t, vel_log *log) {
     }
 }
 
-static void forget_headerless(vel_trail *t) {
+static void forget_headerless(vel_tailer *t) {
     file_close(t->headerless);
     t->headerless = -1;
     t->headerless_id = 0;
 }
 
-void trail_close(vel_trail *t) {
+void tailer_close(vel_tailer *t) {
     forget_headerless(t);
     for (uint32_t i = 0; i < t->count; i++) segment_free(t->ahead[i]);
     free(t->ahead);
@@ -26,7 +26,7 @@ void trail_close(vel_trail *t) {
     t->count = t->capacity = 0;
 }
 
-vel_segment *trail_take(vel_trail *t) {
+vel_segment *tailer_take(vel_tailer *t) {
     vel_segment *s = t->ahead[0];
     memmove(t->ahead, t->ahead + 1, --t->count * sizeof *t->ahead);
     return s;
@@ -40,7 +40,7 @@ static bool header_load(int fd, const char *path, segment_header *h) {
            !segment_header_read(bytes, got, h, &why);
 }
 
-static vel_status add(vel_trail *t, int fd, const segment_header *h) {
+static vel_status add(vel_tailer *t, int fd, const segment_header *h) {
     if (array_reserve(t->ahead, t->count, t->capacity, 1, 8)) return VEL_E_NOMEM;
     vel_segment *s = calloc(1, sizeof *s);
     if (!s) return VEL_E_NOMEM;
@@ -60,7 +60,7 @@ static vel_status add(vel_trail *t, int fd, const segment_header *h) {
 }
 
 /* Take up a file whose header has come. *fd is -1 when it has been taken. */
-static vel_status meet(vel_trail *t, int *fd, const segment_header *h) {
+static vel_status meet(vel_tailer *t, int *fd, const segment_header *h) {
     if (h->kind != SEGMENT_LOG) return VEL_OK;  /* the id of an abandoned one may be used again */
     bool left_over = h->id <= t->old_id && h->base_seq <= t->log->seq;
     if (!left_over) {
@@ -71,7 +71,7 @@ static vel_status meet(vel_trail *t, int *fd, const segment_header *h) {
     return VEL_OK;
 }
 
-static vel_status poll_headerless(vel_trail *t) {
+static vel_status poll_headerless(vel_tailer *t) {
     char path[VEL_PATH_MAX];
     segment_header h;
     segment_name(path, sizeof path, t->log->directory, t->headerless_id, "seg");
@@ -87,7 +87,7 @@ static int compare_ids(const void *a, const void *b) {
 }
 
 /* The ids of all segments that are not known yet, in order. */
-static vel_status list_new(const vel_trail *t, vel_buffer *ids, vel_error *error) {
+static vel_status list_new(const vel_tailer *t, vel_buffer *ids, vel_error *error) {
     DIR *d;
     vel_status status = directory_list(t->log->directory, &d, error);
     if (status) return status;
@@ -105,7 +105,7 @@ static vel_status list_new(const vel_trail *t, vel_buffer *ids, vel_error *error
     return status;
 }
 
-vel_status trail_look(vel_trail *t, vel_error *error) {
+vel_status tailer_poll(vel_tailer *t, vel_error *error) {
     if (!file_version_changed(&t->version, t->log->directory))
         return t->headerless >= 0 ? poll_headerless(t) : VEL_OK;
     vel_buffer ids = {0};
@@ -137,8 +137,8 @@ vel_status trail_look(vel_trail *t, vel_error *error) {
 
 /* A sync notes its sequence in the segment that was the newest when it began. Segments that were
  * begun during the sync have an older one. */
-vel_status trail_durable(const vel_trail *t, vel_segment *current, uint64_t *out,
-                         vel_error *error) {
+vel_status tailer_durable(const vel_tailer *t, vel_segment *current, uint64_t *out,
+                          vel_error *error) {
     *out = 0;
     for (uint32_t i = t->count + 1; i-- > 0;) {
         vel_segment *s = i ? t->ahead[i - 1] : current;

@@ -1,7 +1,7 @@
-/* value_spelled.h: bodies of messages, whose names are all written out, made into those of a
+/* value_inline.h: bodies of messages, whose names are all written out, made into those of a
  * collection, and back. Thread-safe, as value.h and names.h are. */
-#ifndef VEL_VALUE_SPELLED_H
-#define VEL_VALUE_SPELLED_H
+#ifndef VEL_VALUE_INLINE_H
+#define VEL_VALUE_INLINE_H
 
 #include "value/names.h"
 #include "value/value.h"
@@ -15,10 +15,10 @@ bool container_end(bool list, size_t at, vel_buffer *out);
  * is no such object, a name has no number yet, a field may be an operator or a marker
  * (message.pxi), or there is no memory; *out has its size of before. Decoding and encoding the
  * value then says what it is. */
-bool body_of_spelled(const uint8_t *value, const uint8_t *end, const vel_names *names,
-                     vel_buffer *out);
+bool body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                      vel_buffer *out);
 /* Append the object of a message that a body is. False: a field may be taken for a marker, or there
  * is no memory. */
-bool spelled_of_body(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out);
+bool body_to_inline(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out);
 
 #endif

@@ -1,5 +1,5 @@
-/* value_spelled.c: see value_spelled.h. */
-#include "value/value_spelled.h"
+/* value_inline.c: see value_inline.h. */
+#include "value/value_inline.h"
 
 #define MARK 1         /* the name of a marker's field */
 #define VARINT_MAX 5u  /* bytes */
@@ -103,8 +103,8 @@ static bool add_value(const copy *c, const uint8_t *p, const uint8_t *end, int d
     return true;
 }
 
-bool body_of_spelled(const uint8_t *value, const uint8_t *end, const vel_names *names,
-                     vel_buffer *out) {
+bool body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                      vel_buffer *out) {
     size_t at = out->size, where;
     const char *why;
     if (value_skip(value, end) == end && (*value == TAG_OBJECT8 || *value == TAG_OBJECT32) &&
@@ -116,6 +116,6 @@ bool body_of_spelled(const uint8_t *value, const uint8_t *end, const vel_names *
     return false;
 }
 
-bool spelled_of_body(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out) {
+bool body_to_inline(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out) {
     return add_container(&(copy){names, out, true}, false, body, body + size, 0);
 }
