@@ -8,12 +8,12 @@ import threading
 import pytest
 
 from support.waiting import join
-from velocity._core.waiting import Line, TaskWait, Wait, wake_tasks
+from velocity._core.waiting import TaskWait, Wait, WakeQueue, wake_tasks
 
 
 def test_a_thread_that_gave_up_does_not_end_the_line():
     ended = []
-    line = Line(lambda: ended.append(True))
+    line = WakeQueue(lambda: ended.append(True))
     impatient, second, third = calls = [Wait() for _ in range(3)]
     line.wait(impatient, 0)
     line.wake(calls)
@@ -24,7 +24,7 @@ def test_a_thread_that_gave_up_does_not_end_the_line():
 
 
 def test_half_go_first_when_nobody_is_under_way():
-    line = Line(lambda: None)
+    line = WakeQueue(lambda: None)
     assert not line.holds_back(1, underway=True), "who is alone waits for nobody"
     line.wake([Wait() for _ in range(5)])
     assert line.holds_back(3, underway=False)
@@ -43,7 +43,7 @@ def test_a_wait_that_ends_twice_is_over_once():
 
 
 def test_a_signal_ends_a_wait_only_if_its_handler_raises():
-    wait, line, handled = Wait(), Line(lambda: None), threading.Semaphore(0)
+    wait, line, handled = Wait(), WakeQueue(lambda: None), threading.Semaphore(0)
     main, done = threading.get_ident(), threading.Event()
     acts = [lambda: None, lambda: None, lambda: 1 / 0]
 

@@ -3,7 +3,7 @@
  * Input: u8 kind (even: ids, odd: operations; above 127 an answer to as many ids as the rest of it
  * says), u8 count of names, then the payload.
  */
-#include "serve/hot.h"
+#include "serve/fast_path.h"
 #include "fuzz.h"
 #include "value/record.h"
 
@@ -20,15 +20,15 @@ static vel_names *some_names(uint8_t count) {
 static void check_operation(const uint8_t *from, const uint8_t *to, const vel_write *w) {
     vel_buffer out = {0};
     CHECK(w->id >= from && w->expected + w->expected_size == to);
-    CHECK(!hot_write_operation(&out, w));
+    CHECK(!fast_path_write_operation(&out, w));
     CHECK(out.size == (size_t)(to - from) && !memcmp(out.data, from, out.size));
     buffer_free(&out);
 }
 
 static void read_request(const uint8_t *data, size_t size, bool ids, const vel_names *names) {
-    hot_request r;
+    fast_path_request r;
     const char *why = NULL;
-    if (hot_read_head(data, size, &r, &why)) {
+    if (fast_path_read_head(data, size, &r, &why)) {
         CHECK(why);
         return;
     }
@@ -37,8 +37,8 @@ static void read_request(const uint8_t *data, size_t size, bool ids, const vel_n
         const uint8_t *from = at, *id;
         uint32_t id_size;
         vel_write w;
-        vel_status status = ids ? hot_read_id(&at, r.end, &id, &id_size, &why)
-                                : hot_read_operation(&at, r.end, &w, &why);
+        vel_status status = ids ? fast_path_read_id(&at, r.end, &id, &id_size, &why)
+                                : fast_path_read_operation(&at, r.end, &w, &why);
         if (status) {
             CHECK(why);
             return;
@@ -46,19 +46,19 @@ static void read_request(const uint8_t *data, size_t size, bool ids, const vel_n
         CHECK(at > from && at <= r.end);
         if (ids) continue;
         check_operation(from, at, &w);
-        if (w.body_size) (void)hot_check_body(w.body, w.body_size, names, &why);
-        if (w.expected_size) (void)hot_check_body(w.expected, w.expected_size, names, &why);
+        if (w.body_size) (void)fast_path_check_body(w.body, w.body_size, names, &why);
+        if (w.expected_size) (void)fast_path_check_body(w.expected, w.expected_size, names, &why);
     }
 }
 
 static void read_answer(const uint8_t *data, size_t size, uint32_t count, const vel_names *names) {
-    hot_answer a;
-    if (hot_read_answer(data, size, &a)) return;
+    fast_path_reply a;
+    if (fast_path_read_reply(data, size, &a)) return;
     CHECK(a.rest <= a.end && a.end <= data + size && a.names + a.names_size == data + size);
     for (uint32_t i = 0; i < count; i++) {
         const uint8_t *record;
         vel_record r;
-        if (hot_read_record(&a, count, i, names, &record) || !record) continue;
+        if (fast_path_read_record(&a, count, i, names, &record) || !record) continue;
         record_read(record, &r);
         CHECK(r.body + r.body_size <= a.end);
     }

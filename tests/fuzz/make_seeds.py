@@ -125,13 +125,13 @@ def frames_of(*messages):
 def seed_wire():
     """Requests of a collection with the number 1 and two names, their answers, and frames of them."""
     import velocity
-    from velocity._core.engine import Answers, RemoteNames
+    from velocity._core.engine import FastPathHandler, RemoteNames
 
     with velocity.open() as db:
         db.create_collection("users").put_many(
             [("a", {"n": 1, "s": "x"}), ("b", {"n": {"s": [1]}})]
         )
-        names, answers = RemoteNames("users", 1), Answers(db._engine)
+        names, answers = RemoteNames("users", 1), FastPathHandler(db._engine)
         names.get("a").answer(answers.answer(16, names.get("a").payload))
         calls = {
             "get": names.get("a"),

@@ -8,7 +8,7 @@ from contextlib import closing
 
 import velocity
 from support.serving import MailCaller
-from velocity._core.engine import WAITING, Answers, LastWriteWinsBatch, RemoteNames
+from velocity._core.engine import WAITING, FastPathHandler, LastWriteWinsBatch, RemoteNames
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Replica
@@ -46,7 +46,7 @@ def hot(data):
         users = db.create_collection("users")
         users.put("a", {"n": 1, "s": 2})
         try:
-            Answers(db._engine).answer(16 + kind % 2, payload)
+            FastPathHandler(db._engine).answer(16 + kind % 2, payload)
         finally:
             for document in users.scan():
                 users.put(document.id, document.to_dict())

@@ -324,6 +324,6 @@ def test_a_cached_count_does_not_take_a_removed_index_for_an_empty_one():
         c.put_many((str(n), {"k": n % 50}) for n in range(5000))
         name = c.create_index("k")
         assert [c.count({"k": 3}) for _ in range(3)] == [100] * 3
-        assert c._count_quick({"k": 3}) == 100
+        assert c._count_cached({"k": 3}) == 100
         drop_index(c, name)  # only in the core, so that the plan is still found
-        assert c._count_quick({"k": 3}) is None
+        assert c._count_cached({"k": 3}) is None

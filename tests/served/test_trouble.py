@@ -26,7 +26,7 @@ from support.waiting import (
     waitpid,
 )
 from velocity import UnavailableError
-from velocity._core.engine import Answers
+from velocity._core.engine import FastPathHandler
 from velocity.py.api.methods import COLLECTION_CALLS
 from velocity.py.client import pool
 from velocity.py.server import threads
@@ -198,7 +198,7 @@ class Unreliable:
         self.thread.start()
 
     def run(self):
-        answers = Answers(self.db._engine)
+        answers = FastPathHandler(self.db._engine)
         while True:
             try:
                 connection = accept(self.listener)

@@ -14,7 +14,7 @@ from typing import Any
 from support.processes.children import TESTS
 from support.processes.programs import Program
 from support.waiting import DEADLINE, receive
-from velocity._core.engine import AGAIN, MAIL_MOST, WAITING, HotCall, RemoteNames
+from velocity._core.engine import AGAIN, MAILBOX_PAYLOAD_MAX, WAITING, FastPathCall, RemoteNames
 from velocity.py.api.database import VelocityDB
 from velocity.py.client.pool import Connection
 from velocity.py.embedded.collection import Collection
@@ -83,14 +83,14 @@ class Caller(Raw):
         begin = getattr(self.names, verb)
         return lambda *arguments, **named: self.run(begin(*arguments, **named))
 
-    def run(self, call: HotCall) -> Any:
+    def run(self, call: FastPathCall) -> Any:
         result = AGAIN
         while result is AGAIN:
             self.send(7, call.kind, call.payload)
             result = self.receive(call)
         return result
 
-    def receive(self, call: HotCall) -> Any:
+    def receive(self, call: FastPathCall) -> Any:
         request, kind, payload = self.channel.receive()
         assert request == 7
         if kind == ERROR:
@@ -109,8 +109,8 @@ class MailCaller(Caller):
         self.mailbox = self.connection.find_mailbox()
         assert self.mailbox is not None
 
-    def run(self, call: HotCall) -> Any:
-        while len(call.payload) <= MAIL_MOST:
+    def run(self, call: FastPathCall) -> Any:
+        while len(call.payload) <= MAILBOX_PAYLOAD_MAX:
             answer = self.ask(call.kind, call.payload)
             result = self.receive(call) if answer is WAITING else call.answer(answer)
             if result is not AGAIN:

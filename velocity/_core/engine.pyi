@@ -224,7 +224,7 @@ class Scan(Iterator[Any]):
         ids: bool = False,
     ) -> None: ...
     def __next__(self) -> Any: ...
-    def soon(self) -> Any: ...
+    def next_nowait(self) -> Any: ...
 
 @final
 class ColumnBytes:
@@ -300,7 +300,7 @@ def walk_budget(rival: int) -> int: ...
 class IndexGone(Exception):
     """A plan does not fit any more: its index was dropped, or it is for other values."""
 
-class QueryRuns(ColumnsBase):
+class QueryExecutor(ColumnsBase):
     """Collection, with what runs plans that py/plan.py has made."""
     def _scan_filter(
         self, filter: Filter | Mapping[str, Any], limit: int | None = None, skip: int = 0
@@ -330,17 +330,17 @@ class QueryRuns(ColumnsBase):
     def _sort_documents(self, documents: list[Document], order: Any) -> list[Document]: ...
     def _with_fields(self, document: Document, fields: Mapping[str, Any]) -> Document: ...
 
-class QueryBase(QueryRuns):
+class QueryBase(QueryExecutor):
     """Collection, with what py/queries.py is built on.
 
-    find, find_one and find_one_and_update answer queries of a shape whose plan is kept (_keep_plan)
-    by themselves; others go to _find, _find_first and _claim.
+    find, find_one and find_one_and_update answer queries of a shape whose plan is kept
+    (_cache_plan) by themselves; others go to _find, _find_first and _claim.
     """
 
     @property
     def _usable(self) -> dict[None, Any]:
         """Of None: (version of the indexes, what plans may use)."""
-    def _count_quick(self, filter: Mapping[str, Any], watched: bool = False) -> int | None:
+    def _count_cached(self, filter: Mapping[str, Any], monitored: bool = False) -> int | None:
         """How many documents match, by a kept plan; None: there is none."""
     def find(
         self,
@@ -373,7 +373,7 @@ class QueryBase(QueryRuns):
         array_filters: _Objects | None = None,
         consistency: Any = None,
     ) -> Document | None: ...
-    def _claim_soon(
+    def _claim_nowait(
         self,
         filter: Mapping[str, Any] | None,
         update: Mapping[str, Any] | _Objects,
@@ -387,9 +387,9 @@ class QueryBase(QueryRuns):
         consistency: Any = None,
     ) -> Document | None: ...
     def _shape(self, filter: Any, sort: Any, all: bool = False) -> Any:
-        """What a filter and a sort look like without the filter's values, for _keep_plan; None: too
-        special for a plan to be kept. all: there is no limit."""
-    def _keep_plan(
+        """What a filter and a sort look like without the filter's values, for _cache_plan; None:
+        too special for a plan to be kept. all: there is no limit."""
+    def _cache_plan(
         self, kept: Any, plan: Any, version: int, examined: int, wanted: int | None
     ) -> None:
         """Answer queries of a shape (kept: what _shape gave) by this plan (py/kept_plan.py) from
@@ -406,7 +406,7 @@ class QueryBase(QueryRuns):
         merge: bool = False,
     ) -> Document | None: ...
 
-def merged_by(document: Document, update: Any) -> dict[str, Any] | None:
+def simple_update_fields(document: Document, update: Any) -> dict[str, Any] | None:
     """The fields that $set and $inc give a document; None: there is more to the update, or
     something wrong with it."""
 
@@ -492,7 +492,7 @@ def evolve_schema(
     store: Callable[[], object],
 ) -> list[tuple[str, str]] | None: ...
 def fill_documents(collection: CollectionBase) -> int: ...
-def fitted_fields(
+def validated_fields(
     collection: CollectionBase, id: str, fields: Mapping[str, Any], fill: bool
 ) -> Mapping[str, Any]: ...
 def verify_directory(path: str) -> tuple[int, list[str]]: ...
@@ -565,10 +565,10 @@ class Index:
 CALLS: tuple[str, ...]
 TIME_BOUNDS: tuple[float, ...]
 
-def watch_calls(engine: Engine, slow: float | None = None) -> None: ...
+def count_calls(engine: Engine, slow: float | None = None) -> None: ...
 def call_times(engine: Engine) -> dict[str, tuple[int, float, list[int]]]: ...
 def sync_times(engine: Engine) -> tuple[float, list[int]]: ...
-def watched_query(c: CollectionBase, name: str, call: Any, what: Any, *more: Any) -> Any: ...
+def monitored_query(c: CollectionBase, name: str, call: Any, what: Any, *more: Any) -> Any: ...
 def set_local_owner(root: Engine, owner: Engine) -> None: ...
 def is_follower(engine: Engine) -> bool: ...
 def catalog_changes(engine: Engine) -> int: ...
@@ -579,7 +579,7 @@ def follow_catch_up(engine: Engine, timeout: float) -> None: ...
 def follow_run(engine: Engine, seconds: float) -> bool: ...
 def after_fork(handler: Callable[[], None]) -> Callable[[], None]: ...
 def detect_fork() -> None: ...
-def forget_plans(collection: CollectionBase) -> None: ...
+def clear_plan_cache(collection: CollectionBase) -> None: ...
 def directory_owner(engine: Engine) -> tuple[int | None, str]: ...
 def find_index(collection: CollectionBase, name: str) -> Index | None: ...
 def create_index(
@@ -674,11 +674,11 @@ def salvage(
     """Write what can be read of a damaged directory to a file, as a backup. Returns what it says of
     itself, and what is lost: (file, first byte, end, collection, id); end 0: the whole file."""
 
-AGAIN: object  # what HotCall.answer gives when the call has to be sent once more
+AGAIN: object  # what FastPathCall.answer gives when the call has to be sent once more
 ENDED: object  # what an exchange gives when the server has not looked at the call
 WAITING: object  # and when the answer is still to come
 
-MAIL_MOST: int  # bytes of a payload that goes by a mailbox
+MAILBOX_PAYLOAD_MAX: int  # bytes of a payload that goes by a mailbox
 
 class Mailbox:
     """Memory that a client shares with its server, for one call at a time."""
@@ -686,10 +686,10 @@ class Mailbox:
     count: int  # of the requests so far
     waits: bool  # an answer is still to come
     def __init__(self, memory: int, fd: int, silence: float) -> None: ...
-    def ask(self, request: int, call: HotCall, still_there: Callable[[], object]) -> Any: ...
+    def ask(self, request: int, call: FastPathCall, still_there: Callable[[], object]) -> Any: ...
     def exchange(self, request: int, kind: int, payload: bytes) -> Any: ...
 
-class HotCall:
+class FastPathCall:
     """A call that a server's core answers: what to send, and what the answer means."""
 
     kind: int  # of the frame
@@ -703,17 +703,17 @@ class RemoteNames:
     number: int
     default: Default | None
     def __init__(self, name: str, number: int, default: Default | None = None) -> None: ...
-    get: Callable[..., HotCall]
-    get_many: Callable[..., HotCall]
-    insert: Callable[..., HotCall]
-    put: Callable[..., HotCall]
-    replace: Callable[..., HotCall]
-    update: Callable[..., HotCall]
-    delete: Callable[..., HotCall]
-    insert_many: Callable[..., HotCall]
-    put_many: Callable[..., HotCall]
-    delete_many: Callable[..., HotCall]
-    compare_and_swap: Callable[..., HotCall]
+    get: Callable[..., FastPathCall]
+    get_many: Callable[..., FastPathCall]
+    insert: Callable[..., FastPathCall]
+    put: Callable[..., FastPathCall]
+    replace: Callable[..., FastPathCall]
+    update: Callable[..., FastPathCall]
+    delete: Callable[..., FastPathCall]
+    insert_many: Callable[..., FastPathCall]
+    put_many: Callable[..., FastPathCall]
+    delete_many: Callable[..., FastPathCall]
+    compare_and_swap: Callable[..., FastPathCall]
 
 class ConnectionState:
     """The core's part of a client's connection."""
@@ -722,16 +722,16 @@ class ConnectionState:
     def next_request(self) -> int: ...
 
 def has_input(fd: int) -> bool: ...
-def exchange(connection: Any, call: HotCall) -> Any: ...
+def exchange(connection: Any, call: FastPathCall) -> Any: ...
 
-class QuickCalls:
+class FastPathClient:
     """Makes the calls of one collection that a server's core answers: quickly, or by `call`."""
 
     db: Any
     known: tuple[bytes, RemoteNames] | None  # the instance of the server that was asked last
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any: ...
 
-class Answers:
+class FastPathHandler:
     """Answers hot calls for an open database, and raises what its own methods would."""
     def __init__(self, engine: Engine) -> None: ...
     def answer(self, kind: int, payload: bytes) -> bytes: ...
@@ -761,10 +761,10 @@ class SocketServer:
     stopped: bool
     def __init__(
         self,
-        answers: Answers,
+        handler: FastPathHandler,
         sockets: list[int],
         refusals: tuple[bytes, ...],
-        patience: float = 60.0,
+        stall_timeout: float = 60.0,
         marks: memoryview | None = None,
     ) -> None: ...
     def register_thread(self) -> None: ...

@@ -15,8 +15,8 @@ from collections.abc import Mapping
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import plain
 from velocity._core.filter_arguments import (
-    BITS, DOCUMENT_OPERATORS, OPERATORS, bits_wanted, kind_of, listed, literal_of, mod_wanted,
-    operand_of, operators_in, pattern_finder, pattern_in, pattern_parts, size_wanted, truth,
+    BITS, DOCUMENT_OPERATORS, OPERATORS, bits_argument, kind_of, listed, literal_of, mod_argument,
+    operand_of, operators_in, pattern_finder, pattern_in, pattern_parts, size_argument, truth,
     type_bits,
 )
 
@@ -358,17 +358,17 @@ cdef class Filter:
             node = self._add(parent, FILTER_TYPE, path)
             self.f.nodes[node].types = bits
         elif op == "$size":
-            size = size_wanted(argument)
+            size = size_argument(argument)
             node = self._add(parent, FILTER_SIZE, path)
             self.f.nodes[node].size = size
         elif op == "$mod":
-            divisor, remainder = mod_wanted(argument)
+            divisor, remainder = mod_argument(argument)
             node = self._add(parent, FILTER_MOD, path)
             self.f.nodes[node].mod.divisor = divisor
             self.f.nodes[node].mod.remainder = remainder
         elif op in BITS:
             any, set = BITS[op]
-            mask = bits_wanted(argument)
+            mask = bits_argument(argument)
             node = self._compare(parent, path, FILTER_BITS, mask)
             self.f.nodes[node].bits.any = any
             self.f.nodes[node].bits.set = set

@@ -72,7 +72,7 @@ def type_bits(argument: Any) -> int:
     return bits
 
 
-def whole_number(value: Any, what: str) -> int:
+def integer_argument(value: Any, what: str) -> int:
     """A number cut to a whole one, of 64 bits."""
     if isinstance(value, bool) or not isinstance(value, (int, float)):
         raise QueryError(f"{what} must be a number, not {kind_of(value)}")
@@ -81,37 +81,37 @@ def whole_number(value: Any, what: str) -> int:
     return int(value)
 
 
-def size_wanted(argument: Any) -> int:
-    size = whole_number(argument, "the size")
+def size_argument(argument: Any) -> int:
+    size = integer_argument(argument, "the size")
     if size != argument or size < 0:
         raise QueryError(f"the size must be a whole number, 0 or more, not {argument}")
     return size
 
 
-def mod_wanted(argument: Any) -> tuple[int, int]:
+def mod_argument(argument: Any) -> tuple[int, int]:
     """The divisor and the remainder of $mod."""
     if not isinstance(argument, (list, tuple)) or len(argument) != 2:
         raise QueryError("wants a list of two numbers, [divisor, remainder]")
-    divisor = whole_number(argument[0], "the divisor")
+    divisor = integer_argument(argument[0], "the divisor")
     if not divisor:
         raise QueryError("the divisor must not be 0")
-    return divisor, whole_number(argument[1], "the remainder")
+    return divisor, integer_argument(argument[1], "the remainder")
 
 
-def bits_wanted(argument: Any) -> bytes:
+def bits_argument(argument: Any) -> bytes:
     """The bits of $bitsAllSet and the like, least first: of a number, bytes or a list of
     positions."""
     if isinstance(argument, bytes):
         return argument
     if isinstance(argument, (list, tuple)):
-        positions = [whole_number(position, "a position") for position in argument]
+        positions = [integer_argument(position, "a position") for position in argument]
         if any(not 0 <= position < BIT_MAX for position in positions):
             raise QueryError(f"positions must be 0 to {BIT_MAX - 1}, not {argument!r:.80}")
         mask = 0
         for position in positions:
             mask |= 1 << position
     else:
-        mask = whole_number(argument, "the bits")
+        mask = integer_argument(argument, "the bits")
         if mask != argument or mask < 0:
             raise QueryError(f"the bits must be a whole number, 0 or more, not {argument}")
     return mask.to_bytes((mask.bit_length() + 7) // 8, "little")

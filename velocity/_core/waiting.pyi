@@ -19,15 +19,15 @@ class Wait:
         """Any thread, more than once."""
 
 @final
-class Line:
+class WakeQueue:
     """Threads whose waits have ended. Each wakes the next one. ended: called when all are awake."""
-    def __new__(cls, ended: Callable[[], object]) -> Line: ...
+    def __new__(cls, ended: Callable[[], object]) -> WakeQueue: ...
     def __len__(self) -> int:
         """How many are still to be woken."""
     def holds_back(self, waiting: int, underway: bool) -> bool:
         """Whether calls that wait should wait for more, which those in the line may make."""
     def wake(self, waits: Iterable[Wait]) -> None: ...
-    def go_on(self) -> None:
+    def wake_next(self) -> None:
         """Wake the next one."""
     def wait(self, wait: Wait, timeout: float) -> bool:
         """As Wait.wait. Who was woken wakes the next one."""

@@ -79,7 +79,7 @@ cdef class Wait:
 
 
 @cython.final
-cdef class Line:
+cdef class WakeQueue:
     """Threads whose waits have ended. Each wakes the next one.
 
     If all were woken at once, they would only wait again, for the GIL: that takes three times the
@@ -104,9 +104,9 @@ cdef class Line:
 
     def wake(self, waits):
         self.waits.extend(waits)
-        self.go_on()
+        self.wake_next()
 
-    cpdef go_on(self):
+    cpdef wake_next(self):
         """Wake the next one."""
         cdef Wait wait
         while self.waits:
@@ -128,7 +128,7 @@ cdef class Line:
         finally:  # also when a signal ends it
             wait.gone = not woken
             if woken or wait.wait(0):
-                self.go_on()
+                self.wake_next()
         return woken
 
 

@@ -35,9 +35,9 @@ void connection_end(vel_server *s, vel_connection *c) {
     if (c->stage != STAGE_NEW) {
         vel_job *job = job_new(0, FRAME_ENDED, NULL, 0);
         if (job) {
-            job->place = (uint32_t)(c - s->places);
-            job->turn = c->turn;
-            lane_put(&s->control, job);
+            job->slot = (uint32_t)(c - s->slots);
+            job->generation = c->generation;
+            job_queue_put(&s->control, job);
         }
     }
     s->held -= c->held;
@@ -46,7 +46,7 @@ void connection_end(vel_server *s, vel_connection *c) {
     frame_reader_free(&c->reader);
     buffer_free(&c->in);
     buffer_free(&c->out);
-    *c = (vel_connection){.fd = -1, .turn = c->turn + 1, .mail = c->mail};
+    *c = (vel_connection){.fd = -1, .generation = c->generation + 1, .mail = c->mail};
 }
 
 /* Who is at the other end, for the log. */
@@ -114,18 +114,19 @@ static bool send_out(vel_connection *c) {
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-static void put_job(vel_server *s, vel_connection *c, vel_lane *lane, vel_job *job) {
-    job->place = (uint32_t)(c - s->places);
-    job->turn = c->turn;
+static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_job *job) {
+    job->slot = (uint32_t)(c - s->slots);
+    job->generation = c->generation;
     s->held += job->held;
     c->open++;
-    lane_put(lane, job);
+    job_queue_put(queue, job);
 }
 
-static void hand_over(vel_server *s, vel_connection *c, vel_lane *lane, const vel_message *m) {
+static void hand_over(vel_server *s, vel_connection *c, vel_job_queue *queue,
+                      const vel_message *m) {
     vel_job *job = job_new(m->request, m->kind, m->payload, m->size);
     if (!job) refuse(s, c, REFUSE_FULL, m->request, "there was no memory for its request");
-    else put_job(s, c, lane, job);
+    else put_job(s, c, queue, job);
 }
 
 /* Let the answer that begins at `at` wait for the disk. */
@@ -135,7 +136,7 @@ static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m
     size_t from = at + FRAME_HEAD;
     if (!job || buffer_copy(&job->reply, c->out.data + from, c->out.size - from)) {
         if (job) job_free(job);
-        engine_leave(s->answers->engine);
+        engine_leave(s->handler->engine);
         c->out.size = at;
         refuse(s, c, REFUSE_FULL, m->request, "there was no memory for its answer");
         return;
@@ -149,8 +150,8 @@ static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m
 /* Read or write documents here and now. What takes long is left to others, and what fails is
  * repeated where errors can be raised. */
 static void answer_now(vel_server *s, vel_connection *c, const vel_message *m) {
-    vel_engine *e = s->answers->engine;
-    answer_notes notes;
+    vel_engine *e = s->handler->engine;
+    handler_result notes;
     vel_error error;
     size_t at;
     error_begin(&error);
@@ -161,8 +162,8 @@ static void answer_now(vel_server *s, vel_connection *c, const vel_message *m) {
     }
     status = frame_begin(&c->out, &at);
     if (!status) {
-        mark_enter(mark_of(s, (uint32_t)(c - s->places)));
-        status = answer_request(s->answers, m->kind, m->payload, m->size, true, &c->out, &notes,
+        mark_enter(mark_of(s, (uint32_t)(c - s->slots)));
+        status = handle_request(s->handler, m->kind, m->payload, m->size, true, &c->out, &notes,
                                 &error);
         mark_leave();
         if (status) c->out.size = at;
@@ -196,7 +197,7 @@ static void take_message(vel_server *s, vel_connection *c, const vel_message *m)
         return;
     }
     if (m->kind == FRAME_CALL || m->kind >= FRAME_READ)
-        mark_begin(mark_of(s, (uint32_t)(c - s->places)), m->request);
+        mark_begin(mark_of(s, (uint32_t)(c - s->slots)), m->request);
     switch (m->kind) {
     case FRAME_HELLO:
         c->stage = STAGE_GREETED;
@@ -303,7 +304,7 @@ static void go_on(vel_server *s, vel_connection *c) {
 }
 
 void connection_begin(vel_server *s, vel_connection *c) {
-    mark_connect(mark_of(s, (uint32_t)(c - s->places)), c->turn);
+    mark_connect(mark_of(s, (uint32_t)(c - s->slots)), c->generation);
     c->watched = POLLER_READ;
     atomic_add_relaxed(&s->connection_count, 1);
     if (poller_watch(s->poller, c->fd, key_of(s, c), POLLER_READ, false)) settle(s, c);
@@ -340,7 +341,7 @@ void connection_stop(vel_server *s, vel_connection *c) {
 }
 
 void connection_check_time(vel_server *s, vel_connection *c, int64_t now) {
-    int64_t limit = s->patience;
+    int64_t limit = s->stall_timeout;
     if (c->stage == STAGE_NEW && limit > GREETING_NS) limit = GREETING_NS;
     if (c->stage == STAGE_SHUT && limit > SHUT_NS) limit = SHUT_NS;
     char name[80];

@@ -24,7 +24,7 @@ typedef enum {
 
 typedef struct {
     int fd;                /* -1: the place is free; written under fork_lock */
-    uint32_t turn;         /* how many connections had the place before */
+    uint32_t generation;         /* how many connections had the place before */
     uint8_t stage;
     bool awaited;          /* something is expected of it since `since` */
     uint32_t watched;      /* POLLER_* */
@@ -40,25 +40,25 @@ typedef struct {
 } vel_connection;
 
 struct vel_server {
-    vel_answers *answers;
+    vel_handler *handler;
     pid_t pid;                        /* of the process that serves */
     vel_poller *poller;
     int sockets[SERVER_SOCKETS_MAX];  /* listening; -1: closed */
     uint32_t socket_count;
     vel_buffer refusals[REFUSALS];
-    vel_connection *places;           /* [CONNECTIONS_MAX] */
+    vel_connection *slots;           /* [CONNECTIONS_MAX] */
     vel_mark *marks;                  /* likewise, the caller's; NULL: nobody asks for them */
-    uint32_t place_count;             /* that were ever used; atomic */
+    uint32_t slot_count;             /* that were ever used; atomic */
     uint32_t connection_count;        /* atomic */
     uint32_t awaited_count;           /* of them */
     uint32_t mail_count;
     uint32_t stopping, stopped;       /* atomic */
-    int64_t patience;                 /* ns */
+    int64_t stall_timeout;                 /* ns */
     int64_t stop_by;                  /* monotone, ns; 0: it is not stopping yet */
     int64_t accept_again;             /* monotone, ns; 0: it is accepting */
     size_t held;                      /* bytes of requests that came and are not answered */
     uint64_t requests, refused;       /* atomic */
-    vel_lane slow, synced, calls, control, done;
+    vel_job_queue slow, synced, calls, control, done;
     pthread_t thread, syncer, slow_threads[4];
     uint32_t slow_count;
     bool syncs;                       /* there is a syncer */
@@ -68,7 +68,7 @@ struct vel_server {
 
 /* The place's key in the poller. Listening sockets come first. */
 VEL_INLINE uint32_t key_of(const vel_server *s, const vel_connection *c) {
-    return s->socket_count + (uint32_t)(c - s->places);
+    return s->socket_count + (uint32_t)(c - s->slots);
 }
 
 /* Begin a connection. c->fd is the socket that was accepted. */
@@ -86,13 +86,13 @@ void connection_check_time(vel_server *s, vel_connection *c, int64_t now);
 void connection_end(vel_server *s, vel_connection *c);
 
 /* The mark of a place, or NULL. */
-VEL_INLINE vel_mark *mark_of(const vel_server *s, uint32_t place) {
-    return s->marks ? &s->marks[place] : NULL;
+VEL_INLINE vel_mark *mark_of(const vel_server *s, uint32_t slot) {
+    return s->marks ? &s->marks[slot] : NULL;
 }
 
-/* lanes.c: the threads of the lanes `slow` and `synced`. */
-vel_status lanes_start(vel_server *s);
-void lanes_stop(vel_server *s);
+/* workers.c: the threads of the lanes `slow` and `synced`. */
+vel_status workers_start(vel_server *s);
+void workers_stop(vel_server *s);
 /* Send a job back to the server's thread. Any thread. */
 void server_done(vel_server *s, vel_job *job);
 

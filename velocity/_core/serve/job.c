@@ -20,13 +20,13 @@ void job_free(vel_job *job) {
     free(job);
 }
 
-void lane_open(vel_lane *l) {
-    *l = (vel_lane){0};
+void job_queue_open(vel_job_queue *l) {
+    *l = (vel_job_queue){0};
     pthread_mutex_init(&l->lock, NULL);
     cond_init(&l->wake);
 }
 
-void lane_close(vel_lane *l) {
+void job_queue_close(vel_job_queue *l) {
     for (vel_job *job = l->first, *next; job; job = next) {
         next = job->next;
         job_free(job);
@@ -35,7 +35,7 @@ void lane_close(vel_lane *l) {
     pthread_mutex_destroy(&l->lock);
 }
 
-void lane_put(vel_lane *l, vel_job *job) {
+void job_queue_put(vel_job_queue *l, vel_job *job) {
     job->next = NULL;
     pthread_mutex_lock(&l->lock);
     if (l->last) l->last->next = job;
@@ -47,7 +47,7 @@ void lane_put(vel_lane *l, vel_job *job) {
     if (wake) pthread_cond_signal(&l->wake);
 }
 
-vel_job *lane_take(vel_lane *l, int64_t ns, bool all) {
+vel_job *job_queue_take(vel_job_queue *l, int64_t ns, bool all) {
     int64_t end = ns > 0 ? clock_monotonic_ns() + ns : 0;
     pthread_mutex_lock(&l->lock);
     l->waiting++;
@@ -71,14 +71,14 @@ vel_job *lane_take(vel_lane *l, int64_t ns, bool all) {
     return job;
 }
 
-bool lane_is_behind(vel_lane *l) {
+bool job_queue_is_backlogged(vel_job_queue *l) {
     pthread_mutex_lock(&l->lock);
     bool behind = l->count >= l->waiting;
     pthread_mutex_unlock(&l->lock);
     return behind;
 }
 
-void lane_end(vel_lane *l) {
+void job_queue_end(vel_job_queue *l) {
     pthread_mutex_lock(&l->lock);
     l->ended = true;
     pthread_mutex_unlock(&l->lock);

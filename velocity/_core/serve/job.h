@@ -9,7 +9,7 @@
 
 typedef struct vel_job {
     struct vel_job *next;
-    uint32_t place, turn;  /* the connection, as the server counts them */
+    uint32_t slot, generation;  /* the connection, as the server counts them */
     uint32_t request;
     uint8_t kind;          /* of the request; once it is answered that of the reply, 0: none */
     const char *fault;     /* why the connection is to be ended instead; static, or NULL */
@@ -32,18 +32,18 @@ typedef struct {
     uint32_t waiting;      /* threads */
     uint32_t count;        /* jobs */
     bool ended;
-} vel_lane;
+} vel_job_queue;
 
-void lane_open(vel_lane *l);
+void job_queue_open(vel_job_queue *l);
 /* Free a lane and the jobs that are left in it. Requires: nobody waits. */
-void lane_close(vel_lane *l);
-void lane_put(vel_lane *l, vel_job *job);
+void job_queue_close(vel_job_queue *l);
+void job_queue_put(vel_job_queue *l, vel_job *job);
 /* Take the oldest job, or all jobs as a list. Waits at most ns; below 0 it waits without end. NULL:
  * the time is over, or the lane has ended. */
-vel_job *lane_take(vel_lane *l, int64_t ns, bool all);
+vel_job *job_queue_take(vel_job_queue *l, int64_t ns, bool all);
 /* Whether the next job would find no thread that waits for it. */
-bool lane_is_behind(vel_lane *l);
+bool job_queue_is_backlogged(vel_job_queue *l);
 /* End a lane: no thread waits any more. The jobs in it can still be taken. */
-void lane_end(vel_lane *l);
+void job_queue_end(vel_job_queue *l);
 
 #endif

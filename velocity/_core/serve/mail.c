@@ -20,33 +20,33 @@
 struct vel_mail {
     vel_server *server;
     vel_mailbox *box;
-    uint32_t place, turn;  /* of the connection */
+    uint32_t slot, generation;  /* of the connection */
     pthread_t thread;
     uint32_t ending, ended;  /* atomic */
     uint32_t owed;         /* atomic: answers that will come from a lane */
 };
 
 /* Let a lane answer it, or the connection. Returns a new job for the next request. */
-static vel_job *hand_over(vel_mail *m, vel_lane *lane, vel_job *job) {
+static vel_job *hand_over(vel_mail *m, vel_job_queue *queue, vel_job *job) {
     __atomic_fetch_add(&m->owed, 1, __ATOMIC_SEQ_CST);
-    lane_put(lane, job);
-    if (lane == &m->server->done) poller_wake(m->server->poller);
+    job_queue_put(queue, job);
+    if (queue == &m->server->done) poller_wake(m->server->poller);
     return job_new(0, 0, NULL, 0);
 }
 
 /* Answer a request in job->reply. VEL_OK; VEL_E_*: it is to be repeated where errors are raised. */
 static vel_status answer(vel_mail *m, vel_job *job) {
     vel_server *s = m->server;
-    vel_engine *e = s->answers->engine;
-    vel_mark *mark = mark_of(s, m->place);
-    answer_notes notes = {0};
+    vel_engine *e = s->handler->engine;
+    vel_mark *mark = mark_of(s, m->slot);
+    handler_result notes = {0};
     vel_error error;
     error_begin(&error);
     mark_begin(mark, job->request);
     vel_status status = engine_enter(e);
     if (status) return status;
     mark_enter(mark);
-    status = answer_request(s->answers, job->kind, job->payload.data, job->payload.size, false,
+    status = handle_request(s->handler, job->kind, job->payload.data, job->payload.size, false,
                             &job->reply, &notes, &error);
     mark_leave();
     bool unsaid = status && notes.applied;  /* there was no memory to say that it was done */
@@ -63,8 +63,8 @@ static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
     vel_server *s = m->server;
     mail_head *out = &m->box->answered;
     atomic_add_relaxed(&s->requests, 1);
-    job->place = m->place;
-    job->turn = m->turn;
+    job->slot = m->slot;
+    job->generation = m->generation;
     job->mail = m;
     job->reply.size = 0;
     vel_status status = mailbox_take(m->box, &job->request, &job->kind, &job->payload);
@@ -139,8 +139,8 @@ static vel_mail *mail_begin(vel_server *s, vel_connection *c, int *fd) {
     *fd = mailbox_make(&m->box);
     if (*fd >= 0) {
         m->server = s;
-        m->place = (uint32_t)(c - s->places);
-        m->turn = c->turn;
+        m->slot = (uint32_t)(c - s->slots);
+        m->generation = c->generation;
         if (!thread_start(&m->thread, mail_main, m)) return m;
         mailbox_unmap(m->box);
         close(*fd);

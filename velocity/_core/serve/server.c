@@ -29,17 +29,17 @@ static void set_up(int fd) {
 #endif
 }
 
-static vel_connection *free_place(vel_server *s) {
-    for (uint32_t i = 0; i < s->place_count; i++) {
-        vel_connection *c = &s->places[i];
+static vel_connection *free_slot(vel_server *s) {
+    for (uint32_t i = 0; i < s->slot_count; i++) {
+        vel_connection *c = &s->slots[i];
         if (c->fd >= 0 || (c->mail && !mail_has_ended(c->mail))) continue;
         if (c->mail) mail_free(s, c);
         return c;
     }
-    if (s->place_count == CONNECTIONS_MAX) return NULL;
-    vel_connection *c = &s->places[s->place_count];
+    if (s->slot_count == CONNECTIONS_MAX) return NULL;
+    vel_connection *c = &s->slots[s->slot_count];
     c->fd = -1;
-    atomic_set_release(&s->place_count, s->place_count + 1);
+    atomic_set_release(&s->slot_count, s->slot_count + 1);
     return c;
 }
 
@@ -65,7 +65,7 @@ static int accept_one(vel_connection *c, int socket) {
 static void accept_all(vel_server *s, int socket) {
     int failed = 0;
     while (!failed || failed == EINTR || failed == ECONNABORTED) {
-        vel_connection *c = free_place(s);
+        vel_connection *c = free_slot(s);
         if (!c) {
             accept_later(s, "the server has as many connections as it can take");
             return;
@@ -79,19 +79,19 @@ static void accept_all(vel_server *s, int socket) {
 /* --- the loop --------------------------------------------------------------------------------- */
 
 static void take_done(vel_server *s) {
-    for (vel_job *job = lane_take(&s->done, 0, true), *next; job; job = next) {
+    for (vel_job *job = job_queue_take(&s->done, 0, true), *next; job; job = next) {
         next = job->next;
-        vel_connection *c = &s->places[job->place];
+        vel_connection *c = &s->slots[job->slot];
         s->held -= job->held;
         if (job->mail) mail_answered(job->mail);
-        if (c->fd >= 0 && c->turn == job->turn) connection_answer(s, c, job);
+        if (c->fd >= 0 && c->generation == job->generation) connection_answer(s, c, job);
         else job_free(job);
     }
 }
 
 static void look_at_time(vel_server *s, int64_t now) {
-    for (uint32_t i = 0; i < s->place_count && s->awaited_count; i++)
-        if (s->places[i].fd >= 0) connection_check_time(s, &s->places[i], now);
+    for (uint32_t i = 0; i < s->slot_count && s->awaited_count; i++)
+        if (s->slots[i].fd >= 0) connection_check_time(s, &s->slots[i], now);
     if (s->accept_again && now >= s->accept_again && !s->stop_by) {
         s->accept_again = 0;
         for (uint32_t i = 0; i < s->socket_count; i++)
@@ -113,7 +113,7 @@ static void close_sockets(vel_server *s) {
 static void begin_to_stop(vel_server *s) {
     s->stop_by = clock_monotonic_ns() + STOP_NS;
     close_sockets(s);
-    for (vel_job *job = lane_take(&s->calls, 0, true), *next; job; job = next) {
+    for (vel_job *job = job_queue_take(&s->calls, 0, true), *next; job; job = next) {
         next = job->next;
         server_answer(s, job, 0, NULL, 0);
     }
@@ -123,8 +123,8 @@ static void begin_to_stop(vel_server *s) {
  * left. */
 static bool end_idle(vel_server *s) {
     bool late = clock_monotonic_ns() >= s->stop_by;
-    for (uint32_t i = 0; i < s->place_count; i++) {
-        vel_connection *c = &s->places[i];
+    for (uint32_t i = 0; i < s->slot_count; i++) {
+        vel_connection *c = &s->slots[i];
         if (c->fd >= 0) connection_stop(s, c);
         if (c->fd >= 0 && late) connection_end(s, c);
     }
@@ -156,21 +156,21 @@ static void await_events(server_turn *t, int64_t ns) {
 
 static void *server_main(void *context) {
     vel_server *s = context;
-    server_turn turn = {.poller = s->poller};
-    const poller_event *events = turn.events;
+    server_turn generation = {.poller = s->poller};
+    const poller_event *events = generation.events;
     int64_t looked = clock_monotonic_ns();
-    int64_t look_each = s->patience / 4 < SECOND ? s->patience / 4 : SECOND;
+    int64_t look_each = s->stall_timeout / 4 < SECOND ? s->stall_timeout / 4 : SECOND;
     for (;;) {
         bool looks = s->awaited_count || s->accept_again;
         int64_t wait = s->stop_by ? SECOND / 100 : looks ? look_each : -1;
-        await_events(&turn, wait);
-        for (int i = 0; i < turn.count; i++) {
+        await_events(&generation, wait);
+        for (int i = 0; i < generation.count; i++) {
             if (events[i].key == POLLER_WOKEN) continue;
             if (events[i].key < s->socket_count) {
                 if (!s->stop_by) accept_all(s, s->sockets[events[i].key]);
                 continue;
             }
-            vel_connection *c = &s->places[events[i].key - s->socket_count];
+            vel_connection *c = &s->slots[events[i].key - s->socket_count];
             if (c->fd >= 0) connection_serve(s, c, events[i].what);
         }
         take_done(s);
@@ -181,30 +181,32 @@ static void *server_main(void *context) {
         if (vel_unlikely(atomic_get_acquire(&s->stopping) && !s->stop_by)) begin_to_stop(s);
         if (vel_unlikely(s->stop_by != 0) && end_idle(s)) break;
     }
-    for (uint32_t i = 0; i < s->place_count; i++)
-        if (s->places[i].mail) mail_free(s, &s->places[i]);
-    lanes_stop(s);
+    for (uint32_t i = 0; i < s->slot_count; i++)
+        if (s->slots[i].mail) mail_free(s, &s->slots[i]);
+    workers_stop(s);
     atomic_set_release(&s->stopped, 1);
-    lane_end(&s->calls);
-    lane_end(&s->control);
+    job_queue_end(&s->calls);
+    job_queue_end(&s->control);
     return NULL;
 }
 
 /* --- from other threads ----------------------------------------------------------------------- */
 
-static vel_lane *lane_of(vel_server *s, server_lane lane) {
-    return lane == SERVER_CALLS ? &s->calls : &s->control;
+static vel_job_queue *queue_of(vel_server *s, server_queue queue) {
+    return queue == SERVER_CALLS ? &s->calls : &s->control;
 }
 
-vel_job *server_take(vel_server *s, server_lane lane, int64_t ns) {
-    return lane_take(lane_of(s, lane), ns, false);
+vel_job *server_take(vel_server *s, server_queue queue, int64_t ns) {
+    return job_queue_take(queue_of(s, queue), ns, false);
 }
 
-bool server_is_behind(vel_server *s, server_lane lane) { return lane_is_behind(lane_of(s, lane)); }
+bool server_is_backlogged(vel_server *s, server_queue queue) {
+    return job_queue_is_backlogged(queue_of(s, queue));
+}
 
 bool server_has_stopped(vel_server *s) { return atomic_get_acquire(&s->stopped); }
 
-void server_work_on(vel_server *s, const vel_job *job) { mark_enter(mark_of(s, job->place)); }
+void server_work_on(vel_server *s, const vel_job *job) { mark_enter(mark_of(s, job->slot)); }
 
 void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size) {
     mark_leave();
@@ -241,11 +243,11 @@ void server_join(vel_server *s) {
 /* --- open and free ---------------------------------------------------------------------------- */
 
 static void free_parts(vel_server *s) {
-    vel_lane *lanes[] = {&s->slow, &s->synced, &s->calls, &s->control, &s->done};
-    for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) lane_close(lanes[i]);
+    vel_job_queue *queues[] = {&s->slow, &s->synced, &s->calls, &s->control, &s->done};
+    for (size_t i = 0; i < sizeof queues / sizeof *queues; i++) job_queue_close(queues[i]);
     for (int i = 0; i < REFUSALS; i++) buffer_free(&s->refusals[i]);
     if (s->poller) poller_close(s->poller);
-    free(s->places);
+    free(s->slots);
     free(s);
 }
 
@@ -266,40 +268,40 @@ static vel_status watch_sockets(vel_server *s, vel_error *error) {
 
 static vel_status open_parts(vel_server *s, const vel_buffer refusals[REFUSALS],
                              vel_error *error) {
-    vel_lane *lanes[] = {&s->slow, &s->synced, &s->calls, &s->control, &s->done};
-    for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) lane_open(lanes[i]);
+    vel_job_queue *queues[] = {&s->slow, &s->synced, &s->calls, &s->control, &s->done};
+    for (size_t i = 0; i < sizeof queues / sizeof *queues; i++) job_queue_open(queues[i]);
     for (int i = 0; i < REFUSALS; i++)
         if (buffer_copy(&s->refusals[i], refusals[i].data, refusals[i].size)) return VEL_E_NOMEM;
-    s->places = calloc(CONNECTIONS_MAX, sizeof *s->places);  /* never moves; pages come when used */
-    if (!s->places) return VEL_E_NOMEM;
+    s->slots = calloc(CONNECTIONS_MAX, sizeof *s->slots);  /* never moves; pages come when used */
+    if (!s->slots) return VEL_E_NOMEM;
     vel_status status = poller_open(&s->poller);
     if (status == VEL_E_IO)
         return vel_fail(error, status, errno, NULL, 0, "sockets cannot be watched");
     return status ? status : watch_sockets(s, error);
 }
 
-vel_status server_open(vel_answers *answers, const int *sockets, uint32_t count,
-                       const vel_buffer refusals[REFUSALS], int64_t patience, vel_mark *marks,
+vel_status server_open(vel_handler *handler, const int *sockets, uint32_t count,
+                       const vel_buffer refusals[REFUSALS], int64_t stall_timeout, vel_mark *marks,
                        vel_server **out, vel_error *error) {
     vel_server *s = calloc(1, sizeof *s);
     vel_status status = s && count <= SERVER_SOCKETS_MAX ? VEL_OK : VEL_E_NOMEM;
     if (!status) {
-        s->answers = answers;
+        s->handler = handler;
         s->pid = getpid();
-        s->patience = patience;
+        s->stall_timeout = stall_timeout;
         s->marks = marks;
         s->socket_count = count;
         memcpy(s->sockets, sockets, count * sizeof *sockets);
         status = open_parts(s, refusals, error);
         if (!status) {
             fork_add(s);
-            status = lanes_start(s);
+            status = workers_start(s);
             if (!status && thread_start(&s->thread, server_main, s)) status = VEL_E_NOMEM;
             if (!status) {
                 *out = s;
                 return VEL_OK;
             }
-            lanes_stop(s);
+            workers_stop(s);
             fork_remove(s);
         }
         free_parts(s);

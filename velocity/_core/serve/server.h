@@ -1,6 +1,6 @@
 /* server.h: serves an engine on sockets.
  *
- * One thread has all sockets. It answers short reads and writes of documents by itself (answer.h).
+ * One thread has all sockets. It answers short reads and writes of documents by itself (handler.h).
  * It never waits for the interpreter, nor for the disk:
  *   - Long ones go to the `slow` lane, whose threads have no interpreter either.
  *   - In sync_writes mode an answer to a write waits in the `synced` lane. A thread there syncs
@@ -19,8 +19,8 @@
 #ifndef VEL_SERVER_H
 #define VEL_SERVER_H
 
-#include "serve/answer.h"
 #include "serve/frame.h"
+#include "serve/handler.h"
 #include "serve/job.h"
 #include "write/request_mark.h"
 
@@ -33,23 +33,23 @@ typedef enum { REFUSE_STOPPING, REFUSE_WRONG, REFUSE_FULL, REFUSALS } server_ref
 typedef struct vel_server vel_server;
 
 /* Serve on listening sockets, which the server owns from now on, also after a failure. `refusals`
- * are copied. patience: ns that a client may stand still within a message, or leave answers unread;
- * a new one has at most 10 seconds to greet. marks: of CONNECTIONS_MAX places, the caller's, or
- * NULL. VEL_OK; VEL_E_NOMEM; VEL_E_IO with *error. */
-vel_status server_open(vel_answers *answers, const int *sockets, uint32_t count,
-                       const vel_buffer refusals[REFUSALS], int64_t patience, vel_mark *marks,
+ * are copied. stall_timeout: ns that a client may stand still within a message, or leave answers
+ * unread; a new one has at most 10 seconds to greet. marks: of CONNECTIONS_MAX places, the
+ * caller's, or NULL. VEL_OK; VEL_E_NOMEM; VEL_E_IO with *error. */
+vel_status server_open(vel_handler *handler, const int *sockets, uint32_t count,
+                       const vel_buffer refusals[REFUSALS], int64_t stall_timeout, vel_mark *marks,
                        vel_server **out, vel_error *error);
 /* Note the writes of this thread as those of the request, until server_answer. */
 void server_work_on(vel_server *s, const vel_job *job);
 
-typedef enum { SERVER_CALLS, SERVER_CONTROL } server_lane;
+typedef enum { SERVER_CALLS, SERVER_CONTROL } server_queue;
 enum { FRAME_ENDED = 0 };  /* a job of this kind tells of a connection's end; it has no answer */
 
 /* Take a request, which the caller answers by server_answer. Waits at most ns (below 0: without
  * end). NULL: the time is over, or the server has stopped. Without the GIL. */
-vel_job *server_take(vel_server *s, server_lane lane, int64_t ns);
+vel_job *server_take(vel_server *s, server_queue queue, int64_t ns);
 /* Whether the next request in a lane would find no thread that waits for it. */
-bool server_is_behind(vel_server *s, server_lane lane);
+bool server_is_backlogged(vel_server *s, server_queue queue);
 /* Whether the server has stopped, so that server_take gives nothing more. */
 bool server_has_stopped(vel_server *s);
 /* Answer a request; kind 0: without an answer, for one that had no effect. The server then owns the

@@ -15,8 +15,8 @@ static void close_all(const vel_server *s) {
     for (int i = 0; i < count; i++) close(own[i]);
     for (uint32_t i = 0; i < s->socket_count; i++)
         if (s->sockets[i] >= 0) close(s->sockets[i]);
-    for (uint32_t i = 0; i < atomic_get_acquire(&s->place_count); i++)
-        if (s->places[i].fd >= 0) close(s->places[i].fd);
+    for (uint32_t i = 0; i < atomic_get_acquire(&s->slot_count); i++)
+        if (s->slots[i].fd >= 0) close(s->slots[i].fd);
 }
 
 static void in_child(void) {

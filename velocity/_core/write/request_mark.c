@@ -5,9 +5,9 @@ uint32_t marked_threads;
 
 static __thread vel_mark *current;
 
-void mark_connect(vel_mark *m, uint32_t turn) {
+void mark_connect(vel_mark *m, uint32_t generation) {
     if (!m) return;
-    atomic_set_release(&m->turn, turn);
+    atomic_set_release(&m->generation, generation);
     atomic_set_release(&m->request, 0);
 }
 

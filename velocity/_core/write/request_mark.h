@@ -15,7 +15,7 @@
 typedef struct {
     uint64_t taken;    /* requests begun in this slot; older clients count instead of using ids */
     uint64_t seq;      /* of the first frame that the request wrote; 0: none yet */
-    uint32_t turn;     /* which of the slot's connections the mark belongs to */
+    uint32_t generation;     /* which of the slot's connections the mark belongs to */
     uint32_t request;  /* id of the request; 0: none yet */
     uint32_t catalog;  /* 1: it began to change the catalog, which has no sequence */
     uint32_t rest[9];  /* a cache line of its own */
@@ -28,7 +28,7 @@ extern uint32_t marked_threads;
 /* These three do nothing for NULL. */
 
 /* The slot has a new connection. */
-void mark_connect(vel_mark *m, uint32_t turn);
+void mark_connect(vel_mark *m, uint32_t generation);
 /* The server has accepted a request. */
 void mark_begin(vel_mark *m, uint32_t request);
 /* Attribute the writes of this thread to the request, until mark_leave. */

@@ -137,7 +137,7 @@ async def streamed(scan: Any, runner: Runner) -> AsyncIterator[Any]:
     while (item := await runner.wait(next, scan, None)) is not None:
         yield item
         for _ in range(SOON):
-            if (item := scan.soon()) is None:
+            if (item := scan.next_nowait()) is None:
                 break
             yield item
 

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 from velocity._core.engine import (
     CASResult,
     QueryResult,
+    count_calls,
     directory_owner,
-    watch_calls,
 )
 from velocity._core.errors import (
     ConfigError,
@@ -109,7 +109,7 @@ class VelocityDB(Monitoring):
         self._engine = open_handle(config)
         self._engine.default = config.default
         if config.slow_query is not None:
-            watch_calls(self._engine, config.slow_query)
+            count_calls(self._engine, config.slow_query)
         self._opened = time.monotonic()
         self._told, self._certificates, self._clock = {}, set(), ClockWatch()
         self._servers = []
@@ -352,7 +352,7 @@ class VelocityDB(Monitoring):
     find_one_and_update = _of(Collection.find_one_and_update)
     find_one_and_delete = _of(Collection.find_one_and_delete)
     distinct = _of(Collection.distinct)
-    _claim_soon = _of(Collection._claim_soon)
+    _claim_nowait = _of(Collection._claim_nowait)
     explain = _of(Collection.explain)
     update_where = _of(Collection.update_where)
     delete_where = _of(Collection.delete_where)

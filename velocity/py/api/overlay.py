@@ -66,10 +66,10 @@ class OverlayScan(Iterator[Document]):
             return document
         raise StopIteration
 
-    def soon(self) -> Document | None:
+    def next_nowait(self) -> Document | None:
         """As Scan's."""
         self._check()
-        document: Document | None = self._theirs.soon() if self._left else None
+        document: Document | None = self._theirs.next_nowait() if self._left else None
         if document is None or document.id in self._own:
             return None
         self._left -= 1

@@ -22,7 +22,7 @@ from velocity._core.engine import (
     QueryResult,
     Scan,
     cas_result_of,
-    fitted_fields,
+    validated_fields,
 )
 from velocity._core.errors import (
     ConflictError,
@@ -351,7 +351,7 @@ class Transaction:
     def _fitted(self, op: Op) -> Mapping[str, Any]:
         """The fields as the operation would store them. Raises SchemaError when it may not."""
         kind, handle, id, fields, ttl, _ = op
-        own = fitted_fields(handle, cast(str, id), cast(Any, fields), kind != "rewrite")
+        own = validated_fields(handle, cast(str, id), cast(Any, fields), kind != "rewrite")
         if ttl is not None:
             refuse_unstorable(self._db._engine, (kind, handle, id, own, ttl, None))
         return own

@@ -216,7 +216,7 @@ class _TypedScan(Iterator[T]):
     def __next__(self) -> T:
         return self._made(next(self._documents))
 
-    def soon(self) -> T | None:
+    def next_nowait(self) -> T | None:
         """As Scan's."""
-        document = self._documents.soon()
+        document = self._documents.next_nowait()
         return None if document is None else self._made(document)

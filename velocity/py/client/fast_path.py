@@ -1,4 +1,4 @@
-"""Calls that a server's core answers by itself: reads and writes of documents (serve/hot.h).
+"""Calls that a server's core answers by itself: reads and writes of documents (serve/fast_path.h).
 
 Their arguments are encoded here and the answers decoded as in the process that has the database. So
 results and errors are the same, and no Python runs there.
@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import (
     AGAIN,
     ENDED,
-    MAIL_MOST,
+    MAILBOX_PAYLOAD_MAX,
     WAITING,
-    HotCall,
-    QuickCalls,
+    FastPathCall,
+    FastPathClient,
     RemoteNames,
     exchange,
 )
@@ -41,7 +41,7 @@ WRITES = {
 }  # fmt: skip
 
 
-class Documents(QuickCalls):
+class Documents(FastPathClient):
     """Makes these calls for one collection."""
 
     # For `ask_in_task`: their methods return what `ask` or the collection's `_call` gives.
@@ -133,7 +133,7 @@ class Documents(QuickCalls):
             getattr(known, verb)(*args, **kwargs)
             return db._message(verb, collection, args, kwargs), default
 
-    def finish(self, connection: Connection, call: HotCall) -> Any:
+    def finish(self, connection: Connection, call: FastPathCall) -> Any:
         """What a call gives whose answer comes over the connection, or does not come."""
         result = _receive(connection, call, True)
         while result is AGAIN:
@@ -194,8 +194,8 @@ def _read_out(argument: Any) -> Any:
     return list(argument) if isinstance(argument, Iterator) else argument
 
 
-def _answer(connection: Connection, call: HotCall) -> Any:
-    """As HotCall.answer; ENDED: the connection has ended, and the call had no effect."""
+def _answer(connection: Connection, call: FastPathCall) -> Any:
+    """As FastPathCall.answer; ENDED: the connection has ended, and the call had no effect."""
     sent = connection.plain and len(call.payload) <= PIECE
     if sent:
         try:
@@ -204,7 +204,7 @@ def _answer(connection: Connection, call: HotCall) -> Any:
             connection.close()
             reraise_interrupt(error)
             return ENDED
-        if mailbox is not None and len(call.payload) <= MAIL_MOST:
+        if mailbox is not None and len(call.payload) <= MAILBOX_PAYLOAD_MAX:
             result = mailbox.ask(connection.state.next_request(), call, connection.still_there)
         else:
             result = exchange(connection, call)
@@ -218,7 +218,7 @@ def _answer(connection: Connection, call: HotCall) -> Any:
     return _receive(connection, call, sent)
 
 
-def _receive(connection: Connection, call: HotCall, sent: bool) -> Any:
+def _receive(connection: Connection, call: FastPathCall, sent: bool) -> Any:
     """As _answer, for what goes over the connection. sent: the request is under way."""
     reply = connection.ask(call.kind, call.payload, call.kind == READ, sent)
     connection.waits = False

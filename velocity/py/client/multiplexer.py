@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import detect_fork
 from velocity._core.errors import UnavailableError, VelocityError
-from velocity._core.waiting import Line, TaskWait, Wait, wake_tasks
+from velocity._core.waiting import TaskWait, Wait, WakeQueue, wake_tasks
 from velocity.py.client.connection import BROKEN, Connection, unanswered, unknown_outcome
 from velocity.py.client.pool import Pool
 from velocity.py.runtime.interrupts import reraise_interrupt
@@ -54,7 +54,7 @@ class _Shared:
         self._open: dict[int, _Asked] = {}
         self._waiting: deque[_Asked] = deque()  # to be sent
         self._bell = Wait()
-        self.awake = Line(self._bell.end)
+        self.awake = WakeQueue(self._bell.end)
         self._refusal = b""  # what the server says to all requests, once it stops
         self.stops = self.ended = False
         for work in (self._send, self._receive):
@@ -77,7 +77,7 @@ class _Shared:
 
     def _look(self) -> None:
         """Nothing has come for long. One look for the server does for all who wait."""
-        self.awake.go_on()  # in case that a thread has died instead of waking the next
+        self.awake.wake_next()  # in case that a thread has died instead of waking the next
         try:
             self.silent = ""
             if self._open:

@@ -54,7 +54,7 @@ class RemoteScan(Iterator[Any]):
                 raise StopIteration
             return self._take()
 
-    def soon(self) -> Any:
+    def next_nowait(self) -> Any:
         """The next one if it is here, else None."""
         with self._lock:
             current = self._writes == self._collection._db._writes.count

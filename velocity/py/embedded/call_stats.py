@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.engine import TIME_BOUNDS, Engine, call_times, sync_times, watch_calls
+from velocity._core.engine import TIME_BOUNDS, Engine, call_times, count_calls, sync_times
 from velocity._core.errors import VelocityError
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ def calls_of(engines: Iterable[Engine]) -> dict[str, dict[str, Any]]:
     """The calls to these engines. Counting begins with the first call of this function."""
     found: dict[str, dict[str, Any]] = {}
     for engine in engines:
-        watch_calls(engine)
+        count_calls(engine)
         calls = call_times(engine)
         syncs = sync_times(engine)
         for name, (count, seconds, times) in {**calls, "sync": (sum(syncs[1]), *syncs)}.items():

@@ -19,7 +19,7 @@ from html import escape
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import CASResult, Scan, watched_query
+from velocity._core.engine import CASResult, Scan, monitored_query
 from velocity._core.errors import (
     ConsistencyError,
     DuplicateKeyError,
@@ -184,7 +184,7 @@ class Collection(FilteredWrites, Columns, MutableMapping[str, Any]):  # type: ig
         def run(pipeline: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
             return aggregate(self, pipeline)
 
-        found: list[dict[str, Any]] = watched_query(self, "aggregate", run, pipeline)
+        found: list[dict[str, Any]] = monitored_query(self, "aggregate", run, pipeline)
         return found
 
     def distinct(
@@ -253,7 +253,7 @@ class Collection(FilteredWrites, Columns, MutableMapping[str, Any]):  # type: ig
         how much each counts: names, "title^2", or a dict. Everything acknowledged before the call
         is found. Raises QueryError for a text that makes no sense.
         """
-        found: list[SearchHit] = watched_query(
+        found: list[SearchHit] = monitored_query(
             self, "search", lambda text: search(self, text, fields, limit), text
         )
         return found

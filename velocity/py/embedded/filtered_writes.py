@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import fitted_fields, merged_by, watched_query
+from velocity._core.engine import monitored_query, simple_update_fields, validated_fields
 from velocity._core.errors import ConflictError, DuplicateKeyError, UniqueError
 from velocity._core.foreign import TimeToLive, plain
 from velocity.py.embedded.queries import Filters, Level, Queries
@@ -55,7 +55,7 @@ class Rewriting:
     def write(self, document: Document) -> Document | None:
         """The document afterwards; None: another writer has changed it since it was read."""
         update, _, array_filters = self._given
-        merged = merged_by(document, update) if array_filters is None else None
+        merged = simple_update_fields(document, update) if array_filters is None else None
         if merged is not None:
             return self._collection._rewrite(document, merged, self._ttl, True)
         fields = self.read().apply(document.fields, document.id)
@@ -94,7 +94,7 @@ class FilteredWrites(Queries):
             self._check_level(consistency, True)
 
         def rewrite(each: Document) -> Write:
-            merged = merged_by(each, fields)
+            merged = simple_update_fields(each, fields)
             if merged is not None:
                 return "update", merged
             return "rewrite", change.apply(each.fields, each.id)
@@ -103,7 +103,9 @@ class FilteredWrites(Queries):
             return self._write_all(filter, rewrite, limit)
 
         count: int
-        while not (count := watched_query(self, "update", write, filter)) and upsert and limit != 0:
+        while (
+            not (count := monitored_query(self, "update", write, filter)) and upsert and limit != 0
+        ):
             if self._insert_unless_found(filter, new_document(filter, change), False):
                 return 1
         return count
@@ -122,7 +124,7 @@ class FilteredWrites(Queries):
         def write(filter: Mapping[str, Any]) -> int:
             return self._write_all(filter, lambda _: ("delete", None), limit)
 
-        count: int = watched_query(self, "delete", write, filter)
+        count: int = monitored_query(self, "delete", write, filter)
         return count
 
     def find_one_and_delete(
@@ -251,4 +253,4 @@ class FilteredWrites(Queries):
         document: Document | None = self.get(new.id)
         if document is not None and document.version == 1:
             return document
-        return Document(new.id, fitted_fields(self, new.id, new.fields, True))._as_version(1)
+        return Document(new.id, validated_fields(self, new.id, new.fields, True))._as_version(1)

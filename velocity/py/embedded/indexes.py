@@ -14,11 +14,11 @@ from velocity._core.engine import (
     CollectionBase,
     Engine,
     Index,
+    clear_plan_cache,
     create_index,
     create_indexes,
     drop_index,
     find_index,
-    forget_plans,
     index_matches,
     index_names,
     is_follower,
@@ -245,7 +245,7 @@ def follow_indexes(collection: CollectionBase) -> bool:
             except (MemoryLimitError, NotFoundError, SchemaError, UniqueError):
                 complete = False
         if gone or len(kept) < len(definitions):
-            forget_plans(collection)
+            clear_plan_cache(collection)
     return complete
 
 

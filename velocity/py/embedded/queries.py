@@ -15,8 +15,8 @@ from velocity._core.engine import (
     IndexGone,
     QueryBase,
     QueryResult,
+    monitored_query,
     walk_budget,
-    watched_query,
 )
 from velocity._core.errors import (
     NotFoundError,
@@ -183,14 +183,14 @@ class Queries(QueryBase):
             self._check_level(consistency, False)
         if not filter:
             return len(self)
-        known: int | None = self._count_quick(filter)
+        known: int | None = self._count_cached(filter)
         if known is not None:
             return known
-        counted: int = watched_query(self, "count", self._count, filter)
+        counted: int = monitored_query(self, "count", self._count, filter)
         return counted
 
     def _count(self, filter: Mapping[str, Any]) -> int:
-        known: int | None = self._count_quick(filter, True)
+        known: int | None = self._count_cached(filter, True)
         if known is not None:
             return known
         compiled = self._filter(filter)
@@ -262,7 +262,7 @@ class Queries(QueryBase):
         if shape is not None:
             kept = kept_plan(plan, filter, order, sort is COUNTING)
             if kept is not None:
-                self._keep_plan(shape, kept, version, examined, wanted)
+                self._cache_plan(shape, kept, version, examined, wanted)
 
 
 def _usable_indexes(collection: Queries) -> list[Usable]:

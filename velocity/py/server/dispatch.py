@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from typing import Any
 
-from velocity._core.engine import Answers
+from velocity._core.engine import FastPathHandler
 from velocity._core.errors import QueryError, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import COLLECTION_CALLS, DATABASE_CALLS
@@ -38,7 +38,7 @@ def reply_of(result: Any, failed: bool = False) -> tuple[int, bytes]:
     return RESULT, encoded({"value": result})
 
 
-def answer_documents(answers: Answers, kind: int, payload: bytes) -> tuple[int, bytes]:
+def answer_documents(answers: FastPathHandler, kind: int, payload: bytes) -> tuple[int, bytes]:
     """Execute a READ or an APPLY, with errors as the database raises them."""
     try:
         return kind, answers.answer(kind, payload)

@@ -12,7 +12,7 @@ import os
 from collections.abc import Callable, Sequence
 from types import TracebackType
 
-from velocity._core.engine import Answers, Request, SocketServer
+from velocity._core.engine import FastPathHandler, Request, SocketServer
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
@@ -67,7 +67,7 @@ class Server:
         self._threads: dict[Wait, BackgroundThread] = {}
         self._sessions: dict[int, Session] = {}  # by connection
         self._lock = native_lock()  # guards the threads
-        self._answers = Answers(db._engine)
+        self._answers = FastPathHandler(db._engine)
         sockets = []
         try:
             for address in addresses:

@@ -10,7 +10,7 @@ from dataclasses import fields
 from itertools import takewhile
 from typing import Any
 
-from velocity._core.engine import QueryResult, Scan, fitted_fields, remove_expired
+from velocity._core.engine import QueryResult, Scan, remove_expired, validated_fields
 from velocity._core.errors import NotFoundError, UnavailableError
 from velocity.py.api.database import VelocityDB
 from velocity.py.embedded.collection import Collection
@@ -101,7 +101,7 @@ def _fitted(
     collection: Collection, session: Session, kind: str, id: str, fields: Any, ttl: Any
 ) -> Any:
     """The fields as a transaction's write would store them."""
-    own = fitted_fields(collection, id, fields, kind != "rewrite")
+    own = validated_fields(collection, id, fields, kind != "rewrite")
     if ttl is not None:
         refuse_unstorable(collection._engine, (kind, collection, id, own, ttl, None))
     return own

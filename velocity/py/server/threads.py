@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
-from velocity._core.engine import Answers
+from velocity._core.engine import FastPathHandler
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.threads import BackgroundThread, closed_on_fork
@@ -78,7 +78,7 @@ class ThreadServer:
         """listener: listens already; it is closed with the server. peers: takes connections of
         other nodes of a cluster, with their first message."""
         self._db = db
-        self._answers = Answers(db._engine)
+        self._answers = FastPathHandler(db._engine)
         self._peers, self._batcher = peers, batcher
         self._listener = listener
         listener.settimeout(ACCEPT_WAIT)

@@ -161,7 +161,7 @@ cdef class CollectionBase:
         return 0
 
     @cython.final
-    cdef inline int _check_soon(self, bint write) except -1:
+    cdef inline int _check_nowait(self, bint write) except -1:
         """_check, where every call comes by."""
         yield_gil()
         if self._engine._limits or engine_usable(self.e) or collection_dropped(self.c):

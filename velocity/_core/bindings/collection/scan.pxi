@@ -47,7 +47,7 @@ cdef class Scan:
             raise StopIteration
         return item
 
-    def soon(self):
+    def next_nowait(self):
         """The next one, if that takes no waiting; None: call next."""
         return self._take(False)
 

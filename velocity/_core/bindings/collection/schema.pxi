@@ -102,7 +102,7 @@ def fill_documents(CollectionBase collection not None):
     return count
 
 
-def fitted_fields(CollectionBase collection not None, id, fields, bint fill):
+def validated_fields(CollectionBase collection not None, id, fields, bint fill):
     """A whole document's fields as the schema would have them stored: fill, with defaults.
     Raises SchemaError when they do not fit."""
     cdef vel_write w

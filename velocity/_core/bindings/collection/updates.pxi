@@ -35,7 +35,7 @@ cdef bint is_special(object name) except -1:
             or (PyUnicode_GET_LENGTH(name) == 3 and name == "_id"))
 
 
-def merged_by(Document document not None, update):
+def simple_update_fields(Document document not None, update):
     """The fields that $set and $inc give a document; None: there is more to the update, or
     something wrong with it."""
     cdef dict changes = {}

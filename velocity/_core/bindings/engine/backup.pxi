@@ -71,12 +71,12 @@ cdef extern from "backup/backup_load.h" nogil:
 DEF PROGRESS_INTERVAL = 100000000  # ns
 
 
-cdef struct telling:
+cdef struct progress_state:
     int64_t next    # when, by the monotone clock
     void *state     # a list: a function of the count of records, or None; then what it raised
 
 
-cdef vel_status tell_attached(telling *t, uint64_t records) noexcept with gil:
+cdef vel_status report_progress_attached(progress_state *t, uint64_t records) noexcept with gil:
     cdef list state = <list>t.state
     try:
         PyErr_CheckSignals()
@@ -88,16 +88,17 @@ cdef vel_status tell_attached(telling *t, uint64_t records) noexcept with gil:
     return VEL_OK
 
 
-cdef vel_status tell(void *context, uint64_t records) noexcept nogil:
+cdef vel_status report_progress(void *context, uint64_t records) noexcept nogil:
     """backup_progress: calls the function ten times a second."""
-    cdef telling *t = <telling *>context
+    cdef progress_state *t = <progress_state *>context
     if clock_monotonic_ns() < t.next:
         return VEL_OK
     t.next = clock_monotonic_ns() + PROGRESS_INTERVAL
-    return tell_attached(t, records)
+    return report_progress_attached(t, records)
 
 
-cdef int raise_told(Engine engine, vel_status status, list state, vel_error *error) except -1:
+cdef int raise_progress_error(Engine engine, vel_status status, list state,
+                              vel_error *error) except -1:
     """Raise why a backup was not written or read, if so."""
     if len(state) > 1:
         raise state[1]
@@ -126,7 +127,7 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
     cdef bytes collections
     cdef bint follows = before is not None
     cdef list state = [progress]
-    cdef telling t
+    cdef progress_state t
     cdef bytes name = os.fsencode(path)
     cdef const char *where = name
     engine._check()
@@ -151,13 +152,13 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
         give_reports()
         if not status:
             with nogil:
-                status = backup_write(&b, fd, where, tell, &t, &error)
+                status = backup_write(&b, fd, where, report_progress, &t, &error)
         summary = header_dict(&b.out.header, &b.out.end)
     finally:
         backup_close(&b)
     if status == VEL_NOT_FOUND:
         return None
-    raise_told(engine, status, state, &error)
+    raise_progress_error(engine, status, state, &error)
     return summary
 
 
@@ -209,7 +210,7 @@ cdef class BackupReader:
         cdef vel_status status
         cdef backup_block b
         cdef list state = [progress]
-        cdef telling t
+        cdef progress_state t
         cdef uint64_t records = 0
         t.next, t.state = 0, <void *>state
         backup_read_first(&self.r)
@@ -220,11 +221,11 @@ cdef class BackupReader:
                     status = backup_read_check(&self.r, &b, NAMES_MAX, &error)
                 if not status:
                     records += b.count if b.kind == BACKUP_RECORDS else 0
-                    status = tell(&t, records)
+                    status = report_progress(&t, records)
                 if status:
                     break
         if status != VEL_END:
-            raise_told(None, status, state, &error)
+            raise_progress_error(None, status, state, &error)
         return records
 
     def load_names(self, dict collections not None):
@@ -254,7 +255,7 @@ cdef class BackupReader:
         cdef vel_error error
         cdef vel_status status
         cdef list state = [progress]
-        cdef telling t
+        cdef progress_state t
         cdef vel_buffer targets
         cdef backup_target target
         cdef CollectionBase to
@@ -273,8 +274,8 @@ cdef class BackupReader:
             backup_read_first(&self.r)
             with nogil:
                 status = backup_load(&self.r, engine.e, <backup_target *>targets.data,
-                                     targets.size // sizeof(target), tell, &t, &error)
-            raise_told(engine, status, state, &error)
+                                     targets.size // sizeof(target), report_progress, &t, &error)
+            raise_progress_error(engine, status, state, &error)
         finally:
             buffer_free(&targets)
 
@@ -304,16 +305,16 @@ def salvage(directory, int fd, path, progress=None):
     cdef vel_status status
     cdef list lost = [], state = [progress]
     cdef void *context = <void *>lost
-    cdef telling t
+    cdef progress_state t
     cdef bytes name = os.fsencode(path), source = directory_bytes(directory)
     cdef const char *from_ = source
     memset(&error, 0, sizeof(error))
     memset(&out, 0, sizeof(out))
     t.next, t.state = 0, <void *>state
     out.fd, out.path, out.error = fd, name, &error
-    out.progress, out.context = tell, &t
+    out.progress, out.context = report_progress, &t
     with nogil:
         status = salvage_directory(from_, &out, collect_lost, context)
         backup_out_close(&out)
-    raise_told(None, status, state, &error)
+    raise_progress_error(None, status, state, &error)
     return header_dict(&out.header, &out.end), lost

@@ -29,7 +29,7 @@ CALLS = ("get", "get_many", "put", "update", "delete", "compare_and_swap", "batc
 assert len(CALLS) == CALL_KINDS
 
 
-def watch_calls(Engine engine not None, slow=None):
+def count_calls(Engine engine not None, slow=None):
     """Count and time the calls of all handles from now on. slow: seconds; tell of queries that take
     as long; None: leaves that as it is."""
     cdef vel_calls *calls = calls_begin(&engine.e.calls)
@@ -81,9 +81,9 @@ cdef object read_waiting(CollectionBase c, object id, object default, uint64_t h
     return document
 
 
-def watched_query(CollectionBase c not None, str name not None, call, what, *more):
+def monitored_query(CollectionBase c not None, str name not None, call, what, *more):
     """call(what, *more), counted and timed as a call of this name. If it takes long the
-    collection's _tell_slow is called with name, seconds, what and the others."""
+    collection's _report_slow is called with name, seconds, what and the others."""
     cdef vel_calls *calls = c.e.calls
     cdef int64_t start, ns
     cdef int kind
@@ -98,4 +98,4 @@ def watched_query(CollectionBase c not None, str name not None, call, what, *mor
         ns = clock_monotonic_ns() - start
         histogram_add(calls_times(calls, kind), ns, 1)
         if ns >= calls.slow_ns:
-            c._tell_slow(name, ns / 1e9, what, *more)
+            c._report_slow(name, ns / 1e9, what, *more)

@@ -152,7 +152,7 @@ def follow_catch_up(Engine engine not None, double timeout):
         raise_status(root.e, status, &error)
 
 
-def forget_plans(CollectionBase collection not None):
+def clear_plan_cache(CollectionBase collection not None):
     """Have queries planned anew: there are other indexes."""
     follow_replan(collection.c)
 

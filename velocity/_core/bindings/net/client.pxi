@@ -30,7 +30,7 @@ def has_input(int fd):
     return socket_has_input(fd)
 
 
-def exchange(connection not None, HotCall call not None):
+def exchange(connection not None, FastPathCall call not None):
     """Send a call over a client's connection, and give what `answer` gives of the answer; or ENDED
     or WAITING, after the connection's `silence` at most."""
     cdef uint8_t stack[REPLY_STACK_BYTES]
@@ -60,7 +60,7 @@ def exchange(connection not None, HotCall call not None):
     return WAITING
 
 
-cdef class QuickCalls:
+cdef class FastPathClient:
     """Makes the calls of one collection that a server's core answers.
 
     A subclass has `call`, which makes them with any connection, and `finish`, for an answer that
@@ -97,7 +97,7 @@ cdef class QuickCalls:
                 pool.keep(connection)
         return self.call(verb, args, kwargs) if result is AGAIN or result is ENDED else result
 
-    cdef object _make(self, object connection, Mailbox box, HotCall call):
+    cdef object _make(self, object connection, Mailbox box, FastPathCall call):
         """The result; or AGAIN or ENDED: the call had no effect."""
         cdef object result = AGAIN
         cdef ConnectionState state = connection.state

@@ -1,15 +1,15 @@
-# The client's side of reads and writes that a server's core answers (serve/hot.h). Included by
-# engine.pyx.
+# The client's side of reads and writes that a server's core answers (serve/fast_path.h). Included
+# by engine.pyx.
 #
 # Documents that come from a server are decoded by names of the client's own, whose first ones are
-# the server's. A HotCall is a request with what it takes to make its result of the answer.
+# the server's. A FastPathCall is a request with what it takes to make its result of the answer.
 
 cdef extern from "serve/frame.h" nogil:
     enum: FRAME_HEAD, FRAME_PAYLOAD_MAX, FRAME_READ, FRAME_APPLY
 
-cdef extern from "serve/hot.h" nogil:
-    enum: HOT_WANT_CURRENT, HOT_DONE, HOT_UNMET, HOT_AGAIN
-    ctypedef struct hot_answer:
+cdef extern from "serve/fast_path.h" nogil:
+    enum: FAST_PATH_WANT_CURRENT, FAST_PATH_DONE, FAST_PATH_UNMET, FAST_PATH_RETRY
+    ctypedef struct fast_path_reply:
         int result
         uint8_t unmet
         const uint8_t *names
@@ -17,14 +17,14 @@ cdef extern from "serve/hot.h" nogil:
         uint64_t version
         const uint8_t *rest
         const uint8_t *end
-    vel_status hot_write_head(vel_buffer *out, uint32_t collection, const vel_names *names,
-                              uint32_t known, uint32_t count, uint8_t flags)
-    vel_status hot_write_id(vel_buffer *out, const uint8_t *id, size_t id_size)
-    vel_status hot_write_operation(vel_buffer *out, const vel_write *w)
-    vel_status hot_read_answer(const uint8_t *data, size_t size, hot_answer *out)
-    vel_status hot_read_record(const hot_answer *a, uint32_t count, uint32_t i,
-                               const vel_names *names, const uint8_t **record)
-    vel_status hot_check_record(const uint8_t *record, size_t size, const vel_names *names)
+    vel_status fast_path_write_head(vel_buffer *out, uint32_t collection, const vel_names *names,
+                                    uint32_t known, uint32_t count, uint8_t flags)
+    vel_status fast_path_write_id(vel_buffer *out, const uint8_t *id, size_t id_size)
+    vel_status fast_path_write_operation(vel_buffer *out, const vel_write *w)
+    vel_status fast_path_read_reply(const uint8_t *data, size_t size, fast_path_reply *out)
+    vel_status fast_path_read_record(const fast_path_reply *a, uint32_t count, uint32_t i,
+                                     const vel_names *names, const uint8_t **record)
+    vel_status fast_path_check_record(const uint8_t *record, size_t size, const vel_names *names)
 
 cdef extern from "value/names.h" nogil:
     uint32_t names_count(const vel_names *n)
@@ -37,7 +37,7 @@ cdef extern from "python/pydict.h":
 cdef extern from "Python.h":
     bytes PyBytes_FromStringAndSize(const char *bytes, Py_ssize_t size)
 
-AGAIN = object()  # what HotCall.answer gives when the call has to be sent once more
+AGAIN = object()  # what FastPathCall.answer gives when the call has to be sent once more
 ENDED = object()  # what an exchange gives when the server has not looked at it,
 WAITING = object()  # or when the answer is still to come
 DEF REPLY_STACK_BYTES = 32768
@@ -106,11 +106,11 @@ cdef class RemoteNames:
         self._names = _SharedNames.__new__(_SharedNames)
 
     def get(self, id, default=None):
-        return hot_call(self, VERB_GET, 0, 0, id, default, None)
+        return fast_path_call(self, VERB_GET, 0, 0, id, default, None)
 
     def get_many(self, ids):
         ids = list(ids if type(ids) is list else each(ids, "get", "ids"))
-        return hot_call(self, VERB_GET_MANY, 0, 0, ids, None, None)
+        return fast_path_call(self, VERB_GET_MANY, 0, 0, ids, None, None)
 
     def insert(self, id, fields=None, ttl=None):
         return self._put(REQUIRE_ABSENT, id, fields, ttl)
@@ -121,33 +121,33 @@ cdef class RemoteNames:
     def replace(self, id, fields=None, ttl=None):
         return self._put(REQUIRE_PRESENT, id, fields, ttl)
 
-    cdef HotCall _put(self, int require, object id, object fields, object ttl):
+    cdef FastPathCall _put(self, int require, object id, object fields, object ttl):
         if fields is None and isinstance(id, Document):
             id, fields = (<Document>id).id, id
-        return hot_call(self, VERB_WRITE, WRITE_PUT, require, id, fields, ttl)
+        return fast_path_call(self, VERB_WRITE, WRITE_PUT, require, id, fields, ttl)
 
     def update(self, id, fields, ttl=None):
         """Merge fields; update operators are for the server's Python."""
-        return hot_call(self, VERB_WRITE, WRITE_MERGE, REQUIRE_PRESENT, id, fields, ttl)
+        return fast_path_call(self, VERB_WRITE, WRITE_MERGE, REQUIRE_PRESENT, id, fields, ttl)
 
     def delete(self, id):
-        return hot_call(self, VERB_DELETE, WRITE_DELETE, REQUIRE_NONE, id, None, None)
+        return fast_path_call(self, VERB_DELETE, WRITE_DELETE, REQUIRE_NONE, id, None, None)
 
     def insert_many(self, pairs, ttl=None):
         pairs = list(pairs if type(pairs) is list else each(pairs, "insert", "pairs"))
-        return hot_call(self, VERB_WRITE_MANY, WRITE_PUT, REQUIRE_ABSENT, pairs, None, ttl)
+        return fast_path_call(self, VERB_WRITE_MANY, WRITE_PUT, REQUIRE_ABSENT, pairs, None, ttl)
 
     def put_many(self, pairs, ttl=None):
         pairs = list(pairs if type(pairs) is list else each(pairs, "put", "pairs"))
-        return hot_call(self, VERB_WRITE_MANY, WRITE_PUT, REQUIRE_NONE, pairs, None, ttl)
+        return fast_path_call(self, VERB_WRITE_MANY, WRITE_PUT, REQUIRE_NONE, pairs, None, ttl)
 
     def delete_many(self, ids):
         ids = list(each(ids, "delete", "ids"))
-        return hot_call(self, VERB_DELETE_MANY, WRITE_DELETE, REQUIRE_NONE, ids, None, None)
+        return fast_path_call(self, VERB_DELETE_MANY, WRITE_DELETE, REQUIRE_NONE, ids, None, None)
 
     def compare_and_swap(self, id, expected=None, value=None, expected_version=None, replace=False,
                          ttl=None):
-        cdef HotCall call
+        cdef FastPathCall call
         if value is None:
             raise SchemaError("compare_and_swap needs a value: the fields to set when the document "
                               "is as expected")
@@ -157,9 +157,9 @@ cdef class RemoteNames:
             expected = as_object("expected", expected, self.default)
             if type(expected) is Document:
                 expected = (<Document>expected).to_dict()  # as it was read
-        call = HotCall.__new__(HotCall)
+        call = FastPathCall.__new__(FastPathCall)
         call._expected, call._version, call._replace = expected, expected_version, replace
-        return hot_begin(call, self, VERB_SWAP, WRITE_PUT, 0, id, value, ttl)
+        return fast_path_begin(call, self, VERB_SWAP, WRITE_PUT, 0, id, value, ttl)
 
     cdef int _encode(self, _SharedNames names, object id, object fields,
                      vel_buffer *out) except -1:
@@ -170,7 +170,7 @@ cdef class RemoteNames:
             return encode_foreign(names.names, name, self.default, id, fields, out)
         return 0
 
-    cdef _SharedNames _learn(self, _SharedNames used, uint32_t confirmed, const hot_answer *a):
+    cdef _SharedNames _learn(self, _SharedNames used, uint32_t confirmed, const fast_path_reply *a):
         """The names by which to read an answer. `used` are those of its request, of which the
         server has `confirmed` as they are."""
         cdef _SharedNames names
@@ -193,13 +193,14 @@ cdef int raise_unreadable() except -1:
     raise StorageError(errno.EPROTO, "the server's answer cannot be read: is it VelocityDB?")
 
 
-cdef HotCall hot_call(RemoteNames of, int verb, int kind, int require, object id, object fields,
-                      object ttl):
-    return hot_begin(HotCall.__new__(HotCall), of, verb, kind, require, id, fields, ttl)
+cdef FastPathCall fast_path_call(RemoteNames of, int verb, int kind, int require, object id,
+                                 object fields, object ttl):
+    return fast_path_begin(FastPathCall.__new__(FastPathCall), of, verb, kind, require, id, fields,
+                           ttl)
 
 
-cdef HotCall hot_begin(HotCall call, RemoteNames of, int verb, int kind, int require, object id,
-                       object fields, object ttl):
+cdef FastPathCall fast_path_begin(FastPathCall call, RemoteNames of, int verb, int kind,
+                                  int require, object id, object fields, object ttl):
     call._of, call._verb, call._write_kind, call._require = of, verb, kind, require
     call._id, call._fields = id, fields
     call._ttl = expiry_of(ttl, 0)
@@ -209,7 +210,7 @@ cdef HotCall hot_begin(HotCall call, RemoteNames of, int verb, int kind, int req
 
 
 @cython.final
-cdef class HotCall:
+cdef class FastPathCall:
     """One call: what to send, and what the answer means."""
 
     cdef readonly int kind       # of the frame
@@ -238,8 +239,8 @@ cdef class HotCall:
             self._add_items(&items)
             if self.kind == FRAME_APPLY:
                 names = self._names.names
-            if (hot_write_head(&out, self._of.number, names, known, count,
-                               HOT_WANT_CURRENT if self._verb == VERB_SWAP else 0)
+            if (fast_path_write_head(&out, self._of.number, names, known, count,
+                                     FAST_PATH_WANT_CURRENT if self._verb == VERB_SWAP else 0)
                     or buffer_reserve(&out, items.size)):
                 raise MemoryError()
             if names != NULL:
@@ -257,7 +258,7 @@ cdef class HotCall:
         if self._verb <= VERB_GET_MANY:
             for id in self._id if self._verb == VERB_GET_MANY else (self._id,):
                 bytes = id_bytes(id, &size)
-                if hot_write_id(out, <const uint8_t *>bytes, size):
+                if fast_path_write_id(out, <const uint8_t *>bytes, size):
                     raise MemoryError()
         elif self._verb == VERB_DELETE_MANY:
             for id in <list>self._id:
@@ -307,7 +308,7 @@ cdef class HotCall:
                 w.flags |= WRITE_IF_MATCHES
             w.body, w.body_size = body.data, <uint32_t>split
             w.expected, w.expected_size = body.data + split, <uint32_t>(body.size - split)
-            if hot_write_operation(out, &w):
+            if fast_path_write_operation(out, &w):
                 raise MemoryError()
         finally:
             buffer_free(&body)
@@ -321,14 +322,15 @@ cdef class HotCall:
         return self._finish(&payload[0], payload.shape[0])
 
     cdef object _finish(self, const uint8_t *payload, size_t size):
-        cdef hot_answer a
+        cdef fast_path_reply a
         cdef _SharedNames names
-        if hot_read_answer(payload, size, &a):
+        if fast_path_read_reply(payload, size, &a):
             raise_unreadable()
-        if a.result == HOT_UNMET and a.unmet == UNMET_DROPPED:
+        if a.result == FAST_PATH_UNMET and a.unmet == UNMET_DROPPED:
             raise NotFoundError(f"collection {self._of.name!r} was dropped")
-        names = self._of._learn(self._names, 0 if a.result == HOT_AGAIN else self._confirmed, &a)
-        if a.result == HOT_AGAIN:
+        names = self._of._learn(self._names, 0 if a.result == FAST_PATH_RETRY else self._confirmed,
+                                &a)
+        if a.result == FAST_PATH_RETRY:
             self._encode()
             return AGAIN
         if self._verb == VERB_GET:
@@ -339,7 +341,7 @@ cdef class HotCall:
             return [self._document(names, &a, count, i) for i in range(count)]
         if self._verb == VERB_SWAP:
             return self._swapped(names, &a)
-        if a.result == HOT_UNMET:
+        if a.result == FAST_PATH_UNMET:
             self._raise_unmet(&a)
         if self._verb == VERB_WRITE:
             return a.version
@@ -347,25 +349,25 @@ cdef class HotCall:
             return a.existed != 0
         return len(<list>self._id) if self._verb == VERB_WRITE_MANY else a.existed
 
-    cdef object _document(self, _SharedNames names, const hot_answer *a, uint32_t count,
+    cdef object _document(self, _SharedNames names, const fast_path_reply *a, uint32_t count,
                           uint32_t i):
         cdef const uint8_t *record
-        if hot_read_record(a, count, i, names.names, &record):
+        if fast_path_read_record(a, count, i, names.names, &record):
             raise_unreadable()
         return None if record == NULL else document_new(names, names.names, record)
 
-    cdef object _swapped(self, _SharedNames names, const hot_answer *a):
+    cdef object _swapped(self, _SharedNames names, const fast_path_reply *a):
         cdef vel_buffer record
         memset(&record, 0, sizeof(record))
         record.data = <uint8_t *>a.rest
         record.size = a.end - a.rest
         if record.size:
-            if hot_check_record(a.rest, record.size, names.names):
+            if fast_path_check_record(a.rest, record.size, names.names):
                 raise_unreadable()
             record.size = record_size(a.rest)
-        return cas_result_new(a.result == HOT_DONE, names, names.names, &record)
+        return cas_result_new(a.result == FAST_PATH_DONE, names, names.names, &record)
 
-    cdef int _raise_unmet(self, const hot_answer *a) except -1:
+    cdef int _raise_unmet(self, const fast_path_reply *a) except -1:
         id = self._id
         if self._verb == VERB_WRITE_MANY:
             pair = (<list>id)[a.failed]

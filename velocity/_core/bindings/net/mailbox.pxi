@@ -18,7 +18,7 @@ cdef extern from "serve/mailbox.h" nogil:
                   const void *payload, uint32_t size)
     mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin)
 
-MAIL_MOST = MAIL_REQUEST_MAX  # bytes of a payload
+MAILBOX_PAYLOAD_MAX = MAIL_REQUEST_MAX  # bytes of a payload
 
 
 @cython.final
@@ -78,7 +78,7 @@ cdef class Mailbox:
         self.waits = come != ANSWER_HERE and come != ANSWER_NEVER
         return come
 
-    cpdef ask(self, uint32_t request, HotCall call, object still_there):
+    cpdef ask(self, uint32_t request, FastPathCall call, object still_there):
         """What `answer` gives of the answer to a call; ENDED; or WAITING: it comes over the
         connection, or the server has ended while it was at it."""
         cdef uint8_t buffer[REPLY_STACK_BYTES]

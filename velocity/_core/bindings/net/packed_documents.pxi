@@ -47,7 +47,7 @@ def unpack_documents(bytes names not None, bytes records not None):
     if len(names) < 8 or not load_u32(defined) or not shared.learn(defined, len(names)):
         raise ValueError("malformed message: bad names of fields")
     while at < end:
-        if hot_check_record(at, end - at, shared.names):
+        if fast_path_check_record(at, end - at, shared.names):
             raise ValueError("malformed message: a bad document")
         documents.append(document_new(shared, shared.names, at))
         at += vel_align8(record_size(at))

@@ -1,47 +1,47 @@
 # Serving a database: what Python sees of the server (serve/server.h). Included by engine.pyx.
 
-cdef extern from "serve/answer.h" nogil:
-    ctypedef struct vel_answers:
+cdef extern from "serve/handler.h" nogil:
+    ctypedef struct vel_handler:
         pass
-    ctypedef struct answer_notes:
+    ctypedef struct handler_result:
         uint64_t seq
         vel_write failed
         const char *why
         c_bool applied
-    void answers_open(vel_answers *a, vel_engine *e, bint read_only)
-    vel_status answer_request(vel_answers *a, uint8_t kind, const uint8_t *data, size_t size,
-                              bint quick, vel_buffer *out, answer_notes *notes,
+    void handler_open(vel_handler *a, vel_engine *e, bint read_only)
+    vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
+                              bint nonblock, vel_buffer *out, handler_result *notes,
                               vel_error *error)
 
-cdef extern from "serve/answer.h":
-    void answers_forget(vel_answers *a)
-    void answers_close(vel_answers *a)
+cdef extern from "serve/handler.h":
+    void handler_release_dropped(vel_handler *a)
+    void handler_close(vel_handler *a)
 
 cdef extern from "serve/job.h" nogil:
     ctypedef struct vel_job:
-        uint32_t place, turn, request
+        uint32_t slot, generation, request
         uint8_t kind
         vel_buffer payload
 
 cdef extern from "serve/server.h" nogil:
     ctypedef struct vel_server:
         pass
-    ctypedef enum server_lane:
+    ctypedef enum server_queue:
         SERVER_CALLS, SERVER_CONTROL
     enum:
         REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX
     ctypedef struct vel_mark:
         uint64_t seq
-        uint32_t turn, request, catalog
+        uint32_t generation, request, catalog
     uint64_t engine_recovered(const vel_engine *e)
     ctypedef struct server_counts:
         uint64_t connections, requests, refused
-    vel_status server_open(vel_answers *answers, const int *sockets, uint32_t count,
-                           const vel_buffer *refusals, int64_t patience, vel_mark *marks,
+    vel_status server_open(vel_handler *handler, const int *sockets, uint32_t count,
+                           const vel_buffer *refusals, int64_t stall_timeout, vel_mark *marks,
                            vel_server **out, vel_error *error)
     void server_work_on(vel_server *s, const vel_job *job)
-    vel_job *server_take(vel_server *s, server_lane lane, int64_t ns)
-    bint server_is_behind(vel_server *s, server_lane lane)
+    vel_job *server_take(vel_server *s, server_queue queue, int64_t ns)
+    bint server_is_backlogged(vel_server *s, server_queue queue)
     bint server_has_stopped(vel_server *s)
     void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size)
     void server_abandon(vel_server *s, vel_job *job)
@@ -66,30 +66,30 @@ def read_mark(bytes data not None):
     if <size_t>len(data) != sizeof(mark):
         raise ValueError(f"a mark must have {MARK_SIZE} bytes, got {len(data)}")
     memcpy(&mark, <const char *>data, sizeof(mark))
-    return mark.turn, mark.request, mark.seq, mark.catalog != 0
+    return mark.generation, mark.request, mark.seq, mark.catalog != 0
 
 
 @cython.final
 @cython.no_gc
-cdef class Answers:
+cdef class FastPathHandler:
     """Answers hot calls, the frames READ and APPLY, for an open database. Any thread may ask."""
 
     cdef Engine engine
-    cdef vel_answers a
+    cdef vel_handler a
 
     def __cinit__(self, Engine engine not None):
         engine._check()
         self.engine = engine
-        answers_open(&self.a, engine.e, engine._limits & READ_ONLY)
+        handler_open(&self.a, engine.e, engine._limits & READ_ONLY)
 
     def __dealloc__(self):
         if self.engine is not None:
-            answers_close(&self.a)
+            handler_close(&self.a)
 
     def answer(self, int kind, const uint8_t[::1] payload not None):
         """The payload of the answer. Raises what the collection's own method would; ValueError for
         a payload that is none."""
-        cdef answer_notes notes
+        cdef handler_result notes
         cdef vel_error error
         cdef vel_buffer out
         cdef vel_status status
@@ -103,7 +103,7 @@ cdef class Answers:
         with nogil:
             status = engine_enter(e)
             if not status:
-                status = answer_request(&self.a, kind, data, size, False, &out, &notes, &error)
+                status = handle_request(&self.a, kind, data, size, False, &out, &notes, &error)
                 if not status:
                     status = engine_wait_synced(e, notes.seq, &error)
                 engine_leave(e)
@@ -166,23 +166,23 @@ cdef class Request:
 cdef class SocketServer:
     """Serves on sockets that listen, given as descriptors, which it owns from then on. refusals:
     payloads of ERROR for when it stops, for what is no request, and for when there is no room.
-    patience: seconds that a client may stand still in the middle of something. marks: where it
+    stall_timeout: seconds that a client may stand still in the middle of something. marks: where it
     notes what it has begun and written for each connection (write/request_mark.h)."""
 
-    cdef Answers _answers
+    cdef FastPathHandler _answers
     cdef vel_server *s
     cdef bint _joined
     cdef uint8_t[::1] _marks  # which keeps them there
 
-    def __cinit__(self, Answers answers not None, list sockets not None, tuple refusals not None,
-                  double patience=60.0, uint8_t[::1] marks=None):
+    def __cinit__(self, FastPathHandler handler not None, list sockets not None,
+                  tuple refusals not None, double stall_timeout=60.0, uint8_t[::1] marks=None):
         cdef int fds[SERVER_SOCKETS_MAX]
         cdef vel_buffer payloads[REFUSALS]
         cdef vel_error error
         cdef vel_status status
         cdef size_t i
         cdef uint32_t count = len(sockets)
-        cdef int64_t ns = <int64_t>(patience * 1e9)
+        cdef int64_t ns = <int64_t>(stall_timeout * 1e9)
         cdef vel_mark *noted = NULL
         if count > SERVER_SOCKETS_MAX or len(refusals) != REFUSALS:
             raise ValueError(f"at most {SERVER_SOCKETS_MAX} sockets, and {REFUSALS} refusals")
@@ -196,9 +196,9 @@ cdef class SocketServer:
                 raise ValueError(f"marks: has to have room for {CONNECTIONS_MAX}")
             noted = <vel_mark *>&marks[0]
         error.path[0] = error.what[0] = 0
-        self._answers, self._marks = answers, marks
+        self._answers, self._marks = handler, marks
         with nogil:
-            status = server_open(&answers.a, fds, count, payloads, ns, noted, &self.s, &error)
+            status = server_open(&handler.a, fds, count, payloads, ns, noted, &self.s, &error)
         if status:
             raise_status(NULL, status, &error)
         pyfork_init()
@@ -219,12 +219,12 @@ cdef class SocketServer:
         over, or the server has stopped. Waits without the GIL."""
         cdef vel_job *job
         cdef Request request
-        cdef server_lane lane = SERVER_CONTROL if control else SERVER_CALLS
+        cdef server_queue queue = SERVER_CONTROL if control else SERVER_CALLS
         cdef int64_t ns = <int64_t>(timeout * 1e9) if timeout >= 0 else -1
-        answers_forget(&self._answers.a)
+        handler_release_dropped(&self._answers.a)
         with nogil:
             pyfork_idle()
-            job = server_take(self.s, lane, ns)
+            job = server_take(self.s, queue, ns)
             pyfork_busy()
             gil_request()
         gil_acquired()
@@ -233,13 +233,13 @@ cdef class SocketServer:
         request = Request.__new__(Request)
         request._server, request.job = self, job
         request.kind, request.request = job.kind, job.request
-        request.connection = <uint64_t>job.place << 32 | job.turn
+        request.connection = <uint64_t>job.slot << 32 | job.generation
         return request
 
     @property
     def behind(self):
         """Whether the next request would find no thread in `take`."""
-        return server_is_behind(self.s, SERVER_CALLS)
+        return server_is_backlogged(self.s, SERVER_CALLS)
 
     @property
     def stopped(self):

@@ -2,7 +2,7 @@
 # Included by engine.pyx.
 
 
-cdef class QueryBase(QueryRuns):
+cdef class QueryBase(QueryExecutor):
     """Collection, with what py/queries.py is built on."""
     cdef dict _shapes           # hash of shapes -> a tuple of _Shape
     # Of None: (version of the indexes, what plans may use).
@@ -13,7 +13,8 @@ cdef class QueryBase(QueryRuns):
         self._shapes, self._usable = {}, {}
 
     def _shape(self, filter, sort, all=False):
-        """The shape of a query, for _keep_plan; None: not simple enough for a plan to be kept. all:
+        """The shape of a query, for _cache_plan; None: not simple enough for a plan to be kept.
+        all:
         there is no limit."""
         cdef query_shape read
         cdef _Shape shape = None
@@ -25,7 +26,7 @@ cdef class QueryBase(QueryRuns):
             query_shape_close(&read)
         return shape
 
-    def _keep_plan(self, _Shape kept, plan, uint64_t version, uint64_t examined, wanted):
+    def _cache_plan(self, _Shape kept, plan, uint64_t version, uint64_t examined, wanted):
         """Answer queries of this shape by this plan (py/kept_plan.py) from now on. version: of the
         indexes when it was made. examined: entries it looked at; wanted: documents for which it
         did, None: all. When it has to look at many times as many, it is not used."""
@@ -48,7 +49,7 @@ cdef class QueryBase(QueryRuns):
         return collection_metadata_changes(self.c)
 
     @cython.final
-    cdef _Shape _kept(self, object filter, object sort, uint64_t limit, asked *a):
+    cdef _Shape _cached_plan(self, object filter, object sort, uint64_t limit, asked *a):
         """A cached plan that suits the query, if its indexes are still the same. limit: UINT64_MAX
         for none. A replicated log is applied without them: they differ between nodes."""
         cdef _Shape kept
@@ -77,13 +78,13 @@ cdef class QueryBase(QueryRuns):
         return kept.is_current(self.c)
 
     @cython.final
-    cdef inline bint _quick(self, object filter, object sort, asked *a) except -1:
+    cdef inline bint _find_cached(self, object filter, object sort, asked *a) except -1:
         """Put the first document of a query into a.q.records; False: no plan is kept for it that
         gives it first."""
-        cdef _Shape kept = self._kept(filter, sort, 1, a)
+        cdef _Shape kept = self._cached_plan(filter, sort, 1, a)
         if kept is None or not kept.is_plain():
             return False
-        self._check_soon(False)
+        self._check_nowait(False)
         try:
             alive = kept.prepare(self, <dict>filter, 1, a)
             if alive is not None:
@@ -92,17 +93,17 @@ cdef class QueryBase(QueryRuns):
         except (IndexGone, SchemaError):
             return False  # the general way says what is wrong
 
-    cdef list _quick_list(self, object filter, object sort, uint64_t limit, uint64_t skip):
+    cdef list _find_cached_list(self, object filter, object sort, uint64_t limit, uint64_t skip):
         """The documents of a query, after those to skip; None: no plan is kept for it."""
         cdef asked a
         cdef _Shape kept
         cdef bint exact
         asked_open(&a)
         try:
-            kept = self._kept(filter, sort, limit, &a)
+            kept = self._cached_plan(filter, sort, limit, &a)
             if kept is None:
                 return None
-            self._check_soon(False)
+            self._check_nowait(False)
             if kept.source is None:
                 rest = kept.rest_filter(self, <dict>filter, &a)
                 return self._run_scan(rest, kept.order or (), skip, limit)[0]
@@ -118,21 +119,21 @@ cdef class QueryBase(QueryRuns):
         finally:
             asked_close(&a)
 
-    def _count_quick(self, filter, bint watched=False):
+    def _count_cached(self, filter, bint monitored=False):
         """How many documents match, by a kept plan; None: there is none, or calls are counted and
         this one is not yet."""
         cdef asked a
         cdef _Shape kept
         cdef uint64_t entries
         cdef bint exact = True
-        if self.e.calls != NULL and not watched:
+        if self.e.calls != NULL and not monitored:
             return None
         asked_open(&a)
         try:
-            kept = self._kept(filter, COUNTING, UINT64_MAX, &a)
+            kept = self._cached_plan(filter, COUNTING, UINT64_MAX, &a)
             if kept is None:
                 return None
-            self._check_soon(False)
+            self._check_nowait(False)
             if kept.source is None:
                 return self._count_filter(kept.rest_filter(self, <dict>filter, &a))
             rest = kept.prepare(self, <dict>filter, UINT64_MAX, &a)
@@ -159,10 +160,10 @@ cdef class QueryBase(QueryRuns):
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
-            return watched_query(self, "find", self._one_watched, filter, sort)
+            return monitored_query(self, "find", self._one_monitored, filter, sort)
         return self._find_one(filter, sort)
 
-    def _one_watched(self, filter, sort):
+    def _one_monitored(self, filter, sort):
         return self._find_one(filter, sort)
 
     @cython.final
@@ -170,13 +171,13 @@ cdef class QueryBase(QueryRuns):
         cdef asked a
         asked_open(&a)
         try:
-            if self._quick(filter, sort, &a):
+            if self._find_cached(filter, sort, &a):
                 if not a.q.records.size:
                     return None
                 return document_new(self._hold(), self.c.names, a.q.records.data)
         finally:
             asked_close(&a)
-        documents = self._quick_list(filter, sort, 1, 0)
+        documents = self._find_cached_list(filter, sort, 1, 0)
         if documents is None:
             return self._find_first(filter, sort)
         return documents[0] if documents else None
@@ -194,11 +195,11 @@ cdef class QueryBase(QueryRuns):
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
-            return watched_query(self, "find", self._all_watched, filter, sort, limit, offset,
-                                 fields)
+            return monitored_query(self, "find", self._all_monitored, filter, sort, limit, offset,
+                                   fields)
         return self._find_all(filter, sort, limit, offset, fields)
 
-    def _all_watched(self, filter, sort, limit, offset, fields):
+    def _all_monitored(self, filter, sort, limit, offset, fields):
         return self._find_all(filter, sort, limit, offset, fields)
 
     @cython.final
@@ -209,8 +210,8 @@ cdef class QueryBase(QueryRuns):
         # Also of a page further on: it must come in the order of those before.
         if (fields is None and type(offset) is int and 0 <= offset < OFFSET_MAX
                 and (limit is None or type(limit) is int and 0 < limit < ATTACHED_MAX)):
-            documents = self._quick_list(filter, sort, UINT64_MAX if limit is None else limit + 1,
-                                         offset)
+            documents = self._find_cached_list(filter, sort,
+                                               UINT64_MAX if limit is None else limit + 1, offset)
         if documents is None:
             return self._find(filter, sort, limit, offset, fields)
         more = limit is not None and len(documents) > limit
@@ -243,11 +244,11 @@ cdef class QueryBase(QueryRuns):
         if consistency is not None:
             self._check_level(consistency, True)
         if self.e.calls != NULL:
-            return watched_query(self, "find_one_and_update", self._claim_watched, filter, sort,
-                                 update, upsert, return_new, ttl, array_filters)
+            return monitored_query(self, "find_one_and_update", self._claim_monitored, filter, sort,
+                                   update, upsert, return_new, ttl, array_filters)
         return self._claim_one(filter, sort, update, upsert, return_new, ttl, array_filters)
 
-    def _claim_watched(self, filter, sort, update, upsert, return_new, ttl, array_filters):
+    def _claim_monitored(self, filter, sort, update, upsert, return_new, ttl, array_filters):
         return self._claim_one(filter, sort, update, upsert, return_new, ttl, array_filters)
 
     @cython.final
@@ -255,13 +256,13 @@ cdef class QueryBase(QueryRuns):
                            object return_new, object ttl, object array_filters):
         changes = None if ttl is not None or array_filters is not None else simple_changes(update)
         if changes is not None:
-            found = self._claim_quick(filter, changes, sort, return_new, UINT64_MAX)
+            found = self._claim_cached(filter, changes, sort, return_new, UINT64_MAX)
             if found is not None:
                 return found
         return self._claim(filter, update, sort, upsert, return_new, ttl, array_filters)
 
-    def _claim_soon(self, filter, update, sort=None, upsert=False, return_new=True, *,
-                    fields=None, ttl=None, array_filters=None, consistency=None):
+    def _claim_nowait(self, filter, update, sort=None, upsert=False, return_new=True, *,
+                      fields=None, ttl=None, array_filters=None, consistency=None):
         """find_one_and_update, if that is short: an index has a document among its first entries.
         None: nothing was done."""
         if consistency is not None:
@@ -269,11 +270,11 @@ cdef class QueryBase(QueryRuns):
         changes = None if ttl is not None or array_filters is not None else simple_changes(update)
         if changes is None or fields is not None:
             return None
-        return self._claim_quick(filter, changes, sort, return_new, ENTRY_LIMIT)
+        return self._claim_cached(filter, changes, sort, return_new, ENTRY_LIMIT)
 
     @cython.final
-    cdef object _claim_quick(self, object filter, dict changes, object sort, bint return_new,
-                             uint64_t entry_limit):
+    cdef object _claim_cached(self, object filter, dict changes, object sort, bint return_new,
+                              uint64_t entry_limit):
         """The step under one lock, for a shape whose plan is kept; None: not that way. patience:
         entries that it may look at, if the plan allows more."""
         cdef _Shape kept
@@ -283,7 +284,7 @@ cdef class QueryBase(QueryRuns):
         asked_open(&a)
         buffer_borrow(&body, stack, BODY_STACK_BYTES)
         try:
-            kept = self._kept(filter, sort, 1, &a)
+            kept = self._cached_plan(filter, sort, 1, &a)
             if kept is None or not kept.is_plain():
                 return None
             alive = kept.prepare(self, <dict>filter, 1, &a)
@@ -308,7 +309,7 @@ cdef class QueryBase(QueryRuns):
         cdef vel_error error
         cdef vel_status status = VEL_BUSY
         cdef uint8_t current_stack[BODY_STACK_BYTES]
-        self._check_soon(True)
+        self._check_nowait(True)
         buffer_borrow(&outcome.current, current_stack, BODY_STACK_BYTES)
         error.path[0] = error.what[0] = 0
         q.e, q.c, q.attached = self.e, self.c, True

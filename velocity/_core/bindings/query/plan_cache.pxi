@@ -40,7 +40,7 @@ cdef inline void asked_close(asked *a) noexcept:
 
 
 @cython.final
-cdef class _KeptSource:
+cdef class _CachedSource:
     """What a kept plan reads of one index: fields equal to something, then perhaps a range."""
     cdef Index index
     cdef uint64_t multikey     # of the index when it was planned
@@ -129,7 +129,7 @@ cdef class _Shape:
     cdef tuple parts           # of the shape
     cdef readonly uint32_t hash  # of these
     cdef uint64_t version      # of the indexes
-    cdef _KeptSource source    # what is read of the first index; None: all documents are looked at
+    cdef _CachedSource source   # what is read of the first index; None: all documents are looked at
     cdef tuple others          # the same of others; None: there is none
     cdef tuple rivals          # sources that may be cheaper for other values; None: there is none
     cdef bint temporary        # it stands in for a walk that was abandoned
@@ -153,12 +153,12 @@ cdef class _Shape:
                 and not self.joins)
 
     cdef int keep(self, plan, uint64_t version, uint64_t examined, wanted) except -1:
-        """Take over a KeptPlan: see QueryBase._keep_plan."""
-        cdef list sources = [_KeptSource(source) for source in plan.sources]
+        """Take over a KeptPlan: see QueryBase._cache_plan."""
+        cdef list sources = [_CachedSource(source) for source in plan.sources]
         self.version, self.joins, self.reverse = version, plan.kind == "union", plan.reverse
         self.source = sources[0] if sources else None
         self.others = tuple(sources[1:]) or None
-        self.rivals = tuple([_KeptSource(source) for source in plan.rivals]) or None
+        self.rivals = tuple([_CachedSource(source) for source in plan.rivals]) or None
         self.distinct, self.order = plan.distinct, plan.order or None
         self.documents, self.temporary = plan.documents, plan.temporary
         self.constants, self.limits = plan.constants or None, plan.limits or None
@@ -194,7 +194,7 @@ cdef class _Shape:
             if own <= WALK_SLACK:
                 return True
             for other in self.rivals:
-                rival = min(rival, (<_KeptSource>other).entries(a))
+                rival = min(rival, (<_CachedSource>other).entries(a))
         except SchemaError:
             return False  # planning reports it
         if self.order is not None:
@@ -211,7 +211,7 @@ cdef class _Shape:
             return False
         if self.others is not None:
             for other in self.others:
-                if not (<_KeptSource>other).is_current():
+                if not (<_CachedSource>other).is_current():
                     return False
         return collection_count(c) <= self.documents
 
@@ -241,7 +241,7 @@ cdef class _Shape:
             return False
         if self.others is not None:
             for other in self.others:
-                if not (<_KeptSource>other).ask(a) and not self.joins:
+                if not (<_CachedSource>other).ask(a) and not self.joins:
                     return False
         resolve_ranges(a)
         a.q.sources, a.q.source_count = a.sources, a.source_count

@@ -159,7 +159,7 @@ cdef class PreparedClaim:
     cdef bint _has_no_lists(self, _Shape kept) except -1:
         """Whether no document has a list where _listless counts on it. As long as the plan is
         current, that stays so."""
-        cdef _KeptSource source = kept.source
+        cdef _CachedSource source = kept.source
         paths = {path for path, _ in source.index.fields}
         return not source.multikey & INDEX_MULTIKEY_MASK and all([
             path in paths for path, wanted in self._filter.items()
@@ -169,7 +169,7 @@ cdef class PreparedClaim:
         cdef asked a
         asked_open(&a)
         try:
-            kept = self._collection._kept(filter, self._sort, 1, &a)
+            kept = self._collection._cached_plan(filter, self._sort, 1, &a)
             if kept is None or not kept.is_plain():
                 return None
             a.budget = UINT64_MAX  # it follows from the current counts, which the claim outlives

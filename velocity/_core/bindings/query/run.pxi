@@ -4,7 +4,7 @@
 DEF CACHED_SHARE = 100  # one of so many documents looked at: cached columns are quicker
 
 
-cdef class QueryRuns(ColumnsBase):
+cdef class QueryExecutor(ColumnsBase):
     """Collection, with what runs plans that py/plan.py has made."""
 
     def _scan_filter(self, filter, limit=None, skip=0):

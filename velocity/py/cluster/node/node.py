@@ -322,7 +322,7 @@ class Node:
             if (now := clock()) >= last_check + TIMEOUT_CHECK_INTERVAL:
                 last_check = now
                 for queue in (self.writes, self.reads):
-                    queue.line.go_on()  # in case a thread died before waking the next one
+                    queue.line.wake_next()  # in case a thread died before waking the next one
                     queue.fail([c for c in queue.calls() if c.until < now and not c.answered])
         if self.failure:
             self.transport.close()  # so that the peers consider this node dead

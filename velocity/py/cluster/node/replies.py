@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 
-from velocity._core.waiting import Call, Line, answer_calls, wake_tasks
+from velocity._core.waiting import Call, WakeQueue, answer_calls, wake_tasks
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.server.connection import Served
 from velocity.py.server.dispatch import reply_of
@@ -16,7 +16,7 @@ class Replies:
 
     def __init__(self, on_all_awake: Callable[[], object]) -> None:
         """`on_all_awake` is called when all threads that received a reply are running."""
-        self.line = Line(on_all_awake)
+        self.line = WakeQueue(on_all_awake)
         self._lock = threading.Lock()  # guards Call.answered
 
     def deliver(self, calls: Iterable[Call], replies: Iterable[Reply]) -> None:

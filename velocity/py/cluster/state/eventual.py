@@ -194,7 +194,7 @@ for _name in (
     "find_one_and_update",
     "pop",
     "popitem",
-    "_claim_soon",
+    "_claim_nowait",
 ):
     setattr(EventualCollection, _name, _refused(getattr(Collection, _name)))
 

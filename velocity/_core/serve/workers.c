@@ -1,42 +1,42 @@
-/* lanes.c: the threads that answer what takes long, and those that wait for the disk. */
+/* workers.c: the threads that answer what takes long, and those that wait for the disk. */
 #include "base/thread.h"
 #include "index/index.h"
 #include "serve/connection.h"
 #include "write/apply.h"
 
 void server_done(vel_server *s, vel_job *job) {
-    lane_put(&s->done, job);
+    job_queue_put(&s->done, job);
     poller_wake(s->poller);
 }
 
 /* What fails is repeated where errors can be raised. */
 static void answer_job(vel_server *s, vel_job *job) {
-    vel_engine *e = s->answers->engine;
-    answer_notes notes = {0};
+    vel_engine *e = s->handler->engine;
+    handler_result notes = {0};
     vel_error error;
     error_begin(&error);
     vel_status status = engine_enter(e);
     if (!status) {
-        mark_enter(mark_of(s, job->place));
-        status = answer_request(s->answers, job->kind, job->payload.data, job->payload.size,
+        mark_enter(mark_of(s, job->slot));
+        status = handle_request(s->handler, job->kind, job->payload.data, job->payload.size,
                                 false, &job->reply, &notes, &error);
         mark_leave();
         if (!status && notes.seq && e->options.sync_writes) {
             job->seq = notes.seq;
-            lane_put(&s->synced, job);
+            job_queue_put(&s->synced, job);
             return;
         }
         engine_leave(e);
         if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
     }
     if (!status || notes.applied) server_done(s, job);
-    else lane_put(&s->calls, job);
+    else job_queue_put(&s->calls, job);
 }
 
 static void *slow_main(void *context) {
     vel_server *s = context;
     vel_job *job;
-    while ((job = lane_take(&s->slow, -1, false))) answer_job(s, job);
+    while ((job = job_queue_take(&s->slow, -1, false))) answer_job(s, job);
     return NULL;
 }
 
@@ -44,10 +44,10 @@ static void *slow_main(void *context) {
  * and is tried again where the error can be raised. */
 static void *sync_main(void *context) {
     vel_server *s = context;
-    vel_engine *e = s->answers->engine;
+    vel_engine *e = s->handler->engine;
     vel_error error;
     vel_job *first;
-    while ((first = lane_take(&s->synced, -1, true))) {
+    while ((first = job_queue_take(&s->synced, -1, true))) {
         uint64_t newest = 0;
         for (vel_job *job = first; job; job = job->next)
             if (job->seq > newest) newest = job->seq;
@@ -61,25 +61,25 @@ static void *sync_main(void *context) {
                 server_done(s, job);
             } else {
                 buffer_free(&job->reply);
-                lane_put(&s->calls, job);
+                job_queue_put(&s->calls, job);
             }
         }
     }
     return NULL;
 }
 
-vel_status lanes_start(vel_server *s) {
+vel_status workers_start(vel_server *s) {
     uint32_t wanted = sizeof s->slow_threads / sizeof *s->slow_threads;
     while (s->slow_count < wanted && !thread_start(&s->slow_threads[s->slow_count], slow_main, s))
         s->slow_count++;
-    if (s->answers->engine->options.sync_writes) s->syncs = !thread_start(&s->syncer, sync_main, s);
-    bool enough = s->slow_count && s->syncs == s->answers->engine->options.sync_writes;
+    if (s->handler->engine->options.sync_writes) s->syncs = !thread_start(&s->syncer, sync_main, s);
+    bool enough = s->slow_count && s->syncs == s->handler->engine->options.sync_writes;
     return enough ? VEL_OK : VEL_E_NOMEM;
 }
 
-void lanes_stop(vel_server *s) {
-    lane_end(&s->slow);
+void workers_stop(vel_server *s) {
+    job_queue_end(&s->slow);
     for (uint32_t i = 0; i < s->slow_count; i++) pthread_join(s->slow_threads[i], NULL);
-    lane_end(&s->synced);
+    job_queue_end(&s->synced);
     if (s->syncs) pthread_join(s->syncer, NULL);
 }

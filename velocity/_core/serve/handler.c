@@ -1,5 +1,5 @@
-/* answer.c: see answer.h. */
-#include "serve/answer.h"
+/* handler.c: see handler.h. */
+#include "serve/handler.h"
 
 #include "db/calls.h"
 #include "db/catalog.h"
@@ -9,36 +9,36 @@
 
 #define FEW 64u                        /* items that need no malloc */
 #define READ_TOGETHER 32u              /* documents between two looks at how large they are */
-#define QUICK_ITEMS 256u
-#define QUICK_BYTES ((size_t)64 << 10)
+#define NONBLOCK_ITEMS 256u
+#define NONBLOCK_BYTES ((size_t)64 << 10)
 
-void answers_open(vel_answers *a, vel_engine *e, bool read_only) {
-    *a = (vel_answers){.engine = e, .read_only = read_only};
+void handler_open(vel_handler *a, vel_engine *e, bool read_only) {
+    *a = (vel_handler){.engine = e, .read_only = read_only};
     pthread_mutex_init(&a->lock, NULL);
 }
 
-void answers_forget(vel_answers *a) {
+void handler_release_dropped(vel_handler *a) {
     if (pthread_mutex_trylock(&a->lock)) return;  /* the next call will do */
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < a->count && !a->asking; i++) {
+    for (uint32_t i = 0; i < a->count && !a->active; i++) {
         if (collection_dropped(a->collections[i])) collection_release(a->collections[i]);
         else a->collections[kept++] = a->collections[i];
     }
-    if (!a->asking) a->count = kept;
+    if (!a->active) a->count = kept;
     pthread_mutex_unlock(&a->lock);
 }
 
-void answers_close(vel_answers *a) {
+void handler_close(vel_handler *a) {
     for (uint32_t i = 0; i < a->count; i++) collection_release(a->collections[i]);
     free(a->collections);
     pthread_mutex_destroy(&a->lock);
-    *a = (vel_answers){0};
+    *a = (vel_handler){0};
 }
 
 /* --- collections ------------------------------------------------------------------------------ */
 
 /* Where a collection of this id is, or would be. Requires the lock. */
-static uint32_t place_of(const vel_answers *a, uint32_t id) {
+static uint32_t place_of(const vel_handler *a, uint32_t id) {
     uint32_t low = 0, high = a->count;
     while (low < high) {
         uint32_t middle = (low + high) / 2;
@@ -49,7 +49,7 @@ static uint32_t place_of(const vel_answers *a, uint32_t id) {
 }
 
 /* Hold a collection that was not asked for before, at its place. Requires the lock. */
-static vel_status hold(vel_answers *a, uint32_t id, uint32_t at) {
+static vel_status hold(vel_handler *a, uint32_t id, uint32_t at) {
     if (array_reserve(a->collections, a->count, a->capacity, 1, 16)) return VEL_E_NOMEM;
     vel_engine *e = a->engine;
     pthread_mutex_lock(&e->commit_lock);
@@ -65,7 +65,7 @@ static vel_status hold(vel_answers *a, uint32_t id, uint32_t at) {
 
 /* Find a collection by its number, to use it until collection_leave. VEL_OK; VEL_NOT_FOUND: there
  * is none, or it was dropped; VEL_E_NOMEM. */
-static vel_status collection_enter(vel_answers *a, uint32_t id, vel_collection **out) {
+static vel_status collection_enter(vel_handler *a, uint32_t id, vel_collection **out) {
     vel_status status = VEL_OK;
     pthread_mutex_lock(&a->lock);
     uint32_t at = place_of(a, id);
@@ -73,29 +73,29 @@ static vel_status collection_enter(vel_answers *a, uint32_t id, vel_collection *
     if (!status && collection_dropped(a->collections[at])) status = VEL_NOT_FOUND;
     if (!status) {
         *out = a->collections[at];
-        a->asking++;
+        a->active++;
     }
     pthread_mutex_unlock(&a->lock);
     return status;
 }
 
-static void collection_leave(vel_answers *a) {
+static void collection_leave(vel_handler *a) {
     pthread_mutex_lock(&a->lock);
-    a->asking--;
+    a->active--;
     pthread_mutex_unlock(&a->lock);
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
 
 typedef struct {
-    vel_answers *a;
+    vel_handler *a;
     vel_collection *collection;
-    hot_request request;
+    fast_path_request request;
     uint32_t known;        /* names that the client has when it gets the answer */
-    bool quick;            /* nothing may wait for the disk */
+    bool nonblock;            /* nothing may wait for the disk */
     vel_call call;         /* what it counts as; CALL_KINDS: nothing was done */
     vel_buffer *out;
-    answer_notes *notes;
+    handler_result *notes;
     vel_error *error;
 } asked;
 
@@ -104,9 +104,9 @@ static vel_status refuse(asked *q, const char *why) {
     return VEL_E_INVALID;
 }
 
-/* Give the names of a request their numbers. HOT_AGAIN in *result: others have them. */
-static vel_status define_names(asked *q, hot_result *result) {
-    const hot_request *r = &q->request;
+/* Give the names of a request their numbers. FAST_PATH_RETRY in *result: others have them. */
+static vel_status define_names(asked *q, fast_path_result *result) {
+    const fast_path_request *r = &q->request;
     vel_names *names = q->collection->names;
     const uint8_t *p = r->names + 8, *end = r->names + r->names_size;
     if (!r->names_size) return VEL_OK;
@@ -118,23 +118,23 @@ static vel_status define_names(asked *q, hot_result *result) {
             return refuse(q, "a wrong name");
         vel_status status = names_add(names, p + 1, *p, &number);
         if (status) return status;
-        if (number != r->known + 1 + i) *result = HOT_AGAIN;
+        if (number != r->known + 1 + i) *result = FAST_PATH_RETRY;
         p += 1 + *p;
     }
-    if (*result != HOT_AGAIN) q->known += count;
+    if (*result != FAST_PATH_RETRY) q->known += count;
     return p == end ? VEL_OK : refuse(q, "wrong names");
 }
 
 static bool would_wait(const asked *q, uint64_t hash) {
-    return q->quick && engine_may_read_disk(q->a->engine, q->collection, hash);
+    return q->nonblock && engine_may_read_disk(q->a->engine, q->collection, hash);
 }
 
 static vel_status read_ids(asked *q, vel_key *keys) {
-    const hot_request *r = &q->request;
+    const fast_path_request *r = &q->request;
     const uint8_t *at = r->items;
     bool may_wait = atomic_get_relaxed(&q->a->engine->has_cold);
     for (uint32_t i = 0; i < r->count; i++) {
-        if (hot_read_id(&at, r->end, &keys[i].id, &keys[i].id_size, &q->notes->why))
+        if (fast_path_read_id(&at, r->end, &keys[i].id, &keys[i].id_size, &q->notes->why))
             return VEL_E_INVALID;
         if (may_wait && would_wait(q, engine_hash(q->a->engine, keys[i].id, keys[i].id_size)))
             return VEL_BUSY;
@@ -165,29 +165,29 @@ static vel_status append_documents(asked *q, vel_key *keys) {
 }
 
 static vel_status read_documents(asked *q, size_t answer_at) {
-    const hot_request *r = &q->request;
+    const fast_path_request *r = &q->request;
     vel_key few[FEW], *keys = few;
-    hot_answer answer = {.result = HOT_DONE};
+    fast_path_reply answer = {.result = FAST_PATH_DONE};
     if (r->names_size) return refuse(q, "names where none are needed");
     if (r->count > FEW && !(keys = malloc(r->count * sizeof *keys))) return VEL_E_NOMEM;
     vel_status status = read_ids(q, keys);
     if (!status) status = append_documents(q, keys);
     if (keys != few) free(keys);
     return status ? status
-                  : hot_end_answer(q->out, answer_at, &answer, q->collection->names, q->known);
+                  : fast_path_end_reply(q->out, answer_at, &answer, q->collection->names, q->known);
 }
 
 static vel_status read_operations(asked *q, vel_write *writes, int64_t now) {
-    const hot_request *r = &q->request;
+    const fast_path_request *r = &q->request;
     const uint8_t *at = r->items;
-    answer_notes *notes = q->notes;
+    handler_result *notes = q->notes;
     for (uint32_t i = 0; i < r->count; i++) {
         vel_write *w = &writes[i];
-        if (hot_read_operation(&at, r->end, w, &notes->why) ||
-            (w->body_size && hot_check_body(w->body, w->body_size, q->collection->names,
-                                            &notes->why)) ||
-            (w->expected_size && hot_check_body(w->expected, w->expected_size,
-                                                q->collection->names, &notes->why)))
+        if (fast_path_read_operation(&at, r->end, w, &notes->why) ||
+            (w->body_size && fast_path_check_body(w->body, w->body_size, q->collection->names,
+                                                  &notes->why)) ||
+            (w->expected_size && fast_path_check_body(w->expected, w->expected_size,
+                                                      q->collection->names, &notes->why)))
             return VEL_E_INVALID;
         w->collection = q->collection;
         w->hash = engine_hash(q->a->engine, w->id, w->id_size);
@@ -198,10 +198,10 @@ static vel_status read_operations(asked *q, vel_write *writes, int64_t now) {
 }
 
 static vel_status give_outcome(asked *q, const vel_write *writes, bool unmet,
-                               const vel_outcome *outcome, hot_answer *answer) {
+                               const vel_outcome *outcome, fast_path_reply *answer) {
     const vel_buffer *current = &outcome->current;
     if (unmet) {
-        answer->result = HOT_UNMET;
+        answer->result = FAST_PATH_UNMET;
         answer->unmet = (uint8_t)outcome->unmet;
         answer->failed = (uint32_t)outcome->failed;
     } else {
@@ -216,11 +216,11 @@ static vel_status give_outcome(asked *q, const vel_write *writes, bool unmet,
     return VEL_OK;
 }
 
-static vel_status apply_all(asked *q, vel_write *writes, hot_answer *answer) {
+static vel_status apply_all(asked *q, vel_write *writes, fast_path_reply *answer) {
     uint8_t stack[1024];
     vel_outcome outcome = {0};
     int64_t now = clock_wall_ns();
-    int flags = q->request.flags & HOT_WANT_CURRENT ? APPLY_WANT_CURRENT : 0;
+    int flags = q->request.flags & FAST_PATH_WANT_CURRENT ? APPLY_WANT_CURRENT : 0;
     vel_status status = read_operations(q, writes, now);
     if (status) return status;
     q->call = q->request.count > 1 ? CALL_BATCH : calls_kind(writes, flags != 0);
@@ -237,18 +237,18 @@ static vel_status apply_all(asked *q, vel_write *writes, hot_answer *answer) {
 }
 
 static vel_status apply_operations(asked *q, size_t answer_at) {
-    const hot_request *r = &q->request;
+    const fast_path_request *r = &q->request;
     vel_write few[FEW], *writes = few;
-    hot_answer answer = {.result = HOT_DONE};
+    fast_path_reply answer = {.result = FAST_PATH_DONE};
     vel_status status = q->a->read_only ? VEL_E_READ_ONLY : define_names(q, &answer.result);
     if (status) return status;
-    if (answer.result != HOT_AGAIN) {
+    if (answer.result != FAST_PATH_RETRY) {
         if (r->count > FEW && !(writes = malloc(r->count * sizeof *writes))) return VEL_E_NOMEM;
         if (r->count) status = apply_all(q, writes, &answer);
         if (writes != few) free(writes);
     }
     return status ? status
-                  : hot_end_answer(q->out, answer_at, &answer, q->collection->names, q->known);
+                  : fast_path_end_reply(q->out, answer_at, &answer, q->collection->names, q->known);
 }
 
 /* Requires: the collection is entered. */
@@ -268,21 +268,21 @@ static vel_status answer_entered(asked *q, uint8_t kind, size_t answer_at) {
     return status;
 }
 
-vel_status answer_request(vel_answers *a, uint8_t kind, const uint8_t *data, size_t size,
-                          bool quick, vel_buffer *out, answer_notes *notes, vel_error *error) {
-    asked q = {.a = a, .quick = quick, .out = out, .notes = notes, .error = error,
+vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
+                          bool nonblock, vel_buffer *out, handler_result *notes, vel_error *error) {
+    asked q = {.a = a, .nonblock = nonblock, .out = out, .notes = notes, .error = error,
                .call = CALL_KINDS};
     size_t before = out->size, answer_at;
     notes->seq = 0;
     notes->applied = false;
-    if (hot_read_head(data, size, &q.request, &notes->why)) return VEL_E_INVALID;
-    if (quick && (q.request.count > QUICK_ITEMS || size > QUICK_BYTES)) return VEL_BUSY;
-    vel_status status = hot_begin_answer(out, &answer_at);
+    if (fast_path_read_head(data, size, &q.request, &notes->why)) return VEL_E_INVALID;
+    if (nonblock && (q.request.count > NONBLOCK_ITEMS || size > NONBLOCK_BYTES)) return VEL_BUSY;
+    vel_status status = fast_path_begin_reply(out, &answer_at);
     if (status) return status;
     status = collection_enter(a, q.request.collection, &q.collection);
     if (status == VEL_NOT_FOUND) {
-        hot_answer gone = {.result = HOT_UNMET, .unmet = UNMET_DROPPED};
-        return hot_end_answer(out, answer_at, &gone, NULL, 0);
+        fast_path_reply gone = {.result = FAST_PATH_UNMET, .unmet = UNMET_DROPPED};
+        return fast_path_end_reply(out, answer_at, &gone, NULL, 0);
     }
     if (!status) {
         status = answer_entered(&q, kind, answer_at);

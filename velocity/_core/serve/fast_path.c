@@ -1,5 +1,5 @@
-/* hot.c: see hot.h. */
-#include "serve/hot.h"
+/* fast_path.c: see fast_path.h. */
+#include "serve/fast_path.h"
 
 #include "value/record.h"
 
@@ -19,8 +19,8 @@ static vel_status write_names(vel_buffer *out, const vel_names *names, uint32_t 
     return status;
 }
 
-vel_status hot_write_head(vel_buffer *out, uint32_t collection, const vel_names *names,
-                          uint32_t known, uint32_t count, uint8_t flags) {
+vel_status fast_path_write_head(vel_buffer *out, uint32_t collection, const vel_names *names,
+                                uint32_t known, uint32_t count, uint8_t flags) {
     size_t at = out->size;
     vel_status status = buffer_reserve(out, REQUEST_HEAD);
     if (status) return status;
@@ -34,7 +34,7 @@ vel_status hot_write_head(vel_buffer *out, uint32_t collection, const vel_names 
     return names ? write_names(out, names, known, at + 8) : VEL_OK;
 }
 
-vel_status hot_write_id(vel_buffer *out, const uint8_t *id, size_t id_size) {
+vel_status fast_path_write_id(vel_buffer *out, const uint8_t *id, size_t id_size) {
     vel_status status = buffer_reserve(out, 2 + id_size);
     if (status) return status;
     store_u16(out->data + out->size, (uint16_t)id_size);
@@ -43,7 +43,7 @@ vel_status hot_write_id(vel_buffer *out, const uint8_t *id, size_t id_size) {
     return VEL_OK;
 }
 
-vel_status hot_write_operation(vel_buffer *out, const vel_write *w) {
+vel_status fast_path_write_operation(vel_buffer *out, const vel_write *w) {
     size_t size = OPERATION_HEAD + w->id_size + (size_t)w->body_size + w->expected_size;
     vel_status status = buffer_reserve(out, size);
     if (status) return status;
@@ -71,7 +71,8 @@ static vel_status refuse(const char **why, const char *text) {
     return VEL_E_CORRUPT;
 }
 
-vel_status hot_read_head(const uint8_t *data, size_t size, hot_request *out, const char **why) {
+vel_status fast_path_read_head(const uint8_t *data, size_t size, fast_path_request *out,
+                               const char **why) {
     if (size < REQUEST_HEAD) return refuse(why, "a request that is cut off");
     out->collection = load_u32(data);
     out->known = load_u32(data + 4);
@@ -83,10 +84,10 @@ vel_status hot_read_head(const uint8_t *data, size_t size, hot_request *out, con
     out->end = data + size;
     if (out->names_size > size - REQUEST_HEAD) return refuse(why, "names that are cut off");
     out->items = out->names + out->names_size;
-    if (flags & ~(uint32_t)HOT_WANT_CURRENT) return refuse(why, "unknown flags");
+    if (flags & ~(uint32_t)FAST_PATH_WANT_CURRENT) return refuse(why, "unknown flags");
     if (out->known > NAMES_MAX) return refuse(why, "more names than there can be");
     /* The shortest item, an id of one byte, has three. */
-    if (out->count > HOT_ITEMS_MAX || out->count > (size_t)(out->end - out->items) / 3)
+    if (out->count > FAST_PATH_ITEMS_MAX || out->count > (size_t)(out->end - out->items) / 3)
         return refuse(why, "a wrong count of items");
     return VEL_OK;
 }
@@ -95,8 +96,8 @@ static bool id_valid(const uint8_t *id, size_t size) {
     return size && size <= ID_SIZE_MAX && utf8_valid(id, size);
 }
 
-vel_status hot_read_id(const uint8_t **at, const uint8_t *end, const uint8_t **id,
-                       uint32_t *id_size, const char **why) {
+vel_status fast_path_read_id(const uint8_t **at, const uint8_t *end, const uint8_t **id,
+                             uint32_t *id_size, const char **why) {
     const uint8_t *p = *at;
     if (end - p < 2 || end - p - 2 < load_u16(p)) return refuse(why, "an id that is cut off");
     *id_size = load_u16(p);
@@ -105,8 +106,8 @@ vel_status hot_read_id(const uint8_t **at, const uint8_t *end, const uint8_t **i
     return id_valid(*id, *id_size) ? VEL_OK : refuse(why, "an id that cannot be one");
 }
 
-vel_status hot_read_operation(const uint8_t **at, const uint8_t *end, vel_write *w,
-                              const char **why) {
+vel_status fast_path_read_operation(const uint8_t **at, const uint8_t *end, vel_write *w,
+                                    const char **why) {
     const uint8_t *p = *at;
     if ((size_t)(end - p) < OPERATION_HEAD) return refuse(why, "an operation that is cut off");
     uint32_t id_size = load_u16(p + 4);
@@ -169,8 +170,8 @@ static bool names_right_in(const uint8_t *p, const uint8_t *end, const vel_names
     return true;
 }
 
-vel_status hot_check_body(const uint8_t *body, size_t size, const vel_names *names,
-                          const char **why) {
+vel_status fast_path_check_body(const uint8_t *body, size_t size, const vel_names *names,
+                                const char **why) {
     size_t where;
     vel_status status = body_validate(body, size, names_count(names), &where, why);
     if (status || !where || names_right(body, body + size, names, true)) return status;
@@ -179,7 +180,7 @@ vel_status hot_check_body(const uint8_t *body, size_t size, const vel_names *nam
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
-vel_status hot_begin_answer(vel_buffer *out, size_t *at) {
+vel_status fast_path_begin_reply(vel_buffer *out, size_t *at) {
     vel_status status = buffer_reserve(out, ANSWER_HEAD);
     if (status) return status;
     *at = out->size;
@@ -187,8 +188,8 @@ vel_status hot_begin_answer(vel_buffer *out, size_t *at) {
     return VEL_OK;
 }
 
-vel_status hot_end_answer(vel_buffer *out, size_t at, const hot_answer *a, const vel_names *names,
-                          uint32_t known) {
+vel_status fast_path_end_reply(vel_buffer *out, size_t at, const fast_path_reply *a,
+                               const vel_names *names, uint32_t known) {
     uint8_t *p = out->data + at;
     p[0] = (uint8_t)a->result;
     p[1] = a->unmet;
@@ -200,8 +201,8 @@ vel_status hot_end_answer(vel_buffer *out, size_t at, const hot_answer *a, const
     return names ? write_names(out, names, known, at + 4) : VEL_OK;
 }
 
-vel_status hot_read_answer(const uint8_t *data, size_t size, hot_answer *out) {
-    if (size < ANSWER_HEAD || data[0] > HOT_AGAIN || load_u16(data + 2) ||
+vel_status fast_path_read_reply(const uint8_t *data, size_t size, fast_path_reply *out) {
+    if (size < ANSWER_HEAD || data[0] > FAST_PATH_RETRY || load_u16(data + 2) ||
         load_u32(data + 4) > size - ANSWER_HEAD)
         return VEL_E_CORRUPT;
     out->result = data[0];
@@ -215,7 +216,7 @@ vel_status hot_read_answer(const uint8_t *data, size_t size, hot_answer *out) {
     return VEL_OK;
 }
 
-vel_status hot_check_record(const uint8_t *record, size_t size, const vel_names *names) {
+vel_status fast_path_check_record(const uint8_t *record, size_t size, const vel_names *names) {
     const char *why;
     size_t where;
     vel_record r;
@@ -225,8 +226,8 @@ vel_status hot_check_record(const uint8_t *record, size_t size, const vel_names 
     return body_validate(r.body, r.body_size, names_count(names), &where, &why);
 }
 
-vel_status hot_read_record(const hot_answer *a, uint32_t count, uint32_t i,
-                           const vel_names *names, const uint8_t **record) {
+vel_status fast_path_read_record(const fast_path_reply *a, uint32_t count, uint32_t i,
+                                 const vel_names *names, const uint8_t **record) {
     size_t size = (size_t)(a->end - a->rest);
     *record = NULL;
     if (size / 4 < count) return VEL_E_CORRUPT;
@@ -234,5 +235,5 @@ vel_status hot_read_record(const hot_answer *a, uint32_t count, uint32_t i,
     if (!place) return VEL_OK;
     if (place < 4 * (size_t)count || place >= size) return VEL_E_CORRUPT;
     *record = a->rest + place;
-    return hot_check_record(*record, size - place, names);
+    return fast_path_check_record(*record, size - place, names);
 }
