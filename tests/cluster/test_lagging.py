@@ -67,7 +67,7 @@ def test_what_a_follower_knows(tmp_path, monkeypatch):
         assert leads == {each: each == leader for each in ("n1", "n2", "n3")}
         assert [each.labels["node"] for each in metrics["velocity_member_lag_seconds"]] == [name]
         monkeypatch.setattr(alarms, "LAG", 0.0)
-        monkeypatch.setattr(alarms, "CLOCKS", 0.0)
+        monkeypatch.setattr(alarms, "CLOCK_SKEW", 0.0)
         checks = follower.health().checks
         assert f"{name} lacks the last 0 seconds" in checks["cluster"]
         assert checks["clock"].startswith("warning: clocks differ from the one here: that of n")

@@ -116,14 +116,14 @@ def test_files_that_cannot_be(tls, message):
 def test_beyond_this_machine_there_is_no_plain_text(text):
     """Asked of the address alone: nothing is sent anywhere."""
     with pytest.raises(ConfigError, match="beyond this machine.*TLSConfig"):
-        address_of(text).refuse_open(None, insecure=False)
-    address_of(text).refuse_open(None, insecure=True)
-    address_of(text).refuse_open(certificates("node"), insecure=False)
+        address_of(text).require_tls(None, insecure=False)
+    address_of(text).require_tls(None, insecure=True)
+    address_of(text).require_tls(certificates("node"), insecure=False)
 
 
 @pytest.mark.parametrize("text", ["127.0.0.1:1", "[::1]:1", "localhost:1", "unix:a/b"])
 def test_within_this_machine_there_is(text):
-    address_of(text).refuse_open(None, insecure=False)
+    address_of(text).require_tls(None, insecure=False)
 
 
 def test_a_stopping_server_sends_its_notice():

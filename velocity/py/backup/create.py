@@ -1,7 +1,6 @@
-"""Backups: a database in one file, or what has changed in it since an earlier one.
+"""Full and incremental backups of a database to one file.
 
-The core writes the stream and reads it (docs/formats.md). Here it gets into a file that is there
-whole or not at all.
+The core writes and reads the stream (docs/formats.md). This module creates the file atomically.
 """
 
 from __future__ import annotations
@@ -21,17 +20,23 @@ from velocity.py.config.settings import path_setting
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 from velocity.py.runtime.interrupts import reraise_interrupt
 
-ATTEMPTS_MAX = 5  # at a database whose writers are quicker than the disk
+ATTEMPTS_MAX = 5  # a backup restarts when writers outpace it
 DATABASE_FILE = re.compile(r"(LOCK|MANIFEST|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)")
 
-Summary = dict[str, Any]  # what a backup says of itself
-Progress = Callable[[int], object]  # gets the count of documents so far
+Summary = dict[str, Any]  # the header and totals of a backup
+Progress = Callable[[int], object]  # called with the number of documents so far
 
 
 @dataclass(frozen=True)
 class BackupReport:
-    """documents: how many the database has. changes: how many documents, and deletions of some, the
-    file holds. whole: it needs no earlier backup. size: bytes of the file."""
+    """The result of a backup.
+
+    Attributes:
+        documents: The number of documents in the database.
+        changes: The number of documents and deletions in the file.
+        whole: Whether it is a full backup, which requires no earlier one.
+        size: The size of the file in bytes.
+    """
 
     documents: int
     changes: int
@@ -45,7 +50,7 @@ def backup(
     since: str | os.PathLike[str] | None = None,
     progress: Progress | None = None,
 ) -> BackupReport:
-    """VelocityDB.backup."""
+    """Implement VelocityDB.backup."""
 
     def write(out: IO[bytes], path: str, before: Summary | None) -> Summary | None:
         return write_backup(engine, out.fileno(), path, before, progress)
@@ -58,9 +63,11 @@ def make_backup(
     since: str | os.PathLike[str] | None,
     write: Callable[[IO[bytes], str, Summary | None], Summary | None],
 ) -> BackupReport:
-    """Write a backup to a new file, and put it in its place when it is whole and on disk. `write`
-    gets the open file, its path and the earlier backup to go on from. It returns None if the backup
-    has to be written anew."""
+    """Write a backup to a temporary file, and rename it once it is complete and durable.
+
+    `write` receives the open file, its path and the summary of the base backup. It returns None if
+    the backup must be restarted.
+    """
     path = path_setting("file", file)
     before = None if since is None else read_summary(path_setting("since", since))
     with new_file(path) as out:
@@ -69,7 +76,7 @@ def make_backup(
         for _ in range(ATTEMPTS_MAX):
             try:
                 summary = write(out, path, before)
-            except BackupError as error:  # the engine has the earlier backup's header, not its path
+            except BackupError as error:  # the engine has the base backup's header, not its path
                 if since is None:
                     raise
                 raise BackupError(f"{os.fsdecode(since)}: {error}") from None
@@ -87,9 +94,11 @@ def make_backup(
 
 @contextmanager
 def new_file(path: str) -> Iterator[IO[bytes]]:
-    """A file to write, which takes the place of `path` at the end, synced. A failure leaves what
-    was there. What a killed process has left is overwritten."""
-    target = os.path.realpath(path)  # a link stays one
+    """Yield a file that is synced and replaces `path` at the end of the block.
+
+    A failure leaves the existing file intact. A partial file from a killed process is overwritten.
+    """
+    target = os.path.realpath(path)  # preserves a symbolic link
     if os.path.isdir(target):
         raise BackupError(f"{path}: is a directory; name a file")
     if os.path.exists(target) and not os.path.isfile(target):
@@ -130,7 +139,7 @@ def reporting_write_errors(path: str) -> Iterator[None]:
 
 @contextmanager
 def open_backup(path: str) -> Iterator[BackupReader]:
-    """Read a backup. Raises CorruptionError when it is none, or damaged."""
+    """Open a backup for reading. Raises CorruptionError if it is invalid or corrupt."""
     try:
         file = open(path, "rb")
     except OSError as error:
@@ -152,7 +161,7 @@ def collection_ids(reader: BackupReader) -> list[int]:
 
 
 def _is_backup(path: str, id: bytes) -> bool:
-    """Whether this backup is in the file."""
+    """Whether the file contains the backup with this ID."""
     try:
         return bool(read_summary(path)["id"] == id)
     except (CorruptionError, StorageError):

@@ -1,6 +1,6 @@
-"""repair: saves what can be read of a damaged database into a new one.
+"""repair: recovers the readable data of a corrupt database into a new one.
 
-The core writes what it finds as a backup (salvage.h), which is restored.
+The core salvages the data into a backup (salvage.h), which is then restored.
 """
 
 from __future__ import annotations
@@ -31,10 +31,11 @@ def repair(
     *,
     progress: Progress | None = None,
 ) -> RepairReport:
-    """Save what can be read of a damaged data directory into a new database; change nothing in it.
+    """Recover the readable data of a corrupt directory into a new database.
 
-    data_dir: must be empty or absent. A document whose newest version is damaged may come back as
-    it was before. Raises BackupError when data_dir is not empty.
+    The corrupt directory is not modified. `data_dir` must be empty or absent. If the latest version
+    of a document is corrupt, an earlier version may be recovered. Raises BackupError if `data_dir`
+    is not empty.
     """
     source = os.path.abspath(path_setting("damaged", damaged))
     target = os.path.abspath(path_setting("data_dir", data_dir))
@@ -47,7 +48,7 @@ def repair(
 
 def _repaired(source: str, target: str, progress: Progress | None) -> RepairReport:
     with new_directory(target):
-        is_done(target, b"")  # raises when it is not empty
+        is_done(target, b"")  # raises if it is not empty
         with tempfile.TemporaryFile(dir=target) as file:
             _, lost = salvage(source, file.fileno(), target, progress)
             documents = fill(target, [(source, BackupReader(file, source))], progress)
@@ -56,7 +57,7 @@ def _repaired(source: str, target: str, progress: Progress | None) -> RepairRepo
 
 @contextmanager
 def _not_in_use(path: str) -> Iterator[None]:
-    """Keep others from opening the damaged database meanwhile."""
+    """Lock the corrupt database so that no other process opens it."""
     try:
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     except (FileNotFoundError, NotADirectoryError):

@@ -1,8 +1,8 @@
-"""restore: makes a database of backups.
+"""restore: creates a database from backups.
 
-It makes the database in a directory within the new one and checks it there. Then it moves the files
-up, the manifest last. Until the manifest is there, nobody takes the directory for a database, and a
-second restore begins anew.
+The database is built and verified in a subdirectory of the target. Its files are then moved up, the
+manifest last. Until the manifest is there the directory is not a database, and another restore
+starts from the beginning.
 """
 
 from __future__ import annotations
@@ -28,22 +28,22 @@ from velocity.py.config.settings import path_setting
 from velocity.py.embedded.collection import Collection
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 
-WORK = "restore.tmp"  # in the new directory: where the database is made
-STATE = "restore.state"  # beside it, until all is done: which backup, which files move up
+WORK = "restore.tmp"  # the subdirectory in which the database is built
+STATE = "restore.state"  # exists until the end: the backup's ID and the files to move
 CACHE = 128 << 20  # bytes
 
 Path = str | os.PathLike[str]
-Chain = list[tuple[str, BackupReader]]  # with their paths, for errors
+Chain = list[tuple[str, BackupReader]]  # with their paths, for error messages
 
 
 def restore(
     backups: Path | Iterable[Path], data_dir: Path, *, progress: Progress | None = None
 ) -> int:
-    """Make a database from a backup, or from a chain of backups in their order.
+    """Create a database from a backup, or from a chain of backups in order.
 
-    data_dir: must be empty or absent. A restore that was killed can be run again. Everything is
-    checked before it returns the count of documents. Raises BackupError when the backups do not
-    belong together or the directory is not empty; CorruptionError for damage.
+    `data_dir` must be empty or absent. A restore that was killed can be run again. The result is
+    verified, and the number of documents is returned. Raises BackupError if the backups do not form
+    a chain or the directory is not empty, and CorruptionError if a backup is corrupt.
     """
     named = [backups] if isinstance(backups, (str, bytes, os.PathLike)) else list(backups)
     paths = [path_setting("backups", path) for path in named]
@@ -54,18 +54,20 @@ def restore(
         chain = [(path, stack.enter_context(open_backup(path))) for path in paths]
         _check_chain(chain)
         while any(reader.summary["whole"] for _, reader in chain[1:]):
-            chain.pop(0)  # a later one needs none before it
+            chain.pop(0)  # a later full backup supersedes it
         with new_directory(target):
             return fill(target, chain, progress)
 
 
 def fill(target: str, chain: Chain, progress: Progress | None) -> int:
-    """Make the database of a chain of backups; how many documents it has. Requires:
-    new_directory."""
+    """Restore a chain of backups and return the number of documents.
+
+    The caller must be inside `new_directory`.
+    """
     last = chain[-1][1].summary
     documents: int = last["documents"]
     if not is_done(target, last["id"]):
-        documents = _make(chain, os.path.join(target, WORK), progress)
+        documents = _build(chain, os.path.join(target, WORK), progress)
         _move_up(target, last["id"])
     _remove(target, WORK)
     _remove(target, STATE)
@@ -73,7 +75,8 @@ def fill(target: str, chain: Chain, progress: Progress | None) -> int:
 
 
 def _check_chain(chain: Chain) -> None:
-    """Raise BackupError unless each goes on from the one before it."""
+    """Raise BackupError unless the first backup is full and each other is based on its
+    predecessor."""
     first, reader = chain[0]
     if not reader.summary["whole"]:
         raise BackupError(
@@ -86,8 +89,10 @@ def _check_chain(chain: Chain) -> None:
 
 @contextmanager
 def new_directory(target: str) -> Iterator[None]:
-    """Hold the new directory, so that nobody can open a database in it meanwhile. After a failure
-    it has what it had before."""
+    """Create and lock the target, so that no database can be opened in it.
+
+    A failure restores its previous contents.
+    """
     existed = os.path.isdir(target)
     make_directory(target)
     directory = os.open(target, os.O_RDONLY | os.O_DIRECTORY)
@@ -107,7 +112,7 @@ def new_directory(target: str) -> Iterator[None]:
 
 
 def _remove(directory: str, name: str) -> None:
-    """Remove a file, or a directory with what is in it, if it is there."""
+    """Remove a file or directory tree if it exists."""
     path = os.path.join(directory, name)
     with suppress(FileNotFoundError):
         is_directory = stat.S_ISDIR(retry_interrupted(os.lstat, path).st_mode)
@@ -115,23 +120,26 @@ def _remove(directory: str, name: str) -> None:
 
 
 def is_done(target: str, id: bytes) -> bool:
-    """Whether a restore of the same backup was killed when all was in its place. Else remove what a
-    killed one has left. BackupError when the directory holds anything else."""
-    there = set(retry_interrupted(os.listdir, target)) - {WORK, STATE, f"{STATE}.tmp"}
+    """Whether a restore of the same backup was killed after all files were in place.
+
+    Otherwise remove what a killed restore has left. Raises BackupError if the directory contains
+    anything else.
+    """
+    existing = set(retry_interrupted(os.listdir, target)) - {WORK, STATE, f"{STATE}.tmp"}
     state: dict[str, Any] = {"id": "", "files": []}
     with suppress(FileNotFoundError), open(os.path.join(target, STATE), encoding="utf-8") as file:
         state = json.load(file)
-    if "MANIFEST" in there and state["id"] == id.hex():
+    if "MANIFEST" in existing and state["id"] == id.hex():
         return True
-    if "MANIFEST" in there or there - set(state["files"]):
+    if "MANIFEST" in existing or existing - set(state["files"]):
         raise BackupError(f"{target}: is not empty; name an empty or a new directory")
-    for name in (*there, WORK, STATE):
+    for name in (*existing, WORK, STATE):
         _remove(target, name)
     return False
 
 
-def _make(chain: Chain, path: str, progress: Progress | None) -> int:
-    """Make the database in a directory of its own, and check it; how many documents it has."""
+def _build(chain: Chain, path: str, progress: Progress | None) -> int:
+    """Build and verify the database in `path`, and return the number of documents."""
     make_directory(path)
     last = chain[-1][1]
     engine = Engine(path, bounded=True, cache_size=CACHE)
@@ -142,14 +150,14 @@ def _make(chain: Chain, path: str, progress: Progress | None) -> int:
             collections[number] = Collection(engine, name)
         _load([reader for _, reader in chain], engine, collections, progress)
         counters = engine.stats()
-        found, wanted = counters["documents"] + counters["expired"], last.summary["documents"]
+        found, expected = counters["documents"] + counters["expired"], last.summary["documents"]
     finally:
         engine.close()
     report = verify(path)
-    if report.errors or found < wanted:
+    if report.errors or found < expected:
         raise CorruptionError(
             f"{chain[-1][0]}: what was restored is not whole: "
-            + (report.errors or [f"{found} documents instead of {wanted}"])[0]
+            + (report.errors or [f"{found} documents instead of {expected}"])[0]
         )
     return int(counters["documents"])
 
@@ -160,7 +168,7 @@ def _load(
     collections: dict[int, CollectionBase],
     progress: Progress | None,
 ) -> None:
-    """Apply the backups in order. collections: by their ids in the last one."""
+    """Apply the backups in order. `collections` is keyed by the IDs in the last backup."""
     steps = []
     for reader in reversed(readers):
         # A collection that one backup lacks is written in full by the next one that has it.
@@ -173,17 +181,17 @@ def _load(
             reader.load_names(collections)
     done = 0
     for reader, targets in reversed(steps):
-        reader.load(engine, targets, _from(done, progress))
+        reader.load(engine, targets, _offset_progress(done, progress))
         done += reader.summary["records"]
 
 
-def _from(done: int, progress: Progress | None) -> Progress | None:
-    """The same progress, told by one who begins to count anew."""
+def _offset_progress(done: int, progress: Progress | None) -> Progress | None:
+    """Return a progress callback that adds `done` to each count."""
     return progress and (lambda count: progress(done + count))
 
 
 def _move_up(target: str, id: bytes) -> None:
-    """Move the files of the database to their place, the manifest last."""
+    """Move the database files into the target directory, the manifest last."""
     work, state = os.path.join(target, WORK), os.path.join(target, STATE)
     names = sorted(retry_interrupted(os.listdir, work), key=lambda name: name == "MANIFEST")
     with open(f"{state}.tmp", "w", encoding="utf-8") as file:

@@ -1,4 +1,4 @@
-"""verify: reads and checks everything in a data directory or a backup. It changes nothing."""
+"""verify: checks a data directory or a backup without modifying it."""
 
 from __future__ import annotations
 
@@ -12,31 +12,30 @@ from velocity.py.config.settings import path_setting
 from velocity.py.records.results import VerifyReport
 from velocity.py.runtime.interrupts import reraise_interrupt
 
-PARTS = "eventual", "journal", "replicated"  # of a cluster's node
-ATTEMPTS_MAX = 20  # at a database that is written to
+PARTS = "eventual", "journal", "replicated"  # the engines of a cluster node
+ATTEMPTS_MAX = 20  # for a database that is being written
 
 
 def verify(path: str | os.PathLike[str]) -> VerifyReport:
-    """Read and check everything in a data directory, or in the file of a backup; change nothing.
-    The directory's database may be open.
+    """Read and check everything in a data directory or backup file, without modifying it.
 
-    Raises ConfigError when there is none; DatabaseLockedError when it is open and its files change
-    faster than they can be read.
+    The database may be open. Raises ConfigError if there is no database, and DatabaseLockedError if
+    its files change faster than they can be read.
     """
     directory = path_setting("path", path)
     if os.path.isfile(directory):
         return _verify_backup(directory)
     parts = [os.path.join(directory, part) for part in PARTS]
-    there = [part for part in parts if os.path.exists(os.path.join(part, "MANIFEST"))]
-    reports = [_verify_directory(part) for part in (directory, *there)]
+    existing = [part for part in parts if os.path.exists(os.path.join(part, "MANIFEST"))]
+    reports = [_verify_directory(part) for part in (directory, *existing)]
     errors = [error for report in reports for error in report.errors]
     return VerifyReport(not errors, sum(report.records for report in reports), errors)
 
 
 def _verify_directory(directory: str) -> VerifyReport:
     before = None
-    # What is being written, or goes meanwhile, looks like damage for a moment. What is damaged
-    # still is when it is read again, under the same manifest.
+    # A file that is being written or removed can briefly look corrupt. Real corruption persists
+    # when it is read again under the same manifest.
     for _ in range(ATTEMPTS_MAX):
         records, errors = verify_directory(directory)
         now = _manifest(directory), errors
@@ -57,6 +56,6 @@ def _verify_backup(path: str) -> VerifyReport:
 def _manifest(directory: str) -> bytes:
     try:
         return Path(directory, "MANIFEST").read_bytes()
-    except OSError as error:  # which is among the errors
+    except OSError as error:  # already reported by verify_directory
         reraise_interrupt(error)
         return b""

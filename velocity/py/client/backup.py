@@ -6,7 +6,7 @@ import os
 from typing import IO, TYPE_CHECKING
 
 from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
-from velocity.py.client.pool import Line
+from velocity.py.client.pool import DedicatedConnection
 
 if TYPE_CHECKING:
     from velocity.py.client.database import RemoteDatabase
@@ -21,7 +21,7 @@ def backup(
     """VelocityDB.backup, of a database in another process."""
 
     def write(out: IO[bytes], path: str, before: Summary | None) -> Summary | None:
-        line = Line()
+        line = DedicatedConnection()
         try:
             db._call("_begin_backup", None, (before,), line=line)
             while True:

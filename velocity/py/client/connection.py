@@ -19,13 +19,13 @@ from velocity.py.wire.frames import ERROR, MAILBOX, Channel, FrameError, Message
 from velocity.py.wire.handshake import STOP_NOTICE
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
-# A connection whose peer has vanished fails after half a minute. Seconds, seconds, probes:
+# A connection to a vanished peer fails after 30 seconds: idle time, interval, probe count.
 KEEPALIVE = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
-BROKEN = (OSError, EOFError, FrameError)  # whoever catches these calls reraise_interrupt
+BROKEN = (OSError, EOFError, FrameError)  # handlers of these must call reraise_interrupt
 
 
 class Connection(Channel):
-    """A connection to a server. probe: raises UnavailableError if the server is unresponsive."""
+    """A connection to a server. `probe` raises UnavailableError if the server is unresponsive."""
 
     def __init__(self, connected: socket.socket, text: str, probe: Callable[[], object]) -> None:
         super().__init__(connected)
@@ -38,8 +38,8 @@ class Connection(Channel):
         self.instance, self.calls_only = b"", False  # fields of it that every call reads
         self.gathers = False  # the server accepts concurrent writes on one connection
         self.mailbox: Mailbox | None = None  # faster than the socket
-        self.quick = False  # no TLS, and whether it has a mailbox is known
-        # Given a request's id after the connection was lost: whether it provably had no effect.
+        self.quick = False  # no TLS, and the mailbox has been negotiated
+        # After the connection is lost: whether the request with this ID provably had no effect.
         self.had_no_effect: Callable[[int], bool] = lambda request: False
         self.probe = probe
 
@@ -57,7 +57,7 @@ class Connection(Channel):
                     raise
 
     def write(self, frames: bytes | memoryview) -> None:
-        """Likewise. If it raises, not all was sent."""
+        """Send for as long as the server is alive. If this raises, not everything was sent."""
         rest = memoryview(frames)
         while rest:
             try:
@@ -81,8 +81,10 @@ class Connection(Channel):
             raise unknown_outcome(reason(error)) from None
 
     def find_mailbox(self) -> Mailbox | None:
-        """Memory shared with the server, if it is on this machine and has some to give. Raises
-        BROKEN."""
+        """Return the shared-memory mailbox, if the server is local and offers one.
+
+        Raises one of BROKEN.
+        """
         if self.quick:
             return self.mailbox
         self.quick = True
@@ -106,10 +108,10 @@ class Connection(Channel):
         return self.mailbox
 
     def ask(self, kind: int, payload: bytes, reads: bool, sent: bool = False) -> Message | None:
-        """The reply to a request. None: the connection is closed, and the request may be resent.
+        """Send a request and return its reply, or None if it may be resent on another connection.
 
-        reads: it changes nothing. sent: it is in flight already. Raises UnavailableError if it may
-        have taken effect.
+        `reads` means that the request changes nothing, and `sent` that it is already in flight.
+        Raises UnavailableError if it may have taken effect without a reply.
         """
         try:
             if not sent:
@@ -133,7 +135,7 @@ class Connection(Channel):
         return reply
 
     def _receive_reply(self) -> Message | None:
-        """None: the server reports that it will not execute the request."""
+        """Return the reply, or None if the server reports that it will not execute the request."""
         while True:
             reply = self.receive()
             if reply.request == self.state.request:
@@ -153,7 +155,7 @@ class Connection(Channel):
 
 
 def connected_to(address: Address, timeout: float) -> socket.socket:
-    """A socket that is connected to the address."""
+    """Return a socket that is connected to the address."""
     if address.path is None:
         connected = socket.create_connection((address.host, address.port), timeout)
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -182,7 +184,7 @@ def unknown_outcome(cause: str) -> UnavailableError:
 
 
 def unanswered(connection: Connection) -> UnavailableError:
-    """For a call that was resent until its timeout."""
+    """Return the error for a call that was resent until its timeout."""
     return UnavailableError(
         f"{connection.text}: connections end before an answer comes: look at what the server logs",
         "not-applied",
@@ -190,7 +192,7 @@ def unanswered(connection: Connection) -> UnavailableError:
 
 
 def reason(error: BaseException) -> str:
-    """Why a connection failed, for a message."""
+    """Describe why a connection failed, for an error message."""
     if isinstance(error, FileNotFoundError):
         return "there is no such socket"
     if isinstance(error, ConnectionRefusedError):

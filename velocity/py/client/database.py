@@ -24,7 +24,7 @@ from velocity.py.client.backup import backup
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.fast_path import result_of
 from velocity.py.client.multiplexer import Multiplexer
-from velocity.py.client.pool import Line, Pool
+from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.client.transaction import RemoteTransaction
 from velocity.py.config.settings import NAME_LEASE, Config, seconds_setting
 from velocity.py.config.tls import TLSConfig, tls_setting
@@ -104,7 +104,7 @@ class RemoteDatabase(VelocityDB):
         collection: Any = None,
         args: Sequence[Any] = (),
         kwargs: Mapping[str, Any] | None = None,
-        line: Line | None = None,
+        line: DedicatedConnection | None = None,
     ) -> Any:
         """What a method of the database or of a collection gives, called where they are."""
         payload = self._message(method, collection, args, kwargs or {})
@@ -244,7 +244,7 @@ def open_remote(
         raise ConfigError("connect: wants an address, such as 127.0.0.1:7101 or unix:PATH")
     known = [address_of(each).anchored() for each in addresses]
     for address in known:
-        address.refuse_open(tls_setting(tls), insecure)
+        address.require_tls(tls_setting(tls), insecure)
     pool = Pool(known, seconds_setting("timeout", timeout), tls)
     pool.keep(pool.take())
     return RemoteDatabase(pool, default)

@@ -26,7 +26,7 @@ from velocity.py.records.results import CASRequest
 from velocity.py.runtime.interrupts import reraise_interrupt
 from velocity.py.values.ids import new_id
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.frames import CALL, ERROR, PIECE, READ, Message
+from velocity.py.wire.frames import CALL, ERROR, FRAGMENT_SIZE, READ, Message
 from velocity.py.wire.values import decoded, encoded
 
 if TYPE_CHECKING:
@@ -196,7 +196,7 @@ def _read_out(argument: Any) -> Any:
 
 def _answer(connection: Connection, call: FastPathCall) -> Any:
     """As FastPathCall.answer; ENDED: the connection has ended, and the call had no effect."""
-    sent = connection.plain and len(call.payload) <= PIECE
+    sent = connection.plain and len(call.payload) <= FRAGMENT_SIZE
     if sent:
         try:
             mailbox = connection.find_mailbox()

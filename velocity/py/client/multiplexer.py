@@ -1,7 +1,7 @@
-"""Calls of many threads and tasks over one connection, to a server that takes them together.
+"""Multiplexes the calls of many threads and tasks over one connection, if the server allows it.
 
-One thread sends what all have asked meanwhile, and one receives. So many calls take few turns of
-the operating system, here and there.
+One thread sends all pending requests together, and another receives the replies. Many calls then
+share few system calls and context switches, on both sides.
 """
 
 from __future__ import annotations
@@ -28,67 +28,67 @@ from velocity.py.wire.values import encoded
 if TYPE_CHECKING:
     from velocity.py.runtime.runner import Runner
 
-NUMBERS = 1 << 32  # a frame has room for these; those up to MULTIPLEX have other meanings
+REQUEST_IDS = 1 << 32  # request IDs that fit in a frame; those below MULTIPLEX are reserved
 
 
-class _Asked:
-    """A request, until it is answered. waiter: a thread's Wait, or a TaskWait."""
+class _Request:
+    """A request that awaits its reply. `waiter` is a thread's Wait or a TaskWait."""
 
     __slots__ = ("frames", "reply", "sent", "waiter")
 
     def __init__(self, frames: bytes, waiter: Any) -> None:
         self.frames = frames
         self.waiter = waiter
-        self.sent = False  # perhaps in part, to a server that still took requests
+        self.sent = False  # at least partly sent, to a server that still accepted requests
         self.reply: Message | None = None
 
 
-class _Shared:
-    """The connection."""
+class _MultiplexedConnection:
+    """The multiplexed connection, with its sending and receiving threads."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
-        self._look_for_server, connection.probe = connection.probe, self._look
-        self.silent = ""  # why the server is taken to stand still
+        self._probe_server, connection.probe = connection.probe, self._probe
+        self.unresponsive = ""  # why the server is considered unresponsive
         self._numbers = itertools.count()
-        self._open: dict[int, _Asked] = {}
-        self._waiting: deque[_Asked] = deque()  # to be sent
-        self._bell = Wait()
-        self.awake = WakeQueue(self._bell.end)
-        self._refusal = b""  # what the server says to all requests, once it stops
-        self.stops = self.ended = False
+        self._in_flight: dict[int, _Request] = {}
+        self._unsent: deque[_Request] = deque()  # not sent yet
+        self._sender_wakeup = Wait()
+        self.awake = WakeQueue(self._sender_wakeup.end)
+        self._stop_notice = b""  # the server's reply to every request once it is shutting down
+        self.stopping = self.ended = False
         for work in (self._send, self._receive):
             threading.Thread(target=work, name="velocity-client", daemon=True).start()
 
     @property
     def busy(self) -> bool:
-        """Whether other threads ask now."""
-        return bool(self._open)
+        """Whether requests are in flight."""
+        return bool(self._in_flight)
 
-    def begin(self, payload: bytes, waiter: Any) -> _Asked:
-        number = next(self._numbers) % (NUMBERS - MULTIPLEX) + MULTIPLEX
-        self._open[number] = asked = _Asked(framed(number, CALL, payload), waiter)
-        self._waiting.append(asked)
+    def begin(self, payload: bytes, waiter: Any) -> _Request:
+        number = next(self._numbers) % (REQUEST_IDS - MULTIPLEX) + MULTIPLEX
+        self._in_flight[number] = request = _Request(framed(number, CALL, payload), waiter)
+        self._unsent.append(request)
         if self.ended:
-            self._end_all()
-        elif not self.awake.holds_back(len(self._waiting), len(self._open) > len(self._waiting)):
-            self._bell.end()
-        return asked
+            self._fail_all()
+        elif not self.awake.holds_back(len(self._unsent), len(self._in_flight) > len(self._unsent)):
+            self._sender_wakeup.end()
+        return request
 
-    def _look(self) -> None:
-        """Nothing has come for long. One look for the server does for all who wait."""
-        self.awake.wake_next()  # in case that a thread has died instead of waking the next
+    def _probe(self) -> None:
+        """Probe the server after a period without replies, once for all waiting callers."""
+        self.awake.wake_next()  # in case a thread died before waking the next one
         try:
-            self.silent = ""
-            if self._open:
-                self._look_for_server()
+            self.unresponsive = ""
+            if self._in_flight:
+                self._probe_server()
         except UnavailableError as error:
-            self.silent = str(error)
+            self.unresponsive = str(error)
             raise
 
     def close(self) -> None:
-        """End the connection. Who waits is told."""
-        self.stops = True
+        """Shut the connection down. The receiving thread then wakes all callers."""
+        self.stopping = True
         with contextlib.suppress(OSError):
             self.connection.socket.shutdown(socket.SHUT_RDWR)
 
@@ -98,63 +98,66 @@ class _Shared:
 
     def _send(self) -> None:
         while not self.ended:
-            self._bell.wait(-1)
-            asked = [self._waiting.popleft() for _ in range(len(self._waiting))]
-            for each in asked:
-                each.sent = not self._refusal
+            self._sender_wakeup.wait(-1)
+            request = [self._unsent.popleft() for _ in range(len(self._unsent))]
+            for each in request:
+                each.sent = not self._stop_notice
             try:
-                self.connection.write(b"".join([each.frames for each in asked]))
+                self.connection.write(b"".join([each.frames for each in request]))
             except (OSError, VelocityError):
                 self.close()
                 return
 
     def _receive(self) -> None:
-        answered: list[_Asked] = []
+        answered: list[_Request] = []
         with contextlib.suppress(*BROKEN, VelocityError):
             while True:
                 message = self.connection.receive()
                 if message.request == 0:
-                    self.stops, self._refusal = True, message.payload
-                asked = self._open.pop(message.request, None)
-                if asked is not None:
-                    asked.sent = message.payload != self._refusal
-                    asked.reply = message if asked.sent else None
-                    answered.append(asked)
+                    self.stopping, self._stop_notice = True, message.payload
+                request = self._in_flight.pop(message.request, None)
+                if request is not None:
+                    request.sent = message.payload != self._stop_notice
+                    request.reply = message if request.sent else None
+                    answered.append(request)
                 if not self.connection.has_next():
                     self._wake(answered)
                     answered = []
-                    if self.stops and not self._open:
+                    if self.stopping and not self._in_flight:
                         break
-        self.close()  # first: what is not sent by now never is
+        self.close()  # first, so that unsent requests stay unsent
         self.ended = True
         self._wake(answered)
-        self._end_all()
-        self._bell.end()
+        self._fail_all()
+        self._sender_wakeup.end()
         self.connection.close()
 
-    def _wake(self, answered: list[_Asked]) -> None:
+    def _wake(self, answered: list[_Request]) -> None:
         waits = []
-        of_tasks: defaultdict[Any, list[TaskWait]] = defaultdict(list)  # by their loops
-        for asked in answered:
-            if type(asked.waiter) is Wait:
-                waits.append(asked.waiter)
+        task_waits: defaultdict[Any, list[TaskWait]] = defaultdict(list)  # by event loop
+        for request in answered:
+            if type(request.waiter) is Wait:
+                waits.append(request.waiter)
             else:
-                of_tasks[asked.waiter.loop].append(asked.waiter)
+                task_waits[request.waiter.loop].append(request.waiter)
         self.awake.wake(waits)
-        for loop, there in of_tasks.items():
-            wake_tasks(loop, there)
+        for loop, loop_waits in task_waits.items():
+            wake_tasks(loop, loop_waits)
 
-    def _end_all(self) -> None:
-        """Nothing is answered any more."""
-        for number in list(self._open):
-            asked = self._open.pop(number, None)
-            if asked is not None:
-                self._wake([asked])
+    def _fail_all(self) -> None:
+        """Wake every caller that is still waiting, without a reply."""
+        for number in list(self._in_flight):
+            request = self._in_flight.pop(number, None)
+            if request is not None:
+                self._wake([request])
 
 
-def _introduce(connection: Connection) -> bool:
-    """Let the server know, by a request's number, that the connection is shared. Only then it
-    answers every request when it stops. False: the connection has ended."""
+def _announce(connection: Connection) -> bool:
+    """Announce multiplexing with the request ID MULTIPLEX.
+
+    Only then does the server reply to every request when it shuts down. Returns False if the
+    connection is lost.
+    """
     try:
         connection.send(MULTIPLEX, CALL, encoded({"method": "owner"}))
         if connection.receive()[:2] == (MULTIPLEX, RESULT):
@@ -166,63 +169,75 @@ def _introduce(connection: Connection) -> bool:
 
 
 class Multiplexer:
-    """Makes the calls of a client that go together."""
+    """Routes the concurrent calls of a client over one multiplexed connection."""
 
     def __init__(self, pool: Pool) -> None:
         self._pool = pool
-        self._shared: _Shared | None = None
-        self._owner = 0  # the process that it is of
+        self._shared: _MultiplexedConnection | None = None
+        self._owner = 0
         self._lock = released_on_fork(threading.Lock())  # held to connect
-        self._alone = released_on_fork(threading.Lock())  # held while a thread has its own
+        self._pooled_call = released_on_fork(
+            threading.Lock()
+        )  # held by a thread that uses the pool
 
     def exchange(self, payload: bytes, reads: bool) -> Message:
-        """As Pool.exchange. A thread that asks alone has a connection for itself, which takes no
-        turns of other threads. So has each greenlet: waiting for a thread would block all."""
+        """As Pool.exchange, but multiplexed when calls overlap.
+
+        A single caller uses a pooled connection, which avoids context switches. So does every
+        greenlet, because waiting for a thread would block all of them.
+        """
         detect_fork()
         if in_greenlet():
             return self._pool.exchange(CALL, payload, reads)
         shared = self._shared
-        if (shared is None or not shared.busy) and self._alone.acquire(blocking=False):
+        if (shared is None or not shared.busy) and self._pooled_call.acquire(blocking=False):
             try:
                 return self._pool.exchange(CALL, payload, reads)
             finally:
-                self._alone.release()
-        end = time.monotonic() + self._pool.timeout
-        while shared := self._current() or self._connect(end):
-            asked = shared.begin(payload, Wait())
-            shared.awake.wait(asked.waiter, -1)
-            if asked.reply is not None:
-                return asked.reply
-            end = self._again(shared, asked, reads, end)
+                self._pooled_call.release()
+        deadline = time.monotonic() + self._pool.timeout
+        while shared := self._current() or self._connect(deadline):
+            request = shared.begin(payload, Wait())
+            shared.awake.wait(request.waiter, -1)
+            if request.reply is not None:
+                return request.reply
+            deadline = self._retry_deadline(shared, request, reads, deadline)
         return self._pool.exchange(CALL, payload, reads)
 
     async def exchange_in_task(self, runner: Runner, payload: bytes, reads: bool) -> Message:
-        """The same for a task."""
-        end = time.monotonic() + self._pool.timeout
-        while shared := self._current() or await runner.wait(self._connect, end):
-            asked = shared.begin(payload, TaskWait(runner.loop()))
-            await asked.waiter
-            if asked.reply is not None:
-                return asked.reply
-            end = self._again(shared, asked, reads, end)
+        """As `exchange`, for an asyncio task."""
+        deadline = time.monotonic() + self._pool.timeout
+        while shared := self._current() or await runner.wait(self._connect, deadline):
+            request = shared.begin(payload, TaskWait(runner.loop()))
+            await request.waiter
+            if request.reply is not None:
+                return request.reply
+            deadline = self._retry_deadline(shared, request, reads, deadline)
         return await runner.wait(self._pool.exchange, CALL, payload, reads)
 
-    def _again(self, shared: _Shared, asked: _Asked, reads: bool, end: float) -> float:
-        """Until when a call without an answer is tried again. Raises UnavailableError if never."""
-        if shared.silent and reads and len(self._pool.addresses) > 1:  # another may answer
+    def _retry_deadline(
+        self, shared: _MultiplexedConnection, request: _Request, reads: bool, deadline: float
+    ) -> float:
+        """Return the deadline for resending an unanswered call.
+
+        Raises UnavailableError if it must not be resent.
+        """
+        if (
+            shared.unresponsive and reads and len(self._pool.addresses) > 1
+        ):  # another server may respond
             return time.monotonic() + self._pool.timeout
-        if asked.sent and (shared.silent or not reads):
-            raise unknown_outcome(shared.silent or "the server has ended")
-        if time.monotonic() > end:
+        if request.sent and (shared.unresponsive or not reads):
+            raise unknown_outcome(shared.unresponsive or "the server has ended")
+        if time.monotonic() > deadline:
             raise unanswered(shared.connection)
-        return end
+        return deadline
 
-    def _current(self) -> _Shared | None:
+    def _current(self) -> _MultiplexedConnection | None:
         shared = self._shared
-        return None if shared is None or shared.stops or self._owner != os.getpid() else shared
+        return None if shared is None or shared.stopping or self._owner != os.getpid() else shared
 
-    def _connect(self, end: float) -> _Shared | None:
-        """None: the server takes no calls together."""
+    def _connect(self, deadline: float) -> _MultiplexedConnection | None:
+        """Return the multiplexed connection, or None if multiplexing is not available."""
         detect_fork()
         if in_greenlet():
             return None
@@ -231,15 +246,15 @@ class Multiplexer:
             if shared is not None and self._owner != os.getpid():
                 shared.forget()
             while (shared := self._current()) is None:
-                connection = self._pool.take(end)
+                connection = self._pool.take(deadline)
                 if not connection.gathers:
                     self._pool.keep(connection)
                     return None
-                if _introduce(connection):
-                    self._shared, self._owner = _Shared(connection), os.getpid()
-                elif time.monotonic() > end:
+                if _announce(connection):
+                    self._shared, self._owner = _MultiplexedConnection(connection), os.getpid()
+                elif time.monotonic() > deadline:
                     raise unanswered(connection)
-        if self._pool.closed:  # perhaps just before
+        if self._pool.closed:  # possibly by a concurrent call
             self.close()
         return shared
 

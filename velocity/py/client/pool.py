@@ -34,7 +34,7 @@ SILENCE_SHORT = 0.1  # the same for a timeout below SILENCE
 PAUSE = 0.05  # seconds between two rounds over addresses where nobody answers
 
 
-class Line:
+class DedicatedConnection:
     """A place for a connection that one user keeps. Close it."""
 
     def __init__(self) -> None:
@@ -88,7 +88,9 @@ class Pool:
         for connection in idle:
             connection.close()
 
-    def exchange(self, kind: int, payload: bytes, reads: bool, line: Line | None = None) -> Message:
+    def exchange(
+        self, kind: int, payload: bytes, reads: bool, line: DedicatedConnection | None = None
+    ) -> Message:
         """The answer to a request. reads: it may be sent twice. line: has the connection for it."""
         end = None  # of resending: the first attempt may have taken any time
         others = len(self.addresses) - 1 if reads else 0

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import HistoryPin
 from velocity._core.errors import DatabaseClosedError
-from velocity.py.client.pool import Line
+from velocity.py.client.pool import DedicatedConnection
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.runtime.threads import released_on_fork
@@ -33,7 +33,7 @@ class RemoteReader:
     """
 
     def __init__(self, collection: RemoteCollection, filter: Any, since: Any) -> None:
-        self._line = Line()
+        self._line = DedicatedConnection()
         self._collection, self._filter, self._since = collection, filter, since
         self._ready: Iterator[ChangeEvent] = iter([])
         self._lock: Any = released_on_fork(threading.RLock())  # held by who asks

@@ -22,7 +22,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import DATABASE_CALLS
 from velocity.py.api.transaction import Transaction
 from velocity.py.backup.create import BackupReport
-from velocity.py.client.pool import Line
+from velocity.py.client.pool import DedicatedConnection
 from velocity.py.cluster.admin import ClusterAdmin
 from velocity.py.cluster.backup import (
     backup_node,
@@ -156,7 +156,9 @@ class ClusterDatabase(VelocityDB):
             if side is not self._replicated:
                 return NotImplemented
             handle = self._replicated.collection_of(*collection)
-            return self._replicated._call(method, handle, args, kwargs, cast(Line, session))
+            return self._replicated._call(
+                method, handle, args, kwargs, cast(DedicatedConnection, session)
+            )
         if method == "_apply":
             side = self._side(op[1][0] for op in args[0])
             if side is self._replicated:

@@ -17,7 +17,7 @@ from velocity.py.api.signatures import method_signature
 from velocity.py.client.collection import RemoteCollection
 from velocity.py.client.database import RemoteDatabase
 from velocity.py.client.fast_path import WRITES, Documents, as_method
-from velocity.py.client.pool import Line, Pool
+from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.config.settings import Config
@@ -164,7 +164,7 @@ class ReplicatedDatabase(RemoteDatabase):
         collection: Any = None,
         args: Sequence[Any] = (),
         kwargs: Mapping[str, Any] | None = None,
-        line: Line | None = None,
+        line: DedicatedConnection | None = None,
     ) -> Any:
         """line: the Session of the client that calls, if one does."""
         if method in CHOOSING and kwargs and "fields" in kwargs:  # not for the log: cut here

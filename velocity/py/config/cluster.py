@@ -52,7 +52,7 @@ class ClusterConfig:
             raise ConfigError(f"cluster: {self.node_id!r} is this node, and among its peers")
         addresses = [self.listen, *self.peers.values()]
         for address in [*addresses, *([] if self.join is None else [self.join])]:
-            address_of(address).refuse_open(tls_setting(self.tls), self.insecure)
+            address_of(address).require_tls(tls_setting(self.tls), self.insecure)
             if addresses.count(address) > 1:
                 raise ConfigError(f"cluster: two nodes have the address {address!r}")
         if self.join == self.listen:

@@ -1,4 +1,4 @@
-"""How often a database was called, how long that took, and which queries took long."""
+"""Call counts, latency histograms and the slow query log."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TEXT_MAX = 500  # characters of a filter
 
 
 def calls_of(engines: Iterable[Engine]) -> dict[str, dict[str, Any]]:
-    """The calls to these engines. Counting begins with the first call of this function."""
+    """Return the call statistics of these engines. Counting begins with the first request."""
     found: dict[str, dict[str, Any]] = {}
     for engine in engines:
         count_calls(engine)
@@ -35,8 +35,10 @@ def calls_of(engines: Iterable[Engine]) -> dict[str, dict[str, Any]]:
 
 
 def quantile(times: Sequence[int], part: float) -> float:
-    """Seconds that this part of the calls took at most, by the counts of `calls`; 0: there were
-    none. Right within a factor of two."""
+    """Estimate a latency quantile in seconds from a histogram of `calls`.
+
+    It is accurate to a factor of two, and 0 if there were no calls.
+    """
     left = part * sum(times)
     for count, bound in zip(times, (*TIME_BOUNDS, TIME_BOUNDS[-1]), strict=True):
         if count and left <= count:
@@ -45,8 +47,8 @@ def quantile(times: Sequence[int], part: float) -> float:
     return 0.0
 
 
-def tell_slow(collection: Queries, call: str, seconds: float, what: Any, sort: Any) -> None:
-    """Log a query that took long, and keep it. what: its filter, pipeline or text."""
+def log_slow_query(collection: Queries, call: str, seconds: float, what: Any, sort: Any) -> None:
+    """Log and record a slow query. `what` is its filter, pipeline or search text."""
     plan = _plan(collection, what, sort)
     text = repr(what)
     if len(text) > TEXT_MAX:
@@ -75,14 +77,14 @@ def tell_slow(collection: Queries, call: str, seconds: float, what: Any, sort: A
 
 
 def _plan(collection: Queries, what: Any, sort: Any) -> str:
-    """In words, how such a query finds its documents."""
+    """Describe the plan of a query."""
     if isinstance(what, list) and what and isinstance(what[0], Mapping):
-        what = what[0].get("$match", {})  # of a pipeline
+        what = what[0].get("$match", {})  # the first stage of a pipeline
     if isinstance(what, str):
         return "by the words' index"
     try:
         plan = collection._plan_of(what, sort)
-    except VelocityError as error:  # it was refused, or the collection dropped
+    except VelocityError as error:  # the query is invalid, or the collection was dropped
         return f"no plan: {error}"
     names = " and ".join(source.index.name for source in plan.sources)
     by = f"by the index {names}" if names else "by id" if plan.kind == "id" else "by all documents"

@@ -1,7 +1,7 @@
-"""Keeps databases that are only read up with the process that owns their directory.
+"""Keeps read-only databases up to date with the process that owns their directory.
 
-The core sees documents as they are written (follow.h). What needs Python is here: indexes are built
-and dropped as the owner does it. Each such database has a thread that waits for both.
+The core tails the log for documents (follow.h). This module does the part that requires Python: it
+builds and drops indexes as the owner does. Each read-only database has one thread for both.
 """
 
 from __future__ import annotations
@@ -14,20 +14,20 @@ from velocity._core.engine import catalog_changes, follow_catch_up, follow_run
 from velocity._core.errors import DatabaseClosedError, VelocityError
 from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.indexes import follow_indexes
-from velocity.py.embedded.search.index import close_lost
+from velocity.py.embedded.search.index import close_dropped
 from velocity.py.runtime.threads import BackgroundThread
 
-WAIT = 0.25  # seconds between two looks at whether the program still has the database
+WAIT = 0.25  # seconds between two checks that the database is still referenced
 
 
 def refresh(engine: Any, timeout: float = math.inf) -> None:
     """Apply everything that was written before the call, and build the indexes."""
     follow_catch_up(engine, timeout)
-    _keep_up(engine.root)
+    _sync_indexes(engine.root)
 
 
 def start_following(engine: Any) -> None:
-    """Follow the owner until the engine closes, or the program forgets it."""
+    """Follow the owner until the engine is closed or garbage collected."""
     BackgroundThread("velocity-follow", _follow, weakref.ref(engine))
 
 
@@ -35,14 +35,14 @@ def _follow(reference: weakref.ref[Any]) -> None:
     while (engine := reference()) is not None:
         try:
             if follow_run(engine, WAIT):
-                _keep_up(engine)
+                _sync_indexes(engine)
         except DatabaseClosedError:
             return
-        del engine  # the program may have forgotten it meanwhile
+        del engine  # allow it to be garbage collected
 
 
-def _keep_up(engine: Any) -> None:
-    """Give all collections the indexes that the owner has given them."""
+def _sync_indexes(engine: Any) -> None:
+    """Build and drop indexes to match the owner's catalog."""
     changes = catalog_changes(engine)
     if changes == engine.changes_indexed:
         return
@@ -55,6 +55,6 @@ def _keep_up(engine: Any) -> None:
         except DatabaseClosedError:
             raise
         except VelocityError:
-            pass  # it was dropped meanwhile, or cannot be read: queries go without the index
-    close_lost(engine, numbers)
+            pass  # concurrently dropped, or unreadable: queries run without the index
+    close_dropped(engine, numbers)
     engine.changes_indexed = changes

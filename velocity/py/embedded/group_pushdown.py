@@ -1,7 +1,7 @@
-"""Finds out whether the core can run a $group by itself, in one pass over the encoded documents.
+"""Decides whether a $group can be pushed down to the core, as one pass over encoded documents.
 
-It can if the key is nothing, a path or an object of paths, and if the accumulators count, add up,
-average or find extremes of a path or of a number. The $group must come first, or after one $match.
+The key must be null, a path or an object of paths. Each accumulator must be a count, sum, average,
+minimum or maximum of a path or a constant. The $group must come first, or after one $match.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ _PATHS_MAX = _FIELDS_MAX = 64  # GROUP_PATHS_MAX, GROUP_FIELDS_MAX of the core
 
 
 class CoreGroup(NamedTuple):
-    """A $group as the core takes it."""
+    """A $group in the form that the core accepts."""
 
     key: Any  # None, a path, or a dict of name -> path
-    paths: list[str]  # the key's first
+    paths: list[str]  # those of the key come first
     fields: list[tuple[str, str, int, Any]]  # name, operator, index + 1 in paths or 0, number
 
 
 def core_group(group: Group) -> CoreGroup | None:
-    """The $group for the core, or None when only the stage itself can run it."""
+    """Return the $group for the core, or None if it cannot be pushed down."""
     keys = _key_paths(group.key_spec)
     if keys is None or len(group.fields) > _FIELDS_MAX:
         return None
@@ -55,7 +55,7 @@ def _is_constant(argument: Any) -> bool:
 
 
 def _path(expression: Any) -> str | None:
-    """The path of "$a.b". None for a path into the id, which the encoded fields do not hold."""
+    """Return the path of "$a.b", or None for a path into the ID, which is not an encoded field."""
     if not isinstance(expression, str) or not expression.startswith("$"):
         return None
     path = expression[1:]
@@ -64,7 +64,7 @@ def _path(expression: Any) -> str | None:
 
 
 def _key_paths(key: Any) -> dict[str, str] | list[str] | None:
-    """Name -> path of a compound key, or a list of one path or none."""
+    """Return name -> path for a compound key, or else a list of at most one path."""
     if key is None:
         return []
     if isinstance(key, str):

@@ -1,8 +1,8 @@
-"""Opens directories. Opening one again in the same process gives another handle of its engine.
+"""Opens directories. Opening one again in the same process returns another handle of its engine.
 
-A directory is recognised by device and inode, not by its path. The engine closes with its last
-handle, also if the program forgets that handle instead of closing it. Read-only handles share an
-engine of their own, so they never hold the directory's lock.
+A directory is identified by device and inode, not by its path. The engine closes with its last
+handle, even if that handle is garbage collected instead of closed. Read-only handles share a
+separate engine, so they never hold the directory's lock.
 """
 
 from __future__ import annotations
@@ -40,38 +40,40 @@ from velocity.py.runtime.threads import native_lock
 
 logger = logging.getLogger("velocity")
 
-SLOW_OPEN = 5.0  # seconds that an operator is told of
-LOCK_LOOKS = 0.05  # seconds between two looks at a directory that another process has open
-# Settings that may differ from those of other handles.
-OF_A_HANDLE = {
+SLOW_OPEN = 5.0  # seconds; a slower open is logged
+LOCK_RETRY_INTERVAL = 0.05  # seconds between two attempts to open a locked directory
+# Settings that may differ between the handles of one engine.
+PER_HANDLE = {
     "data_dir", "create", "default", "lock_timeout", "read_only", "slow_query", "timeout",
     "tracing",
 }  # fmt: skip
 
 
 class OtherSettingsError(ConfigError, DatabaseLockedError):
-    """The directory is open in this process with other settings. Also a DatabaseLockedError, for
-    programs that ask in this way whether it is open."""
+    """The directory is open in this process with other settings.
+
+    It is also a DatabaseLockedError, for programs that catch that to detect an open directory.
+    """
 
 
-class _Place:
-    """One directory, and the engines that have it open here."""
+class _Directory:
+    """One directory, and the engines that have it open in this process."""
 
     def __init__(self) -> None:
         self.lock = threading.RLock()  # held to open and to close; a signal handler may do both
-        self.opening = False  # by the holder of the lock
-        self.engine: weakref.ref[OpenEngine] | None = None  # that owns it
-        self.reader: weakref.ref[OpenEngine] | None = None  # that follows the owner
+        self.opening = False  # the holder of the lock is opening it
+        self.engine: weakref.ref[OpenEngine] | None = None  # the owner
+        self.reader: weakref.ref[OpenEngine] | None = None  # the read-only engine
 
 
 class Handle(Engine):
-    """A handle of an open engine. A database and each of its collections hold it."""
+    """A handle of an open engine. A database and each of its collections refer to it."""
 
     __slots__ = ("__weakref__",)
 
 
 class OpenEngine(Engine):
-    """An engine, with what its handles share."""
+    """An engine, and the state that its handles share."""
 
     __slots__ = (
         "__weakref__",
@@ -79,78 +81,85 @@ class OpenEngine(Engine):
         "config",
         "data_dir",
         "owner_pid",
-        "place",
+        "entry",
         "searches",
         "searches_lock",
         "slow",
     )
 
-    changes_indexed: int  # the catalog_changes that a follower's indexes reflect
+    changes_indexed: int  # the catalog version that a read-only engine's indexes reflect
     config: Config
-    data_dir: str | None  # absolute; None: no files are written
+    data_dir: str | None  # absolute; None if no files are written
     owner_pid: int
-    place: _Place
-    searches: dict[int, SearchIndex]  # by the collections' numbers
+    entry: _Directory
+    searches: dict[int, SearchIndex]  # by collection number
     searches_lock: Any  # an RLock
-    slow: deque[dict[str, Any]]  # queries, the newest first
+    slow: deque[dict[str, Any]]  # slow queries, newest first
 
 
-_places: weakref.WeakValueDictionary[tuple[int, int], _Place] = weakref.WeakValueDictionary()
-_places_lock = native_lock()
-after_fork(_places.clear)  # a fork is not an owner
+_directories: weakref.WeakValueDictionary[tuple[int, int], _Directory] = (
+    weakref.WeakValueDictionary()
+)
+_directories_lock = native_lock()
+after_fork(_directories.clear)  # a forked child owns no directory
 
 
 def open_handle(config: Config) -> Engine:
-    """A handle of the engine that the settings ask for, opened unless it is open."""
+    """Return a handle of the engine for `config`, opening the engine if necessary."""
     detect_fork()
     if config.data_dir is None:
-        return Handle(of=_open_engine(config, _Place()))
+        return Handle(of=_open_engine(config, _Directory()))
     while True:
-        place = _place_of(config)
-        with place.lock:
+        entry = _directory_of(config)
+        with entry.lock:
             if config.read_only:
-                return _read_only_handle(config, place)
-            handle = _another_handle(place.engine, config)
+                return _read_only_handle(config, entry)
+            handle = _another_handle(entry.engine, config)
             if handle is not None:
                 return handle
-            _refuse_inside(config, place)
-            place.opening = True
+            _check_not_opening(config, entry)
+            entry.opening = True
             try:
-                engine = _open_waiting(config, place)
+                engine = _open_waiting(config, entry)
             finally:
-                place.opening = False
-            if _place_of(config) is place:  # nobody has put another directory in its place
-                place.engine = weakref.ref(engine)
-                if reader := place.reader and place.reader():
+                entry.opening = False
+            if _directory_of(config) is entry:  # the directory was not replaced in the meantime
+                entry.engine = weakref.ref(engine)
+                if reader := entry.reader and entry.reader():
                     set_local_owner(reader, engine)
                 return Handle(of=engine)
             engine.close()
 
 
-def _read_only_handle(config: Config, place: _Place) -> Engine:
-    """A handle of the place's follower. Beside an owner in this process, that has the owner's
-    settings, and sees its writes without delay."""
-    owner = place.engine and place.engine()
+def _read_only_handle(config: Config, entry: _Directory) -> Engine:
+    """Return a handle of the directory's read-only engine.
+
+    If the owner is in this process, that engine has the owner's settings and sees its writes
+    immediately.
+    """
+    owner = entry.engine and entry.engine()
     if owner and not owner.closed:
-        _refuse_other_settings(owner.config, config)
+        _check_same_settings(owner.config, config)
         config, path = copy.copy(owner.config), config.data_dir
         vars(config).update(data_dir=path, read_only=True)
     else:
         owner = None
-    handle = _another_handle(place.reader, config, check=not owner)
+    handle = _another_handle(entry.reader, config, check=not owner)
     if handle is not None:
         return handle
-    reader = _open_engine(config, place)
-    place.reader = weakref.ref(reader)
+    reader = _open_engine(config, entry)
+    entry.reader = weakref.ref(reader)
     if owner:
         set_local_owner(reader, owner)
     return Handle(of=reader, read_only=True)
 
 
-def _refuse_inside(config: Config, place: _Place) -> None:
-    """Raise DatabaseLockedError in a signal handler that interrupts an opening of the same
-    directory: the opening cannot end before the handler does."""
-    if place.opening:
+def _check_not_opening(config: Config, entry: _Directory) -> None:
+    """Raise DatabaseLockedError in a signal handler that interrupts the opening of this directory.
+
+    That open cannot finish before the handler returns.
+    """
+    if entry.opening:
         raise DatabaseLockedError(
             f"{config.data_dir}: a signal handler cannot open it, for the code that it interrupted "
             "is just opening it: use that handle, after the handler has returned",
@@ -159,21 +168,21 @@ def _refuse_inside(config: Config, place: _Place) -> None:
 
 
 def close_handle(handle: Engine) -> None:
-    """Close a handle. The last one closes the engine, too."""
+    """Close a handle. Closing the last one also closes the engine."""
     engine: Any = handle.root
     if engine.owner_pid != os.getpid():
-        handle.close()  # a fork only forgets
+        handle.close()  # a forked child only drops its reference
         return
-    with engine.place.lock:
+    with engine.entry.lock:
         if engine.handles == 1 and not handle.closed:
             close_indexes(engine)
         handle.close()
 
 
-def _place_of(config: Config) -> _Place:
-    """The place of a directory, which is made unless `create` is off."""
+def _directory_of(config: Config) -> _Directory:
+    """Return the entry for a directory. The directory is created unless `create` is off."""
     path = os.path.abspath(str(config.data_dir))
-    _refuse_lost_link(path)
+    _check_dangling_link(path)
     if config.create and not config.read_only:
         make_directory(path)
     try:
@@ -183,12 +192,12 @@ def _place_of(config: Config) -> _Place:
     except OSError as error:
         reraise_interrupt(error)
         raise StorageError(error.errno, f"{path}: cannot be opened: {error.strerror}") from None
-    with _places_lock:
-        return _places.setdefault((found.st_dev, found.st_ino), _Place())
+    with _directories_lock:
+        return _directories.setdefault((found.st_dev, found.st_ino), _Directory())
 
 
-def _refuse_lost_link(path: str) -> None:
-    """A link that leads nowhere is a volume that is not mounted, not a directory to be made."""
+def _check_dangling_link(path: str) -> None:
+    """Raise StorageError for a dangling symbolic link, which suggests an unmounted volume."""
     while not os.path.lexists(path):
         path = os.path.dirname(path)
     if os.path.islink(path) and not os.path.exists(path):
@@ -201,74 +210,76 @@ def _refuse_lost_link(path: str) -> None:
 def _another_handle(
     opened: weakref.ref[OpenEngine] | None, config: Config, check: bool = True
 ) -> Engine | None:
-    """Of an engine that has the place open; None: there is none. check: compare the settings."""
+    """Return another handle of an open engine, or None. `check` compares the settings."""
     engine = opened and opened()
     if not engine:
         return None
     try:
         handle = Handle(of=engine, read_only=config.read_only)
     except DatabaseClosedError:
-        engine.close()  # its last handle was forgotten just now: wait until it is closed
+        engine.close()  # its last handle was just collected: wait until it has closed
         return None
     if check:
-        _refuse_other_settings(engine.config, config)
+        _check_same_settings(engine.config, config)
     return handle
 
 
-def _refuse_other_settings(held: Config, wanted: Config) -> None:
-    """Raise OtherSettingsError for settings that differ. A handle that only reads takes those that
-    are there, unless it names others."""
-    usual = Config(wanted.data_dir) if wanted.read_only else None
+def _check_same_settings(current: Config, requested: Config) -> None:
+    """Raise OtherSettingsError if the settings differ.
+
+    A read-only handle inherits those that it leaves at their defaults.
+    """
+    defaults = Config(requested.data_dir) if requested.read_only else None
     other = [
-        f"{name}={getattr(held, name)!r}, not {getattr(wanted, name)!r}"
+        f"{name}={getattr(current, name)!r}, not {getattr(requested, name)!r}"
         for name in (field.name for field in fields(Config))
-        if name not in OF_A_HANDLE
-        and getattr(held, name) != getattr(wanted, name)
-        and (usual is None or getattr(wanted, name) != getattr(usual, name))
+        if name not in PER_HANDLE
+        and getattr(current, name) != getattr(requested, name)
+        and (defaults is None or getattr(requested, name) != getattr(defaults, name))
     ]
     if other:
         raise OtherSettingsError(
-            f"{wanted.data_dir}: is open in this process with {'; '.join(other)}: use the same "
+            f"{requested.data_dir}: is open in this process with {'; '.join(other)}: use the same "
             "settings, or close it first",
             os.getpid(),
         )
 
 
-def _open_waiting(config: Config, place: _Place) -> OpenEngine:
-    """Open; while another process has the directory, wait as long as the settings say."""
+def _open_waiting(config: Config, entry: _Directory) -> OpenEngine:
+    """Open the engine, waiting up to `lock_timeout` while another process holds the lock."""
     end = time.monotonic() + config.lock_timeout
     while True:
         try:
-            return _open_engine(config, place)
+            return _open_engine(config, entry)
         except DatabaseLockedError:
             left = end - time.monotonic()
             if left <= 0:
                 raise
-        time.sleep(min(left, LOCK_LOOKS))
+        time.sleep(min(left, LOCK_RETRY_INTERVAL))
 
 
-def _open_engine(config: Config, place: _Place) -> OpenEngine:
+def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     warn_of_unit("cache_size", config.cache_size, "megabytes", config.cache_size * MEGABYTE)
     warn_of_unit("max_memory", config.max_memory or 0, "bytes", config.max_memory or 0)
-    begun = time.monotonic()
+    started = time.monotonic()
     engine = OpenEngine(**config.engine_settings())
-    engine.config, engine.place, engine.owner_pid = config, place, os.getpid()
+    engine.config, engine.entry, engine.owner_pid = config, entry, os.getpid()
     keeps_files = config.data_dir and not config.read_only
     engine.data_dir = os.path.abspath(str(config.data_dir)) if keeps_files else None
     engine.searches, engine.searches_lock = {}, native_lock()
     engine.slow, engine.changes_indexed = deque(maxlen=SLOW_KEPT), 0
     try:
         build_all(engine)
-        for name in engine.list_collections():  # what a crash left to be done is done
+        for name in engine.list_collections():  # complete work that a crash interrupted
             make_ready(Collection(engine, name))
-        refresh(engine)  # the owner may have changed the catalog while a follower was opened
+        refresh(engine)  # the owner may have changed the catalog during a read-only open
     except BaseException:
         engine.close()
         raise
     close_at_exit(engine)
     if config.read_only:
         start_following(engine)
-    seconds = time.monotonic() - begun
+    seconds = time.monotonic() - started
     if seconds >= SLOW_OPEN:
         counters = engine.stats()
         logger.warning(

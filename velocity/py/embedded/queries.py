@@ -23,12 +23,12 @@ from velocity._core.errors import (
     QueryError,
 )
 from velocity._core.filter import Filter
-from velocity.py.embedded.call_stats import tell_slow
+from velocity.py.embedded.call_stats import log_slow_query
 from velocity.py.embedded.indexes import ready_indexes
 from velocity.py.embedded.planner.id_lookup import answer_by_id
-from velocity.py.embedded.planner.index_use import Usable
+from velocity.py.embedded.planner.index_use import UsableIndex
 from velocity.py.embedded.planner.plan import Plan, Planner, is_type_alone
-from velocity.py.embedded.planner.plan_cache import kept_plan
+from velocity.py.embedded.planner.plan_cache import cached_plan
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort, checked_count, checked_filter, sort_of
 from velocity.py.language.conditions import Conditions, conditions_of, judges_documents
@@ -201,7 +201,7 @@ class Queries(QueryBase):
             try:
                 version = self._index_version()
                 planner = self._planner()
-                plan = planner.ranges_alone(filter, conditions)
+                plan = planner.covering_plan(filter, conditions)
                 found = None if plan is None else self._count_ranges(plan)
                 if plan is None or found is None:
                     plan = planner.plan(filter, conditions, (), None)
@@ -228,7 +228,7 @@ class Queries(QueryBase):
         self, call: str, seconds: float, what: Any, sort: Any = None, *others: Any
     ) -> None:
         """Called by the core after a query that took long."""
-        tell_slow(self, call, seconds, what, sort)
+        log_slow_query(self, call, seconds, what, sort)
 
     def _plan_of(self, filter: Any, sort: Any) -> Plan:
         """The plan of a query, which is not run."""
@@ -256,18 +256,18 @@ class Queries(QueryBase):
     ) -> None:
         """Let the core answer queries of this shape by the same plan from now on. examined: the
         entries that were looked at for so many documents wanted."""
-        if not plan.keep or judges_documents(filter):
+        if not plan.cacheable or judges_documents(filter):
             return
         shape = self._shape(filter, sort, wanted is None)
         if shape is not None:
-            kept = kept_plan(plan, filter, order, sort is COUNTING)
+            kept = cached_plan(plan, filter, order, sort is COUNTING)
             if kept is not None:
                 self._cache_plan(shape, kept, version, examined, wanted)
 
 
-def _usable_indexes(collection: Queries) -> list[Usable]:
+def _usable_indexes(collection: Queries) -> list[UsableIndex]:
     ready = ready_indexes(collection)
-    return [Usable(index, index.fields, index.unique, where) for index, where in ready]
+    return [UsableIndex(index, index.fields, index.unique, where) for index, where in ready]
 
 
 def _implies(where: Mapping[str, Any], constants: Mapping[str, Any]) -> bool:

@@ -1,1 +1,1 @@
-"""Statistics, health, alarms and metrics."""
+"""Statistics, health checks, alerts and metrics."""

@@ -1,5 +1,7 @@
-"""Alarms: what will go wrong unless somebody acts. health() has them, and all who read it: the
-metrics, the page and the log say the same words."""
+"""Alerts: conditions that will cause failures unless an operator acts.
+
+health() reports them. The metrics, the web UI and the log output all use its messages.
+"""
 
 from __future__ import annotations
 
@@ -19,21 +21,21 @@ from velocity.py.runtime.interrupts import reraise_interrupt
 
 logger = logging.getLogger("velocity")
 
-DISK_PART, DISK_BYTES = 20, 4 << 30  # nearly full: less than a 20th is free, and less than 4 GiB
+DISK_PART, DISK_BYTES = 20, 4 << 30  # nearly full: below both 1/20 and 4 GiB free
 LAG = 10.0  # seconds
 CLOCK = timedelta(minutes=1)
-CLOCK_SET = 3600.0  # seconds for which it is told that somebody has set the clock
-CLOCKS = 1.0  # seconds by which those of a cluster's nodes may differ
+CLOCK_SET = 3600.0  # seconds for which a clock change is reported
+CLOCK_SKEW = 1.0  # seconds by which the clocks of cluster nodes may differ
 CERTIFICATE = timedelta(days=21)
 
-_STAMPED = re.compile(r"written up to (\S+Z),")  # what the core says of the newest document
+_STAMPED = re.compile(r"written up to (\S+Z),")  # the newest timestamp, in the core's check
 
 
 def disk_alarm(directory: str) -> str | None:
-    """Why writes will soon be refused."""
+    """Return an alert if the disk is nearly full."""
     try:
         disk = shutil.disk_usage(directory)
-    except OSError as error:  # the log's check says that it is gone
+    except OSError as error:  # the log's health check reports a missing directory
         reraise_interrupt(error)
         return None
     if disk.free * DISK_PART >= disk.total or disk.free >= DISK_BYTES:
@@ -45,7 +47,7 @@ def disk_alarm(directory: str) -> str | None:
 
 
 def clock_alarm(remark: str, now: datetime) -> str | None:
-    """That documents are from a time that is far away yet."""
+    """Return an alert if documents have timestamps well in the future."""
     stamped = _STAMPED.search(remark)
     if stamped is None:
         return None
@@ -56,14 +58,14 @@ def clock_alarm(remark: str, now: datetime) -> str | None:
 
 
 class ClockWatch:
-    """Whether somebody sets the clock while a database is open, by one that nobody can set."""
+    """Detects changes of the wall clock by comparing it with a monotonic clock."""
 
     def __init__(self) -> None:
         self._ahead = time.time() - steady_clock()
         self._change, self._seen = 0.0, float("-inf")
 
     def alarm(self) -> str | None:
-        """That it was wrong before, or is now."""
+        """Return an alert if the wall clock was changed recently."""
         now = steady_clock()
         change = time.time() - now - self._ahead
         if abs(change) >= CLOCK.total_seconds():
@@ -78,11 +80,14 @@ class ClockWatch:
 
 
 def clocks_alarm(ahead: Mapping[str, float]) -> str | None:
-    """That the nodes of a cluster do not agree on the time. ahead: seconds, by the other nodes."""
+    """Return an alert if the clocks of a cluster differ.
+
+    `ahead` has each peer's offset in seconds.
+    """
     off = [
         f"that of {name} is {abs(by):.1f} seconds {'ahead' if by > 0 else 'behind'}"
         for name, by in sorted(ahead.items())
-        if abs(by) >= CLOCKS
+        if abs(by) >= CLOCK_SKEW
     ]
     if not off:
         return None
@@ -93,7 +98,7 @@ def clocks_alarm(ahead: Mapping[str, float]) -> str | None:
 
 
 def lag_alarm(seconds: float) -> str | None:
-    """That a reader does not see what the owner writes."""
+    """Return an alert if a read-only process lags behind the owner."""
     if seconds < LAG:
         return None
     return (
@@ -103,22 +108,21 @@ def lag_alarm(seconds: float) -> str | None:
 
 
 def members_alarm(lags: Mapping[str, float], dead: Mapping[str, str]) -> str | None:
-    """That members of a cluster are not there, or lack what was written some time ago. dead: why
-    they are not reached."""
+    """Return an alert for dead or lagging members. `dead` maps names to connection errors."""
     found = {name: [f"is dead ({why or 'it says nothing'})"] for name, why in dead.items()}
     for name, lag in lags.items():
         if lag >= LAG:
             found.setdefault(name, []).append(f"lacks the last {lag:.0f} seconds")
     if not found:
         return None
-    said = ", ".join(f"{name} {' and '.join(each)}" for name, each in found.items())
+    details = ", ".join(f"{name} {' and '.join(each)}" for name, each in found.items())
     if dead:
-        return f"warning: {said}: start what is dead, or remove it if it does not come back"
-    return f"warning: {said}: it is cut off or too slow"
+        return f"warning: {details}: start what is dead, or remove it if it does not come back"
+    return f"warning: {details}: it is cut off or too slow"
 
 
 def certificate_alarm(paths: Iterable[str | os.PathLike[str]], now: datetime) -> str | None:
-    """That a certificate ends soon, or has ended."""
+    """Return an alert if a certificate has expired or expires soon."""
     ends = {path: end for path in paths if (end := certificate_end(path)) is not None}
     if not ends:
         return None
@@ -134,11 +138,11 @@ def certificate_alarm(paths: Iterable[str | os.PathLike[str]], now: datetime) ->
     )
 
 
-def tell_changes(told: dict[str, Level], checks: Mapping[str, str]) -> None:
-    """Log alarms that are new, and those that have ended. told: the levels that were told of."""
+def log_changes(logged: dict[str, Level], checks: Mapping[str, str]) -> None:
+    """Log the alerts that have started or ended. `logged` holds the last level of each check."""
     for check, text in checks.items():
-        level, before = level_of(text), told.get(check, Level.OK)
-        told[check] = level
+        level, before = level_of(text), logged.get(check, Level.OK)
+        logged[check] = level
         if level is before:
             continue
         if level is Level.OK:

@@ -1,4 +1,4 @@
-"""Metrics: what an open database counts, for prometheus-client's registries."""
+"""Prometheus metrics of an open database."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from velocity.py.config.cluster import Member
     from velocity.py.monitoring.status import Monitoring
 
-# Names of stats() and what is said of them. Memory has a line for each of its parts.
+# Metric name -> (key in stats(), help). Memory has one sample per component.
 GAUGES = {
     "collections": ("collections", "Collections."),
     "documents": ("documents", "Documents."),
@@ -46,8 +46,10 @@ MEMORY = ("record", "table", "index", "name", "cache", "column")
 
 
 class Metrics:
-    """A collector: `prometheus_client.REGISTRY.register(db.metrics())`. It keeps no database open,
-    and gives nothing once it is closed."""
+    """A collector: `prometheus_client.REGISTRY.register(db.metrics())`.
+
+    It does not keep the database open, and yields nothing once the database is closed.
+    """
 
     def __init__(self, db: Monitoring) -> None:
         try:
@@ -56,8 +58,8 @@ class Metrics:
             raise ConfigError(missing_extra("metrics()", "prometheus-client", "metrics")) from None
         self._db: weakref.ref[Any] = weakref.ref(db)
         self._families = core
-        with suppress(VelocityError):  # who serves it may be away now, or older
-            db.calls()  # they are counted from now on
+        with suppress(VelocityError):  # the server may be unavailable, or an older release
+            db.calls()  # starts call counting
 
     def collect(self) -> Iterator[Any]:
         db = self._db()
@@ -67,7 +69,7 @@ class Metrics:
             stats, checks, calls = db.stats(), db.health().checks, db.calls()
             node = db.config.cluster is not None
             members, lags = (db.cluster.members(), db.cluster.lags()) if node else ([], {})
-        except VelocityError:  # it was closed meanwhile, or who serves it cannot be reached
+        except VelocityError:  # concurrently closed, or the server is unreachable
             return
         numbers = {**vars(stats), **stats.extra}
         gauge, counter = self._families.GaugeMetricFamily, self._families.CounterMetricFamily
@@ -95,7 +97,7 @@ class Metrics:
         yield from self._calls(calls)
 
     def _members(self, members: Sequence[Member], lags: Mapping[str, float]) -> Iterator[Any]:
-        """As this node sees them."""
+        """Yield the metrics of the members, as seen by this node."""
         gauge = self._families.GaugeMetricFamily
         alive = gauge("velocity_member_alive", "1: the node is there.", labels=["node"])
         leads = gauge("velocity_member_leads", "1: the node leads.", labels=["node"])
@@ -128,7 +130,7 @@ class Metrics:
 
 
 def _cumulated(times: Sequence[int]) -> list[tuple[str, float]]:
-    """As Prometheus has them: how many took at most so long. Each second bound will do."""
+    """Return cumulative Prometheus buckets, using every second bound."""
     sums = list(accumulate(times))
     shown = [(repr(bound), float(sums[at])) for at, bound in enumerate(TIME_BOUNDS) if at % 2 == 0]
     return [*shown, ("+Inf", float(sums[-1]))]

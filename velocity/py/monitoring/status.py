@@ -18,7 +18,7 @@ from velocity.py.monitoring.alarms import (
     clock_alarm,
     disk_alarm,
     lag_alarm,
-    tell_changes,
+    log_changes,
 )
 from velocity.py.monitoring.metrics import Metrics
 from velocity.py.records.results import Health, Level, Stats, level_of
@@ -57,7 +57,7 @@ class Monitoring:
             before = checks.setdefault(check, "ok")
             if alarm is not None and level_of(before) is Level.OK:
                 checks[check] = alarm
-        tell_changes(self._told, {check: checks[check] for check in alarms})
+        log_changes(self._told, {check: checks[check] for check in alarms})
         return Health.of(checks)
 
     def _checks(self) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Tells exceptions of signal handlers from I/O errors of the same class."""
+"""Distinguishes exceptions raised by signal handlers from I/O errors of the same class."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Closes what is still open when the process ends, so that its threads end quietly."""
+"""Closes what is still open at exit, and lets the remaining threads exit without tracebacks."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _open_servers: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def close_at_exit(engine: Any) -> None:
-    """Close an engine at exit, unless it is closed or forgotten before. It has `owner_pid`."""
+    """Close an engine at exit, unless it is closed or collected first. It must have `owner_pid`."""
     _open_engines.add(engine)
 
 
@@ -32,10 +32,10 @@ def stop_at_exit(server: Any) -> None:
 
 @atexit.register
 def _close_all() -> None:
-    end_daemons_quietly()  # no other threads are left
-    with ExitStack() as closing:  # one that fails does not keep others from it
+    end_daemons_quietly()  # only daemon threads are left
+    with ExitStack() as closing:  # a failure does not prevent the others from closing
         for engine in list(_open_engines):
-            if engine.owner_pid == os.getpid():  # a fork is not an owner
+            if engine.owner_pid == os.getpid():  # a forked child does not own the engine
                 closing.callback(_close, engine)
         for server in list(_open_servers):
             closing.callback(server.close)
@@ -47,38 +47,43 @@ def _close(engine: Any) -> None:
     except StorageError as error:
         if error.errno != errno.ENOENT:
             raise
-        logger.warning("%s", error)  # whoever removed the directory wants nothing of it kept
+        logger.warning("%s", error)  # the directory was removed, so its data is not needed
 
 
 def check_main_thread() -> None:
-    """Raise DatabaseClosedError when the main thread has failed: the interpreter waits for all
-    other threads before it ends, and one that waits for changes would do so for ever."""
-    if getattr(sys, "last_value", None) is not None and _is_ending():
+    """Raise DatabaseClosedError if the main thread has exited with an exception.
+
+    The interpreter joins all other threads before it exits, and one that waits for changes would
+    block it forever.
+    """
+    if getattr(sys, "last_value", None) is not None and _is_shutting_down():
         end_daemons_quietly()
-        raise _Ended("the main thread has failed and the process ends")
+        raise _MainThreadFailed("the main thread has failed and the process ends")
 
 
-def _is_ending() -> bool:
-    """Whether the interpreter waits for other threads. It joins those of executors first, while the
-    main thread still counts as alive."""
+def _is_shutting_down() -> bool:
+    """Whether the interpreter is joining threads.
+
+    It joins executor threads first, while the main thread still counts as alive.
+    """
     return getattr(threading, "_SHUTTING_DOWN", False) or not threading.main_thread().is_alive()
 
 
-class _Ended(DatabaseClosedError):
-    """Ends a thread without a word."""
+class _MainThreadFailed(DatabaseClosedError):
+    """Terminates a thread without a traceback."""
 
 
 def end_daemons_quietly() -> None:
-    """Print no traceback from now on for daemon threads that meet a closed database."""
-    told = threading.excepthook
-    if getattr(told, "__module__", None) == __name__:
+    """Suppress the tracebacks of daemon threads that fail with DatabaseClosedError."""
+    previous = threading.excepthook
+    if getattr(previous, "__module__", None) == __name__:
         return
 
     def excepthook(args: threading.ExceptHookArgs, /) -> None:
         thread = args.thread
-        quiet = DatabaseClosedError if thread is not None and thread.daemon else _Ended
+        quiet = DatabaseClosedError if thread is not None and thread.daemon else _MainThreadFailed
         if not issubclass(args.exc_type, quiet):
-            told(args)
+            previous(args)
         elif thread is not None:
             logger.info("thread %s has ended: %s", thread.name, args.exc_value)
 

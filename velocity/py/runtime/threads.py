@@ -1,6 +1,6 @@
-"""Threads, locks and sockets that stay safe under gevent or eventlet, and in a forked child.
+"""Threads and locks that stay safe under gevent or eventlet, and in a forked child.
 
-Monkey patching turns threads into greenlets, and a greenlet that waits in the core stops all the
+Monkey patching turns threads into greenlets, and a greenlet that blocks in the core stops all the
 others. So background work runs in native threads, and shares only native locks with the program.
 """
 
@@ -88,16 +88,21 @@ class BackgroundThread:
 
 
 def native_lock() -> Any:
-    """A lock for code that does not yield to other greenlets while it holds it. It is reentrant,
-    because a signal handler may run in the holder's thread, and is released in a forked child."""
+    """Return a lock for code that does not yield to other greenlets while it holds it.
+
+    It is reentrant, because a signal handler may run in the holder's thread, and is released in a
+    forked child.
+    """
     lock = _native.RLock()
     _locks.add(lock)
     return lock
 
 
 def released_on_fork(lock: L) -> L:
-    """Have a forked child release a lock of `threading`, since its holder is not there. For locks
-    that are held during I/O or calls to the program, where a greenlet may yield."""
+    """Make a forked child release a `threading` lock, since its holder does not exist there.
+
+    Use this for locks that are held during I/O or callbacks, where a greenlet may yield.
+    """
     if not _is_patched():  # greenlets survive a fork
         _locks.add(lock)
     return lock

@@ -1,5 +1,4 @@
-"""Protects changes that store several things, such as an index and its definition. Doing only half
-of them would be worse than doing nothing."""
+"""Protects multi-step changes, such as storing an index and its definition, from signals."""
 
 from __future__ import annotations
 
@@ -14,11 +13,11 @@ T = TypeVar("T")
 
 
 def uninterrupted(change: Callable[P, T]) -> Callable[P, T]:
-    """Make a function run to its end, whatever signal handlers (Ctrl-C) raise meanwhile.
+    """Make a function run to completion, even if a signal handler (Ctrl-C) raises.
 
-    They run in the main thread alone, so there the function gets a thread of its own, and locks
-    that it takes are never held where a handler may want them. What a handler raises comes out when
-    that is done.
+    Handlers run only in the main thread, so a call from there is moved to a new thread. A handler
+    therefore never interrupts the holder of a lock that the function takes. Its exception is raised
+    after the function has finished.
     """
 
     @functools.wraps(change)
@@ -26,11 +25,11 @@ def uninterrupted(change: Callable[P, T]) -> Callable[P, T]:
         if threading.get_ident() != threading.main_thread().ident:
             return change(*args, **kwargs)
         outcome: list[tuple[Any, BaseException | None]] = []
-        begun, done = threading.Lock(), threading.Lock()
+        claimed, done = threading.Lock(), threading.Lock()
         done.acquire()
 
         def run() -> None:
-            if begun.acquire(blocking=False):
+            if claimed.acquire(blocking=False):
                 try:
                     outcome.append((change(*args, **kwargs), None))
                 except BaseException as error:
@@ -45,8 +44,9 @@ def uninterrupted(change: Callable[P, T]) -> Callable[P, T]:
                     _thread.start_new_thread(run, ())
                 done.acquire()
             except BaseException as error:
-                if begun.acquire(blocking=False):  # it has not begun, and never will
-                    if isinstance(error, RuntimeError):  # no thread: the interpreter is ending
+                # The function has not started, and now never will.
+                if claimed.acquire(blocking=False):
+                    if isinstance(error, RuntimeError):  # no new threads at interpreter shutdown
                         return change(*args, **kwargs)
                     raise
                 interrupt = error
@@ -56,6 +56,6 @@ def uninterrupted(change: Callable[P, T]) -> Callable[P, T]:
                 raise interrupt or failure  # type: ignore[misc]
             return result  # type: ignore[no-any-return]
         finally:
-            interrupt = failure = None  # they hold this frame, and it them
+            interrupt = failure = None  # break the reference cycle with this frame
 
     return call

@@ -1,4 +1,4 @@
-"""A client's connection, as a thread of the server has it."""
+"""The server's side of a client connection."""
 
 from __future__ import annotations
 
@@ -9,33 +9,39 @@ from collections import deque
 from collections.abc import Callable
 
 from velocity._core.waiting import Wait
-from velocity.py.wire.frames import AT_ONCE, MESSAGE_MAX, Channel, Message, framed
+from velocity.py.wire.frames import BUFFER_SIZE, MESSAGE_MAX, Channel, Message, framed
 
-OWED_MAX = 1024  # requests that wait for other threads' answers
+DEFERRED_MAX = 1024  # requests whose replies are left to other threads
 
 
-class Served(Channel):
-    """Between two calls it may rest for ever. Its own thread receives. Any thread may answer."""
+class ClientConnection(Channel):
+    """A connection that may be idle indefinitely between calls.
 
-    greeted = False
-    shared = False  # by threads of the client: it asks again before it is answered
+    Its own thread receives, and any thread may reply.
+    """
 
-    def __init__(self, connected: socket.socket, stops: Callable[[], bool]) -> None:
+    handshake_done = False
+    multiplexed = False  # the client multiplexes: it sends requests without waiting for replies
+
+    def __init__(self, connected: socket.socket, is_stopping: Callable[[], bool]) -> None:
         super().__init__(connected)
-        self._stops = stops
-        self._sending = threading.Lock()
-        self._frames: deque[bytes] = deque()  # of answers that wait for who sends
-        self._held = bytearray()  # answers of its own thread
-        self._left = self._sent = 0  # requests that were left to other threads, and their answers
-        self._settled: Wait | None = None
+        self._is_stopping = is_stopping
+        self._send_lock = threading.Lock()
+        self._frames: deque[bytes] = deque()  # deferred replies that are not sent yet
+        self._buffered = bytearray()  # replies of the connection's own thread
+        self._deferred = self._sent = 0  # deferred requests, and replies sent to them
+        self._drained: Wait | None = None
 
     # --- the connection's thread ---
 
     def receive(self, most: int = MESSAGE_MAX) -> Message:
-        """Raises EOFError also when the server stops: who sends without a pause would keep it. One
-        that is shared ends when the client has all its answers."""
+        """Receive a request.
+
+        Raises EOFError once the server is stopping, so that a busy client cannot delay it. A
+        multiplexed connection ends when the client has all its replies.
+        """
         message = super().receive(most)
-        if self._stops() and not self.shared:
+        if self._is_stopping() and not self.multiplexed:
             raise EOFError("the server stops")
         return message
 
@@ -44,77 +50,80 @@ class Served(Channel):
             try:
                 return super()._receive_some(size)
             except TimeoutError:
-                if self.begun or not self.greeted:
+                if self.mid_message or not self.handshake_done:
                     raise
 
     def send(self, request: int, kind: int, payload: bytes) -> None:
-        with self._sending:
+        with self._send_lock:
             super().send(request, kind, payload)
         self.flush()
 
-    def send_soon(self, request: int, kind: int, payload: bytes) -> None:
-        """Answer with the next `send_held`: small answers go together."""
-        self._held += framed(request, kind, payload)
-        if len(self._held) >= AT_ONCE:
-            self.send_held()
+    def buffer_reply(self, request: int, kind: int, payload: bytes) -> None:
+        """Buffer a reply until the next `send_buffered`, so that small replies share a write."""
+        self._buffered += framed(request, kind, payload)
+        if len(self._buffered) >= BUFFER_SIZE:
+            self.send_buffered()
 
-    def send_held(self) -> None:
-        if self._held:
-            held, self._held = self._held, bytearray()
-            with self._sending:
-                self.socket.sendall(held)
+    def send_buffered(self) -> None:
+        if self._buffered:
+            buffered, self._buffered = self._buffered, bytearray()
+            with self._send_lock:
+                self.socket.sendall(buffered)
             self.flush()
 
-    def leave(self) -> bool:
-        """Leave a request to another thread. False: there are too many, or it has TLS."""
-        if not self.plain or self._left - self._sent >= OWED_MAX:
+    def defer_reply(self) -> bool:
+        """Leave a request's reply to another thread.
+
+        Returns False with TLS, or if too many replies are deferred.
+        """
+        if not self.plain or self._deferred - self._sent >= DEFERRED_MAX:
             return False
-        self._left += 1
+        self._deferred += 1
         return True
 
-    def settle(self, seconds: float) -> bool:
-        """Wait for the answers of other threads; whether all have gone."""
-        self._settled = Wait()
-        return self._left == self._sent or self._settled.wait(seconds)
+    def wait_for_deferred(self, seconds: float) -> bool:
+        """Wait for the deferred replies. Returns whether all of them were sent."""
+        self._drained = Wait()
+        return self._deferred == self._sent or self._drained.wait(seconds)
 
     def close(self) -> None:
         with contextlib.suppress(OSError):
-            socket.socket.shutdown(self.socket, socket.SHUT_RDWR)  # who sends comes to an end
-        with self._sending:
+            socket.socket.shutdown(self.socket, socket.SHUT_RDWR)  # unblocks a sending thread
+        with self._send_lock:
             super().close()
 
     # --- any thread ---
 
-    def owe(self, request: int, kind: int, payload: bytes) -> None:
-        """Answer a request that was left to this thread, with the next `flush`."""
+    def queue_reply(self, request: int, kind: int, payload: bytes) -> None:
+        """Queue the reply to a deferred request for the next `flush`."""
         self._frames.append(framed(request, kind, payload))
 
-    def say(self, kind: int, payload: bytes) -> None:
-        """Say something that answers no request."""
-        self._left += 1
-        self.owe(0, kind, payload)
+    def send_notice(self, kind: int, payload: bytes) -> None:
+        """Send a message that is not a reply to any request."""
+        self._deferred += 1
+        self.queue_reply(0, kind, payload)
         self.flush()
 
     def flush(self) -> None:
-        """Send what is owed. It never waits: what does not go at once gets a thread."""
-        while self._frames and self._sending.acquire(blocking=False):
+        """Send the queued replies without blocking. A new thread sends whatever does not fit."""
+        while self._frames and self._send_lock.acquire(blocking=False):
             frames = [self._frames.popleft() for _ in range(len(self._frames))]
             rest = b""
-            with contextlib.suppress(OSError):  # the client has gone
+            with contextlib.suppress(OSError):  # the client has disconnected
                 rest = self.write_now(b"".join(frames))
             if rest:
                 threading.Thread(target=self._finish, args=(rest, len(frames)), daemon=True).start()
                 return
-            self._end(len(frames))
+            self._mark_sent(len(frames))
 
     def _finish(self, rest: bytes, count: int) -> None:
         with contextlib.suppress(OSError):
             self.socket.sendall(rest)
-        self._end(count)
+        self._mark_sent(count)
         self.flush()
 
-    def _end(self, count: int) -> None:
+    def _mark_sent(self, count: int) -> None:
         self._sent += count
-        self._sending.release()
-        if self._settled is not None and self._sent == self._left:
-            self._settled.end()
+        self._send_lock.release()
+        if self._drained is not None and self._sent == self._deferred:
+            self._drained.end()

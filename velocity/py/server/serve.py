@@ -44,5 +44,5 @@ def checked_addresses(
         raise ConfigError("serve: wants an address, such as 127.0.0.1:7101 or unix:PATH")
     wanted = [address_of(each) for each in addresses]
     for address in wanted:
-        address.refuse_open(tls, insecure)
+        address.require_tls(tls, insecure)
     return wanted

@@ -19,7 +19,7 @@ from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import checked_count
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.server.backups import INTERRUPTED, BackupStream
-from velocity.py.server.watch_retention import linger
+from velocity.py.server.watch_retention import retain_changes
 
 PAGE_BYTES = 4 << 20  # of documents, after which a page ends
 WAIT_MOST = 1.0  # seconds that a client may have a thread wait for changes
@@ -48,7 +48,7 @@ class Session:
         self.closed = True
         if self.watch is not None:
             if self.watched is not None:
-                linger(self.watched)
+                retain_changes(self.watched)
             self.watch.close()
         if self.backup is not None:
             self.backup.close()

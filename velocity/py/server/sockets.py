@@ -1,7 +1,7 @@
-"""Sockets that listen.
+"""Listening sockets.
 
-A unix socket appears under its name only when it listens, with the owner and the mode of its
-directory: who may not use the directory may not connect.
+A Unix socket appears under its name only once it is listening. It gets the owner and mode of its
+directory, so that only users with access to the directory can connect.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ BACKLOG = 512  # connections that wait to be accepted
 
 
 class Listener:
-    """A socket that listens at an address, and the file that a unix socket has."""
+    """A listening socket and, for a Unix socket, its file."""
 
     def __init__(self, address: Address) -> None:
-        """Raises StorageError when nobody can listen there."""
+        """Raises StorageError if it cannot listen on the address."""
         try:
             self.socket = closed_on_fork(_listening(address))
         except StorageError:
@@ -35,21 +35,21 @@ class Listener:
                 reason = "another process listens there"
             raise StorageError(error.errno, f"{address.text}: cannot be served: {reason}") from None
         self._path = address.path and os.path.abspath(address.path)
-        self._file = self._found() if self._path else None
-        self.text = address.text  # as clients write it
+        self._file = self._file_id() if self._path else None
+        self.text = address.text  # the address for clients
         if not self._path:
             host, port = self.socket.getsockname()[:2]
             self.text = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
-    def _found(self) -> tuple[int, int]:
+    def _file_id(self) -> tuple[int, int]:
         with reachable(str(self._path)) as usable:
-            there = retry_interrupted(os.lstat, usable)
-        return there.st_dev, there.st_ino
+            status = retry_interrupted(os.lstat, usable)
+        return status.st_dev, status.st_ino
 
     def remove_file(self) -> None:
-        """Remove the socket's file, unless another has taken its place."""
+        """Remove the socket file, unless it has been replaced."""
         with contextlib.suppress(OSError):
-            if self._path and self._found() == self._file:
+            if self._path and self._file_id() == self._file:
                 with reachable(self._path) as usable:
                     retry_interrupted(os.unlink, usable)
 
@@ -69,19 +69,19 @@ def _listening(address: Address) -> socket.socket:
 
 
 def _listening_at_path(path: str) -> socket.socket:
-    with reachable(path) as usable, reachable(f"{path}.{os.getpid()}") as first:
-        _refuse_taken(path, usable)
+    with reachable(path) as usable, reachable(f"{path}.{os.getpid()}") as temporary:
+        _check_unused(path, usable)
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
             with contextlib.suppress(FileNotFoundError):
-                retry_interrupted(os.unlink, first)
-            listener.bind(first)
+                retry_interrupted(os.unlink, temporary)
+            listener.bind(temporary)
             try:
-                _as_directory(first, os.path.dirname(path) or ".")
+                _copy_permissions(temporary, os.path.dirname(path) or ".")
                 listener.listen(BACKLOG)
-                retry_interrupted(os.rename, first, usable)
+                retry_interrupted(os.rename, temporary, usable)
             except BaseException:
-                retry_interrupted(os.unlink, first)
+                retry_interrupted(os.unlink, temporary)
                 raise
         except BaseException:
             listener.close()
@@ -89,8 +89,8 @@ def _listening_at_path(path: str) -> socket.socket:
     return listener
 
 
-def _refuse_taken(path: str, usable: str) -> None:
-    """Only a socket that nobody listens on may be replaced."""
+def _check_unused(path: str, usable: str) -> None:
+    """Raise StorageError unless the path is free or is a socket without a listener."""
     try:
         if not stat.S_ISSOCK(retry_interrupted(os.lstat, usable).st_mode):
             raise StorageError(errno.EEXIST, f"unix:{path}: there is a file of that name already")
@@ -103,15 +103,15 @@ def _refuse_taken(path: str, usable: str) -> None:
         except ConnectionRefusedError:
             return
         except OSError:
-            pass  # somebody is there, but busy
+            pass  # a listener exists but is busy
     raise StorageError(errno.EADDRINUSE, f"unix:{path}: another process listens there")
 
 
-def _as_directory(path: str, directory: str) -> None:
+def _copy_permissions(path: str, directory: str) -> None:
     """Give a socket the owner and the mode of its directory."""
-    wanted = retry_interrupted(os.stat, directory)
-    retry_interrupted(os.chmod, path, stat.S_IMODE(wanted.st_mode) & 0o666)
-    there = retry_interrupted(os.stat, path)
-    if (there.st_uid, there.st_gid) != (wanted.st_uid, wanted.st_gid):
-        with contextlib.suppress(PermissionError):  # the directory's own rules still hold
-            retry_interrupted(os.chown, path, wanted.st_uid, wanted.st_gid)
+    parent = retry_interrupted(os.stat, directory)
+    retry_interrupted(os.chmod, path, stat.S_IMODE(parent.st_mode) & 0o666)
+    status = retry_interrupted(os.stat, path)
+    if (status.st_uid, status.st_gid) != (parent.st_uid, parent.st_gid):
+        with contextlib.suppress(PermissionError):  # the directory's permissions still apply
+            retry_interrupted(os.chown, path, parent.st_uid, parent.st_gid)

@@ -18,7 +18,7 @@ from velocity._core.engine import FastPathHandler
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.threads import BackgroundThread, closed_on_fork
-from velocity.py.server.connection import Served
+from velocity.py.server.connection import ClientConnection
 from velocity.py.server.dispatch import answer, answer_documents
 from velocity.py.server.session import Session
 from velocity.py.server.welcome import welcome
@@ -56,7 +56,7 @@ def join_soon(threads: Iterable[threading.Thread | BackgroundThread]) -> None:
 class RequestBatcher(Protocol):
     """Takes calls of all connections together."""
 
-    def begin(self, payload: bytes, place: Served, request: int) -> bool:
+    def begin(self, payload: bytes, place: ClientConnection, request: int) -> bool:
         """Take a call, which is answered later. False: it is not one of these."""
 
     def flush(self) -> None:
@@ -87,8 +87,8 @@ class ThreadServer:
             db._certificates |= {os.path.abspath(tls.cert), os.path.abspath(tls.ca)}
         self._patience = patience
         self._connections: dict[socket.socket, threading.Thread] = {}
-        self._shared: set[Served] = set()
-        self._clients: set[Served] = set()  # those that are no other nodes
+        self._shared: set[ClientConnection] = set()
+        self._clients: set[ClientConnection] = set()  # those that are no other nodes
         self._nodes: set[threading.Thread] = set()  # of the connections that are
         self._lock = threading.Lock()  # of the connections
         self._closed = False
@@ -107,7 +107,7 @@ class ThreadServer:
         with self._lock:
             shared = list(self._shared)
         for channel in shared:
-            channel.say(ERROR, STOP_NOTICE)
+            channel.send_notice(ERROR, STOP_NOTICE)
         self._end(socket.SHUT_RD)
         with self._lock:
             threads = {self._thread, *self._connections.values()} - self._nodes
@@ -155,14 +155,14 @@ class ThreadServer:
             secured = connection
             if self._tls is not None:
                 secured = self._tls.wrap_socket(connection.dup(), server_side=True)
-            with contextlib.closing(Served(secured, self._stops)) as channel:
+            with contextlib.closing(ClientConnection(secured, self._stops)) as channel:
                 try:
                     self._answer_all(channel, session)
                 finally:
                     with self._lock:
                         self._shared.discard(channel)
                     self._clients.discard(channel)
-                    if self._closed and channel.greeted and channel.settle(GRACE):
+                    if self._closed and channel.handshake_done and channel.wait_for_deferred(GRACE):
                         channel.send(0, ERROR, STOP_NOTICE)
         except EOFError:
             pass  # the client has gone
@@ -175,7 +175,7 @@ class ThreadServer:
                 self._nodes.discard(self._connections.pop(connection))
             connection.close()
 
-    def _answer_all(self, channel: Served, session: Session) -> None:
+    def _answer_all(self, channel: ClientConnection, session: Session) -> None:
         request = 0
         try:
             request, kind, payload = channel.receive(HELLO_MAX)
@@ -192,7 +192,7 @@ class ThreadServer:
             gathers = self._batcher is not None and channel.plain
             about = welcome(self._db, gathers=gathers, gathers_reads=gathers)
             channel.send(request, WELCOME, about)
-            channel.greeted = True
+            channel.handshake_done = True
             self._clients.add(channel)
             while True:
                 request, kind, payload = channel.receive()
@@ -206,17 +206,19 @@ class ThreadServer:
             logger.warning("a connection was refused: %s", error)
             channel.send(request, ERROR, encoded(error_data(error)))
 
-    def _answer(self, channel: Served, request: int, payload: bytes, session: Session) -> None:
+    def _answer(
+        self, channel: ClientConnection, request: int, payload: bytes, session: Session
+    ) -> None:
         batcher = self._batcher
-        if request == MULTIPLEX and channel.plain and not channel.shared:
-            channel.shared = True
+        if request == MULTIPLEX and channel.plain and not channel.multiplexed:
+            channel.multiplexed = True
             with self._lock:
                 self._shared.add(channel)
         closed = self._closed
         if batcher is not None:
             batched = not closed and batcher.begin(payload, channel, request)
             if not (batched and channel.has_next()):
-                channel.send_held()
+                channel.send_buffered()
                 batcher.flush()
             if batched:
                 return

@@ -1,5 +1,8 @@
-"""A memory-only database has its changes only while somebody watches. Here they stay for a while
-after a client's connection has ended, so that it can come back and go on where it was."""
+"""Retains the change history of a memory-only database after a watching client disconnects.
+
+Such a database keeps its changes only while it is being watched. Retaining them briefly lets the
+client reconnect and resume.
+"""
 
 from __future__ import annotations
 
@@ -11,32 +14,32 @@ from velocity._core.waiting import Wait
 from velocity.py.embedded.collection import Collection
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 
-LINGER = 10.0  # seconds
+RETENTION = 10.0  # seconds
 
-_kept: dict[Any, Wait] = {}  # by engine: ends the lingering early
-_lock = native_lock()  # guards it
+_retained: dict[Any, Wait] = {}  # by engine; ends the retention early
+_lock = native_lock()  # guards _retained
 
 
-def linger(collection: Collection) -> None:
-    """Keep the changes of a collection's database, from now on for LINGER seconds."""
+def retain_changes(collection: Collection) -> None:
+    """Retain the changes of a collection's database for the next RETENTION seconds."""
     engine: Any = collection._engine.root
     if engine.data_dir is not None:
-        return  # its log has them
+        return  # its log retains them
     try:
         reader = ChangeReader(collection)
-    except VelocityError:  # it is closed, say
+    except VelocityError:  # for example, the database is closed
         return
     replaced = Wait()
     with _lock:
-        before, _kept[engine] = _kept.get(engine), replaced
-    BackgroundThread("velocity-linger", _keep, engine, reader, replaced)
+        before, _retained[engine] = _retained.get(engine), replaced
+    BackgroundThread("velocity-linger", _retain, engine, reader, replaced)
     if before is not None:
         before.end()
 
 
-def _keep(engine: Any, reader: ChangeReader, replaced: Wait) -> None:
-    replaced.wait(LINGER)
+def _retain(engine: Any, reader: ChangeReader, replaced: Wait) -> None:
+    replaced.wait(RETENTION)
     with _lock:
-        if _kept.get(engine) is replaced:
-            del _kept[engine]
+        if _retained.get(engine) is replaced:
+            del _retained[engine]
     reader.stop()

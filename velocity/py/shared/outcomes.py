@@ -48,8 +48,10 @@ class MarkFile:
         self.recovered = {instance: sequence for instance, sequence in owners if any(instance)}
 
     def proves_no_effect(self, slot: int, turn: int, request: int) -> bool:
-        """Whether the last request of a connection was not applied. Requires: another owner has
-        taken the place of this file's."""
+        """Whether the last request of a connection was not applied.
+
+        The owner of this file must have been replaced by another.
+        """
         data = os.pread(self._fd, MARK_SIZE, HEADER + slot * MARK_SIZE)
         marked_turn, marked_request, sequence, changed_catalog = read_mark(data)
         if marked_turn != turn:  # another connection has overwritten the mark
@@ -65,7 +67,7 @@ class MarkFile:
 
 
 def current_marks(directory: str) -> MarkFile | None:
-    """None: there is no usable file, and more outcomes are unknown."""
+    """Open the current file, or return None if it is unusable. More outcomes are then unknown."""
     try:
         return MarkFile(directory)
     except (OSError, ValueError) as error:
@@ -74,8 +76,10 @@ def current_marks(directory: str) -> MarkFile | None:
 
 
 def create_marks(directory: str, instance: bytes, recovered: int) -> memoryview | None:
-    """Replace the file, as a new owner that has recovered the log up to this sequence. Returns the
-    marks for the core, or None if the disk is full. Raises StorageError."""
+    """Replace the file for a new owner, which has recovered the log up to sequence `recovered`.
+
+    Returns the marks for the core, or None if the disk is full. Raises StorageError.
+    """
     path = os.path.join(directory, NAME)
     before = current_marks(directory)
     earlier = {} if before is None else {before.instance: recovered, **before.recovered}

@@ -1,6 +1,7 @@
-"""The time, ids and random numbers of a replicated log: applying it must give all nodes the same.
+"""Deterministic time, IDs and random numbers, so that all nodes apply the Raft log identically.
 
-Only the thread that applies an entry sees them. Elsewhere there are the clock and random numbers.
+They affect only the thread that is applying an entry. Other threads get the real clock and real
+random numbers.
 """
 
 from __future__ import annotations
@@ -14,54 +15,54 @@ from velocity._core.engine import set_fixed_time
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
-class _Said(threading.local):
-    ns = 0  # since 1970; 0: nothing is said
-    ids = 0  # that were made at this time
+class _FixedTime(threading.local):
+    ns = 0  # since 1970; 0 if the time is not fixed
+    ids = 0  # IDs generated at this time
     generator: random.Random | None = None  # seeded with the time, on first use
 
 
-_said = _Said()
+_fixed = _FixedTime()
 
 
 class fixed_time:
-    """What this thread does meanwhile happens at that time."""
+    """Fixes the time for the current thread within a `with` block."""
 
     def __init__(self, ns: int) -> None:
         self._ns = ns
 
     def __enter__(self) -> None:
-        _said.ns, _said.ids, _said.generator = self._ns, 0, None
+        _fixed.ns, _fixed.ids, _fixed.generator = self._ns, 0, None
         set_fixed_time(self._ns)
 
     def __exit__(self, *_: object) -> None:
-        _said.ns = 0
+        _fixed.ns = 0
         set_fixed_time(0)
 
 
 def is_applying() -> bool:
-    """Whether this thread is applying a call of the log."""
-    return _said.ns != 0
+    """Whether this thread is applying a call from the Raft log."""
+    return _fixed.ns != 0
 
 
 def random_fraction() -> float:
-    """A random number in [0, 1). For one seed all versions of Python give the same sequence."""
-    if not _said.ns:
+    """Return a random number in [0, 1). A seed gives the same sequence in every Python version."""
+    if not _fixed.ns:
         return random.random()
-    if _said.generator is None:
-        _said.generator = random.Random(_said.ns)
-    return _said.generator.random()
+    if _fixed.generator is None:
+        _fixed.generator = random.Random(_fixed.ns)
+    return _fixed.generator.random()
 
 
 def now() -> datetime:
-    if _said.ns:
-        return _EPOCH + timedelta(microseconds=_said.ns // 1000)
+    if _fixed.ns:
+        return _EPOCH + timedelta(microseconds=_fixed.ns // 1000)
     return datetime.now(timezone.utc)
 
 
 def next_number() -> int | None:
-    """A number of 128 bits for a new id, which rises; None: take a random one."""
-    if not _said.ns:
+    """Return an increasing 128-bit number for a new ID, or None if the time is not fixed."""
+    if not _fixed.ns:
         return None
-    _said.ids += 1
-    milliseconds, rest = divmod(_said.ns, 1_000_000)
-    return milliseconds << 80 | rest << 60 | _said.ids
+    _fixed.ids += 1
+    milliseconds, rest = divmod(_fixed.ns, 1_000_000)
+    return milliseconds << 80 | rest << 60 | _fixed.ids

@@ -1,4 +1,4 @@
-"""Values outside the core: copies, and equality as the core means it."""
+"""Copying and comparison of values, with the core's definition of equality."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from velocity._core.errors import SchemaError
 
-DEPTH_MAX = 200  # levels: more than a document may have, with room for what a pipeline wraps it in
+DEPTH_MAX = 200  # above the limit for documents, to allow for wrapping by a pipeline
 
 
 class HasFields(Protocol):
@@ -18,13 +18,13 @@ class HasFields(Protocol):
 
 
 _IMMUTABLE = frozenset({str, int, float, bool, bytes, type(None)})
-_PLAINLY_EQUAL = frozenset({str, int, bool, bytes, type(None)})  # == of two of one of these will do
+_PLAINLY_EQUAL = frozenset({str, int, bool, bytes, type(None)})  # within one type, == suffices
 
 
 def copied(value: Any, depth: int = 0) -> Any:
-    """A copy whose objects and lists are the caller's own; other values are immutable.
+    """Return a deep copy of all objects and lists. Other values are immutable.
 
-    Raises SchemaError for what is nested deeper than any document, as what contains itself is.
+    Raises SchemaError if the value is nested deeper than any document can be, or contains itself.
     """
     if type(value) in _IMMUTABLE:
         return value
@@ -40,8 +40,8 @@ def copied(value: Any, depth: int = 0) -> Any:
 def values_equal(a: Any, b: Any) -> bool:
     """Whether two values are equal.
 
-    Numbers compare across int and float, a bool is not a number, NaN equals NaN, a tuple is a
-    list, objects compare whatever the order of their fields.
+    Numbers compare across int and float, a bool is not a number, NaN equals NaN, a tuple equals a
+    list, and the order of an object's fields is ignored.
     """
     if type(a) is type(b) and type(a) in _PLAINLY_EQUAL:
         return bool(a == b)
@@ -58,17 +58,19 @@ def values_equal(a: Any, b: Any) -> bool:
             return False
         return all(name in b and values_equal(value, b[name]) for name, value in a.items())
     if isinstance(a, datetime) and isinstance(b, datetime):
-        return _are_one_instant(a, b)
+        return _same_instant(a, b)
     return bool(a == b)
 
 
-def _are_one_instant(a: datetime, b: datetime) -> bool:
-    """Whether two times are the same instant. Python says no if a zone has one of them twice (PEP
-    495)."""
-    east, other = a.utcoffset(), b.utcoffset()
-    if east is None or other is None:
+def _same_instant(a: datetime, b: datetime) -> bool:
+    """Whether two datetimes are the same instant.
+
+    Python's == is false across time zones if one of them is ambiguous (PEP 495).
+    """
+    offset, other = a.utcoffset(), b.utcoffset()
+    if offset is None or other is None:
         return False
-    return a.replace(tzinfo=None) - b.replace(tzinfo=None) == east - other
+    return a.replace(tzinfo=None) - b.replace(tzinfo=None) == offset - other
 
 
 def is_object(value: Any) -> bool:

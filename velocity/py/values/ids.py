@@ -1,8 +1,7 @@
-"""Ids for documents that are added without one: 26 characters that sort by the time they were made.
+"""Generated document IDs: 26 characters that sort by creation time.
 
-48 bits of milliseconds and 80 random bits in Crockford's base 32, as the ULID specification has it.
-Within a process each id is greater than the one before, whatever the clock does. Any thread may
-call.
+An ID is a ULID: 48 bits of milliseconds and 80 random bits in Crockford's base 32. Within a process
+each ID is greater than the previous one, even if the clock goes back. Thread-safe.
 """
 
 from __future__ import annotations
@@ -17,22 +16,22 @@ from velocity.py.values.clock import next_number
 _DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 _PAIRS = [a + b for a in _DIGITS for b in _DIGITS]  # ten bits at a time
 _RANDOM_BITS = 80
-_STEP_BITS = 32  # two ids of one millisecond are this far apart at most, so they cannot be guessed
+_STEP_BITS = 32  # IDs within one millisecond differ by a random step, so they cannot be guessed
 
 _lock = native_lock()
 _last = 0
 
 
 def encode(number: int) -> str:
-    """128 bits as 26 characters that sort as the number does."""
+    """Encode 128 bits as 26 characters that sort in numeric order."""
     return "".join([_PAIRS[number >> shift & 0x3FF] for shift in range(120, -1, -10)])
 
 
 def new_id() -> str:
-    """A new id, greater than every one this process made before."""
+    """Return an ID that is greater than all previous ones of this process."""
     global _last
-    if (said := next_number()) is not None:
-        return encode(said)
+    if (deterministic := next_number()) is not None:
+        return encode(deterministic)
     detect_fork()
     start = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
     step = 1 + secrets.randbits(_STEP_BITS)

@@ -1,7 +1,7 @@
 """Defines the order of values of all types, and what counts as a number.
 
-null < numbers < strings < objects < arrays < bytes < bools < times; numbers compare exactly across
-int and float, NaN before all others. Equal values, and only they, have equal keys.
+null < numbers < strings < objects < arrays < bytes < booleans < datetimes. Numbers compare exactly
+across int and float, with NaN first. Two values have equal keys if and only if they are equal.
 """
 
 from __future__ import annotations
@@ -27,11 +27,13 @@ def is_integer(value: Any) -> bool:
 
 
 def compound_key(parts: Iterable[tuple[Any, int]]) -> bytes:
-    """The key of (value, direction) pairs. It sorts by the first pair, then by the second, and so
-    on; -1 is descending."""
+    """Return the key of (value, direction) pairs, which sorts by each in turn.
+
+    A direction of -1 is descending.
+    """
     return b"".join([order_key(value, direction < 0) for value, direction in parts])
 
 
 def as_integer(value: Any) -> Any:
-    """Turn a whole float into an int. Other values stay as they are."""
+    """Convert an integral float to an int, and return any other value unchanged."""
     return int(value) if isinstance(value, float) and value.is_integer() else value

@@ -13,11 +13,11 @@ from typing import NamedTuple
 from velocity._core.errors import ConfigError
 
 UNIX = "unix:"
-PATH_MAX = 107 if sys.platform == "linux" else 103  # bytes of a socket's path that the kernel takes
+PATH_MAX = 107 if sys.platform == "linux" else 103  # bytes in a socket path
 
 
 class Address(NamedTuple):
-    """text: as it was given. path: of a unix socket; else host and port."""
+    """A parsed address: `path` for a Unix socket, else `host` and `port`. `text` is the input."""
 
     text: str
     path: str | None = None
@@ -25,22 +25,22 @@ class Address(NamedTuple):
     port: int = 0
 
     @property
-    def stays_here(self) -> bool:
-        """Whether what is sent there surely does not leave this machine."""
+    def is_local(self) -> bool:
+        """Whether traffic to this address is guaranteed to stay on this machine."""
         if self.path is not None or self.host == "localhost":
             return True
         try:
             return ipaddress.ip_address(self.host).is_loopback
-        except ValueError:  # a name, which may come to mean another machine
+        except ValueError:  # a host name may resolve to another machine
             return False
 
     def anchored(self) -> Address:
-        """The same address, whatever the working directory becomes."""
+        """Return an equivalent address that does not depend on the working directory."""
         return self if self.path is None else self._replace(path=os.path.abspath(self.path))
 
-    def refuse_open(self, tls: object, insecure: bool) -> None:
-        """Raise ConfigError when others could read along."""
-        if not (self.stays_here or tls or insecure):
+    def require_tls(self, tls: object, insecure: bool) -> None:
+        """Raise ConfigError for a non-loopback address without TLS, unless `insecure` is set."""
+        if not (self.is_local or tls or insecure):
             raise ConfigError(
                 f"{self.text}: is beyond this machine, so it needs tls=TLSConfig(...); "
                 "insecure=True does without, and everybody on the way can read and change all"
@@ -54,7 +54,7 @@ class Address(NamedTuple):
 
 
 def address_of(text: str) -> Address:
-    """Read an address. Raises ConfigError that says what is allowed."""
+    """Parse an address. Raises ConfigError if it is invalid."""
     if not isinstance(text, str):
         raise ConfigError(f"address: wants a str, not {type(text).__name__}")
     if text.startswith(UNIX):
@@ -76,7 +76,7 @@ def address_of(text: str) -> Address:
 
 @contextmanager
 def reachable(path: str) -> Iterator[str]:
-    """The path in a form that the kernel takes, however long it is."""
+    """Yield an equivalent socket path that is within the kernel's length limit."""
     if len(os.fsencode(path)) <= PATH_MAX:
         yield path
         return

@@ -1,7 +1,7 @@
-"""Keeps `default`, which converts the values of documents, away from the other arguments of a call.
+"""Shields the arguments of a call from `default`, which is meant for document values only.
 
-A document is a mapping or a model. So a duration or a container that is not inside one belongs to
-the call: a time to live, or the ids, fields or operations that it is about.
+A document is a mapping or a model. A duration or container outside of one therefore belongs to the
+call: a time to live, or a list of IDs, fields or operations.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, MappingView, Sequence, Set
 from datetime import timedelta
 from typing import Any, NamedTuple
 
-DEPTH = 3  # of containers in an argument: operations, one operation, its collection
+DEPTH = 3  # nesting in an argument: operations, one operation, its collection
 
 
 class Verbatim(NamedTuple):
@@ -20,7 +20,7 @@ class Verbatim(NamedTuple):
 
 
 def shielded(argument: Any, depth: int = DEPTH) -> Any:
-    """The argument with its durations as Verbatim, and its containers as lists or tuples."""
+    """Return the argument with its durations as Verbatim and its containers as lists or tuples."""
     if isinstance(argument, timedelta):
         return Verbatim(argument)
     is_container = isinstance(argument, (Iterator, MappingView, Sequence, Set))
@@ -33,5 +33,5 @@ def shielded(argument: Any, depth: int = DEPTH) -> Any:
 def shielded_call(
     args: Sequence[Any], kwargs: Mapping[str, Any]
 ) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """All arguments of a call."""
+    """Apply `shielded` to all arguments of a call."""
     return tuple(map(shielded, args)), {name: shielded(each) for name, each in kwargs.items()}

@@ -1,5 +1,7 @@
-"""Errors as they travel: the class's name, its arguments and attributes. Only classes known here
-are made, the database's own and Python's."""
+"""Serialization of errors as class name, arguments and attributes.
+
+Only VelocityDB's own and Python's built-in classes are instantiated.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +21,13 @@ _KNOWN: dict[str, type[Exception]] = {
 
 
 def error_data(error: Exception) -> dict[str, Any]:
-    """What makes the same error elsewhere. Of one with a class of its own, the nearest known."""
+    """Serialize an error. An unknown class is replaced by its nearest known base class."""
     kind = next(each for each in type(error).__mro__ if _KNOWN.get(each.__name__) is each)
     return {"type": kind.__name__, "args": list(error.args), "attributes": dict(vars(error))}
 
 
 def error_of(data: dict[str, Any]) -> Exception:
-    """The error that error_data has described."""
+    """Deserialize the result of `error_data`."""
     kind = _KNOWN.get(str(data.get("type")), VelocityError)
     args = data.get("args") or []
     error = kind(*args)

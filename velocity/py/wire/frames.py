@@ -1,6 +1,7 @@
-"""Frames: what goes over a connection, in both directions. docs/formats.md has the bytes.
+"""Message framing, in both directions. docs/formats.md has the layout.
 
-A message that is too large for one frame goes in pieces, which have MORE but for the last.
+A message that is too large for one frame is split into fragments. All but the last have the flag
+MORE.
 """
 
 from __future__ import annotations
@@ -15,27 +16,27 @@ from velocity._core.errors import UnavailableError
 from velocity.py.runtime.threads import closed_on_fork
 
 HELLO, WELCOME, ERROR, CALL, RESULT, CANCEL, PEER, MAILBOX = range(1, 9)
-READ, APPLY = 16, 17  # of documents; the core answers them
+READ, APPLY = 16, 17  # document requests that the core serves directly
 MULTIPLEX = 2  # a request with this id announces concurrent requests on its connection
-MORE = 1  # flag: another piece of this message follows
+MORE = 1  # flag: another fragment of this message follows
 
 MAGIC = b"VELWIRE1"
 PROTOCOL = 1
 
-HEADER = struct.Struct("<IIBBH")  # size of what follows this field, request, kind, flags, zero
-REST = HEADER.size - 4  # of the header, after the size
-FRAME_MAX = (16 << 20) + (64 << 10)  # bytes after the size
-PIECE = 1 << 20  # bytes of a message in one frame
-MESSAGE_MAX = 1 << 30  # bytes of a message in all its pieces
-AT_ONCE = 64 << 10  # bytes that are asked of a socket
+HEADER = struct.Struct("<IIBBH")  # size after this field, request ID, kind, flags, zero
+HEADER_TAIL = HEADER.size - 4  # header bytes after the size field
+FRAME_MAX = (16 << 20) + (64 << 10)  # bytes after the size field
+FRAGMENT_SIZE = 1 << 20  # maximum payload bytes in a frame that is sent
+MESSAGE_MAX = 1 << 30  # maximum bytes in a reassembled message
+BUFFER_SIZE = 64 << 10  # bytes per socket read or buffered write
 
 
 class FrameError(UnavailableError):
-    """What came is no frame: the connection is of no more use."""
+    """The peer violated the protocol, and the connection is unusable."""
 
 
 class Message(NamedTuple):
-    """All pieces of a message together."""
+    """A reassembled message."""
 
     request: int
     kind: int
@@ -43,95 +44,103 @@ class Message(NamedTuple):
 
 
 def framed(request: int, kind: int, payload: bytes) -> bytes:
-    """The frames of a message."""
-    if len(payload) <= PIECE:
-        return HEADER.pack(REST + len(payload), request, kind, 0, 0) + payload
-    return b"".join(_pieces(request, kind, payload))
+    """Encode a message as frames."""
+    if len(payload) <= FRAGMENT_SIZE:
+        return HEADER.pack(HEADER_TAIL + len(payload), request, kind, 0, 0) + payload
+    return b"".join(_fragments(request, kind, payload))
 
 
-def _pieces(request: int, kind: int, payload: bytes) -> Iterator[bytes | memoryview]:
+def _fragments(request: int, kind: int, payload: bytes) -> Iterator[bytes | memoryview]:
     whole = memoryview(payload)
-    for at in range(0, len(payload), PIECE):
-        piece = whole[at : at + PIECE]
-        more = MORE if at + PIECE < len(payload) else 0
-        yield HEADER.pack(REST + len(piece), request, kind, more, 0)
-        yield piece
+    for at in range(0, len(payload), FRAGMENT_SIZE):
+        fragment = whole[at : at + FRAGMENT_SIZE]
+        more = MORE if at + FRAGMENT_SIZE < len(payload) else 0
+        yield HEADER.pack(HEADER_TAIL + len(fragment), request, kind, more, 0)
+        yield fragment
 
 
 class Channel:
-    """Messages over a connected socket. One thread at a time sends, and one receives."""
+    """Messages over a connected socket. One thread at a time may send, and one may receive."""
 
     def __init__(self, connected: socket.socket) -> None:
         self.socket = closed_on_fork(connected)
         self.plain = type(connected) is socket.socket  # no TLS
-        self._come = bytearray()  # and not looked at yet
-        self.begun = False  # a message has come in part
+        self._buffer = bytearray()  # received but not yet parsed
+        self.mid_message = False  # part of a message has been received
 
     def __del__(self) -> None:
         self.close()
 
     def send(self, request: int, kind: int, payload: bytes) -> None:
-        if len(payload) <= PIECE:
+        if len(payload) <= FRAGMENT_SIZE:
             self.write(framed(request, kind, payload))
             return
-        for piece in _pieces(request, kind, payload):
-            self.write(piece)
+        for fragment in _fragments(request, kind, payload):
+            self.write(fragment)
 
     def write(self, frames: bytes | memoryview) -> None:
         self.socket.sendall(frames)
 
     def write_now(self, frames: bytes) -> bytes:
-        """Send what goes without waiting; what is left. Not for TLS."""
+        """Send without blocking, and return the unsent remainder. Not for TLS."""
         try:
-            return frames[os.write(self.socket.fileno(), frames) :]  # a timeout has it not block
+            # A socket with a timeout is in non-blocking mode.
+            return frames[os.write(self.socket.fileno(), frames) :]
         except BlockingIOError:
             return frames
 
     def has_next(self) -> bool:
-        """Whether a frame has come already that `receive` will look at."""
-        come = self._come
-        return len(come) >= HEADER.size and len(come) >= HEADER.unpack_from(come)[0] + 4
+        """Whether a complete frame is already buffered."""
+        buffer = self._buffer
+        return len(buffer) >= HEADER.size and len(buffer) >= HEADER.unpack_from(buffer)[0] + 4
 
     def receive(self, most: int = MESSAGE_MAX) -> Message:
-        """The next message, of at most so many bytes. Raises EOFError when the other side has
-        ended, FrameError for what is no message."""
-        self.begun = bool(self._come)
+        """Return the next message, of at most `most` bytes.
+
+        Raises EOFError if the peer has closed the connection, and FrameError for invalid data.
+        """
+        self.mid_message = bool(self._buffer)
         request, kind, flags, payload = self._frame(most)
         if not flags & MORE:
-            return tuple.__new__(Message, (request, kind, payload))  # in a third of the time
-        pieces, size = [payload], len(payload)
+            return tuple.__new__(Message, (request, kind, payload))  # three times as fast
+        fragments, size = [payload], len(payload)
         while flags & MORE:
-            again, same, flags, payload = self._frame(most)
+            next_request, next_kind, flags, payload = self._frame(most)
             size += len(payload)
-            if (again, same) != (request, kind) or size > most:
+            if (next_request, next_kind) != (request, kind) or size > most:
                 raise FrameError("pieces of a message that do not go together, or too many")
-            pieces.append(payload)
-        return Message(request, kind, b"".join(pieces))
+            fragments.append(payload)
+        return Message(request, kind, b"".join(fragments))
 
-    def put_back(self, come: bytes) -> None:
-        """What another has received from the socket, which `receive` looks at first."""
-        self._come += come
+    def put_back(self, buffer: bytes) -> None:
+        """Buffer data that the caller has read from the socket itself, for the next `receive`."""
+        self._buffer += buffer
 
     def _frame(self, most: int) -> tuple[int, int, int, bytes]:
-        come = self._come
-        if len(come) < HEADER.size:
-            self._gather(HEADER.size)
-        size, request, kind, flags, zero = HEADER.unpack_from(come)
-        if not REST <= size <= FRAME_MAX or size > REST + most or flags & ~MORE or zero:
+        buffer = self._buffer
+        if len(buffer) < HEADER.size:
+            self._fill(HEADER.size)
+        size, request, kind, flags, zero = HEADER.unpack_from(buffer)
+        if (
+            not HEADER_TAIL <= size <= FRAME_MAX
+            or size > HEADER_TAIL + most
+            or flags & ~MORE
+            or zero
+        ):
             raise FrameError("what came is no frame of VelocityDB")
-        end = HEADER.size - REST + size
-        if len(come) < end:
-            self._gather(end)
-        payload = bytes(memoryview(come)[HEADER.size : end])
-        del come[:end]
+        end = HEADER.size - HEADER_TAIL + size
+        if len(buffer) < end:
+            self._fill(end)
+        payload = bytes(memoryview(buffer)[HEADER.size : end])
+        del buffer[:end]
         return request, kind, flags, payload
 
-    def _gather(self, size: int) -> None:
-        """Receive until so many bytes are there."""
-        come = self._come
-        while len(come) < size:
-            come += self._receive_some(max(AT_ONCE, min(size - len(come), PIECE)))
-            self.begun = True
+    def _fill(self, size: int) -> None:
+        """Receive until `size` bytes are buffered."""
+        buffer = self._buffer
+        while len(buffer) < size:
+            buffer += self._receive_some(max(BUFFER_SIZE, min(size - len(buffer), FRAGMENT_SIZE)))
+            self.mid_message = True
 
     def _receive_some(self, size: int) -> bytes:
         more = self.socket.recv(size)

@@ -1,4 +1,4 @@
-"""How a connection begins: the client says which protocols it speaks, the server chooses one."""
+"""The handshake: the client offers a range of protocol versions, and the server chooses one."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ from velocity.py.wire.errors import error_data, error_of
 from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError
 from velocity.py.wire.values import decoded, encoded
 
-_HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest protocol, the client's random name
-WELCOME_HEAD = struct.Struct("<HH")  # protocol, zero
+_HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest version, the client's random name
+WELCOME_HEAD = struct.Struct("<HH")  # protocol version, zero
 
-HELLO_MAX = 4096  # bytes: who has not said HELLO yet is trusted with no more
+HELLO_MAX = 4096  # bytes that a client may send before its handshake is accepted
 STOPS = "the server stops: connect again, or to another"
 STOP_NOTICE = encoded(error_data(UnavailableError(STOPS, "not-applied")))  # payload of an ERROR
 
 
 def hello(name: bytes) -> bytes:
-    """The payload of HELLO. name: 16 random bytes."""
+    """Return the payload of HELLO. `name` is 16 random bytes."""
     return _HELLO.pack(MAGIC, PROTOCOL, PROTOCOL, name) + encoded({})
 
 
 def check_hello(payload: bytes) -> None:
-    """Raises FrameError for a client that cannot be served."""
+    """Raise FrameError if the client is invalid or incompatible."""
     if len(payload) < _HELLO.size or not payload.startswith(MAGIC):
         raise FrameError("what came is not from a client of VelocityDB")
     _, lowest, highest, _ = _HELLO.unpack_from(payload)
@@ -36,12 +36,15 @@ def check_hello(payload: bytes) -> None:
 
 
 def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
-    """What the server says of itself in its answer to HELLO. Raises its refusal, EOFError for one
-    that stops, or FrameError for one that cannot serve this client."""
+    """Decode the server's reply to HELLO.
+
+    Raises the server's error if it rejects the client, EOFError if it is shutting down, and
+    FrameError if it is invalid or incompatible.
+    """
     refused = kind == ERROR
-    stranger = FrameError("what answers there is no server of VelocityDB")
+    invalid = FrameError("what answers there is no server of VelocityDB")
     if not refused and (kind != WELCOME or len(payload) < WELCOME_HEAD.size):
-        raise stranger
+        raise invalid
     if not refused and (chosen := WELCOME_HEAD.unpack_from(payload)[0]) != PROTOCOL:
         raise FrameError(
             f"the server speaks protocol {chosen}, this client {PROTOCOL}: "
@@ -50,9 +53,9 @@ def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
     try:
         about = decoded(payload if refused else payload[WELCOME_HEAD.size :])
     except ValueError:
-        raise stranger from None
+        raise invalid from None
     if not about.keys() >= ({"type"} if refused else {"instance", "calls_only", "storage_mode"}):
-        raise stranger
+        raise invalid
     if refused:
         error = error_of(about)
         raise EOFError("the server stops") if str(error) == STOPS else error

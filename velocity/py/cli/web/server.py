@@ -55,7 +55,7 @@ class PageServer:
         Raises ConfigError, and StorageError when the address is taken."""
         if address.path is not None:
             raise ConfigError(f"{address.text}: browsers reach no unix socket: use HOST:PORT")
-        if not address.stays_here and not (token and certificate):
+        if not address.is_local and not (token and certificate):
             raise ConfigError(
                 f"{address.text}: is beyond this machine, so the page needs a certificate with its "
                 "key, and a token"

@@ -18,7 +18,7 @@ from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
 from velocity.py.embedded.collection import Collection
-from velocity.py.server.connection import Served
+from velocity.py.server.connection import ClientConnection
 from velocity.py.server.session import handle_of
 from velocity.py.wire.values import decoded
 
@@ -42,7 +42,7 @@ class RequestBatcher:
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
         self._handles: dict[str, Collection] = {}  # the replica's handles of replicated collections
 
-    def begin(self, payload: bytes, connection: Served, request: int) -> bool:
+    def begin(self, payload: bytes, connection: ClientConnection, request: int) -> bool:
         if len(payload) > CALL_MAX or is_merge(payload):
             return False
         try:
@@ -54,7 +54,7 @@ class RequestBatcher:
                 return self._begin_read(name, number, args[0], connection, request)
             if method not in WRITES or self._find(name, number) is None:
                 return False
-            if self._needs_extra_acks(name) or not connection.leave():
+            if self._needs_extra_acks(name) or not connection.defer_reply():
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
             return False  # the ordinary path raises the proper error
@@ -82,17 +82,17 @@ class RequestBatcher:
         return collection
 
     def _begin_read(
-        self, name: str, number: int, id: Any, connection: Served, request: int
+        self, name: str, number: int, id: Any, connection: ClientConnection, request: int
     ) -> bool:
         can_read_locally = self._node.can_read_locally()
         collection = self._find(name, number)
         if collection is None:
             return False
         if can_read_locally:
-            connection.send_soon(request, *encode_reply(collection.get(id)))
+            connection.buffer_reply(request, *encode_reply(collection.get(id)))
             return True
         document = self._node.replica.quorum_read_key(name, id)
-        if not connection.shared or not connection.leave():
+        if not connection.multiplexed or not connection.defer_reply():
             return False
         call = ServedRead(document, connection, request, steady_clock() + self._timeout)
         call.read = partial(self._read, name, number, id)

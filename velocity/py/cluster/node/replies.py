@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 
 from velocity._core.waiting import Call, WakeQueue, answer_calls, wake_tasks
 from velocity.py.cluster.state.replica import Failure, Reply
-from velocity.py.server.connection import Served
+from velocity.py.server.connection import ClientConnection
 from velocity.py.server.dispatch import reply_of
 
 
@@ -26,9 +26,9 @@ class Replies:
         for place, answered in places.items():
             if place is None:
                 self.line.wake([call.request for call in answered])
-            elif isinstance(place, Served):
+            elif isinstance(place, ClientConnection):
                 for call in answered:
-                    place.owe(call.request, *encode_reply(call.reply))
+                    place.queue_reply(call.request, *encode_reply(call.reply))
                 place.flush()
             else:
                 wake_tasks(place, [call.request for call in answered])

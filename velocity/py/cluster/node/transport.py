@@ -18,7 +18,7 @@ from velocity.py.cluster.raft.messages import Message
 from velocity.py.cluster.raft.versions import CODECS, supported_versions
 from velocity.py.config.tls import TLSConfig
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.frames import PEER, PIECE, Channel, FrameError, framed
+from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, Channel, FrameError, framed
 from velocity.py.wire.values import decoded, encoded
 
 logger = logging.getLogger("velocity")
@@ -155,7 +155,7 @@ class _PeerConnection:
         if self._channel is None or not self._channel.plain or self._unsent or self._stopped:
             return False
         payload = CODECS[self._version].pack(message)
-        if len(payload) > PIECE:
+        if len(payload) > FRAGMENT_SIZE:
             return False
         try:
             self._unsent = self._channel.write_now(framed(0, PEER, payload))

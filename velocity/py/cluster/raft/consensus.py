@@ -337,8 +337,10 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self.echo = m["echo"]
 
     def _trim_known_entries(self, m: Message) -> None:
-        """Remove the entries that this log already has from an AppendEntries message. pysyncobj
-        then truncates the log only on a real conflict."""
+        """Remove the entries that this log already has from an AppendEntries message.
+
+        pysyncobj then truncates the log only on a real conflict.
+        """
         log, committed = self.log, self.raftCommitIndex
         previous, entries = m["prevLogIdx"], m["entries"]
         if previous < committed:  # committed entries always match the leader's

@@ -1,1 +1,1 @@
-"""The query planner: which index answers a query, and the cache of plans."""
+"""The query planner: index selection and the plan cache."""

@@ -1,8 +1,8 @@
-"""Queries with "_id", which stands for a document's id. The encoded documents do not hold the id.
+"""Queries on "_id", the document ID, which is not among the encoded fields.
 
-Equality and $in read those documents directly; comparisons walk the ids in their order between two
-bounds. Everything else about ids is judged document by document, on their fields with the id among
-them, after the rest of the filter has been answered as usual.
+Equality and $in read the documents directly, and comparisons scan a range of IDs. Any other
+condition on the ID is evaluated per document, with the ID added to its fields, after the rest of
+the filter has been planned and run as usual.
 """
 
 from __future__ import annotations
@@ -24,15 +24,15 @@ CHUNK = 256  # documents read at a time
 
 
 @dataclass(frozen=True)
-class ByIds:
-    """How a filter that names ids is answered."""
+class IdPlan:
+    """The plan for a filter that refers to the ID."""
 
-    ids: list[str] | None  # these alone, in order
-    low: bytes  # else those from here on
-    high: bytes | None  # to before this one; None: to the end
-    limited: bool  # whether ids or bounds say anything
-    rest: Mapping[str, Any]  # what is asked beside, for the encoded documents
-    exact: bool  # ids, bounds and rest say all that the filter says
+    ids: list[str] | None  # exactly these IDs, sorted
+    low: bytes  # otherwise the range from this ID
+    high: bytes | None  # up to this one, exclusive; None for no bound
+    limited: bool  # whether the IDs or bounds restrict anything
+    rest: Mapping[str, Any]  # the remaining conditions, on the encoded fields
+    exact: bool  # IDs, bounds and rest are equivalent to the filter
 
     @property
     def why(self) -> str:
@@ -43,13 +43,13 @@ class ByIds:
         return "ids are looked at one by one"
 
 
-def plan_by_id(filter: Mapping[str, Any]) -> ByIds:
-    """What a checked filter says about ids."""
+def plan_by_id(filter: Mapping[str, Any]) -> IdPlan:
+    """Extract the conditions on the ID from a validated filter."""
     limits = conditions_of(filter).paths.get(ID, Limits(exact=False))
     rest = {
-        name: wanted
-        for name, wanted in filter.items()
-        if isinstance(name, str) and not names_id({name: wanted})
+        name: condition
+        for name, condition in filter.items()
+        if isinstance(name, str) and not names_id({name: condition})
     }
     exact = limits.exact and set(filter) - set(rest) <= {ID}
     ids, low, high = None, b"", None
@@ -58,44 +58,47 @@ def plan_by_id(filter: Mapping[str, Any]) -> ByIds:
         wanted_ids = {id for id in limits.equal if isinstance(id, str)}
         ids = sorted(wanted_ids, key=_bytes)
     elif not all(isinstance(bound.value, str) for bound in bounds):
-        ids = []  # comparisons are of one type, and ids are strings
+        ids = []  # comparisons match only one type, and IDs are strings
     else:
         if limits.low is not None:
             low = _end(limits.low, not limits.low.included)
         if limits.high is not None:
             high = _end(limits.high, limits.high.included)
-    return ByIds(ids, low, high, limits.usable, rest, exact)
+    return IdPlan(ids, low, high, limits.usable, rest, exact)
 
 
 def _bytes(id: str) -> bytes:
     return id.encode("utf-8", "surrogatepass")
 
 
-def _end(bound: Bound, behind: bool) -> bytes:
-    return _bytes(bound.value) + (b"\0" if behind else b"")
+def _end(bound: Bound, after: bool) -> bytes:
+    return _bytes(bound.value) + (b"\0" if after else b"")
 
 
 def answer_by_id(
     collection: Any, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
-) -> tuple[list[Document], int, ByIds, bool]:
-    """Run the query. Returns the documents, how many were looked at, the plan, and whether they
-    came in the order asked for."""
+) -> tuple[list[Document], int, IdPlan, bool]:
+    """Run the query.
+
+    Returns the documents, the number examined, the plan, and whether they were read in the
+    requested order.
+    """
     whole = Filter(filter)
     plan = plan_by_id(filter)
     by_id = not order or order[0][0] == ID
     reverse = bool(order) and order[0] == (ID, -1)
-    looked = _Counted(_candidates(collection, plan, reverse, order))
-    found = _judged(collection, plan, whole, looked)
+    examined = _Counted(_candidates(collection, plan, reverse, order))
+    found = _matching(collection, plan, whole, examined)
     walked = plan.ids is not None or plan.limited or not plan.rest
-    skip = min(skip, sys.maxsize)  # islice takes no more
+    skip = min(skip, sys.maxsize)  # the limit of islice
     stop = None if limit is None else min(skip + limit, sys.maxsize)
     if by_id and (walked or not order):
-        return list(islice(found, skip, stop)), looked.count, plan, True
+        return list(islice(found, skip, stop)), examined.count, plan, True
     documents = collection._sort_documents(list(found), order)
-    return documents[skip:stop], looked.count, plan, False
+    return documents[skip:stop], examined.count, plan, False
 
 
-def _candidates(collection: Any, plan: ByIds, reverse: bool, order: Sort) -> Iterator[Document]:
+def _candidates(collection: Any, plan: IdPlan, reverse: bool, order: Sort) -> Iterator[Document]:
     if plan.ids is not None:
         ids = plan.ids[::-1] if reverse else plan.ids
         for at in range(0, len(ids), CHUNK):
@@ -107,8 +110,8 @@ def _candidates(collection: Any, plan: ByIds, reverse: bool, order: Sort) -> Ite
         yield from collection._answer(plan.rest, None, (), 0, None)[0]
 
 
-def _judged(
-    collection: Any, plan: ByIds, whole: Filter, documents: Iterable[Document]
+def _matching(
+    collection: Any, plan: IdPlan, whole: Filter, documents: Iterable[Document]
 ) -> Iterator[Document]:
     if not plan.exact:
         for document in documents:
@@ -124,7 +127,7 @@ def _judged(
 
 
 class _Counted:
-    """An iterator that counts what it gives."""
+    """An iterator that counts the documents it yields."""
 
     def __init__(self, documents: Iterator[Document]) -> None:
         self._documents = documents

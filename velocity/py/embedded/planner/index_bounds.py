@@ -1,7 +1,7 @@
-"""Turns ranges of values into ranges of an index's keys (value_key.h).
+"""Converts ranges of values to ranges of index keys (value_key.h).
 
-A key delimits itself and begins with neither 00 nor FF, so all entries that begin with key k lie in
-[k, k + AFTER). In a descending field a key's bytes are inverted, and its ranges turn around.
+A key is self-delimiting and begins with neither 00 nor FF, so all entries with the prefix k lie in
+[k, k + AFTER). In a descending field the bytes of a key are inverted, which reverses its ranges.
 """
 
 from __future__ import annotations
@@ -12,26 +12,29 @@ from velocity._core.document import KEY_CLASSES, order_key
 from velocity._core.engine import AFTER
 from velocity.py.language.conditions import Bound
 
-Range = tuple[bytes, bytes]  # from, and to, which is not in it
+Range = tuple[bytes, bytes]  # inclusive start, exclusive end
 
 _INVERTED = bytes(range(255, -1, -1))
 
 
 def value_key(value: Any, direction: int) -> bytes:
-    """The key of one value in a field of this direction."""
+    """Return the key of a value in a field with this direction."""
     return order_key(value, direction < 0)
 
 
 def range_of(
     low: Bound | None, high: Bound | None, direction: int, whole: bool = False
 ) -> Range | None:
-    """The range of keys between two bounds. One bound may be missing. None if no key can be there.
-    whole: it is of all types, not only of those of the bounds."""
+    """Return the key range between two bounds, or None if it is empty.
+
+    One bound may be missing. With `whole` the range spans all types, not only the type of the
+    bounds.
+    """
     first = order_key(low.value) if low else b""
     last = order_key(high.value) if high else b""
     begin, end = (b"", AFTER) if whole else _class_of(first or last)
     if low and high and not whole and not begin <= last[:1] < end:
-        return None  # of two classes: no value lies between
+        return None  # bounds of different types match nothing
     if direction < 0:
         first, last, low, high = (
             last.translate(_INVERTED),

@@ -1,12 +1,13 @@
-"""Finds out how an index helps a filter and a sort: ranges with all possible matches, and an order.
+"""Determines the key ranges and the order that an index provides for a filter and a sort.
 
-Ranges are in the index's order one after the other. When the fields in front of the sort's are
-limited to several values, each range is in the order of what lies behind these fields: the ranges
-are then merged by that (MongoDB's explode for sort).
+Ranges are in index order. If the fields that precede the sort fields are each restricted to several
+values, every range is sorted by the following fields, and the ranges are merged (MongoDB's "explode
+for sort").
 
-A document has an entry for each element of a list, at one field at most, and no order can be by
-that field. One range of equal values of the field has at most one of the entries; when the ranges
-are merged, those of several are the same behind the prefix, and the core gives them once.
+In a multikey index a document has one entry per array element, in at most one field, and that field
+cannot provide an order. An equality range on the field contains at most one of those entries. When
+ranges are merged, a document's entries are identical after the prefix, and the core returns it
+once.
 """
 
 from __future__ import annotations
@@ -21,16 +22,16 @@ from velocity._core.engine import AFTER, MERGED_MAX, Index
 from velocity.py.embedded.planner.index_bounds import Range, range_of, value_key
 from velocity.py.language.conditions import Conditions
 
-RANGES_MAX = 1_000  # of one index; a filter with more combinations is limited by fewer fields
+RANGES_MAX = 1_000  # per index; a filter with more combinations uses fewer fields
 
-ALL_FIELDS = 0xFFFFFFFF  # the part of multikey_fields that names fields
+ALL_FIELDS = 0xFFFFFFFF  # the bits of multikey_fields that represent fields
 
 Sort = Sequence[tuple[str, int]]
 
 
 @dataclass(frozen=True)
-class Usable:
-    """An index that a plan may use. where: the filter of a partial one."""
+class UsableIndex:
+    """An index that a plan may use. `where` is the filter of a partial index."""
 
     index: Index
     fields: list[tuple[str, int]]
@@ -39,40 +40,40 @@ class Usable:
 
 
 @dataclass
-class Use:
-    """Ranges of one index, and what they give."""
+class IndexUse:
+    """The ranges to read from one index, and their properties."""
 
     multikey: int  # the index's multikey_fields
     ranges: list[Range]  # sorted
-    used: set[str]  # the paths whose limits made the ranges
-    exact: bool  # the ranges say exactly what these limits say
-    values: list[int]  # of each leading field that is limited to single values, how many
-    alike: bool = True  # whether these say so of null as of other values
-    ordered: bool = False  # documents come in the order asked for
-    reverse: bool = False  # when the index is read backwards
-    merged: int = 0  # when ranges are merged by what lies behind so many fields; 0: they are not
-    prefixes: list[int] | None = None  # merged: the size of these fields' keys, of each range
+    used: set[str]  # the paths whose conditions produced the ranges
+    exact: bool  # the ranges are equivalent to those conditions
+    values: list[int]  # the number of values for each leading equality field
+    exact_for_null: bool = True  # `exact` does not depend on whether a value is null
+    ordered: bool = False  # documents are returned in the requested order
+    reverse: bool = False  # the index is read backwards
+    merged: int = 0  # the number of prefix fields if the ranges are merged, else 0
+    prefixes: list[int] | None = None  # if merged, the size of each range's prefix
 
     @property
-    def several(self) -> bool:
-        """Whether one document may come several times."""
+    def has_duplicates(self) -> bool:
+        """Whether a document can appear more than once."""
         single = [at < self.merged or values == 1 for at, values in enumerate(self.values)]
         return (self.multikey & ALL_FIELDS) >> len(single) > 0 or any(
             self.multikey >> at & 1 and not once for at, once in enumerate(single)
         )
 
     @property
-    def keep(self) -> bool:
-        """Whether a filter with other values, but as many, would use the index in the same way."""
-        if self.several or not self.alike:
+    def cacheable(self) -> bool:
+        """Whether a filter with the same number of other values would use the index identically."""
+        if self.has_duplicates or not self.exact_for_null:
             return False
         if self.merged:
             return prod(self.values) <= MERGED_MAX
         return len(self.ranges) == 1 and all(values == 1 for values in self.values)
 
 
-def use_of(index: Usable, conditions: Conditions, sort: Sort, merge: bool = True) -> Use:
-    """merge: ranges may be merged for the order's sake."""
+def use_of(index: UsableIndex, conditions: Conditions, sort: Sort, merge: bool = True) -> IndexUse:
+    """Return how to use an index. `merge` allows merging ranges to provide the order."""
     multikey = index.index.multikey_fields
     order = _order_of(index, conditions, sort, multikey)
     reverse, merged = order or (False, 0)
@@ -88,23 +89,23 @@ def use_of(index: Usable, conditions: Conditions, sort: Sort, merge: bool = True
 
 
 def _ranges_of(
-    index: Usable, conditions: Conditions, multikey: int, merged: int
-) -> tuple[Use, list[int]]:
-    """The ranges of the index, and for each range the size of the keys of its first fields."""
-    heads = [(b"", 0)]  # of ranges, with the size of its prefix
+    index: UsableIndex, conditions: Conditions, multikey: int, merged: int
+) -> tuple[IndexUse, list[int]]:
+    """Return the ranges of the index, and the size of the merge prefix of each."""
+    heads = [(b"", 0)]  # the start of each range, and the size of its prefix
     tail: Range | None = (b"", AFTER)
-    use = Use(multikey, [], set(), True, [])
+    use = IndexUse(multikey, [], set(), True, [])
     for at, (path, direction) in enumerate(index.fields):
         limits = conditions.paths.get(path)
         if limits is None or not limits.usable:
             break
         if limits.whole and limits.bounded and multikey >> at & 1:
-            break  # its entries are of elements
+            break  # the entries are array elements
         if limits.equal is not None:
             keys = sorted({value_key(value, direction) for value in limits.equal})
             if "." in path and multikey >> at & 1:
-                # A list with nothing at the path has the key of null, and is not equal to null.
-                use.alike = False
+                # An array without the path is indexed as null, but does not equal null.
+                use.exact_for_null = False
                 use.exact = use.exact and None not in limits.equal
             if len(heads) * len(keys) > RANGES_MAX:
                 use.exact = False
@@ -118,7 +119,7 @@ def _ranges_of(
             continue
         use.used.add(path)
         if multikey >> at & 1 and limits.low and limits.high:
-            # One element may be above the low bound and another below the high one.
+            # Different elements may satisfy the lower and the upper bound.
             limits, use.exact = replace(limits, high=None), False
         tail = range_of(limits.low, limits.high, direction, limits.whole)
         break
@@ -130,15 +131,18 @@ def _ranges_of(
 
 
 def _order_of(
-    index: Usable, conditions: Conditions, sort: Sort, multikey: int
+    index: UsableIndex, conditions: Conditions, sort: Sort, multikey: int
 ) -> tuple[bool, int] | None:
-    """Whether the index has to be read backwards to give the order asked for, and how many fields
-    are in front of it when they have several values, else 0. None: it does not give the order."""
+    """Return how the index provides the requested order, or None if it does not.
+
+    The result is whether to read it backwards, and the number of prefix fields if they have several
+    values, else 0.
+    """
     fields = index.fields
-    lists = {path for at, (path, _) in enumerate(fields) if multikey >> at & 1}
-    if any(path in lists for path, _ in sort):
+    arrays = {path for at, (path, _) in enumerate(fields) if multikey >> at & 1}
+    if any(path in arrays for path, _ in sort):
         return None
-    # Only what is indexed is known to hold no list, of which one element has the value.
+    # Only indexed paths are known not to hold an array, where one element may match the value.
     constants = conditions.constants().keys() & {path for path, _ in fields}
     left = [(path, direction) for path, direction in sort if path not in constants]
     if not left:
@@ -152,7 +156,7 @@ def _order_of(
     if len(values) < start:
         return None
     directions = zip(fields[start:], left, strict=False)
-    turned = {direction != wanted for (_, direction), (_, wanted) in directions}
-    if len(turned) > 1:
+    reversals = {direction != wanted for (_, direction), (_, wanted) in directions}
+    if len(reversals) > 1:
         return None
-    return turned.pop(), 0 if set(values) <= {1} else start
+    return reversals.pop(), 0 if set(values) <= {1} else start

@@ -1,12 +1,12 @@
-"""The planner: which index, if any, answers a query at least cost.
+"""The cost-based planner: chooses the cheapest access path for a query.
 
-An index is a candidate if the filter limits its first fields, or if it has the order of the sort.
-The index itself counts the entries of its ranges, so there are no statistics that could be out of
-date. The unit of costs is one document read by a scan. The weights are measured.
+An index is a candidate if the filter restricts its leading fields or if it provides the sort order.
+The index counts the entries in its ranges itself, so there are no statistics that can become stale.
+The unit of cost is one document read by a collection scan. The weights are measured.
 
-With a limit, an index that has the requested order is *walked* until enough documents match. The
-length of that walk is estimated from the most selective other index, its *rival*. The estimate is
-wrong when the matches lie far down the order, so a long walk is abandoned for the rival.
+With a limit, an index that provides the order is *walked* until enough documents match. The length
+of the walk is estimated from the most selective other index. That estimate is wrong if the matches
+come late in the order, so a long walk is abandoned in favour of that index.
 
 Source: Selinger et al., Access Path Selection in a Relational Database Management System, 1979.
 """
@@ -22,20 +22,20 @@ from typing import Any
 
 from velocity._core.engine import Index
 from velocity.py.embedded.planner.index_bounds import Range
-from velocity.py.embedded.planner.index_use import Sort, Usable, Use, use_of
+from velocity.py.embedded.planner.index_use import IndexUse, Sort, UsableIndex, use_of
 from velocity.py.language.conditions import Conditions, conditions_of, has_position
 
-INTERSECTED_MAX = 4  # indexes that are tried two by two
+INTERSECTED_MAX = 4  # indexes that are considered for pairwise intersection
 COST_SEEK = 10.0  # finding the first entry of a range
 COST_ENTRY = 0.3  # one entry that is only compared
 COST_FETCH = 5.0  # one entry and its document
 COST_SORT = 4.0  # one document that has to be sorted
-COST_TURN = 0.1  # one entry of merged ranges, for each doubling of their number
-COST_PLAN = 1_000.0  # making a plan: that of an index is mostly kept for all values and numbers
-SLICE = 256  # entries read at a time; then each of the merged ranges is looked up again
-FEW = 2_000  # documents: looking at all of them takes less than making a plan
-MATCHES_RESIDUAL = 0.25  # share of documents that pass conditions no index answers: a guess
-MATCHES_UNKNOWN = 0.1  # the same of a whole filter
+COST_MERGE = 0.1  # one entry of merged ranges, per doubling of their number
+COST_PLAN = 1_000.0  # planning; an index plan is usually cached for all values and sizes
+SLICE = 256  # entries read at a time; each merged range is then sought again
+SMALL_COLLECTION = 2_000  # documents; scanning this many is cheaper than planning
+MATCHES_RESIDUAL = 0.25  # assumed selectivity of conditions that no index covers
+MATCHES_UNKNOWN = 0.1  # assumed selectivity of an entire filter
 
 _NOT_NULL = (str, int, float, bool, bytes, datetime)
 _TYPES: dict[Any, tuple[type, ...]] = {
@@ -46,45 +46,46 @@ _TYPES: dict[Any, tuple[type, ...]] = {
     "binData": (bytes,),
 }
 
-# What a value may be: its types, and bounds, each (value, included), or None.
+# The values that are allowed: their types, and two bounds, each (value, inclusive) or None.
 End = tuple[Any, bool] | None
 Limited = tuple[tuple[type, ...], End, End]
 
 
 @dataclass(frozen=True)
 class Source:
-    """Some ranges of one index, in its order."""
+    """Ranges of one index, in index order."""
 
     index: Index
     ranges: list[Range]
     estimate: int  # entries
-    multikey: int  # fields of the index that had lists when this was planned
-    prefixes: list[int] | None  # Use's
+    multikey: int  # the index's multikey fields at planning time
+    prefixes: list[int] | None  # as in IndexUse
 
 
 @dataclass
 class Plan:
-    """How a query is answered."""
+    """How a query is executed."""
 
     kind: str  # "scan", "index", "union", "intersection"
     sources: list[Source] = field(default_factory=list)
     reverse: bool = False
-    ordered: bool = False  # documents come in the order asked for
-    covered: bool = False  # the ranges say all that the filter says
+    ordered: bool = False  # documents are returned in the requested order
+    covered: bool = False  # the ranges are equivalent to the filter
     multikey: bool = False  # one document may have several entries in the ranges
     cost: float = 0.0
-    limits: frozenset[str] = frozenset()  # paths whose limits made the ranges
-    equals: int = 0  # leading fields of the index that are limited to single values
-    merged: int = 0  # leading fields in front of the order of merged ranges; 0: none are merged
-    unique: bool = False  # there is one document at most
+    limits: frozenset[str] = frozenset()  # the paths whose conditions produced the ranges
+    equals: int = 0  # leading index fields with equality conditions
+    merged: int = 0  # the number of prefix fields if the ranges are merged, else 0
+    unique: bool = False  # at most one document matches
     parts: list[Plan] = field(default_factory=list)  # of a union or intersection: one per source
-    most: int = 2**64 - 1  # documents with which the plan still holds
-    keep: bool = False  # the plan is the same for other values in the filter, but for
-    where: dict[str, Limited] = field(default_factory=dict)  # likewise
-    constants: dict[str, Any] = field(default_factory=dict)  # what a partial index is limited to
+    max_documents: int = 2**64 - 1  # the plan is valid up to this collection size
+    cacheable: bool = False  # valid for other filter values, within `where` and `constants`
+    where: dict[str, Limited] = field(default_factory=dict)  # the values allowed at these paths
+    # The values that a partial index requires.
+    constants: dict[str, Any] = field(default_factory=dict)
     rivals: list[Plan] = field(default_factory=list)  # may be cheaper for other values
-    fallback: Plan | None = None  # takes over when a walk gets too long
-    temporary: bool = False  # it has taken over, and is kept only until the data may have changed
+    fallback: Plan | None = None  # replaces a walk that gets too long
+    temporary: bool = False  # a fallback in use, cached only until the data may have changed
     why: str = ""
     candidates: list[dict[str, Any]] = field(default_factory=list)
 
@@ -94,11 +95,11 @@ class Plan:
 
     @property
     def walks(self) -> bool:
-        """Whether it reads one index until enough documents pass the rest of the filter."""
+        """Whether the plan reads one index in order until enough documents match the filter."""
         return self.kind == "index" and self.ordered and not self.covered and not self.unique
 
     def abandoned(self, values: Mapping[str, Any]) -> Plan:
-        """The plan that takes over from this walk, for a filter with these values at its paths."""
+        """Return the plan that replaces this walk, for a filter with these values at its paths."""
         assert self.fallback is not None
         own = {path: value for path, value in values.items() if path in self.fallback.limits}
         return replace(
@@ -111,16 +112,16 @@ class Plan:
 
 
 class Planner:
-    """Plans queries of one collection as its indexes are now.
+    """Plans queries on one collection with its current indexes.
 
-    implies(where, constants): whether all documents with these constant fields pass a partial
-    index's filter.
+    `implies(where, constants)` returns whether every document with these constant fields matches
+    the filter of a partial index.
     """
 
     def __init__(
         self,
         documents: int,
-        indexes: Sequence[Usable],
+        indexes: Sequence[UsableIndex],
         implies: Callable[[Mapping[str, Any], Mapping[str, Any]], bool],
     ) -> None:
         self.documents = documents
@@ -134,7 +135,7 @@ class Planner:
         sort: Sort,
         wanted: int | None,
     ) -> Plan:
-        """The cheapest plan. wanted: documents that are enough."""
+        """Return the cheapest plan. `wanted` is the number of documents that suffices."""
         usable = [
             (index, plan)
             for index in self.indexes
@@ -169,34 +170,41 @@ class Planner:
         best.why = _reason(best, len(plans))
         return best
 
-    def ranges_alone(self, filter: Mapping[str, Any], conditions: Conditions) -> Plan | None:
-        """A plan whose ranges say all that the filter says, so that entries can be counted without
-        looking at documents: cheaper than any other, however many they are."""
+    def covering_plan(self, filter: Mapping[str, Any], conditions: Conditions) -> Plan | None:
+        """Return a plan whose ranges are equivalent to the filter, if there is one.
+
+        Its entries can be counted without reading documents, which is always cheapest.
+        """
         plans = (self._by_index(index, filter, conditions, (), None) for index in self.indexes)
         return next((plan for plan in plans if plan and plan.covered and not plan.multikey), None)
 
     def _scan(self, filter: Mapping[str, Any], sort: Sort, wanted: int | None) -> Plan:
         documents = float(self.documents)
         share = MATCHES_UNKNOWN if filter else 1.0
-        looked = documents
+        examined = documents
         if wanted is not None and not sort:
-            looked = min(documents, wanted / share)
-        cost = COST_PLAN + looked + (documents * share * COST_SORT if sort else 0.0)
-        plan = Plan("scan", cost=cost, ordered=not sort, keep=not self.indexes)
-        if self.indexes and self.documents <= FEW:  # with other values one of them may do better
-            plan.keep, plan.most = True, FEW
+            examined = min(documents, wanted / share)
+        cost = COST_PLAN + examined + (documents * share * COST_SORT if sort else 0.0)
+        plan = Plan("scan", cost=cost, ordered=not sort, cacheable=not self.indexes)
+        if (
+            self.indexes and self.documents <= SMALL_COLLECTION
+        ):  # an index may be cheaper for other values
+            plan.cacheable, plan.max_documents = True, SMALL_COLLECTION
         return plan
 
     def _by_index(
         self,
-        index: Usable,
+        index: UsableIndex,
         filter: Mapping[str, Any],
         conditions: Conditions,
         sort: Sort,
         wanted: int | None,
         residual: float = MATCHES_RESIDUAL,
     ) -> Plan | None:
-        """residual: the share of its documents that pass conditions it does not answer."""
+        """Plan with one index.
+
+        `residual` is the selectivity of the conditions it does not cover.
+        """
         if index.where and not self._implied(index.where, filter, conditions):
             return None
         use = use_of(index, conditions, sort)
@@ -217,10 +225,10 @@ class Planner:
             other_cost = _cost(afterwards, entries, share, wanted)
             if other_cost < cost:
                 use, cost = afterwards, other_cost
-        keep = (
+        cacheable = (
             use.exact
             and all(conditions.paths[path].exact for path in use.used | implied)
-            and use.keep
+            and use.cacheable
             and implied | set(limited) >= set(partial.paths)
             and not partial.alternatives
             and partial.exact
@@ -234,12 +242,12 @@ class Planner:
             use.reverse,
             use.ordered,
             covered,
-            use.several,
+            use.has_duplicates,
             cost,
             limits=frozenset(use.used),
             equals=len(use.values),
             merged=use.merged,
-            keep=keep,
+            cacheable=cacheable,
             where=limited,
             constants={path: where[path] for path in implied},
             unique=index.unique and len(use.ranges) == 1 and len(use.values) == len(index.fields),
@@ -248,7 +256,7 @@ class Planner:
     def _implied(
         self, where: Mapping[str, Any], filter: Mapping[str, Any], conditions: Conditions
     ) -> bool:
-        """Whether each document that the filter can match is in the partial index."""
+        """Whether every document that can match the filter is in the partial index."""
         if all(name in filter and _same(filter[name], wanted) for name, wanted in where.items()):
             return True
         return self.implies(where, conditions.constants())
@@ -256,8 +264,7 @@ class Planner:
     def _unions(
         self, filter: Mapping[str, Any], conditions: Conditions, sort: Sort, wanted: int | None
     ) -> list[Plan]:
-        """A plan for each $or whose alternatives all have an index: it reads one after the
-        other."""
+        """Return a union plan for each $or in which every branch can use an index."""
         plans = []
         for alternatives in conditions.alternatives:
             parts = [self._best_index(filter, each) for each in alternatives]
@@ -269,7 +276,7 @@ class Planner:
             if sort:
                 cost += entries * MATCHES_RESIDUAL * COST_SORT
             found = [part for part in parts if part is not None]
-            keep = len(conditions.alternatives) == 1 and all(part.keep for part in found)
+            cacheable = len(conditions.alternatives) == 1 and all(part.cacheable for part in found)
             plans.append(
                 Plan(
                     "union",
@@ -278,13 +285,13 @@ class Planner:
                     multikey=True,
                     cost=cost,
                     parts=found,
-                    keep=keep,
+                    cacheable=cacheable,
                 )
             )
         return plans
 
     def _intersections(self, plans: list[Plan], sort: Sort) -> list[Plan]:
-        """Plans that intersect two indexes. Each must remove many documents of the other."""
+        """Return plans that intersect two indexes. They pay off only if both are selective."""
         few = sorted((plan for plan in plans if not plan.unique), key=lambda plan: plan.estimate)
         found = []
         for first, second in combinations(few[:INTERSECTED_MAX], 2):
@@ -301,7 +308,7 @@ class Planner:
                     multikey=first.multikey or second.multikey,
                     cost=cost,
                     parts=[first, second],
-                    keep=first.keep and second.keep,
+                    cacheable=first.cacheable and second.cacheable,
                 )
             )
         return found
@@ -312,8 +319,11 @@ class Planner:
 
 
 def _rivals(best: Plan, plans: list[Plan]) -> list[Plan]:
-    """The plans of single indexes that other values in the filter can make cheaper than the best:
-    for a walk those that limit other fields, and for a plan that sorts the walks."""
+    """Return the single-index plans that may be cheaper than `best` for other filter values.
+
+    For a walk these are the plans that restrict other fields. For a plan that sorts, they are the
+    walks.
+    """
     if best.walks:
         return [plan for plan in plans if plan.limits - best.limits]
     if best.kind == "index" and not best.ordered and not best.unique:
@@ -321,15 +331,17 @@ def _rivals(best: Plan, plans: list[Plan]) -> list[Plan]:
     return []
 
 
-def _cost(use: Use, entries: int, share: float, wanted: int | None) -> float:
-    """The cost of reading its entries, when a share of the documents matches."""
+def _cost(use: IndexUse, entries: int, share: float, wanted: int | None) -> float:
+    """Return the cost of reading the ranges if the fraction `share` of the documents matches."""
     ranges = len(use.ranges)
-    looked = float(entries)
+    examined = float(entries)
     if wanted is not None and use.ordered:
-        looked = min(looked, wanted / share)
-    cost = COST_SEEK * ranges + looked * COST_FETCH
+        examined = min(examined, wanted / share)
+    cost = COST_SEEK * ranges + examined * COST_FETCH
     if use.merged:
-        cost += looked * COST_TURN * log2(max(ranges, 2)) + COST_SEEK * ranges * (looked // SLICE)
+        cost += examined * COST_MERGE * log2(max(ranges, 2)) + COST_SEEK * ranges * (
+            examined // SLICE
+        )
     if not use.ordered:
         cost += entries * share * COST_SORT
     return cost
@@ -338,8 +350,10 @@ def _cost(use: Use, entries: int, share: float, wanted: int | None) -> float:
 def _limited(
     partial: Conditions, where: Mapping[str, Any], conditions: Conditions
 ) -> dict[str, Limited]:
-    """Of a partial index's paths that are limited by type or to a range and have one value in the
-    query, what that value may be."""
+    """Return the values that a partial index allows at paths where the query has one constant.
+
+    This covers the paths that the index restricts to a type or a range.
+    """
     constants = conditions.constants()
     found: dict[str, Limited] = {}
     for path, limits in partial.paths.items():
@@ -359,14 +373,14 @@ def _limited(
 
 
 def is_type_alone(condition: Any) -> bool:
-    """Whether a condition asks for one type of a single value and nothing else."""
+    """Whether a condition consists only of a $type with one scalar type."""
     if not isinstance(condition, Mapping) or list(condition) != ["$type"]:
         return False
     return isinstance(condition["$type"], str) and condition["$type"] in _TYPES
 
 
 def _same(a: Any, b: Any) -> bool:
-    """Whether two conditions are the same: equal, also in all their types (True is not 1)."""
+    """Whether two conditions are equal, including their types (True is not 1)."""
     if type(a) is not type(b):
         return False
     if isinstance(a, dict):

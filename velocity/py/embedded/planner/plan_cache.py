@@ -1,7 +1,7 @@
-"""Plans that the core keeps, so that it answers later queries of the same shape by itself.
+"""Cached plans, with which the core runs later queries of the same shape without Python.
 
-The values of a filter are numbered in their order. A kept plan says which of them make the keys of
-its indexes (plan_cache.pxi).
+The values in a filter are numbered in order. A cached plan specifies the positions of the values
+that form its index keys (plan_cache.pxi).
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from velocity.py.embedded.planner.index_use import Sort
 from velocity.py.embedded.planner.plan import End, Plan
 from velocity.py.language.conditions import Bound
 
-Places = dict[tuple[str, str], range]
+Positions = dict[tuple[str, str], range]
 
 
 @dataclass(frozen=True)
-class KeptSource:
-    """What is read of one index."""
+class CachedSource:
+    """The ranges to read from one index."""
 
     index: Index
-    multikey: int  # the index's multikey_fields when this was planned
-    equals: list[tuple[int, int]]  # place of the first value and how many, for each first field
-    merged: int  # how many of these are the prefix of ranges that are merged, or 0
-    range_of: Callable[[list[Any]], Range | None] | None  # of the field behind them
+    multikey: int  # the index's multikey_fields at planning time
+    equals: list[tuple[int, int]]  # per leading field: first position, number of values
+    merged: int  # how many of those fields are the prefix of merged ranges, or 0
+    range_of: Callable[[list[Any]], Range | None] | None  # for the next field
 
     @property
     def ranges(self) -> int:
@@ -37,44 +37,49 @@ class KeptSource:
 
 
 @dataclass
-class KeptPlan:
-    """How all queries of a shape are answered."""
+class CachedPlan:
+    """The plan for all queries of one shape."""
 
-    kind: str  # Plan's
+    kind: str  # as in Plan
     reverse: bool
-    distinct: bool  # a document may be met several times
-    order: Sort  # by which documents are sorted afterwards; empty: they come as they are wanted
-    documents: int  # with more in the collection it does not hold
-    rest: tuple[str, ...]  # names of the filter that are left to a compiled one
-    rest_places: tuple[int, ...]  # of their values
-    temporary: bool  # Plan's
-    sources: list[KeptSource] = field(default_factory=list)  # none: all documents are looked at
-    rivals: list[KeptSource] = field(default_factory=list)  # counted to see if it still suits
-    constants: list[tuple[int, Any]] = field(default_factory=list)  # (place, value) it holds for
-    limits: list[tuple[int, tuple[type, ...], End, End]] = field(default_factory=list)  # likewise
+    distinct: bool  # a document may be found more than once
+    order: Sort  # the sort to apply afterwards; empty if the index provides the order
+    documents: int  # the plan is valid up to this collection size
+    rest: tuple[str, ...]  # the filter's keys that a compiled filter evaluates
+    rest_places: tuple[int, ...]  # the positions of their values
+    temporary: bool  # as in Plan
+    sources: list[CachedSource] = field(default_factory=list)  # empty for a collection scan
+    rivals: list[CachedSource] = field(default_factory=list)  # counted to revalidate the plan
+    constants: list[tuple[int, Any]] = field(default_factory=list)  # required (position, value)
+    # The allowed types and bounds of the value at a position.
+    limits: list[tuple[int, tuple[type, ...], End, End]] = field(default_factory=list)
 
 
-def kept_plan(plan: Plan, filter: Mapping[str, Any], order: Sort, counts: bool) -> KeptPlan | None:
-    """Turn the plan of one filter into a plan for all filters with other values; None: that cannot
-    be. order: the one asked for. counts: documents are counted."""
+def cached_plan(
+    plan: Plan, filter: Mapping[str, Any], order: Sort, counts: bool
+) -> CachedPlan | None:
+    """Generalize a plan to all filters of the same shape, or return None if that is impossible.
+
+    `order` is the requested sort. `counts` is true if the query only counts documents.
+    """
     starts: dict[str, int] = {}
     count = 0
-    for name, wanted in filter.items():
+    for name, condition in filter.items():
         starts[name] = count
-        count += _values_in(wanted)
+        count += _values_in(condition)
     after = () if plan.ordered else order
     rest = tuple(name for name in filter if name not in plan.limits | plan.constants.keys())
     if plan.kind != "index" or after or (counts and rest):
-        rest = tuple(filter)  # the whole filter looks at each document
-    places = [starts[name] + n for name in rest for n in range(_values_in(filter[name]))]
-    kept = KeptPlan(
+        rest = tuple(filter)  # evaluate the entire filter on each document
+    positions = [starts[name] + n for name in rest for n in range(_values_in(filter[name]))]
+    cached = CachedPlan(
         plan.kind,
         plan.reverse,
         plan.multikey,
         after,
-        plan.most,
+        plan.max_documents,
         rest,
-        tuple(places),
+        tuple(positions),
         plan.temporary,
     )
     parts = [(part, filter, 0) for part in plan.parts or [plan] if part.kind == "index"]
@@ -87,63 +92,70 @@ def kept_plan(plan: Plan, filter: Mapping[str, Any], order: Sort, counts: bool) 
             start += _values_in(branch)
     try:
         for part, conditions, start in parts:
-            _add_source(kept, part, _places(conditions, start))
+            _add_source(cached, part, _positions(conditions, start))
     except KeyError:
-        return None  # a condition on an indexed field stands further down
+        return None  # a condition on an indexed field is nested
     for rival in plan.rivals:
         with suppress(KeyError):  # likewise
-            source = _source_of(rival, _places(filter, 0))
+            source = _source_of(rival, _positions(filter, 0))
             if source.ranges <= MERGED_MAX:
-                kept.rivals.append(source)
-    ranges = sum(source.ranges for source in kept.sources)
-    return kept if len(kept.sources) <= SOURCES_MAX and ranges <= MERGED_MAX else None
+                cached.rivals.append(source)
+    ranges = sum(source.ranges for source in cached.sources)
+    return cached if len(cached.sources) <= SOURCES_MAX and ranges <= MERGED_MAX else None
 
 
-def _source_of(plan: Plan, places: Places) -> KeptSource:
-    """What a plan reads of its index. Raises KeyError when a value has no place."""
+def _source_of(plan: Plan, positions: Positions) -> CachedSource:
+    """Return the cached form of a plan's index ranges. Raises KeyError if a value is nested."""
     [source] = plan.sources
     fields = source.index.fields
-    found = [places[path, "$eq"] for path, _ in fields[: plan.equals]]
+    found = [positions[path, "$eq"] for path, _ in fields[: plan.equals]]
     maker = None
     if plan.equals < len(fields) and fields[plan.equals][0] in plan.limits:
-        maker = _range_maker(places, *fields[plan.equals])
+        maker = _range_maker(positions, *fields[plan.equals])
     equals = [(values.start, len(values)) for values in found]
-    return KeptSource(source.index, source.multikey, equals, plan.merged, maker)
+    return CachedSource(source.index, source.multikey, equals, plan.merged, maker)
 
 
-def _add_source(kept: KeptPlan, plan: Plan, places: Places) -> None:
-    """Add a plan's index and the values for which it holds. Raises KeyError as _source_of."""
-    kept.sources.append(_source_of(plan, places))
-    kept.constants += [(places[path, "$eq"][0], value) for path, value in plan.constants.items()]
-    kept.limits += [(places[path, "$eq"][0], *limited) for path, limited in plan.where.items()]
+def _add_source(cached: CachedPlan, plan: Plan, positions: Positions) -> None:
+    """Add a plan's index and the values for which it is valid. Raises KeyError as _source_of."""
+    cached.sources.append(_source_of(plan, positions))
+    cached.constants += [
+        (positions[path, "$eq"][0], value) for path, value in plan.constants.items()
+    ]
+    cached.limits += [(positions[path, "$eq"][0], *limited) for path, limited in plan.where.items()]
 
 
-def _values_in(wanted: Any) -> int:
-    """How many values a condition has."""
-    if isinstance(wanted, dict):
-        return sum(map(_values_in, wanted.values()))
-    return sum(map(_values_in, wanted)) if isinstance(wanted, list) else 1
+def _values_in(condition: Any) -> int:
+    """Count the values in a condition."""
+    if isinstance(condition, dict):
+        return sum(map(_values_in, condition.values()))
+    return sum(map(_values_in, condition)) if isinstance(condition, list) else 1
 
 
-def _places(filter: Mapping[str, Any], start: int) -> Places:
-    """Of each path and operator, the places of its values among the filter's values: one, or those
-    of $in, which are found under $eq."""
-    places: Places = {}
-    for path, wanted in filter.items():
-        for operator, argument in (wanted if isinstance(wanted, dict) else {"$eq": wanted}).items():
+def _positions(filter: Mapping[str, Any], start: int) -> Positions:
+    """Map each (path, operator) to the positions of its values. $in is listed under $eq."""
+    positions: Positions = {}
+    for path, condition in filter.items():
+        for operator, argument in (
+            condition if isinstance(condition, dict) else {"$eq": condition}
+        ).items():
             values = _values_in(argument)
             name = "$eq" if operator == "$in" else operator
-            places[path, name] = range(start, start + values)
+            positions[path, name] = range(start, start + values)
             start += values
-    return places
+    return positions
 
 
-def _range_maker(places: Places, path: str, direction: int) -> Callable[[list[Any]], Range | None]:
-    """A function that makes the range of a field from a filter's values. Raises KeyError when its
-    bounds have no place."""
+def _range_maker(
+    positions: Positions, path: str, direction: int
+) -> Callable[[list[Any]], Range | None]:
+    """Return a function that computes a field's range from a filter's values.
+
+    Raises KeyError if its bounds are nested.
+    """
     bounds = [
         (found[0], operator[:3], operator.endswith("e"))
-        for (name, operator), found in places.items()
+        for (name, operator), found in positions.items()
         if name == path and operator in ("$gt", "$gte", "$lt", "$lte")
     ]
     if not bounds:

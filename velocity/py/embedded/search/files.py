@@ -1,9 +1,9 @@
-"""The files of a full-text index: finds them and checks that they are what was stored.
+"""Locates and validates the files of a full-text index.
 
-A directory `search/<number of the collection>-<token>` in the data directory holds tantivy's files
-and STATE: what the index was made of, up to which sequence it goes, and checksums of the files at
-that time. STATE is written after the files it tells of, so it is never ahead of them. To apply
-changes again does no harm. An index that does not hold is made anew: nothing is lost with it.
+The directory `search/<collection number>-<token>` in the data directory holds tantivy's files and
+STATE, which records the indexed fields, the last indexed sequence and the checksums of the files.
+STATE is written after the files, so it is never ahead of them, and applying changes again is
+harmless. An invalid index is rebuilt without loss of data.
 """
 
 from __future__ import annotations
@@ -23,23 +23,23 @@ from typing import Any
 from velocity.py.runtime.files import retry_interrupted, sync_file
 from velocity.py.runtime.interrupts import reraise_interrupt
 
-FORMAT = 2  # another one, as after a change to how words are found: the index is made anew
+FORMAT = 2  # an index in another format (such as another tokenizer) is rebuilt
 STATE = "STATE"
-LIST = "meta.json"  # the list of segments; the index's other files never change
+SEGMENT_LIST = "meta.json"  # the list of segments; all other index files are immutable
 
-Sums = dict[str, tuple[int, int]]  # by name: size and CRC-32
+Sums = dict[str, tuple[int, int]]  # by file name: size and CRC-32
 
 
 class IndexFiles:
-    """One collection's directory; `sums` are those of files known already.
+    """The index directory of one collection. `sums` caches the checksums of its files.
 
-    It is reached through the open data directory, whose path may lead to another database by now.
-    tantivy wants a path all the same. So each opening gives the directory a new name, which no
-    other database has: what tantivy writes gets there or fails.
+    It is accessed through a descriptor of the data directory, whose path may since refer to another
+    database. tantivy requires a path, however. So each open gives the directory a new, unique name:
+    a write by tantivy then either reaches it or fails.
     """
 
     def __init__(self, data_dir: str, number: int) -> None:
-        """data_dir: a path that leads to it now."""
+        """`data_dir` must currently refer to the data directory."""
         self._data_dir = os.open(data_dir, os.O_RDONLY | os.O_DIRECTORY)
         self._number = number
         self._name = self._new_name()
@@ -60,18 +60,20 @@ class IndexFiles:
     def path(self) -> Path:
         return self._all / self._name
 
-    def take(self) -> None:
-        """Take over what is there of the collection."""
+    def adopt(self) -> None:
+        """Rename the collection's existing directory, if any, to a new unique name."""
         for entry in directories_of(self._all, self._number):
             self._name = self._new_name()
             retry_interrupted(entry.rename, self.path)
             return
 
     def load(self, fields: list[str]) -> int | None:
-        """The sequence up to which the index goes; None when it is missing, damaged or of other
-        fields."""
+        """Return the last indexed sequence, or None if the index must be rebuilt.
+
+        That is the case if it is missing, corrupt or has other fields.
+        """
         try:
-            self.take()
+            self.adopt()
             sequence, self.sums = checked_state(self.path, fields)
         except (OSError, ValueError) as error:
             reraise_interrupt(error)
@@ -79,7 +81,7 @@ class IndexFiles:
         return sequence
 
     def store(self, fields: list[str], sequence: int) -> None:
-        """Note what is there now."""
+        """Write STATE for the current files."""
         names = [
             entry.name
             for entry in retry_interrupted(os.scandir, self.path)
@@ -87,39 +89,39 @@ class IndexFiles:
         ]
         sums = {}
         for name in names:
-            known = self.sums.get(name) if name != LIST else None
+            known = self.sums.get(name) if name != SEGMENT_LIST else None
             try:
-                sums[name] = known or _sum(self.path / name)
+                sums[name] = known or _checksum(self.path / name)
             except FileNotFoundError:
-                continue  # merged away meanwhile
+                continue  # removed by a concurrent segment merge
         self.sums = sums
         state = {"format": FORMAT, "fields": fields, "sequence": sequence, "files": sums}
-        half = self.path / f"{STATE}.tmp"
-        with open(half, "w", encoding="utf-8") as file:
+        temporary = self.path / f"{STATE}.tmp"
+        with open(temporary, "w", encoding="utf-8") as file:
             json.dump(state, file)
             file.flush()
-            sync_file(file.fileno(), half)
-        retry_interrupted(os.replace, half, self.path / STATE)
-        self._give_to_owner()
+            sync_file(file.fileno(), temporary)
+        retry_interrupted(os.replace, temporary, self.path / STATE)
+        self._chown_to_owner()
 
-    def forget(self) -> None:
-        """Have the next opening ignore the files."""
+    def invalidate(self) -> None:
+        """Make the next open ignore the files."""
         retry_interrupted((self.path / STATE).unlink, missing_ok=True)
 
     def clear(self) -> None:
-        """Begin with an empty directory."""
+        """Replace the directory with an empty one."""
         self.remove()
         self._name = self._new_name()
         retry_interrupted(self.path.mkdir, parents=True)
-        self._give_to_owner()
+        self._chown_to_owner()
         self.sums = {}
 
-    def _give_to_owner(self) -> None:
-        """What root makes belongs to the data directory's owner, as the database's own files do."""
+    def _chown_to_owner(self) -> None:
+        """As root, give the files to the owner of the data directory, like the database's own."""
         directory = os.fstat(self._data_dir)
         if os.geteuid() == 0 and directory.st_uid:
             for each in (self._all, self.path, *self.path.iterdir()):
-                with suppress(FileNotFoundError):  # merged away meanwhile
+                with suppress(FileNotFoundError):  # removed by a concurrent segment merge
                     os.chown(each, directory.st_uid, directory.st_gid, follow_symlinks=False)
 
     def remove(self) -> None:
@@ -127,34 +129,36 @@ class IndexFiles:
             shutil.rmtree(entry, ignore_errors=True)
 
     def remove_others(self, alive: set[int]) -> None:
-        """Remove the directories of collections that are gone."""
+        """Remove the directories of dropped collections."""
         for entry in _entries(self._all):
             if (number := _number_of(entry)) is not None and number not in alive:
                 shutil.rmtree(entry, ignore_errors=True)
 
 
 def checked_state(path: Path, fields: list[str]) -> tuple[int, Sums]:
-    """What STATE says of an index of these fields: up to which sequence it goes, and its files.
-    Raises ValueError or OSError when the files are damaged, missing, or of other fields."""
+    """Validate an index against STATE, and return its last indexed sequence and checksums.
+
+    Raises ValueError or OSError if the files are corrupt, missing or have other fields.
+    """
     try:
         state = json.loads((path / STATE).read_text(encoding="utf-8"))
-        made_of, sequence = (state["format"], state["fields"]), state["sequence"]
+        definition, sequence = (state["format"], state["fields"]), state["sequence"]
         sums = {name: (size, sum) for name, (size, sum) in state["files"].items()}
     except (KeyError, TypeError, AttributeError, RecursionError):
         raise ValueError("it does not say what the index is") from None
-    if made_of != (FORMAT, fields) or not isinstance(sequence, int):
+    if definition != (FORMAT, fields) or not isinstance(sequence, int):
         raise ValueError("it is of other fields, or another version")
-    if not (path / LIST).exists():
+    if not (path / SEGMENT_LIST).exists():
         raise ValueError("it has no list of segments")
-    for name, wanted in sums.items():
-        # One that is gone was merged into another; if it was needed, opening fails.
-        if name != LIST and (path / name).exists() and _sum(path / name) != wanted:
+    for name, expected in sums.items():
+        # A missing file was merged into another. If it is still needed, opening the index fails.
+        if name != SEGMENT_LIST and (path / name).exists() and _checksum(path / name) != expected:
             raise ValueError(f"{name} is damaged")
     return sequence, sums
 
 
 def path_of(fd: int) -> Path:
-    """A path that leads to an open directory, wherever it is by now."""
+    """Return a path to an open directory, even if it has been moved."""
     if sys.platform == "linux":
         return Path(f"/proc/self/fd/{fd}")
     return Path(os.fsdecode(fcntl.fcntl(fd, fcntl.F_GETPATH, bytes(1024)).rstrip(b"\0")))
@@ -165,18 +169,18 @@ def _entries(directory: Path) -> list[Path]:
 
 
 def directories_of(all: Path, number: int) -> list[Path]:
-    """Where the index of a collection is; empty: there is none."""
+    """Return the index directories of a collection, if any."""
     return [entry for entry in _entries(all) if _number_of(entry) == number]
 
 
 def _number_of(entry: Path) -> int | None:
-    """The number of the collection whose directory this is."""
+    """Return the number of the collection that an index directory belongs to."""
     number = entry.name.partition("-")[0]
     return int(number) if number.isdecimal() else None
 
 
-def _sum(path: Path) -> tuple[int, int]:
-    """Size and CRC-32."""
+def _checksum(path: Path) -> tuple[int, int]:
+    """Return the size and CRC-32 of a file."""
     size = sum = 0
     with open(path, "rb") as file:
         while chunk := file.read(1 << 20):
@@ -186,7 +190,9 @@ def _sum(path: Path) -> tuple[int, int]:
 
 
 def field_texts(value: Any) -> list[str]:
-    """The texts of a field's value: a string, or the strings of a list. Accents are one with their
-    letters: a word would end before one that stands alone."""
+    """Return the strings in a field's value, which may be a string or a list.
+
+    They are normalized to NFC, because a combining accent would end a token.
+    """
     texts = value if isinstance(value, list) else [value]
     return [unicodedata.normalize("NFC", text) for text in texts if isinstance(text, str)]

@@ -1,8 +1,8 @@
-"""FollowedFiles: the owner's full-text index, for a process that only reads.
+"""Access to the owner's full-text index from a read-only process.
 
-tantivy writes where its files are: locks, and the words of newer documents. So such a process has a
-directory of its own in memory, or among the temporary files, with links to the owner's files there.
-These never change, and one that the owner removes can be read for as long as it is in use.
+tantivy writes locks and new segments to its directory. A read-only process therefore has a private
+directory, in memory or among the temporary files, with links to the owner's files. Those files are
+immutable, and one that the owner removes stays readable while it is in use.
 """
 
 from __future__ import annotations
@@ -17,23 +17,23 @@ from typing import Any
 
 from velocity._core.engine import follow_catch_up
 from velocity._core.errors import UnavailableError
-from velocity.py.embedded.search.files import LIST, checked_state, directories_of, path_of
+from velocity.py.embedded.search.files import SEGMENT_LIST, checked_state, directories_of, path_of
 from velocity.py.runtime.interrupts import reraise_interrupt
 
 MEMORY = "/dev/shm"
 PREFIX = "velocity-search-"
-PATIENCE = 5.0  # seconds for the owner's last writes to come
+CATCH_UP_TIMEOUT = 5.0  # seconds to wait for the owner's latest writes
 
 
-class FollowedFiles:
-    """One collection's index, as the owner has left it."""
+class LinkedFiles:
+    """A private view of the owner's index of one collection."""
 
     def __init__(self, engine: Any, number: int) -> None:
         self._engine, self._number = engine, number
         self.path = Path()
 
     def load(self, fields: list[str]) -> int | None:
-        """The sequence up to which the index goes; None when there is none that can be used."""
+        """Return the last indexed sequence, or None if there is no usable index."""
         try:
             for found in directories_of(Path(self._engine.directory) / "search", self._number):
                 opened = os.open(found, os.O_RDONLY | os.O_DIRECTORY)
@@ -42,48 +42,48 @@ class FollowedFiles:
                 sequence, _ = checked_state(theirs, fields)
                 self._link(theirs)
                 follow_catch_up(
-                    self._engine, PATIENCE
-                )  # the index may be ahead of what was seen here
+                    self._engine, CATCH_UP_TIMEOUT
+                )  # the index may be ahead of this process
                 return sequence
         except (OSError, ValueError, UnavailableError) as error:
             reraise_interrupt(error)
         return None
 
     def _link(self, theirs: Path) -> None:
-        """Make the directory. The list of segments is a copy, for it changes."""
-        self.path = own_directory(self)
-        shutil.copyfile(theirs / LIST, self.path / LIST)
+        """Create the private directory. The list of segments is copied, because it changes."""
+        self.path = private_directory(self)
+        shutil.copyfile(theirs / SEGMENT_LIST, self.path / SEGMENT_LIST)
         for name in os.listdir(theirs):
-            if name != LIST and not name.startswith("."):
+            if name != SEGMENT_LIST and not name.startswith("."):
                 (self.path / name).symlink_to(theirs / name)
 
 
-def own_directory(user: object) -> Path:
-    """A new directory that goes with its user, or else with the next one that is made."""
+def private_directory(user: object) -> Path:
+    """Create a directory that is removed with `user`, or after a crash by a later call."""
     for parent in (MEMORY, tempfile.gettempdir()):
         try:
-            remove_left(parent)
+            remove_abandoned(parent)
             while True:
                 path = tempfile.mkdtemp(prefix=PREFIX, dir=parent)
                 lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
                 fcntl.flock(lock, fcntl.LOCK_EX)
-                if os.path.exists(path):  # nobody took it for one that was left
+                if os.path.exists(path):  # it was not removed as abandoned before it was locked
                     weakref.finalize(user, _remove, path, lock, os.getpid())
                     return Path(path)
                 os.close(lock)
         except OSError as error:
-            wrong = error
-    raise wrong
+            failure = error
+    raise failure
 
 
 def _remove(path: str, lock: int, pid: int) -> None:
-    if pid == os.getpid():  # a fork has none of it
+    if pid == os.getpid():  # a forked child does not own it
         shutil.rmtree(path, ignore_errors=True)
     os.close(lock)
 
 
-def remove_left(parent: str) -> None:
-    """Remove the directories of this user's processes that were killed: nobody locks them."""
+def remove_abandoned(parent: str) -> None:
+    """Remove this user's directories that killed processes have left, which are unlocked."""
     for entry in os.scandir(parent):
         if not entry.name.startswith(PREFIX) or entry.is_symlink():
             continue
@@ -92,11 +92,11 @@ def remove_left(parent: str) -> None:
                 continue
             lock = os.open(entry.path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
         except OSError:
-            continue  # it has gone
+            continue  # already removed
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             shutil.rmtree(entry.path, ignore_errors=True)
         except OSError:
-            pass  # it is in use
+            pass  # in use
         finally:
             os.close(lock)

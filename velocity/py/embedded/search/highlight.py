@@ -1,4 +1,4 @@
-"""Shows why a document fits: the part of its text with the most search words."""
+"""Highlighting: the fragment of a text that contains the most search terms."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ import html
 import re
 from collections.abc import Callable
 
-FRAGMENT = 160  # letters, about two lines
-LOOKED_AT = 100_000  # letters of a text: what lies behind is not highlighted
+FRAGMENT = 160  # characters, about two lines
+TEXT_MAX = 100_000  # only this many leading characters of a text are highlighted
 
 _WORD = re.compile(r"[^\W_]+")
 
 
 def highlight(
-    text: str, fits: Callable[[str], bool], normal: Callable[[str], list[str]]
+    text: str, matches: Callable[[str], bool], normal: Callable[[str], list[str]]
 ) -> str | None:
-    """A part of the text as escaped HTML, with matching words in <b>. None if no word matches."""
+    """Return a fragment as escaped HTML with the matches in <b>, or None if nothing matches."""
     spans = [
         match.span()
-        for match in _WORD.finditer(text, 0, LOOKED_AT)
-        if any(map(fits, normal(match[0])))
+        for match in _WORD.finditer(text, 0, TEXT_MAX)
+        if any(map(matches, normal(match[0])))
     ]
     if not spans:
         return None
@@ -35,7 +35,7 @@ def highlight(
 
 
 def _densest(spans: list[tuple[int, int]]) -> tuple[int, int]:
-    """The first and the last span of the fragment that holds the most spans."""
+    """Return the first and last span of the fragment that contains the most spans."""
     best = (0, 0)
     first = 0
     for last, (_, end) in enumerate(spans):
@@ -47,7 +47,7 @@ def _densest(spans: list[tuple[int, int]]) -> tuple[int, int]:
 
 
 def _edges(text: str, begin: int, end: int) -> tuple[int, int]:
-    """The fragment around a place, cut between words."""
+    """Return the bounds of the fragment around a range, aligned to word boundaries."""
     margin = max(0, FRAGMENT - (end - begin)) // 2
     start, stop = max(0, begin - margin), min(len(text), end + margin)
     if start:

@@ -1,8 +1,8 @@
 """Full-text search of a collection, through tantivy (the extra `search`).
 
-The first search makes an index. Before each search the index reads the change feed and adds what
-was acknowledged since the last one. It holds words; documents come from the collection. Any thread
-may search, but in one collection one at a time.
+The first search builds the index. Before each search the index applies the writes from the change
+feed that were acknowledged since the last one. It stores only terms; documents are read from the
+collection. Any thread may search, but searches of one collection are serialized.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from velocity._core.errors import (
 from velocity._core.foreign import plain
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.search.files import IndexFiles, field_texts
-from velocity.py.embedded.search.follower import FollowedFiles
+from velocity.py.embedded.search.follower import LinkedFiles
 from velocity.py.embedded.search.highlight import highlight
-from velocity.py.embedded.search.query import Marks, QueryBuilder, chosen_fields
+from velocity.py.embedded.search.query import HighlightTerms, QueryBuilder, chosen_fields
 from velocity.py.records.search_hit import SearchHit
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.interrupts import reraise_interrupt
@@ -34,10 +34,10 @@ from velocity.py.runtime.threads import native_lock
 if TYPE_CHECKING:
     from velocity.py.embedded.collection import Collection
 
-HEAP = 32 << 20  # bytes the index's writer gathers before it makes a segment of them
+HEAP = 32 << 20  # bytes that the index writer buffers before it writes a segment
 TOKEN_MAX = 255  # bytes; longer words are not indexed
-PAGE = 64  # hits looked up at first
-FOLLOW = 1000  # documents that an index is built of between two looks at what has changed
+PAGE = 64  # hits fetched in the first round
+FEED_INTERVAL = 1000  # documents indexed during a build between two reads of the change feed
 TOKENIZER = "words"
 
 Fields = str | Iterable[str] | Mapping[str, float]
@@ -60,20 +60,20 @@ class SearchIndex:
         filters = self._tantivy.Filter
         self._analyzer = (
             self._tantivy.TextAnalyzerBuilder(self._tantivy.Tokenizer.simple())
-            .filter(filters.remove_long(TOKEN_MAX + 1))  # so many are too many
+            .filter(filters.remove_long(TOKEN_MAX + 1))  # the limit is exclusive
             .filter(filters.lowercase())
             .filter(filters.ascii_fold())
             .build()
         )
         self._files = IndexFiles(data_dir, collection._number) if data_dir else None
-        self._followed: FollowedFiles | None = None  # in use, of the process that owns the database
+        self._linked: LinkedFiles | None = None  # the owner's files, in a read-only process
         self._index: Any = None
         self._writer: Any = None
         self._reader: ChangeReader | None = None
         self._searching = False
-        self._dirty = False  # something was handed on and not committed
-        self._noted = False  # STATE says how far the index goes
-        self._sequence = 0  # up to which it is committed
+        self._dirty = False  # there are uncommitted changes
+        self._durable = False  # STATE may record the committed sequence
+        self._sequence = 0  # the last committed sequence
 
     def search(self, text: str, fields: Fields | None, limit: int) -> list[SearchHit]:
         boosts = chosen_fields(fields, self.fields)
@@ -82,40 +82,40 @@ class SearchIndex:
         )
         query = builder.build(text)
         with self._lock:
-            if self._searching:  # a signal handler or finalizer of the thread that is
+            if self._searching:  # reentered from a signal handler or finalizer
                 return SearchIndex(self._collection, self.fields, None).search(text, fields, limit)
             try:
                 self._searching = True
-                found = self._repaired(query, limit)
+                found = self._search_or_rebuild(query, limit)
             finally:
                 self._searching = False
         return [
-            SearchHit(document, score, self._highlights(document, builder.marks))
+            SearchHit(document, score, self._highlights(document, builder.terms))
             for document, score in found
         ]
 
     def close(self) -> None:
-        """Note the state of the files and close them."""
+        """Write STATE and close the files."""
         with self._lock:
             reader, writer = self._reader, self._writer
-            self._index = self._writer = self._reader = self._followed = None
+            self._index = self._writer = self._reader = self._linked = None
             if reader is None or self._files is None:
                 return
             writer.wait_merging_threads()
-            if self._noted:
+            if self._durable:
                 self._files.store(self.fields, self._sequence)
 
-    # --- all below require the lock
+    # --- the following methods require the lock ---
 
-    def _repaired(self, query: Any, limit: int) -> list[tuple[Document, float]]:
-        """Search. If the index's files are damaged, make the index anew and search again."""
+    def _search_or_rebuild(self, query: Any, limit: int) -> list[tuple[Document, float]]:
+        """Search. If the index files are corrupt, rebuild the index and search again."""
         try:
             self._update()
             return self._find(query, limit)
         except BaseException as error:
             self._collection._check_usable()
-            if not _is_tantivys(error):
-                if not isinstance(error, VelocityError):  # an interrupt: what was read is lost
+            if not _is_index_error(error):
+                if not isinstance(error, VelocityError):  # an interrupt may have lost changes
                     self._index = self._writer = self._reader = None
                 raise
         try:
@@ -123,14 +123,13 @@ class SearchIndex:
             return self._find(query, limit)
         except BaseException as error:
             self._index = self._writer = self._reader = None
-            if not _is_tantivys(error):
+            if not _is_index_error(error):
                 raise
             text = f"the search index of collection {self._collection.name!r}: {error}"
             raise StorageError(errno.EIO, text) from error
 
     def _find(self, query: Any, limit: int) -> list[tuple[Document, float]]:
-        """The documents of the best hits; what has gone since the index was updated is left
-        out."""
+        """Return the best hits, skipping documents that were deleted since the last update."""
         searcher = self._index.searcher()
         found: list[tuple[Document, float]] = []
         offset = 0
@@ -154,7 +153,7 @@ class SearchIndex:
         return found
 
     def _update(self) -> None:
-        """Add what was written since the last update."""
+        """Index the writes since the last update."""
         if self._reader is None:
             self._open()
         try:
@@ -166,11 +165,11 @@ class SearchIndex:
             self._commit()
 
     def _open(self) -> None:
-        """Open the index on disk, or make one."""
+        """Open the index on disk, or build one."""
         engine: Any = self._collection._engine.root
         if self._files is None and engine.config.read_only:
-            self._followed = FollowedFiles(engine, self._collection._number)
-        files = self._files or self._followed
+            self._linked = LinkedFiles(engine, self._collection._number)
+        files = self._files or self._linked
         sequence = files.load(self.fields) if files else None
         if files is None or sequence is None:
             self._build()
@@ -181,24 +180,24 @@ class SearchIndex:
             self._build()
             return
         self._start(str(files.path))
-        self._reader, self._sequence, self._noted = reader, sequence, self._files is not None
+        self._reader, self._sequence, self._durable = reader, sequence, self._files is not None
 
     def _start(self, path: str | None) -> None:
-        self._index = self._writer = None  # tantivy lets go of its lock
+        self._index = self._writer = None  # makes tantivy release its lock
         self._index = self._tantivy.Index(self._schema, path)
         self._index.register_tokenizer(TOKENIZER, self._analyzer)
         self._writer = self._index.writer(HEAP, 1)
         self._dirty = False
 
     def _build(self) -> None:
-        """Make the index anew from the documents that are there."""
-        self._index = self._writer = self._reader = self._followed = None
+        """Rebuild the index from all documents."""
+        self._index = self._writer = self._reader = self._linked = None
         if self._files:
             alive = {each._number for each in self._collection._siblings()}
             self._files.remove_others(alive)
             try:
                 self._files.clear()
-            except FileNotFoundError:  # the data directory was removed: memory must do
+            except FileNotFoundError:  # the data directory was removed: index in memory
                 self._files = None
         reader = ChangeReader(self._collection)  # before the documents are read
         self._start(str(self._files.path) if self._files else None)
@@ -206,16 +205,18 @@ class SearchIndex:
         try:
             for number, document in enumerate(self._collection.scan()):
                 self._put(document.id, document)
-                if number % FOLLOW == FOLLOW - 1:  # before what changes meanwhile is lost
+                if (
+                    number % FEED_INTERVAL == FEED_INTERVAL - 1
+                ):  # before the feed discards concurrent changes
                     self._follow()
             self._follow()
             self._commit()
         except BaseException:
-            self._reader = None  # it is not whole
+            self._reader = None  # the index is incomplete
             raise
 
     def _follow(self) -> None:
-        """Pass on what has changed until now. Others may go on writing for ever."""
+        """Index the changes up to the current sequence. Concurrent writes may never end."""
         assert self._reader is not None
         until = ChangeReader(self._collection).sequence
         while self._reader.sequence < until and self._reader.read():
@@ -225,7 +226,7 @@ class SearchIndex:
                 self._put(id, document)
 
     def _put(self, id: str, document: Document | None) -> None:
-        """Replace what the index has of this id."""
+        """Replace the indexed terms of a document."""
         self._writer.delete_documents_by_term("id", id)
         if document is not None:
             self._add(document)
@@ -239,30 +240,31 @@ class SearchIndex:
         self._writer.add_document(entry)
 
     def _commit(self) -> None:
-        """Make the changes searchable. Note how far the index goes when the log is on disk that
-        far."""
+        """Make the changes searchable, and write STATE once the log is durable up to them."""
         assert self._reader is not None
         self._sequence = self._reader.sequence
-        self._noted = False
+        self._durable = False
         if self._files is not None:
             try:
                 self._collection._engine.flush()
-                self._noted = True
+                self._durable = True
             except StorageError:
-                self._files.forget()  # of what power loss may take nothing must be left in here
+                self._files.invalidate()  # it must not keep writes that a power failure can lose
         self._writer.commit()
         self._index.reload()
         self._dirty = False
-        if self._files is not None and self._noted:
+        if self._files is not None and self._durable:
             self._files.store(self.fields, self._sequence)
 
-    # --- without the lock
+    # --- without the lock ---
 
-    def _highlights(self, document: Document, marks: Mapping[str, Marks]) -> dict[str, str]:
+    def _highlights(
+        self, document: Document, terms: Mapping[str, HighlightTerms]
+    ) -> dict[str, str]:
         highlights = {}
-        for name, mark in marks.items():
+        for name, field_terms in terms.items():
             shown = (
-                highlight(text, mark.fits, self._analyzer.analyze)
+                highlight(text, field_terms.matches, self._analyzer.analyze)
                 for text in field_texts(document.get(name))
             )
             first = next(filter(None, shown), None)
@@ -272,7 +274,7 @@ class SearchIndex:
 
 
 def search(collection: Collection, text: str, fields: Fields | None, limit: Any) -> list[SearchHit]:
-    """Collection.search."""
+    """Implement Collection.search."""
     limit = plain(limit)
     if isinstance(limit, bool) or not isinstance(limit, int) or limit < 0:
         raise QueryError(f"limit: wants a whole number, 0 or more, not {limit!r}")
@@ -291,7 +293,7 @@ def _index_of(collection: Collection) -> SearchIndex:
             f"collection {collection.name!r} has no field declared with fulltext=True; declare one "
             "in its schema"
         )
-    engine: Any = collection._engine.root  # all handles search the same
+    engine: Any = collection._engine.root  # all handles share one index
     with engine.searches_lock:
         index: SearchIndex | None = engine.searches.get(collection._number)
         if index is None or index.fields != declared:
@@ -316,8 +318,8 @@ def close_indexes(engine: Any) -> None:
         engine.searches.clear()
 
 
-def close_lost(engine: Any, numbers: set[int]) -> None:
-    """Close the indexes of collections that another process has dropped: of all but these."""
+def close_dropped(engine: Any, numbers: set[int]) -> None:
+    """Close the indexes of collections not in `numbers`, which another process has dropped."""
     with engine.searches_lock:
         for number in engine.searches.keys() - numbers:
             engine.searches.pop(number).close()
@@ -342,9 +344,12 @@ def _tantivy() -> Any:
     return tantivy
 
 
-def _is_tantivys(error: BaseException) -> bool:
-    """Whether an error means that the index's files are damaged. tantivy raises these errors, also
-    as panics, which are no Exception. Our own errors do not count."""
+def _is_index_error(error: BaseException) -> bool:
+    """Whether an error comes from tantivy and indicates corrupt index files.
+
+    This includes its panics, which do not derive from Exception, and excludes VelocityDB's own
+    errors.
+    """
     if isinstance(error, OSError):
         reraise_interrupt(error)
     if type(error).__module__.startswith("velocity"):

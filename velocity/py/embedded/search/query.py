@@ -1,14 +1,14 @@
-"""The language of full-text queries, made into tantivy's queries.
+"""Parses full-text queries into tantivy queries.
 
-    words            documents with any of them, those with more and rarer ones first
-    "some words"     the words one after the other; "some words"~2 with up to two between
-    wor*             words that begin so
-    word~ word~2     words that differ by one (two) letters, swapped neighbours being one
-    +word -word      must be there, must not
-    title:word       only in that field
-    word^2.5         counts so many times
+    words            any of the words; more and rarer matches rank higher
+    "some words"     a phrase; "some words"~2 allows up to two words in between
+    wor*             words with this prefix
+    word~ word~2     words within edit distance 1 (2); a transposition counts as one edit
+    +word -word      required, excluded
+    title:word       only in this field
+    word^2.5         boosts the score by this factor
 
-Text without letters or digits is ignored. A word of several (e-mail) is a phrase.
+Text without letters or digits is ignored. A word with several tokens (e-mail) is a phrase.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 
-FUZZY_MAX = 2  # letters; more than that fits nearly everything
+FUZZY_MAX = 2  # edit distance; a greater one matches almost everything
 SLOP_MAX = 100
 
 _CLAUSE = re.compile(r'([+-]?)(?:([^\s":+-][^\s":]*):)?(?:"([^"]*)"(\S*)|([^\s"]+))')
@@ -30,25 +30,25 @@ _ENDING = re.compile(r"(.*?)(\*)?(?:~([^~^]*))?(?:\^([^^]*))?", re.DOTALL)
 
 
 @dataclass
-class Marks:
-    """Which words of one field fit: to highlight them."""
+class HighlightTerms:
+    """The terms to highlight in one field."""
 
     words: set[str] = field(default_factory=set)
     prefixes: set[str] = field(default_factory=set)
     fuzzy: set[tuple[str, int]] = field(default_factory=set)
 
-    def fits(self, word: str) -> bool:
+    def matches(self, word: str) -> bool:
         return (
             word in self.words
             or any(word.startswith(prefix) for prefix in self.prefixes)
-            or any(is_near(word, other, most) for other, most in self.fuzzy)
+            or any(within_distance(word, other, most) for other, most in self.fuzzy)
         )
 
 
 class QueryBuilder:
     """Builds one query.
 
-    boosts: fields to search -> how much each counts; names: fields -> their names in the index.
+    `boosts` maps the fields to search to their weights, and `names` to their names in the index.
     """
 
     def __init__(
@@ -64,10 +64,10 @@ class QueryBuilder:
         self._analyze = analyze
         self._names = names
         self._boosts = boosts
-        self.marks: dict[str, Marks] = {}
+        self.terms: dict[str, HighlightTerms] = {}
 
     def build(self, text: str) -> Any:
-        """The query of a text. Raises QueryError."""
+        """Parse a query string. Raises QueryError."""
         if not isinstance(text, str):
             raise QueryError(f"search: wants text, not {type(text).__name__}")
         if text.count('"') % 2:
@@ -80,7 +80,7 @@ class QueryBuilder:
         clauses = []
         for sign, name, phrase, ending, word in _CLAUSE.findall(text):
             if name and name not in self._names:
-                word, name = f"{name}:{word}", ""  # a time, an address: no field
+                word, name = f"{name}:{word}", ""  # not a field: a time or URL, for example
             query = self._clause(name, phrase, ending, word, wanted=sign != "-")
             if query is not None:
                 clauses.append((occurs[sign], query))
@@ -91,14 +91,14 @@ class QueryBuilder:
         return self._tantivy.Query.boolean_query(clauses)
 
     def _clause(self, name: str, phrase: str, ending: str, word: str, wanted: bool) -> Any:
-        """One clause over its fields; None when it has no word."""
+        """Return the query for one clause over its fields, or None if it has no words."""
         parts = _ENDING.fullmatch(ending or word)
         base, star, near, boost = parts.groups() if parts else (word, None, None, None)
         sought = unicodedata.normalize("NFC", f"{phrase} {base}" if phrase else base)
-        words = self._analyze(sought)  # composed, as field_texts has them
+        words = self._analyze(sought)  # in NFC, like the indexed text
         if not words:
             return None
-        slop = _whole("~", near, SLOP_MAX if phrase else FUZZY_MAX) if near is not None else 0
+        slop = _integer("~", near, SLOP_MAX if phrase else FUZZY_MAX) if near is not None else 0
         factor = _factor(boost) if boost is not None else 1.0
         query = self._tantivy.Query
         queries = []
@@ -113,16 +113,16 @@ class QueryBuilder:
     def _words(
         self, name: str, words: list[str], star: bool, near: int, phrase: bool, wanted: bool
     ) -> Any:
-        """Words in one field."""
+        """Return the query for words in one field."""
         query, at = self._tantivy.Query, self._names[name]
-        marks = self.marks.setdefault(name, Marks()) if wanted else Marks()
+        terms = self.terms.setdefault(name, HighlightTerms()) if wanted else HighlightTerms()
         if near and not phrase:
-            marks.fuzzy.update((word, near) for word in words)
-            every = [(self._tantivy.Occur.Must, self._near(at, word, near)) for word in words]
+            terms.fuzzy.update((word, near) for word in words)
+            every = [(self._tantivy.Occur.Must, self._fuzzy(at, word, near)) for word in words]
             return query.boolean_query(every) if len(every) > 1 else every[0][1]
-        marks.words.update(words[:-1] if star else words)
+        terms.words.update(words[:-1] if star else words)
         if star:
-            marks.prefixes.add(words[-1])
+            terms.prefixes.add(words[-1])
             if len(words) > 1:
                 patterns = [*words[:-1], f"{words[-1]}.*"]  # letters and digits: nothing to escape
                 return query.regex_phrase_query(self._schema, at, patterns)
@@ -131,16 +131,16 @@ class QueryBuilder:
             return query.phrase_query(self._schema, at, words, slop=near)
         return query.term_query(self._schema, at, words[0])
 
-    def _near(self, at: str, word: str, near: int) -> Any:
-        """Words similar to this one. The word itself counts more."""
+    def _fuzzy(self, at: str, word: str, near: int) -> Any:
+        """Return a fuzzy query in which the exact word scores higher."""
         query, should = self._tantivy.Query, self._tantivy.Occur.Should
         exact = query.term_query(self._schema, at, word)
         resembling = query.fuzzy_term_query(self._schema, at, word, distance=near)
         return query.boolean_query([(should, exact), (should, resembling)])
 
 
-def _whole(sign: str, text: str, most: int) -> int:
-    """A number behind a sign; 1 when there is none."""
+def _integer(sign: str, text: str, most: int) -> int:
+    """Parse the integer after an operator. It defaults to 1."""
     if not text:
         return 1
     if not text.isdecimal() or not 1 <= int(text) <= most:
@@ -159,8 +159,11 @@ def _factor(text: str) -> float:
 
 
 def chosen_fields(fields: Any, known: list[str]) -> dict[str, float]:
-    """Which fields to search and how much each counts: None, a name, names ("title^2"), or a
-    mapping of them. Raises QueryError."""
+    """Return the fields to search and their weights.
+
+    `fields` is None, a name, a list of names ("title^2") or a mapping of names to weights. Raises
+    QueryError.
+    """
     if fields is None:
         return dict.fromkeys(known, 1.0)
     if isinstance(fields, str):
@@ -189,9 +192,12 @@ def chosen_fields(fields: Any, known: list[str]) -> dict[str, float]:
     return chosen
 
 
-def is_near(a: str, b: str, most: int) -> bool:
-    """Whether a becomes b by at most that many insertions, deletions, replacements or swaps of
-    neighbours (optimal string alignment)."""
+def within_distance(a: str, b: str, most: int) -> bool:
+    """Whether the edit distance of two strings is at most `most`.
+
+    Insertions, deletions, substitutions and adjacent transpositions count (optimal string
+    alignment).
+    """
     if abs(len(a) - len(b)) > most:
         return False
     before: list[int] = []
