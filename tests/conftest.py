@@ -9,7 +9,6 @@ import os
 import re
 import shutil
 import sys
-import sysconfig
 from collections import defaultdict
 from itertools import product
 from pathlib import Path
@@ -19,6 +18,8 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import velocity
+from support.backends import BACKENDS, DURABLE, EMBEDDED, MODES, NEEDS, backend_named
+from support.store import Store
 from support.waiting import DEADLINE
 
 settings.register_profile(
@@ -32,9 +33,7 @@ settings.register_profile(
 )
 settings.load_profile("velocity")
 
-# tantivy has no build for free-threaded interpreters.
-FREE_THREADED = sysconfig.get_config_var("Py_GIL_DISABLED")
-collect_ignore_glob = ["*/test_search*.py"] if FREE_THREADED else []
+collect_ignore_glob = ["*/test_search*.py"] if "search" in EMBEDDED.lacks else []
 
 # A wheel lacks the extensions that only tests use: with an installed one, what needs them is left out.
 # A source tree has them once it is built, and there their lack is an error.
@@ -69,21 +68,15 @@ def pytest_addoption(parser):
     )
     group.addoption("--crash-calls", choices=["some", "all"], default="some")
     parser.addoption(
-        "--handles",
-        default="embedded",
-        choices=[
-            "embedded",
-            "served",
-            "shared",
-            *(level + how for how in ("", "-client") for level in ("strong", "quorum", "eventual")),
-        ],
-        help="what databases the tests of tests/api are given",
+        "--backend",
+        metavar="NAME",
+        help=f"run the tests on this backend: {', '.join(BACKENDS)} (default: embedded)",
     )
     parser.addoption(
         "--modes",
         choices=["some", "rest", "all"],
         default="all",
-        help="some: half of a test's storage modes and cases, without the longest tests; "
+        help="some: half of a test's storage modes and cases, without those marked slow; "
         "rest: what that leaves out, and something of each test of the core",
     )
     group.addoption(
@@ -105,56 +98,12 @@ def import_numpy_unwatched():
         process.__lsan_enable()
 
 
-MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
-
-
-# Parts of the names of the longest tests: --modes=some leaves them out.
-LONG = (
-    "test_every_bit[",
-    "test_every_length[",
-    "test_btree_model.py::TestSharedPrefixes",
-    "test_btree_model.py::TestFewValues",
-    "test_table_model.py::TestFewTags",
-    "test_table_model.py::TestOneTag",
-    "test_workflow_model.py",
-    "test_each_once_and_in_order",
-    "test_large_and_reopened",
-    "test_the_next_match_is_the_first_second_that_matches",
-    "test_a_document_is_a_mapping_for_type_checkers_too",
-    "[system",
-    "test_life_cycle_model.py",
-    "test_long_queue.py",
-    "test_beside_writes_and_claims",
-    "test_clients_count_while_nodes_fail",
-    "test_a_cluster_is_upgraded_node_by_node",
-    "test_type_checkers.py::test_typed_handles",
-    "test_streams_that_are_full_or_closed_or_ascii",
-    "test_kills_at_any_time",
-    "test_pages_are_the_whole_in_order",
-    "test_plans_kept_for_a_shape_hold_for_all_its_values",
-    "test_a_normal_exit_prints_nothing",
-    "test_a_consumer_that_is_killed_goes_on",
-    "test_a_killed_restore_can_be_run_again",
-    "test_killed_while_opening",
-    "test_flask_that_reloads",
-    "test_web_servers_under_faults",
-    "test_process_models.py::test_celery",
-    "test_built_while_others_write",
-    "test_content_arguments.py",
-    "test_aggregate_property.py::test_pipelines",
-    "test_kept_plans_answer_as_the_filter_says",
-    "test_indexes_agree_with_the_model",
-    "test_with_several_indexes_that_come_and_go_beside_writes",
-    "test_search_files.py::test_threads",
-    "test_bits_of_a_large_database",
-    "test_documents_larger_than_an_entry",
-    "test_values_are_found_wherever_a_read_ends",
-)
-
-
 # Tests of Python that lies above the core: --modes=rest does not repeat them.
-ABOVE_THE_CORE = tuple(
-    f"tests/{each}/" for each in ("colonyos", "docs", "examples", "language", "simulation", "cli")
+ABOVE_THE_CORE = re.compile(
+    r"tests/(cli|colonyos|docs|examples|language|simulation|unit/(?!core/)\w+)/"
+)
+IGNORE_DROPPED_SOCKETS = pytest.mark.filterwarnings(
+    "ignore::pytest.PytestUnraisableExceptionWarning"
 )
 MANY_CASES = 4  # of a test, from which on --modes=some takes every other one
 
@@ -176,58 +125,54 @@ def some_of(items):
     return [
         item
         for item in items
-        if mode_and_case(item) in wanted and not any(part in item.nodeid for part in LONG)
+        if mode_and_case(item) in wanted and not item.get_closest_marker("slow")
     ]
 
 
-def leave_out(config, items):
+def sample(items, modes):
+    """The items that --modes=some or --modes=rest selects."""
     tests, kept = defaultdict(list), set()
     for item in items:
         tests[item.nodeid.partition("[")[0]].append(item)
     for name, its in tests.items():
         some = set(some_of(its))
-        again = () if name.startswith(ABOVE_THE_CORE) else its
-        kept.update(some if config.option.modes == "some" else set(its) - some or again)
+        again = () if ABOVE_THE_CORE.match(name) else its
+        kept.update(some if modes == "some" else set(its) - some or again)
+    return kept
+
+
+def needs_of(item):
+    return [need for mark in item.iter_markers("needs") for need in mark.args]
+
+
+def runs_on(item, backend):
+    """Whether the test uses the backend at all, and in a storage mode that the backend has."""
+    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
+    return "backend" in item.fixturenames and modes <= set(backend.modes)
+
+
+def chosen_backend(config):
+    return backend_named(config.option.backend or "embedded")
+
+
+def pytest_collection_modifyitems(config, items):
+    for item in items:
+        if unknown := sorted(set(needs_of(item)) - set(NEEDS)):
+            raise pytest.UsageError(f"{item.nodeid} needs {unknown}; known are {sorted(NEEDS)}")
+    kept, backend = items, chosen_backend(config)
+    if backend is not EMBEDDED:
+        kept = [item for item in items if runs_on(item, backend)]
+    if "same_process" in backend.lacks:
+        for item in kept:  # a connection may be dropped with the error that ended a call
+            item.add_marker(IGNORE_DROPPED_SOCKETS)
+    kept = set(kept) if config.option.modes == "all" else sample(kept, config.option.modes)
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]
 
 
-def pytest_collection_modifyitems(config, items):
-    if config.option.modes != "all":
-        leave_out(config, items)
-    handles = config.option.handles
-    if handles != "embedded":
-        from support import levels, served
-        from support.store import Store
-
-        Store.handles = handles
-        if handles in levels.HANDLES:
-            levels.mark_what_cannot_be(items, handles)
-        if handles not in levels.LEVELS:
-            served.mark_what_cannot_be(items)
-
-
 def pytest_collection_finish():
     gc.freeze()  # else each full collection goes through the objects of all tests
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item):
-    try:
-        return (yield)
-    except (velocity.ConsistencyError, velocity.SchemaError) as error:
-        from support.levels import refusal
-
-        if reason := refusal(item.config.option.handles, error):
-            pytest.skip(f"refused on this level: {reason}")
-        raise
-    except velocity.ConfigError as error:
-        if FREE_THREADED and "requires tantivy" in str(error):
-            pytest.skip("tantivy has no build for free-threaded interpreters")
-        raise
-
-
-pytest_runtest_setup = pytest_runtest_call  # fixtures may ask for what a level refuses, too
 
 
 def pytest_configure(config):
@@ -245,40 +190,54 @@ def pytest_unconfigure():
     faulthandler.dump_traceback_later(DEADLINE, exit=True, file=sys.__stderr__)
 
 
+@pytest.fixture
+def backend(request):
+    """The backend that --backend selects. A module can override this fixture."""
+    return chosen_backend(request.config)
+
+
+@pytest.fixture(autouse=True)
+def _skip_unless_needs_are_met(request):
+    for need in needs_of(request.node):
+        backend = request.getfixturevalue("backend")
+        if need in backend.lacks:
+            pytest.skip(f"{backend.name} lacks {need}: {NEEDS[need]}")
+
+
 @pytest.fixture(params=MODES)
 def mode(request):
     return request.param
 
 
-@pytest.fixture(params=["memory-first", "hybrid", "persistent"])
+@pytest.fixture(params=DURABLE)
 def durable_mode(request):
     return request.param
 
 
-def _store(mode, tmp_path):
-    from support.store import Store
-
-    store = Store(mode, tmp_path / "data")
+def _store(mode, tmp_path, backend):
+    if mode not in backend.modes:
+        pytest.skip(f"{backend.name} has no storage mode {mode}")
+    store = Store(mode, tmp_path / "data", backend)
     yield store
     store.finish()
 
 
 @pytest.fixture
-def store(mode, tmp_path):
+def store(mode, tmp_path, backend):
     """A place for one database: store.open(), store.reopen(). Closed, verified and removed at teardown."""
-    yield from _store(mode, tmp_path)
+    yield from _store(mode, tmp_path, backend)
 
 
 @pytest.fixture
-def durable(durable_mode, tmp_path):
+def durable(durable_mode, tmp_path, backend):
     """As `store`, in the modes that keep their documents."""
-    yield from _store(durable_mode, tmp_path)
+    yield from _store(durable_mode, tmp_path, backend)
 
 
 @pytest.fixture(params=["hybrid", "persistent"])
-def bounded(request, tmp_path):
+def bounded(request, tmp_path, backend):
     """As `store`, in the modes whose memory is a cache of `cache_size`."""
-    yield from _store(request.param, tmp_path)
+    yield from _store(request.param, tmp_path, backend)
 
 
 @pytest.fixture
@@ -293,9 +252,15 @@ def disk(tmp_path):
 
 
 @pytest.fixture
-def persistent(tmp_path):
+def persistent(tmp_path, backend):
     """As `store`, persistent only: for what the other modes share with it."""
-    yield from _store("persistent", tmp_path)
+    yield from _store("persistent", tmp_path, backend)
+
+
+@pytest.fixture
+def scratch(tmp_path, backend):
+    """As `store`, in the backend's cheapest mode only: for what does not depend on the mode."""
+    yield from _store(backend.modes[0], tmp_path, backend)
 
 
 @pytest.fixture

@@ -406,6 +406,7 @@ def test_a_reader_that_goes_away(filled, tmp_path):
     assert process.returncode == 0
 
 
+@pytest.mark.slow
 def test_streams_that_are_full_or_closed_or_ascii(filled, tmp_path):
     def call(redirection, *arguments, encoding="utf-8"):
         command = [sys.executable, "-m", "velocity", *arguments, "-d", str(tmp_path / "data")]

@@ -254,6 +254,7 @@ values = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(st.dictionaries(st.text(), values)), st.sampled_from([None, 1]), st.integers(1, 40))
 def test_values_are_found_wherever_a_read_ends(documents, indent, chunk):
     class Slow(io.BytesIO):

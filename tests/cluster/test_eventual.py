@@ -130,6 +130,7 @@ def test_a_node_that_was_away_long(tmp_path, monkeypatch):
         converged(cluster, {f"a{n}": {"n": n} for n in range(1, 10)} | {"late": {"n": -1}})
 
 
+@pytest.mark.slow
 def test_documents_larger_than_an_entry(cluster):
     one, two, _ = cluster.nodes.values()
     large = one.create_collection("large", consistency="eventual")

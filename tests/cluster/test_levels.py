@@ -1,4 +1,4 @@
-"""A sample of tests/api on clusters of three, on each level and through a client; `make handles` runs all of it."""
+"""A sample of the conformance suite on clusters of three; `make conformance` runs all of it."""
 
 from __future__ import annotations
 
@@ -16,13 +16,12 @@ from conformance.documents.test_documents_verbs import (  # noqa: E402, F401
 )
 from conformance.writes.test_batches import filled, test_every_kind_at_once  # noqa: E402, F401
 
-from support.levels import CLIENT, LEVELS  # noqa: E402
-from support.store import Store  # noqa: E402
+from support.backends import BACKENDS  # noqa: E402
 
 
-@pytest.fixture(autouse=True, params=[*LEVELS, "strong" + CLIENT])
-def handles(request, monkeypatch):
-    monkeypatch.setattr(Store, "handles", request.param)
+@pytest.fixture(params=["strong", "quorum", "eventual", "strong-client"])
+def backend(request):
+    return BACKENDS[request.param]
 
 
 @pytest.fixture

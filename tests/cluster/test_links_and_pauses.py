@@ -11,6 +11,7 @@ pytest.importorskip("pysyncobj")
 from support.cluster.replacing import FAULTS, check, counted  # noqa: E402
 
 
+@pytest.mark.slow
 def test_clients_count_while_nodes_fail(tmp_path):
     with counted(tmp_path) as (nodes, counting):
         for fault in FAULTS:

@@ -27,6 +27,7 @@ def log_of(nodes, name):
     return entries, [entry[1:].startswith(MARK) for entry in entries]
 
 
+@pytest.mark.slow
 def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
     with counted(tmp_path) as (nodes, counting):
         for name in ("n1", "n2", "n3"):

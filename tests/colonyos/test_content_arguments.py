@@ -33,6 +33,8 @@ from velocity.py.colonyos.content.logs import Logs
 from velocity.py.colonyos.content.snapshots import Snapshots
 from velocity.py.colonyos.storage.store import now
 
+pytestmark = pytest.mark.slow
+
 GROUPS = [
     Generators,
     GeneratorArgs,

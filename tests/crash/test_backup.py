@@ -158,6 +158,7 @@ def test_a_killed_backup_leaves_the_one_before(tmp_path):
     assert os.listdir(tmp_path) == ["a.vdb"]
 
 
+@pytest.mark.slow
 def test_a_killed_restore_can_be_run_again(tmp_path):
     file, chance = tmp_path / "a.vdb", random.Random(2)
     with velocity.open() as db:

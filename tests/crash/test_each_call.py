@@ -10,9 +10,9 @@ import random
 
 import pytest
 
+from support.backends import DURABLE
 from support.crash.faulty_run import Fault, FaultyRun
 from support.crash.survival import check_points, crash_and_check
-from support.store import DURABLE
 from velocity._core import engine
 
 FAULTS = [

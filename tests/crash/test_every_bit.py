@@ -234,6 +234,7 @@ def test_the_directory_has_every_kind_of_file(sound):
     sound.check("MANIFEST", 0, sound.files["MANIFEST"], "nothing was done to it", True)
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(0)  # with all of it: minutes
 def test_every_bit(sound, crash_options):
     chance = random.Random(f"bits {crash_options.seed}")
@@ -247,6 +248,7 @@ def test_every_bit(sound, crash_options):
             sound.check(name, place, damaged, kind, opens)
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(0)
 def test_every_length(sound, crash_options):
     chance = random.Random(f"lengths {crash_options.seed}")
@@ -254,6 +256,7 @@ def test_every_length(sound, crash_options):
         sound.check(name, size, data[:size], sound.what_is_at(name, size, cut=True), True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("killed", [False, True], ids=["closed", "killed"])
 def test_bits_of_a_large_database(killed, unbounded_or_bounded, crash_options, tmp_path):
     """Anywhere in 20,000 documents."""

@@ -11,11 +11,12 @@ import random
 
 import pytest
 
+from support.backends import DURABLE
 from support.crash.history import History
 from support.crash.indexes import LATE, OF_SCHEMA, check_indexes, check_refused
 from support.processes.children import spawn
 from support.processes.worker import FLUSHED, THREAD_SHIFT
-from support.store import DURABLE, Store, contents
+from support.store import Store, contents
 from support.waiting import eventually
 
 MODES = [(mode, sync) for mode in DURABLE for sync in (False, True)]

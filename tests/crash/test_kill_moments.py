@@ -60,6 +60,7 @@ def crashed_directory(store, steps):
     return history, image(store.path, store.path.parent / "crashed")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("compact", [False, True], ids=["", "compacting"])
 def test_killed_while_opening(durable, compact):
     """Recovery that is killed at any moment leaves a directory that recovery can take up."""

@@ -10,9 +10,9 @@ import threading
 
 import pytest
 
+from support.backends import DURABLE
 from support.crash.run import Run
 from support.crash.survival import check_points, crash_and_check
-from support.store import DURABLE
 from support.waiting import join, wait_until_set
 
 SETUPS = [(mode, sync) for mode in DURABLE for sync in (False, True)]

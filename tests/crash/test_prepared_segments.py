@@ -109,6 +109,7 @@ def test_compaction_beside_it(durable, prepared):
     assert contents(durable.open()["data"]).keys() == {f"d{n}" for n in range(3_800)}
 
 
+@pytest.mark.slow
 def test_kills_at_any_time(durable):
     """Images while segments are begun, prepared and compacted."""
     db = durable.open(flush_interval=0.005)

@@ -13,6 +13,7 @@ from support.watching import drain, places, plain, replay, take
 from velocity import CorruptionError, StorageError
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sync_writes", [False, True])
 def test_a_consumer_that_is_killed_goes_on(sync_writes, durable):
     """Writer and consumer are one process, killed again and again. The consumer acknowledges each event after it

@@ -9,6 +9,8 @@ import pytest
 from support.store import contents
 from velocity import ConfigError, Consistency, ConsistencyError
 
+pytestmark = pytest.mark.needs("single_node")
+
 LEVELS = list(Consistency)
 WRITES = {
     "insert": lambda c, level: c.insert("new", {}, consistency=level),

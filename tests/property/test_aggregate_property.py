@@ -198,6 +198,7 @@ def test_the_core_takes_the_usual_groups():
     assert fast.core_group(group) == ("a.b", ["a.b"], [("n", "$count", 0, 0)])
 
 
+@pytest.mark.slow
 @settings(max_examples=250, deadline=None)
 @given(documents, documents, st.lists(plain_stages, max_size=4))
 def test_pipelines(db, contents, others, pipeline):

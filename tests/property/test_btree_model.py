@@ -4,6 +4,7 @@ with a hash behind, long shared prefixes."""
 import random
 from bisect import bisect_left
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
@@ -139,5 +140,5 @@ def few_examples(machine):
 
 TestAnyKeys = few_examples(BTreeModel)
 TestLongKeys = few_examples(LongKeys)
-TestFewValues = few_examples(FewValues)
-TestSharedPrefixes = few_examples(SharedPrefixes)
+TestFewValues = pytest.mark.slow(few_examples(FewValues))
+TestSharedPrefixes = pytest.mark.slow(few_examples(SharedPrefixes))

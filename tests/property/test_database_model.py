@@ -18,8 +18,9 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
+from support.backends import MODES
 from support.models.collection import Absent, Model, Present
-from support.store import MODES, Store, contents
+from support.store import Store, contents
 from velocity import BatchOperation, ConflictError, DuplicateKeyError, NotFoundError
 
 NAMES = ("users", "jobs")

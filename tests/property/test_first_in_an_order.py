@@ -46,6 +46,7 @@ def keys(documents, descending):
     return [key(doc.get("k")) for doc in documents]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", VALUES)
 @settings(max_examples=6)
 @given(

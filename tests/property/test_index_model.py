@@ -6,12 +6,13 @@ import pytest
 from hypothesis import settings
 from hypothesis.stateful import run_state_machine_as_test
 
+from support.backends import DURABLE
 from support.models.index_machine import IndexMachine
-from support.store import DURABLE
 
 SETUPS = [("memory-only", False), *((mode, sync) for mode in DURABLE for sync in (False, True))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mode", "sync"), SETUPS)
 def test_indexes_agree_with_the_model(mode, sync, tmp_path):
     class Chosen(IndexMachine):

@@ -59,6 +59,7 @@ def with_other_values(filter, chance):
     return chance.choice(VALUES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [60, 2500])
 @settings(max_examples=25)
 @given(seed=st.integers(0, 2**32))

@@ -111,6 +111,7 @@ def create(collection, index):
         assert "list" in str(error)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("index", INDEXES, ids=str)
 @settings(max_examples=40, deadline=None)
 @given(SEEDS)
@@ -130,6 +131,7 @@ def test_beside_writes_and_claims(index, seed):
                 c.put(id, documents[id])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("storage_mode", ["memory-first", "persistent"])
 @settings(max_examples=6, deadline=None)
 @given(SEEDS)

@@ -44,6 +44,7 @@ def test_with_each_index(index, seed):
             ask(cases, c, documents, 12)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(SEEDS)
 def test_with_several_indexes_that_come_and_go_beside_writes(seed):
@@ -89,6 +90,7 @@ def test_from_disk_and_after_reopening(storage_mode, index, tmp_path_factory, se
             ask(cases, c, documents, 6)
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(SEEDS)
 def test_plans_kept_for_a_shape_hold_for_all_its_values(seed):

@@ -142,5 +142,5 @@ def few_examples(machine):
 
 
 TestAnyHash = few_examples(TableModel)
-TestFewTags = few_examples(FewTags)
-TestOneTag = few_examples(OneTag)
+TestFewTags = pytest.mark.slow(few_examples(FewTags))
+TestOneTag = pytest.mark.slow(few_examples(OneTag))

@@ -50,6 +50,7 @@ def test_gunicorn_that_recycles_its_workers(tmp_path):
     assert run.audit().keys() <= {"ok", "not-applied"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", SERVERS)
 def test_web_servers_under_faults(tmp_path, server):
     modules, command, graceful = SERVERS[server]

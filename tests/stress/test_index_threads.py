@@ -56,6 +56,7 @@ def test_one_holder_of_each_unique_value(db):
     agree(users)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unique", [False, True])
 def test_built_while_others_write(db, unique):
     jobs = db.create_collection("jobs")

@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from support.store import Store
+from support.backends import OWNERS
 from support.waiting import join, wait_until_set
 from velocity._core import engine
 from velocity.py.server.dispatch import answer
@@ -26,7 +26,7 @@ class Held:
         when: Callable[[], bool] = lambda: True,
     ) -> None:
         self._when = when
-        self._anywhere = Store.handles != "embedded" if anywhere is None else anywhere
+        self._anywhere = bool(OWNERS) if anywhere is None else anywhere
         self._begun, self._go = threading.Event(), threading.Event()
         self._call = call
         self._result: Any = None

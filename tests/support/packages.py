@@ -10,6 +10,8 @@ import re
 import shutil
 import subprocess
 
+import pytest
+
 from support.waiting import DEADLINE
 
 RELATION = re.compile(
@@ -145,6 +147,9 @@ def system_index():
 INDEXES = {"made": lambda: made_index(3_000, "packages")}
 if system_has_index():
     INDEXES["system"] = system_index
+INDEX_PARAMS = [
+    pytest.param(name, marks=[pytest.mark.slow] * (name == "system")) for name in INDEXES
+]
 
 
 def documents(name):

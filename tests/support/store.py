@@ -3,28 +3,25 @@
 from __future__ import annotations
 
 import shutil
+import weakref
+from contextlib import ExitStack
 from pathlib import Path
 
 import velocity
-from support import levels, served
-
-DURABLE = ("memory-first", "hybrid", "persistent")
-MODES = ("memory-only", *DURABLE)
+from support.backends import EMBEDDED, OWNERS, Backend
 
 
 class Store:
     """One directory (none for memory-only) and the databases opened on it."""
 
-    # --handles: "served", "shared": what `open` gives asks this process through a socket;
-    # those of levels.py: it is a node of a cluster, or a client of one.
-    handles = "embedded"
-
-    def __init__(self, mode: str, path: Path) -> None:
+    def __init__(self, mode: str, path: Path, backend: Backend = EMBEDDED) -> None:
         self.mode = mode
         self.path = path
+        self.backend = backend
         self.durable = mode != "memory-only"
         self.verified = True  # a test that damages the files on purpose says False
         self._open = []
+        self._async_servers = ExitStack()
         self._settings = {}
 
     def settings(self, **more):
@@ -37,21 +34,22 @@ class Store:
 
     def open(self, **more):
         self._settings = more
-        if shared := self.handles == "shared" and self.durable and not more.get("read_only"):
-            more = {"share": True} | more
-        config = velocity.Config(**self.settings(**more))
-        if self.handles in levels.HANDLES and config.data_dir and not config.read_only:
-            db = levels.open_clustered(config, self.path.parent, self.handles)
-        else:
-            db = velocity.VelocityDB(config)
-        if shared or self.handles == "served":
-            db = served.HANDLES[self.handles](db)
+        with ExitStack() as servers:
+            endpoint = servers.enter_context(self.backend.deploy(self.settings(**more)))
+            db = endpoint.open()
+            if endpoint.has_servers:
+                close_together(db, endpoint.owner, servers.pop_all())
         self._open.append(db)
         return db
+
+    def open_async(self):
+        """As velocity.aio.open. The servers of the database run until the store is closed."""
+        return self._async_servers.enter_context(self.backend.deploy(self.settings())).open_async()
 
     def close(self):
         while self._open:
             self._open.pop().close()
+        self._async_servers.close()
 
     def flush(self):
         for db in self._open:
@@ -77,6 +75,31 @@ class Store:
                 self.verify()
         finally:
             shutil.rmtree(self.path.parent, ignore_errors=True)
+
+
+def close_together(db, owner, servers: ExitStack) -> None:
+    """Stop the servers when db is closed or collected, so that the directory can be opened again."""
+    OWNERS[db] = owner
+    stop = weakref.finalize(db, servers.close)
+    stop.atexit = False
+    original = weakref.WeakMethod(db.close)  # no cycle: db is collected with its last reference
+
+    def close():
+        close_handle = original()
+        OWNERS.pop(close_handle.__self__, None)
+        try:
+            close_handle()
+        finally:
+            stop()
+
+    db.close = close
+
+
+def emptied(db, name, schema=None):
+    """An empty collection, for each example of a Hypothesis test: they share one fixture."""
+    collection = db.create_collection(name, schema, if_not_exists=True)
+    collection.clear()
+    return collection
 
 
 def contents(collection) -> dict[str, tuple[int, dict]]:

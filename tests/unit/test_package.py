@@ -80,6 +80,7 @@ def test_the_extensions_leave_the_gil_as_it_is():
     subprocess.run(command, check=True, cwd=ROOT.parent, env=environment, timeout=DEADLINE)
 
 
+@pytest.mark.slow
 def test_a_document_is_a_mapping_for_type_checkers_too():
     pytest.importorskip("mypy")
     code = (

@@ -11,6 +11,8 @@ from __future__ import annotations
 import random
 import time
 
+import pytest
+
 from support.colonyos.processes import add, claim
 from support.threads import run_threads
 from support.waiting import repeat_until
@@ -58,6 +60,7 @@ def assert_in_order(claims):
         assert last < place
 
 
+@pytest.mark.slow
 def test_each_once_and_in_order(adapter):
     queues = submit(adapter, PROCESSES, 1)
     places = {id: place for queue in queues.values() for place, id in enumerate(queue)}

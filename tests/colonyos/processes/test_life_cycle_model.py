@@ -13,6 +13,7 @@ from datetime import timedelta
 from functools import partial
 from unittest import mock
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -36,6 +37,8 @@ from velocity.py.colonyos import (
     ProcessStateError,
 )
 from velocity.py.colonyos.storage.store import now
+
+pytestmark = pytest.mark.slow
 
 STATES = (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)
 CLOCKS = ("processes.queue", "processes.lifecycle", "processes.finders", "scheduling.timeouts")

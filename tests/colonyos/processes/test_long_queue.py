@@ -13,6 +13,8 @@ from velocity.py.colonyos.processes.documents import new_process
 from velocity.py.colonyos.processes.finders import FIRST, state_filter
 from velocity.py.colonyos.storage.store import now
 
+pytestmark = pytest.mark.slow
+
 WAITING_COUNT, CHUNK = 1_000_000, 10_000
 KINDS = 24  # of processes, in turn: by pool, location, memory
 STEP = 7_919  # prime: the order of adding is not the queue's

@@ -114,6 +114,7 @@ MOMENTS = st.sampled_from(
 )
 
 
+@pytest.mark.slow
 @given(EXPRESSIONS, MOMENTS, st.sampled_from([0, 1, 999_999]))
 @example("0 30 1 * * *", at("2012-11-04T05:29:59").astimezone(ZoneInfo("America/New_York")), 0)
 @example("0 0 0 * * *", at("2018-11-04T02:59:59").astimezone(ZoneInfo("America/Sao_Paulo")), 0)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -22,6 +23,8 @@ from velocity.py.colonyos import (
     ProcessStateError,
     WorkflowSpec,
 )
+
+pytestmark = pytest.mark.slow
 
 
 @dataclass

@@ -3,25 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import json
-import os
-import signal
-import subprocess
-import sys
 import threading
 
 import pytest
 
 import velocity
-import velocity.aio
-from support.processes.children import run_in_fork
-from support.processes.programs import Program
 from support.store import contents
-from support.waiting import DEADLINE, eventually, join, run_async
+from support.waiting import DEADLINE, join, run_async
 from support.watching import drain, places, plain, replay, take
 from velocity import BatchOperation, ChangeEvent, DatabaseClosedError, NotFoundError, QueryError
 
+pytestmark = pytest.mark.needs("watch")
 
+
+@pytest.mark.needs("atomic")
 def test_each_verb(db, users):
     other = db.create_collection("other")
     with users.watch() as watch:
@@ -53,10 +48,20 @@ def test_each_verb(db, users):
         ("insert", "b", {"n": 1}, 1),
         ("delete", "a", None, 1),
     ]
-    assert places(events)[-1][0] == places(events)[-2][0] == db.stats().sequence
+    assert places(events)[-1][0] == places(events)[-2][0]
     assert events[0].document.created == events[0].document.modified
 
 
+@pytest.mark.needs("atomic", "sequence_numbers")
+def test_stats_has_the_sequence_of_the_last_event(db, users):
+    with users.watch() as watch:
+        users.put("a", {})
+        with db.transaction() as tx:
+            tx.put("users", "b", {})
+        assert drain(watch)[-1].sequence == db.stats().sequence
+
+
+@pytest.mark.needs("sequence_numbers")
 def test_a_batch_has_one_sequence_and_may_be_large(db, users):
     watch = users.watch()
     before = db.stats().sequence
@@ -86,16 +91,6 @@ def test_expiry_is_seen(users):
     assert sorted(event.kind for event in events) == ["delete", "expire", "insert", "insert"]
     expired = next(event for event in events if event.kind == "expire")
     assert (expired.id, expired.document, expired.version) == ("short", None, 1)
-
-
-def test_deleting_what_has_expired_is_an_expiry(persistent):
-    # Nothing else removes it: the log is latched for the reaper until it is due, so look at once.
-    users = persistent.open(flush_interval=1000).create_collection("users")
-    watch = users.watch()
-    users.insert("short", {}, ttl=0.001)
-    eventually(lambda: users.get("short") is None)
-    assert users.delete("short") is False
-    assert [event.kind for event in take(watch, 2)] == ["insert", "expire"]
 
 
 def test_a_failed_batch_is_not_seen(db, users):
@@ -224,41 +219,6 @@ def test_many_watches_and_the_state_they_lead_to(db, users):
     assert all(drain(watch) == first for watch in watches[1:])
 
 
-def test_a_fork_is_refused(db, users):
-    watch = users.watch()
-    users.put("a", {})
-    assert run_in_fork(lambda: watch.next(0)) == "DatabaseLockedError"
-    assert run_in_fork(watch.close) == ""
-    assert watch.next(0).id == "a"
-
-
-def test_an_interrupt_ends_the_wait():
-    code = (
-        "import signal, velocity; db = velocity.open(); users = db.create_collection('u')\n"
-        "signal.signal(signal.SIGINT, signal.default_int_handler)\n"  # ignored in a background job
-        "watch = users.watch()\n"
-        "try: print('waits', flush=True); watch.next()\n"
-        "except KeyboardInterrupt: print('interrupted')"
-    )
-    child = Program([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True)
-    assert child.stdout.readline() == "waits\n"
-    child.send_signal(signal.SIGINT)
-    out, _ = child.communicate()
-    assert out == "interrupted\n"
-
-
-def test_a_process_ends_while_a_thread_waits(store):
-    code = (
-        "import velocity, threading, json, sys; db = velocity.open(**json.loads(sys.argv[1]))\n"
-        "watch = db.create_collection('u').watch()\n"
-        "threading.Thread(target=watch.next, daemon=True).start(); db['u'].put('a', {})"
-    )
-    arguments = [sys.executable, "-c", code, json.dumps(store.settings())]
-    # What the interpreter keeps of a daemon thread is its own to leak.
-    env = {**os.environ, "ASAN_OPTIONS": "detect_leaks=0"}
-    subprocess.run(arguments, check=True, env=env, timeout=DEADLINE)
-
-
 # --- filters ----------------------------------------------------------------------------------
 
 
@@ -342,14 +302,9 @@ def test_what_a_filter_cannot_decide_is_said_and_nothing_is_skipped(also, persis
 # --- asyncio ----------------------------------------------------------------------------------
 
 
-@pytest.fixture
-def settings(store):
-    return {"data_dir": None} | store.settings()
-
-
-def test_async_for(settings):
+def test_async_for(store):
     async def main():
-        async with velocity.aio.open(**settings) as db:
+        async with store.open_async() as db:
             users = await db.create_collection("users")
 
             async def write():
@@ -374,9 +329,9 @@ def test_async_for(settings):
     places(events)
 
 
-def test_a_cancelled_wait_loses_nothing(settings):
+def test_a_cancelled_wait_loses_nothing(store):
     async def main():
-        async with velocity.aio.open(**settings) as db:
+        async with store.open_async() as db:
             users = await db.create_collection("users")
             watch = db.watch("users")
             heard = []
@@ -394,23 +349,3 @@ def test_a_cancelled_wait_loses_nothing(settings):
             return [event.document["n"] for event in heard]
 
     assert run_async(main()) == list(range(50))
-
-
-def test_close_ends_the_wait_of_another_task(settings):
-    async def main():
-        async with velocity.aio.open(**settings) as db:
-            users = await db.create_collection("users")
-            watch = users.watch()
-            waiting = asyncio.create_task(watch.next())
-            while not watch._thread_pid:
-                await asyncio.sleep(0)
-            await watch.close()
-            assert await waiting is None
-            watch = users.watch()
-            waiting = asyncio.create_task(watch.next())
-            while not watch._thread_pid:
-                await asyncio.sleep(0)
-        with pytest.raises(DatabaseClosedError):
-            await waiting
-
-    run_async(main())

@@ -5,8 +5,12 @@ from __future__ import annotations
 import asyncio
 import threading
 
+import pytest
+
 from support.waiting import eventually, join, run_async
 from velocity.aio import AsyncWatch
+
+pytestmark = pytest.mark.needs("watch")
 
 
 def test_a_timeout_holds_while_another_thread_waits(users):

@@ -62,6 +62,7 @@ def check_good_ids(users):
     assert set(users) == set(GOOD)
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize("kind", BAD)
 def test_bad_ids(kind, db, users):
     bad = BAD[kind]
@@ -101,19 +102,15 @@ def test_nothing_of_a_bad_id_is_contained(kind, users):
 
 
 @given(strategies.ids)
-def test_any_id(id):
-    from velocity import open as open_database
-
-    with open_database() as db:
-        users = db.create_collection("users")
-        if len(id.encode()) > 1024:
-            with pytest.raises(SchemaError):
-                users.insert(id, {})
-        else:
-            users.insert(id, {"id": id})
-            assert users[id].fields == {"id": id}
-            assert list(users) == [id]
-            assert users.delete(id)
+def test_any_id(users, id):
+    if len(id.encode()) > 1024:
+        with pytest.raises(SchemaError):
+            users.insert(id, {})
+    else:
+        users.insert(id, {"id": id})
+        assert users[id].fields == {"id": id}
+        assert list(users) == [id]
+        assert users.delete(id)
 
 
 def test_ids_that_differ_in_one_byte(users):

@@ -48,6 +48,7 @@ def test_keys_values_items(users):
     assert "u3" in users.keys()  # noqa: SIM118
 
 
+@pytest.mark.needs("atomic")
 def test_pop_popitem_setdefault_clear(users):
     users["a"] = {"n": 1}
     assert users.pop("a")["n"] == 1

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
+from support.backends import cases
 from velocity import BatchOperation, Document
 
 
@@ -233,33 +234,43 @@ def test_documents_that_were_read_together_outlive_each_other(users, size):
         assert document.to_dict() == {"n": n, "text": "x" * size}
 
 
+WRITES = {
+    "put": lambda db, doc: db["users"].put(doc),
+    "put of a copy": lambda db, doc: db["users"].put(copy.deepcopy(doc)),
+    "put of an id": lambda db, doc: db["users"].put("a", doc),
+    "[]=": lambda db, doc: db["users"].__setitem__("a", doc),
+    "replace": lambda db, doc: db["users"].replace(doc),
+    "update": lambda db, doc: db["users"].update("a", doc),
+    "put_many": lambda db, doc: db["users"].put_many([doc]),
+    "put_many of pairs": lambda db, doc: db["users"].put_many([("a", doc)]),
+    "compare_and_swap": lambda db, doc: db["users"].compare_and_swap("a", doc, doc),
+    "find_one_and_update": lambda db, doc: db["users"].find_one_and_update({}, doc),
+    "update_where": lambda db, doc: db["users"].update_where({}, doc),
+    "batch": lambda db, doc: db.batch([BatchOperation("put", "users", "a", doc)]),
+    "transaction put": lambda db, doc: in_transaction(db, "put", doc),
+    "transaction compare_and_swap": lambda db, doc: in_transaction(
+        db, "compare_and_swap", doc, doc
+    ),
+}
+
+
 @pytest.mark.parametrize(
     "write",
-    {
-        "put": lambda db, doc: db["users"].put(doc),
-        "put of a copy": lambda db, doc: db["users"].put(copy.deepcopy(doc)),
-        "put of an id": lambda db, doc: db["users"].put("a", doc),
-        "[]=": lambda db, doc: db["users"].__setitem__("a", doc),
-        "replace": lambda db, doc: db["users"].replace(doc),
-        "update": lambda db, doc: db["users"].update("a", doc),
-        "put_many": lambda db, doc: db["users"].put_many([doc]),
-        "put_many of pairs": lambda db, doc: db["users"].put_many([("a", doc)]),
-        "compare_and_swap": lambda db, doc: db["users"].compare_and_swap("a", doc, doc),
-        "find_one_and_update": lambda db, doc: db["users"].find_one_and_update({}, doc),
-        "update_where": lambda db, doc: db["users"].update_where({}, doc),
-        "batch": lambda db, doc: db.batch([BatchOperation("put", "users", "a", doc)]),
-        "transaction put": lambda db, doc: in_transaction(db, "put", doc),
-        "transaction compare_and_swap": lambda db, doc: in_transaction(
-            db, "compare_and_swap", doc, doc
-        ),
-    }.items(),
-    ids=lambda item: item[0],
+    cases(
+        WRITES,
+        atomic=[
+            "compare_and_swap",
+            "find_one_and_update",
+            "transaction put",
+            "transaction compare_and_swap",
+        ],
+    ),
 )
 def test_a_write_stores_what_was_changed_in_its_fields(write, db, users):
     users.insert("a", {"name": "ann", "age": 30})
     doc = users["a"]
     doc.fields["age"] = 31
-    write[1](db, doc)
+    WRITES[write](db, doc)
     assert users["a"].fields == {"name": "ann", "age": 31}
     assert users["a"].version == 2
 

@@ -80,6 +80,7 @@ def test_delete(users):
     assert contents(users) == {}
 
 
+@pytest.mark.needs("atomic")
 def test_versions_rise_by_one_and_restart_after_a_delete(users):
     assert users.insert("a", {}) == 1
     assert users.put("a", {}) == 2

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import errno
 import threading
 from datetime import datetime, timezone
 
 import pytest
 
-from support.crash.files import image
-from support.faults import fault
-from support.store import Store, contents
+from support.store import contents
 from support.threads import run_threads
-from velocity import NotFoundError, Schema, SchemaError, StorageError, UniqueError
-from velocity.py.embedded.metadata import change_metadata, read_metadata
+from velocity import NotFoundError, Schema, SchemaError, UniqueError
 
 NOON = datetime(2026, 1, 31, 12, tzinfo=timezone.utc)
 OLD = Schema("people").add_field("name", "string", required=True)
@@ -125,47 +121,6 @@ def test_a_collection_without_a_schema_gets_one(db):
         people.put("b", {})
 
 
-def test_a_store_that_fails_changes_nothing(persistent):
-    db = persistent.open()
-    people = db.create_collection("people", OLD)
-    people.put("a", {"name": "x"})
-    db.flush()
-    with fault("write", errno.EIO), pytest.raises(StorageError):
-        people.evolve(more(OLD, "age", "int", default=1))
-    assert people.schema == OLD and people["a"].fields == {"name": "x"}
-    people.put("b", {"name": "x", "age": "old"})
-    people.delete("b")
-    people.evolve(more(OLD, "age", "int", default=1))
-    assert people["a"].fields == {"name": "x", "age": 1}
-
-
-def test_reopening(durable):
-    db = durable.open()
-    people = db.create_collection("people", OLD)
-    people.put("a", {"name": "x"})
-    people.evolve(more(OLD, "age", "int", default=1))
-    db = durable.reopen(db)
-    assert db["people"].schema == more(OLD, "age", "int", default=1)
-    assert db["people"]["a"].fields == {"name": "x", "age": 1}
-    assert "filling" not in read_metadata(db["people"])
-
-
-def test_filling_is_finished_when_opened_again(durable):
-    """A crash between the schema's change and the last document that was filled."""
-    db = durable.open()
-    people = db.create_collection("people", OLD)
-    people.put_many((f"p{n}", {"name": "x"}) for n in range(2000))
-    new = more(OLD, "age", "int", default=1)
-    change_metadata(people, lambda m: m.update(schema=new.to_dict(), filling=True))
-    crashed = Store(durable.mode, image(durable.path, durable.path.parent / "crashed"))
-    with crashed.open() as found:
-        assert (
-            all(doc["age"] == 1 for doc in found["people"].scan()) and len(found["people"]) == 2000
-        )
-        assert "filling" not in read_metadata(found["people"])
-    crashed.verify()
-
-
 def test_writers_are_under_one_schema_or_the_other(db):
     """Nothing that is neither may be left, whoever wins."""
     people = db.create_collection("people", Schema().add_field("n", "int"))
@@ -259,6 +214,7 @@ def index_list(people):
 BOTH = {("mail_1_unique", ("mail",), True), ("age_1", ("age",), False)}
 
 
+@pytest.mark.needs("unique_indexes")
 def test_indexed_and_unique_fields(store):
     db = store.open()
     people = db.create_collection("people", INDEXED)
@@ -274,6 +230,7 @@ def test_indexed_and_unique_fields(store):
             people = store.reopen()["people"]
 
 
+@pytest.mark.needs("unique_indexes")
 def test_evolving_makes_and_drops_indexes(people):
     people.create_index("other")
     by_hand = {("other_1", ("other",), False)}
@@ -331,6 +288,7 @@ def test_what_is_written_behind_the_look_is_looked_at_again(db):
     run_threads(work, 2)
 
 
+@pytest.mark.needs("unique_indexes")
 def test_a_unique_field_that_changes_gets_the_index_it_needs(users):
     mail = Schema().add_field("mail", "string", required=True, unique=True)
     users.evolve(mail)
@@ -346,6 +304,7 @@ def test_a_unique_field_that_changes_gets_the_index_it_needs(users):
     assert [index.name for index in users.indexes] == ["mail_1_unique"]
 
 
+@pytest.mark.needs("unique_indexes")
 def test_objects_may_be_unique_and_missing(users):
     users.evolve(Schema().add_field("place", "object", unique=True))
     users.insert_many([("a", {}), ("b", {}), ("c", {"place": {"x": 1}})])
@@ -377,6 +336,7 @@ def test_a_default_that_an_index_refuses_changes_nothing(durable):
     assert durable.reopen()["people"]["a"].fields == {"tags": [1, 2]}
 
 
+@pytest.mark.needs("unique_indexes")
 def test_values_that_are_one_only_when_stored(durable):
     """Two texts of one instant, in a unique field that becomes a time."""
     people = durable.open().create_collection("people")

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
+from support.backends import cases
 from support.store import contents
 from support.waiting import after_expiry, eventually
 from velocity import CASRequest, NotFoundError
@@ -54,7 +55,10 @@ CALLS = {
 }
 
 
-@pytest.mark.parametrize("name", CALLS)
+@pytest.mark.parametrize(
+    "name",
+    cases(CALLS, atomic=["pop", "cas expects absent", "cas expects fields", "cas expects version"]),
+)
 def test_an_expired_document_is_absent_for(name, users):
     users.insert("b", {"n": 2})
     users.insert("a", {"n": 1}, ttl=SHORT)
@@ -105,18 +109,6 @@ def test_a_scan_that_began_before(users):
     eventually(lambda: len(users) == 0)
     rest = list(scan)
     assert len(rest) < 999  # at most what was read ahead
-
-
-def test_memory_and_counts_come_back(db):
-    users = db.create_collection("users")
-    users.insert("kept", {"n": 1})
-    before = db.stats().memory_usage
-    users.put_many(((f"u{n}", {"text": "x" * 400}) for n in range(20_000)), ttl=0.3)
-    eventually(lambda: db.stats().documents == 1)
-    eventually(lambda: db.stats().extra["record_memory"] < 100_000)
-    # The journal of runs has 8 MiB at most.
-    eventually(lambda: db.stats().memory_usage < before + 9_000_000)
-    assert contents(users) == {"kept": (1, {"n": 1})}
 
 
 def test_it_holds_across_a_reopen(durable):
@@ -175,6 +167,7 @@ def test_a_document_that_was_renewed_stays(users):
     assert users["a"]["n"] == 2
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize(
     "ttl",
     [0, -1, -0.5, float("nan"), float("inf"), float("-inf"), 1e300, 10**400],
@@ -215,6 +208,7 @@ def test_times_that_may_be(ttl, users):
         assert users["b"].expires is not None
 
 
+@pytest.mark.needs("atomic")
 def test_through_the_database_and_batches(db, users):
     db.insert("users", "a", {}, ttl=1000)
     db.compare_and_swap("users", CASRequest(key="b", value={}, ttl=1000))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from support.backends import cases
 from velocity import BatchOperation, Document, SchemaError
 
 FIELDS = {"plain": 1, "$inc": {"n": 1}}
@@ -32,7 +33,21 @@ WRITES = {
 }
 
 
-@pytest.mark.parametrize("name", WRITES)
+@pytest.mark.parametrize(
+    "name",
+    cases(
+        WRITES,
+        atomic=[
+            "merging swap",
+            "replacing swap",
+            "inserting swap",
+            "expected",
+            "transact",
+            "transaction",
+            "swap in a transaction",
+        ],
+    ),
+)
 def test_refused(name, db, users):
     users.insert("a", {"n": 1, "deep": {"$inc": 1}})  # further in it is a name like others
     with pytest.raises(SchemaError, match=r"\$inc: .*may not begin with \$"):
@@ -41,6 +56,7 @@ def test_refused(name, db, users):
     assert (users["a"].version, users["a"].fields) == (1, {"n": 1, "deep": {"$inc": 1}})
 
 
+@pytest.mark.needs("atomic")
 def test_further_in_it_is_a_name_like_others(users):
     fields = {"deep": {"$inc": 1, "n": [{"$": 2}]}, "": 0, "a$": 1}
     users.insert("a", fields)

@@ -5,18 +5,14 @@ from __future__ import annotations
 
 import enum
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
-from decimal import Decimal
-from uuid import UUID
+from datetime import datetime, timedelta, timezone
 
 import pytest
 
-import velocity
 from velocity import (
     BatchOperation,
     Compare,
     Config,
-    ConfigError,
     Document,
     FieldType,
     QueryError,
@@ -61,6 +57,7 @@ def numbers(db):
     return numbers
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize("indexed", [False, True])
 def test_a_query_by_what_a_column_gave(numbers, indexed):
     if indexed:
@@ -89,6 +86,7 @@ def test_a_query_by_what_a_column_gave(numbers, indexed):
     ) == [{"m": 4}]
 
 
+@pytest.mark.needs("atomic", "queries_in_transactions")
 def test_arguments_that_are_numbers(db, numbers):
     two = numpy.int64(2)
     found = numbers.find({}, "n", limit=two, offset=two)
@@ -120,6 +118,7 @@ def test_arguments_that_are_numbers(db, numbers):
     assert numbers["list"]["b"] is True
 
 
+@pytest.mark.needs("atomic", "search", "sequence_numbers", "watch")
 def test_numbers_of_schemas_searches_and_comparisons(db):
     two = numpy.int64(2)
     schema = Schema("texts").add_field("text", FieldType.STRING, fulltext=True)
@@ -137,6 +136,7 @@ def test_settings_take_numbers_of_numpy():
     assert config.sync_writes is False and config.max_memory == 10**6
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize(
     "ttl", [timedelta(hours=1), numpy.int64(3600), numpy.float64(3600.0), pandas.Timedelta(hours=1)]
 )
@@ -158,6 +158,7 @@ def test_a_time_to_live(db, users, ttl):
             users.put("a", {}, ttl=wrong)
 
 
+@pytest.mark.needs("atomic")
 def test_instances_of_dataclasses(db, users):
     users.insert("a", ADA)
     users.put("b", ADA)
@@ -217,72 +218,14 @@ def test_what_stands_for_nothing_gets_advice(users, nothing):
         users.find({"a": nothing})
 
 
-def test_default_is_asked_for_times_that_are_none():
-    with velocity.open(default=lambda value: None) as db:
-        db.create_collection("c").put("a", {"at": pandas.NaT, "n": pandas.NA})
-        assert db["c"]["a"].fields == {"at": None, "n": None}
+def test_default_is_asked_for_times_that_are_none(scratch):
+    db = scratch.open(default=lambda value: None)
+    db.create_collection("c").put("a", {"at": pandas.NaT, "n": pandas.NA})
+    assert db["c"]["a"].fields == {"at": None, "n": None}
 
 
 class Colour(enum.Enum):
     RED = "red"
-
-
-def storable(value):
-    if isinstance(value, Decimal):
-        return {"decimal": str(value)}
-    if isinstance(value, (UUID, date)):
-        return str(value)
-    if isinstance(value, (set, frozenset)):
-        return sorted(value, key=str)
-    if isinstance(value, enum.Enum):
-        return value.value
-    raise TypeError(f"{value!r} has no place in a document")
-
-
-def test_default_makes_the_others(tmp_path):
-    id = UUID(int=7)
-    with velocity.open(tmp_path / "data", default=storable) as db:
-        things = db.create_collection("things")
-        things.put(
-            "a",
-            {"price": Decimal("1.10"), "id": id, "day": date(2026, 5, 1), "all": {Colour.RED, id}},
-        )
-        wanted = {
-            "price": {"decimal": "1.10"},
-            "id": str(id),
-            "day": "2026-05-01",
-            "all": [str(id), "red"],
-        }
-        assert things["a"].fields == wanted
-        things.create_index("id")
-        assert things.find_one({"id": id, "price": Decimal("1.10")}).id == "a"
-        things.update("a", {"$addToSet": {"all": Colour.RED}, "$set": {"day": date(2026, 5, 2)}})
-        with db.transaction() as tx:
-            tx.update("things", "a", {"$push": {"all": date(2026, 5, 3)}})
-        assert things["a"].fields == {
-            **wanted,
-            "day": "2026-05-02",
-            "all": [str(id), "red", "2026-05-03"],
-        }
-        with pytest.raises(TypeError, match="no place"):
-            things.put("b", {"x": object()})
-        with (
-            velocity.open(tmp_path / "data") as other,
-            pytest.raises(SchemaError, match=r"x: .*'decimal.Decimal'"),
-        ):
-            other["things"].put("b", {"x": Decimal(1)})
-        assert len(things) == 1
-
-
-def test_a_default_that_gives_nothing_better():
-    with velocity.open(default=lambda value: value) as db:
-        things = db.create_collection("things")
-        with pytest.raises(SchemaError, match="'object'"):
-            things.put("a", {"x": object()})
-    with velocity.open(default=lambda value: [object()]) as db, pytest.raises(SchemaError):
-        db.create_collection("things").put("a", {"x": object()})
-    with pytest.raises(ConfigError, match="default"):
-        velocity.open(default="str")
 
 
 def test_what_is_in_itself_or_large_is_refused_soon(users):
@@ -297,8 +240,8 @@ def test_what_is_in_itself_or_large_is_refused_soon(users):
         users.put("a", {"x": many})
 
 
-def test_a_choice_is_stored_as_its_value():
-    with velocity.open() as db:
-        things = db.create_collection("things")
-        things.put("a", {"colour": Colour.RED, "all": [Colour.RED]})
-        assert things["a"].fields == {"colour": "red", "all": ["red"]}
+def test_a_choice_is_stored_as_its_value(scratch):
+    db = scratch.open()
+    things = db.create_collection("things")
+    things.put("a", {"colour": Colour.RED, "all": [Colour.RED]})
+    assert things["a"].fields == {"colour": "red", "all": ["red"]}

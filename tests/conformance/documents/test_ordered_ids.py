@@ -1,22 +1,15 @@
-"""Scans in id order: by slices from a tree of the ids, which the first scan builds and writes keep."""
+"""Scans in id order: ranges, limits, and writes before and during a scan."""
 
 from __future__ import annotations
 
-import errno
 import random
 import threading
 from itertools import islice
 
 import pytest
 
-from support.faults import fault
-from support.store import Store, contents
 from support.threads import run_threads
-from support.waiting import join
-from velocity import BatchOperation, MemoryLimitError, StorageError
-from velocity._core import engine
-
-LIMIT = 24 << 20
+from velocity import BatchOperation
 
 
 def ids_of(users):
@@ -102,6 +95,7 @@ def test_a_scan_meets_what_comes_ahead_of_it_and_nothing_twice(db):
     assert backwards == sorted(users, reverse=True)
 
 
+@pytest.mark.needs("atomic")
 def test_deleting_while_iterating(db):
     users = begin(db, 1000)
     for id in users:
@@ -176,101 +170,3 @@ def test_building_beside_writers(db):
     assert seen == sorted(set(seen))
     assert stay <= set(seen)
     assert ids_of(users) == sorted(model)
-
-
-def test_dropping_gives_the_memory_of_the_ids_back(db):
-    users = begin(db, 20_000)
-    assert db.stats().extra["index_memory"] > 20_000 * 5
-    assert db.stats().extra["index_memory"] < 20_000 * 40
-    db.drop_collection("users")
-    assert db.stats().extra["index_memory"] < 100_000
-    del users
-
-
-def test_the_ids_are_built_again_after_a_failed_sync(durable):
-    db = durable.open(sync_writes=True)
-    users = begin(db, 300)
-    with fault("sync", errno.EIO):
-        with pytest.raises(StorageError):
-            users.put("new", {})
-        with pytest.raises(StorageError):
-            users.delete("u00001")
-    assert ids_of(users) == [f"u{n:05}" for n in range(300)]
-    with pytest.raises(StorageError):
-        db.close()
-    durable.close()
-
-
-def test_at_the_memory_limit_scans_go_on(tmp_path):
-    """There is no room for the tree, or it takes what is left; a refused write leaves no id."""
-    store = Store("memory-only", tmp_path / "data")
-    db = store.open(max_memory=LIMIT)
-    users = db.create_collection("users")
-    written = []
-    with pytest.raises(MemoryLimitError):
-        for n in range(10**6):
-            users.insert(f"u{n:07}", {"n": n, "data": bytes(60)})
-            written.append(f"u{n:07}")
-    assert list(users) == written
-    assert [doc.id for doc in users.scan(reverse=True)] == written[::-1]
-    users.delete_many(written[1000:])
-    kept = written[:1000]
-    assert ids_of(users) == kept
-    with pytest.raises(MemoryLimitError):
-        users.put_many((f"w{n:07}", {"data": bytes(60)}) for n in range(300_000))
-    assert ids_of(users) == sorted(contents(users)) == kept
-    with pytest.raises(MemoryLimitError):
-        users.put_many((kept[0], {"data": bytes(2**23 + n)}) for n in range(9))
-    assert ids_of(users) == kept
-    users.clear()
-    assert ids_of(users) == []
-    store.finish()
-
-
-def without_ids(store):
-    """The database once its runs have lost the ids, so that a scan has to build the tree."""
-    store.close()
-    Store("memory-first", store.path).open(max_memory=2**30).close()
-    return store.open(cache_size=1)
-
-
-def test_what_is_deleted_while_the_builder_reads_the_disk_stays_deleted(bounded):
-    db = bounded.open(cache_size=1)
-    users = db.create_collection("users")
-    users.put_many((f"u{n:04}", {"data": bytes(2000)}) for n in range(1500))
-    users = without_ids(bounded)["users"]
-    ids, reads = [f"u{n:04}" for n in range(1500)], 0
-
-    def watch(point, path, to, done, sys_errno):
-        nonlocal reads
-        reads += point == "read" and not done and path.endswith(".seg")
-        if reads == 2:  # one piece of the log was read, with documents that are deleted now
-            reads += 1
-            thread = threading.Thread(target=users.delete_many, args=[ids])
-            thread.start()
-            join(thread)
-
-    engine.file_watch(watch)
-    try:
-        next(iter(users), None)
-    finally:
-        engine.file_watch(None)
-    assert reads > 2
-    assert list(users) == []
-
-
-def test_building_leaves_the_cache_as_it_is(bounded):
-    db = bounded.open(cache_size=1)
-    users = db.create_collection("users")
-    users.put_many((f"u{n:05}", {"n": n, "data": bytes(500)}) for n in range(10_000))
-    db = without_ids(bounded)
-    users = db["users"]
-    hot = [f"u{n:05}" for n in range(0, 10_000, 50)]
-    for _ in range(3):
-        users.get_many(hot)
-    before = db.stats()
-    assert next(iter(users)) == "u00000"
-    for id in hot:
-        users.get(id)
-    after = db.stats()
-    assert after.cache_misses == before.cache_misses

@@ -6,8 +6,7 @@ import threading
 
 import pytest
 
-import velocity
-import velocity.aio
+from support.backends import cases
 from support.threads import run_threads
 from support.waiting import eventually, run_async
 from velocity import DatabaseClosedError, NotFoundError
@@ -34,7 +33,9 @@ WAYS = {
 }
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize(
+    "way", cases(WAYS, atomic=["transaction"], queries_in_transactions=["transaction"])
+)
 def test_what_changes_ahead_is_given_as_it_is_when_reached(way, store):
     db = store.open()
     jobs = filled(db)
@@ -66,7 +67,10 @@ def test_backwards_too(db):
     assert seen == list(jobs)[::-1]
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.needs("live_scans")
+@pytest.mark.parametrize(
+    "way", cases(WAYS, atomic=["transaction"], queries_in_transactions=["transaction"])
+)
 def test_what_expires_ahead_is_not_given(way, db):
     jobs = filled(db)
     jobs.put_many(((f"j{n:04}", {"state": "short"}) for n in range(5, COUNT)), ttl=0.2)
@@ -86,8 +90,8 @@ def test_each_write_of_a_loop_over_its_own_scan(db):
     assert len(jobs) == 0
 
 
-def test_a_scan_ends_with_its_database_or_collection():
-    db = velocity.open()
+def test_a_scan_ends_with_its_database_or_collection(scratch):
+    db = scratch.open()
     jobs = filled(db)
     scans = jobs.scan(), iter(jobs)
     assert next(scans[0]).id == next(scans[1]) == "j0000"
@@ -109,6 +113,7 @@ def test_threads_share_a_scan(db):
     assert sorted(id for ids in found for id in ids) == list(jobs)
 
 
+@pytest.mark.needs("same_process")
 def test_nothing_older_than_the_call_beside_a_writer(db):
     jobs = filled(db)
     finished = [0]  # turns in which the writer has written every document
@@ -141,15 +146,26 @@ def test_large_documents_are_read_ahead_in_small_numbers(db):
     assert [doc.id for doc in files.scan()] == list(files)
 
 
-@pytest.mark.parametrize("kind", ["scan", "ids", "transaction"])
+@pytest.mark.parametrize(
+    "kind",
+    cases(
+        ["scan", "ids", "transaction"],
+        queries_in_transactions=["transaction"],
+        atomic=["transaction"],
+    ),
+)
 def test_asyncio(kind, store):
     async def main():
-        async with velocity.aio.open(**{"data_dir": None} | store.settings()) as db:
+        async with store.open_async() as db:
             jobs = await db.create_collection("jobs")
             await jobs.put_many([(f"j{n:04}", {"n": n}) for n in range(COUNT)])
             seen = []
-            scans = {"scan": jobs.scan, "ids": lambda: jobs, "transaction": db.transaction().scan}
-            async for found in scans[kind](*["jobs"] * (kind == "transaction")):
+            scans = {
+                "scan": jobs.scan,
+                "ids": lambda: jobs,
+                "transaction": lambda: db.transaction().scan("jobs"),
+            }
+            async for found in scans[kind]():
                 id = found if kind == "ids" else found.id
                 if kind != "ids":
                     assert found["n"] == (await jobs.get(id))["n"]

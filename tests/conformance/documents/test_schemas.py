@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import velocity
-from support.crash.files import image
-from support.store import Store, contents
+from support.backends import cases
+from support.store import contents, emptied
 from velocity import (
     BatchOperation,
     CASRequest,
@@ -120,7 +120,22 @@ def written(people, id):
     )
 
 
-@pytest.mark.parametrize("way", WHOLE)
+@pytest.mark.parametrize(
+    "way",
+    cases(
+        WHOLE,
+        atomic=[
+            "compare_and_swap",
+            "CASRequest",
+            "replacing swap",
+            "transact",
+            "transaction",
+            "put in a transaction",
+            "replace in a transaction",
+            "swap in a transaction",
+        ],
+    ),
+)
 def test_whole_documents_are_checked_and_filled(db, people, way):
     before = contents(people)
     for fields, why in [
@@ -140,7 +155,10 @@ def test_whole_documents_are_checked_and_filled(db, people, way):
     assert type(fields["height"]) is float
 
 
-@pytest.mark.parametrize("way", PART)
+@pytest.mark.parametrize(
+    "way",
+    cases(PART, atomic=["compare_and_swap", "by version", "transaction", "swap in a transaction"]),
+)
 def test_parts_are_checked_and_not_filled(db, people, way):
     people.evolve(Schema.from_dict(SCHEMA.to_dict()).add_field("late", "int"))
     before = contents(people)
@@ -163,6 +181,7 @@ def test_parts_are_checked_and_not_filled(db, people, way):
     assert type(people["ann"]["age"]) is int and type(people["ann"]["height"]) is float
 
 
+@pytest.mark.needs("atomic")
 def test_a_swap_gives_what_is_stored(db, people):
     assert people.compare_and_swap("new", None, {"name": "x", "height": 1}).current_value == {
         "name": "x",
@@ -274,22 +293,6 @@ def test_a_schema_given_is_a_schema_kept(db):
     assert list(people.schema.fields) == ["a"]
 
 
-def test_reopening(durable):
-    db = durable.open()
-    people = db.create_collection("people", SCHEMA)
-    people.insert("ann", {"name": "Ann", "height": 2})
-    crashed = Store(durable.mode, image(durable.path, durable.path.parent / "crashed"))
-    for found in (crashed.open(), durable.reopen(db)):
-        people = found["people"]
-        assert people.schema == SCHEMA
-        with pytest.raises(SchemaError):
-            people.insert("bob", {"name": 1})
-        people.insert("bob", {"name": "Bob"})
-        assert people["bob"].fields == {"name": "Bob", "age": 0}
-    crashed.close()
-    crashed.verify()
-
-
 def test_names_are_cut_only_inside_the_message(db):
     long = "n" * 1000
     people = db.create_collection("c" * 255, Schema().add_field(long, "int"))
@@ -323,24 +326,23 @@ def test_names_are_cut_only_inside_the_message(db):
         max_size=12,
     )
 )
-def test_against_a_model(writes):
+def test_against_a_model(db, writes):
     """put and update against a dict and a checker that knows this one schema."""
     model = {}
-    with velocity.open() as db:
-        people = db.create_collection("people", SCHEMA)
-        for id, merge, fields in writes:
-            wanted = (
-                None
-                if merge and id not in model
-                else stored(model.get(id, {}) if merge else {"age": 0}, fields, merge)
-            )
-            try:
-                (people.update if merge else people.put)(id, fields)
-            except (SchemaError, velocity.NotFoundError):
-                assert wanted is None
-            else:
-                model[id] = wanted
-            assert {doc.id: doc.fields for doc in people.scan()} == model
+    people = emptied(db, "people", SCHEMA)
+    for id, merge, fields in writes:
+        wanted = (
+            None
+            if merge and id not in model
+            else stored(model.get(id, {}) if merge else {"age": 0}, fields, merge)
+        )
+        try:
+            (people.update if merge else people.put)(id, fields)
+        except (SchemaError, velocity.NotFoundError):
+            assert wanted is None
+        else:
+            model[id] = wanted
+        assert {doc.id: doc.fields for doc in people.scan()} == model
 
 
 def stored(base, fields, merge):

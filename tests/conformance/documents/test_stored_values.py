@@ -198,6 +198,7 @@ WRONG = [
 ]
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize(("fields", "named"), WRONG, ids=lambda value: ascii(value)[:40])
 def test_wrong_values_name_their_place(fields, named, users):
     users.put("a", {"kept": 1})
@@ -248,6 +249,7 @@ def test_the_largest_document(durable):
     assert users["small"].fields == {"x": 1}
 
 
+@pytest.mark.needs("atomic")
 def test_more_names_than_a_collection_numbers(durable):
     """Past 65,535 distinct names a record carries its names itself."""
     users = durable.open().create_collection("users")
@@ -273,6 +275,7 @@ BERLIN = ZoneInfo("Europe/Berlin")
 TWICE = datetime(2023, 10, 29, 2, 30, tzinfo=BERLIN)  # 00:30 UTC, and with fold 01:30
 
 
+@pytest.mark.needs("atomic")
 def test_a_time_that_a_zone_has_twice(db):
     """Python takes both for equal, and a plan kept for one was used for the other."""
     users = db.create_collection("users")
@@ -293,6 +296,7 @@ FAR = [
 ]
 
 
+@pytest.mark.needs("unique_indexes")
 @pytest.mark.parametrize("far", FAR)
 def test_times_whose_instant_has_no_year(far, users):
     """In UTC they are before year 1 or after 9999."""

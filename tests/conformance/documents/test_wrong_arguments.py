@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import os
-
 import pytest
 
-import velocity
+from support.backends import cases
 from support.store import contents
-from velocity import BatchOperation, Compare, ConfigError, Document, QueryError, SchemaError
+from velocity import BatchOperation, Compare, Document, QueryError, SchemaError
 
 ITEM = [("a", {}), ("b", {"n": [{1}]}), ("c", {})]
 
@@ -33,7 +31,9 @@ COLLECTION_CALLS = {
 }
 
 
-@pytest.mark.parametrize("name", COLLECTION_CALLS)
+@pytest.mark.parametrize(
+    "name", cases(COLLECTION_CALLS, atomic=["no expected fields", "no value", "no request"])
+)
 def test_of_a_collection(name, users):
     call, error, says = COLLECTION_CALLS[name]
     users.put("x", {"n": 1})
@@ -77,7 +77,9 @@ DATABASE_CALLS = {
 }
 
 
-@pytest.mark.parametrize("name", DATABASE_CALLS)
+@pytest.mark.parametrize(
+    "name", cases(DATABASE_CALLS, atomic=["then", "compare", "version", "exists", "id"])
+)
 def test_of_the_database(name, db, users):
     call, error, says = DATABASE_CALLS[name]
     with pytest.raises(error, match=says):
@@ -100,7 +102,11 @@ TRANSACTION_CALLS = {
 }
 
 
-@pytest.mark.parametrize("name", TRANSACTION_CALLS)
+@pytest.mark.needs("atomic")
+@pytest.mark.parametrize(
+    "name",
+    cases(TRANSACTION_CALLS, queries_in_transactions=["counted collection", "scanned collection"]),
+)
 def test_of_a_transaction(name, db, users):
     call, says = TRANSACTION_CALLS[name]
     with db.transaction() as tx:
@@ -110,30 +116,12 @@ def test_of_a_transaction(name, db, users):
     assert contents(users) == {"y": (1, {})}  # the transaction went on
 
 
+@pytest.mark.needs("atomic", "queries_in_transactions")
 def test_a_limit_beyond_all_documents(db, users):
     users.put_many((f"u{n}", {}) for n in range(3))
     assert len(list(users.scan(limit=10**30))) == 3
     with db.transaction() as tx:
         assert len(list(tx.scan("users", limit=10**30))) == 3
-
-
-@pytest.mark.parametrize("path", [None, 5, "", "a\0b", []], ids=repr)
-def test_paths(path):
-    for call in (velocity.verify, velocity.Config.from_file):
-        with pytest.raises(ConfigError, match="^path: .*not possible"):
-            call(path)
-
-
-def test_verify_of_a_directory_that_is_absent(tmp_path):
-    with pytest.raises(velocity.StorageError, match="cannot open the directory: No such file"):
-        velocity.verify(tmp_path / "absent")
-
-
-def test_bytes_and_path_objects(tmp_path):
-    with velocity.open(tmp_path / "data") as db:
-        db.create_collection("users").put("a", {})
-    for path in (tmp_path / "data", os.fsencode(tmp_path / "data"), str(tmp_path / "data")):
-        assert velocity.verify(path).records == 1
 
 
 def test_operations_that_are_no_operations(db):

@@ -9,7 +9,7 @@ import pytest
 
 import velocity
 
-numpy = pytest.importorskip("numpy")
+pytest.importorskip("numpy")
 pyarrow = pytest.importorskip("pyarrow")
 UTC = timezone.utc
 ANN = {
@@ -20,12 +20,12 @@ BOB = {"name": "Bob", "age": None, "n": 2.5, "tags": [], "late": "yes"}
 
 
 @pytest.fixture
-def users():
-    with velocity.open() as db:
-        users = db.create_collection("users")
-        users.insert("ann", ANN)
-        users.insert("bob", BOB)
-        yield users
+def users(scratch):
+    db = scratch.open()
+    users = db.create_collection("users")
+    users.insert("ann", ANN)
+    users.insert("bob", BOB)
+    return users
 
 
 def by_id(table):
@@ -55,30 +55,30 @@ def test_fields_and_filter(users):
     assert users.to_arrow(("nothing",)).to_pydict()["nothing"] == [None, None]
 
 
-def test_nothing_there():
-    with velocity.open() as db:
-        users = db.create_collection("users")
-        table = db.to_arrow("users")
-        table.validate(full=True)
-        assert table.num_rows == 0 and str(table.schema.field("_id").type) == "large_string"
-        users.insert("a", {})
-        assert users.to_arrow().to_pylist() == [{"_id": "a"}]
+def test_nothing_there(scratch):
+    db = scratch.open()
+    users = db.create_collection("users")
+    table = db.to_arrow("users")
+    table.validate(full=True)
+    assert table.num_rows == 0 and str(table.schema.field("_id").type) == "large_string"
+    users.insert("a", {})
+    assert users.to_arrow().to_pylist() == [{"_id": "a"}]
 
 
-def test_nulls_at_the_ends_and_in_the_middle_of_every_type():
-    with velocity.open() as db:
-        users = db.create_collection("users")
-        values = {name: ANN[name] for name in ("name", "age", "height", "ok", "born", "raw")}
-        for number in range(100):
-            users.insert(
-                f"u{number}",
-                {k: v for at, (k, v) in enumerate(values.items()) if number % (at + 2)},
-            )
-        table = users.to_arrow()
-        table.validate(full=True)
-        for id, row in by_id(table).items():
-            for at, (name, value) in enumerate(values.items()):
-                assert row[name] == (value if int(id[1:]) % (at + 2) else None)
+def test_nulls_at_the_ends_and_in_the_middle_of_every_type(scratch):
+    db = scratch.open()
+    users = db.create_collection("users")
+    values = {name: ANN[name] for name in ("name", "age", "height", "ok", "born", "raw")}
+    for number in range(100):
+        users.insert(
+            f"u{number}",
+            {k: v for at, (k, v) in enumerate(values.items()) if number % (at + 2)},
+        )
+    table = users.to_arrow()
+    table.validate(full=True)
+    for id, row in by_id(table).items():
+        for at, (name, value) in enumerate(values.items()):
+            assert row[name] == (value if int(id[1:]) % (at + 2) else None)
 
 
 def test_values_that_do_not_go_together(users):
@@ -94,12 +94,12 @@ AT = datetime(2024, 2, 29, tzinfo=UTC)
 @pytest.mark.parametrize(
     "mixed", [[AT, 5], [AT, 1e300], [b"a", "b"], [[b"a"], ["b"]], [{"x": [AT]}, {"x": [5]}]]
 )
-def test_no_value_becomes_another_to_fit(mixed):
-    with velocity.open() as db:
-        c = db.create_collection("c")
-        c.put_many((f"d{n}", {"v": value}) for n, value in enumerate(mixed))
-        with pytest.raises(velocity.QueryError, match="'v': its values do not go together"):
-            c.to_arrow()
+def test_no_value_becomes_another_to_fit(mixed, scratch):
+    db = scratch.open()
+    c = db.create_collection("c")
+    c.put_many((f"d{n}", {"v": value}) for n, value in enumerate(mixed))
+    with pytest.raises(velocity.QueryError, match="'v': its values do not go together"):
+        c.to_arrow()
 
 
 @pytest.mark.parametrize("fields", ["name", 5, [5], ["a..b"], ["n", "n"], ["_id", "_id"]])
@@ -115,13 +115,13 @@ def test_stream(users):
     assert reader.read_all().num_rows == 2
 
 
-def test_more_fields_than_a_table_has():
-    with velocity.open() as db:
-        users = db.create_collection("users")
-        users.insert("a", {f"f{number}": 1 for number in range(10_001)})
-        with pytest.raises(velocity.QueryError, match="10000 fields"):
-            users.to_arrow()
-        assert users.to_arrow(["f1", "f10000"]).to_pylist() == [{"_id": "a", "f1": 1, "f10000": 1}]
+def test_more_fields_than_a_table_has(scratch):
+    db = scratch.open()
+    users = db.create_collection("users")
+    users.insert("a", {f"f{number}": 1 for number in range(10_001)})
+    with pytest.raises(velocity.QueryError, match="10000 fields"):
+        users.to_arrow()
+    assert users.to_arrow(["f1", "f10000"]).to_pylist() == [{"_id": "a", "f1": 1, "f10000": 1}]
 
 
 def test_fields_are_left_out(db):

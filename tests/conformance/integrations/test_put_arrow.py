@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
+from support.store import emptied
 from support.waiting import DEADLINE
 
 pa = pytest.importorskip("pyarrow")
@@ -60,23 +61,21 @@ def plain(row):
 
 @settings(deadline=None)
 @given(rows=ROWS, cut=st.integers(0, 3), chunk=st.integers(1, 4))
-def test_rows_are_what_put_would_store(rows, cut, chunk):
+def test_rows_are_what_put_would_store(rows, cut, chunk, db):
     types = pa.schema(
         [("_id", pa.string()), *((name, kind) for name, (kind, _) in COLUMNS.items())]
     )
     table = pa.Table.from_pylist([{"_id": f"d{n}", **row} for n, row in enumerate(rows)], types)
     table = pa.Table.from_batches(table.to_batches(max_chunksize=chunk), types).slice(cut)
-    with velocity.open() as db:
-        put, came = db.create_collection("put"), db.create_collection("came")
-        put.put_many((f"d{n}", plain(row)) for n, row in enumerate(rows) if n >= cut)
-        assert came.put_arrow(table) == len(put)
-        assert [(d.id, d.fields) for d in came.scan()] == [(d.id, d.fields) for d in put.scan()]
+    put, came = emptied(db, "put"), emptied(db, "came")
+    put.put_many((f"d{n}", plain(row)) for n, row in enumerate(rows) if n >= cut)
+    assert came.put_arrow(table) == len(put)
+    assert [(d.id, d.fields) for d in came.scan()] == [(d.id, d.fields) for d in put.scan()]
 
 
 @pytest.fixture
-def db():
-    with velocity.open() as db:
-        yield db
+def db(scratch):
+    return scratch.open()
 
 
 @pytest.fixture
@@ -176,6 +175,7 @@ def test_what_is_no_table(c):
         c.put_arrow([{"_id": "a"}])
 
 
+@pytest.mark.needs("unique_indexes")
 def test_rows_fit_the_schema_and_the_indexes(db):
     schema = (
         velocity.Schema("s")
@@ -232,14 +232,13 @@ def test_names_that_put_refuses(db, kind):
     assert len(things) == 0
 
 
-def test_a_stream_that_was_consumed_is_rejected():
+def test_a_stream_that_was_consumed_is_rejected(db):
     capsule = pa.table({"_id": ["a"]}).__arrow_c_stream__()
     source = SimpleNamespace(__arrow_c_stream__=lambda: capsule)
-    with velocity.open() as db:
-        rows = db.create_collection("rows")
-        assert rows.put_arrow(source) == 1
-        with pytest.raises(velocity.SchemaError, match="already been consumed"):
-            rows.put_arrow(source)
+    rows = db.create_collection("rows")
+    assert rows.put_arrow(source) == 1
+    with pytest.raises(velocity.SchemaError, match="already been consumed"):
+        rows.put_arrow(source)
 
 
 SCANNER = """

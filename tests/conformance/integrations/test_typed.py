@@ -12,7 +12,6 @@ from uuid import UUID
 import pytest
 
 import velocity
-import velocity.aio
 from support.waiting import run_async
 
 AT = datetime(2024, 2, 29, 12, tzinfo=timezone.utc)
@@ -55,12 +54,13 @@ ANNA = User(
 
 
 @pytest.fixture
-def db():
-    with velocity.open() as db:
-        db.create_collection("c")
-        yield db
+def db(scratch):
+    db = scratch.open()
+    db.create_collection("c")
+    return db
 
 
+@pytest.mark.needs("atomic")
 def test_dataclasses(db):
     users = db.collection("c", type=User)
     assert users.insert("anna", ANNA) == 1
@@ -76,6 +76,7 @@ def test_dataclasses(db):
     assert list(users.scan(start="b", limit=1)) == [User("Bo")]
 
 
+@pytest.mark.needs("atomic")
 def test_options_of_the_plain_handle(db):
     users, plain = db.collection("c", type=User), db["c"]
     users.insert_many([("anna", ANNA)], ttl=60)
@@ -188,16 +189,16 @@ def test_types_that_documents_hold_as_texts(db):
             orders["b"]
 
 
-def test_a_default_of_the_program_is_asked_first():
-    with velocity.open(default=repr) as db:
-        db.create_collection("c")
-        orders = db.collection("c", type=Order)
-        orders["a"] = Order(Decimal(1), date(2024, 2, 29), UUID(int=5))
-        assert db["c"]["a"]["due"] == "datetime.date(2024, 2, 29)"
+def test_a_default_of_the_program_is_asked_first(scratch):
+    db = scratch.open(default=repr)
+    db.create_collection("c")
+    orders = db.collection("c", type=Order)
+    orders["a"] = Order(Decimal(1), date(2024, 2, 29), UUID(int=5))
+    assert db["c"]["a"]["due"] == "datetime.date(2024, 2, 29)"
 
 
-async def typed_by_coroutines():
-    db = await velocity.aio.open()
+async def typed_by_coroutines(scratch):
+    db = await scratch.open_async()
     await db.create_collection("c")
     users = await db.collection("c", type=User)
     await users.put("anna", ANNA)
@@ -208,8 +209,8 @@ async def typed_by_coroutines():
     await db.close()
 
 
-def test_coroutines():
-    run_async(typed_by_coroutines())
+def test_coroutines(scratch):
+    run_async(typed_by_coroutines(scratch))
 
 
 def test_a_class_given_as_a_schema_names_the_call_that_makes_one():

@@ -98,10 +98,10 @@ class Mixed:
 
 
 @pytest.fixture
-def db():
-    with velocity.open() as db:
-        db.create_collection("c")
-        yield db
+def db(scratch):
+    db = scratch.open()
+    db.create_collection("c")
+    return db
 
 
 @pytest.mark.parametrize(

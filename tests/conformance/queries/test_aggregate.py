@@ -8,8 +8,6 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-import velocity
-import velocity.aio
 from support.waiting import eventually, run_async
 from velocity import DatabaseClosedError, NotFoundError, QueryError
 
@@ -486,9 +484,9 @@ def test_on_the_database_and_closed(jobs, db):
             jobs.aggregate(pipeline)
 
 
-def test_asyncio():
+def test_asyncio(scratch):
     async def run():
-        async with velocity.aio.open() as db:
+        async with scratch.open_async() as db:
             some = await db.create_collection("some")
             await some.put("a", {"n": 1})
             return await some.aggregate([{"$count": "n"}]), await db.aggregate("some", [])

@@ -29,14 +29,6 @@ def test_the_total_is_that_of_the_filter_as_it_was(users):
     assert found.has_more and found.total == 2
 
 
-def test_few_documents_are_found_by_an_index_too(users):
-    """Its plan is kept, and making one takes longer than reading them all."""
-    users.create_index("s")
-    users.put_many((f"u{n}", {"s": "abc"[n % 3]}) for n in range(9))
-    plan = users.explain({"s": "a"})
-    assert (plan["plan"], plan["documents_examined"]) == ("index", 3)
-
-
 def test_pages_of_a_query_whose_plan_was_kept_for_other_values(users):
     """They come by that plan, though for these values another index would do better."""
     users.put_many((f"u{n}", {"a": n * 7 % 100, "b": min(n % 90, 25)}) for n in range(1500))

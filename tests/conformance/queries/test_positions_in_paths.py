@@ -40,6 +40,7 @@ def test_the_order(games):
     assert [each["_id"] for each in staged] == ["cid", "dan", "eve", "bob", "ann"]
 
 
+@pytest.mark.needs("atomic")
 def test_a_claim_takes_the_first(games):
     claimed = [
         games.find_one_and_update({"r.0.a": {"$gte": 1}, "n": None}, {"n": 1}, sort="r.0.a")
@@ -56,6 +57,7 @@ def test_null_after_a_value_of_the_same_shape(games):
         assert games.count({"r.0.a": wanted}) == len(oracle)
 
 
+@pytest.mark.needs("unique_indexes")
 def test_a_unique_index_holds_what_is_at_the_position(db):
     games = db.create_collection("games")
     games.create_index("r.0.a", unique=True)
@@ -70,6 +72,7 @@ def test_a_unique_index_holds_what_is_at_the_position(db):
         games.put("none too", {"r": [{}]})
 
 
+@pytest.mark.needs("unique_indexes")
 def test_a_unique_index_is_built_anew_at_opening(durable):
     db = durable.open()
     games = db.create_collection("games")

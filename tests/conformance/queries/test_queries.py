@@ -1,19 +1,15 @@
-"""find, find_one, explain, count: plans as explain tells them, kept plans, ids, what is refused."""
+"""find, find_one and count: results with and without indexes, ids, and invalid arguments."""
 
 from __future__ import annotations
 
 import re
-from collections import Counter
 from datetime import datetime, timezone
 
 import pytest
 
 import velocity
-import velocity.aio
 from support.waiting import run_async
 from velocity import NotFoundError, Query, QueryError, QueryResult
-from velocity.py.embedded.collection import Collection
-from velocity.py.embedded.planner.plan import Planner
 
 
 @pytest.fixture
@@ -34,87 +30,7 @@ def ns(found):
     return [document["n"] for document in found]
 
 
-# --- plans
-
-
-def test_without_an_index_it_scans(jobs):
-    plan = jobs.explain({"n": 3})
-    assert (plan["plan"], plan["index"], plan["returned"]) == ("scan", [], 1)
-    assert plan["documents_examined"] == 400
-    assert jobs.explain(limit=10, offset=5)["documents_examined"] == 15
-    assert jobs.explain({"n": {"$gte": 0}}, limit=10, offset=5)["documents_examined"] == 15
-    rare = jobs.explain({"n": {"$lt": 40}}, limit=1)["documents_examined"]
-    assert 1 <= rare <= 361  # as many as come before the first of the 40
-    assert jobs.explain(sort="n", limit=10)["documents_examined"] == 400
-
-
-def test_equality_range_and_order_by_one_compound_index(jobs):
-    name = jobs.create_index(["state", "-priority", "n"])
-    for query, sort, order, covered in [
-        ({"state": "waiting"}, "-priority", "index", True),
-        ({"state": "waiting"}, ["-priority", "n"], "index", True),
-        ({"state": "waiting"}, ["priority", "-n"], "index", True),
-        ({"state": "waiting", "priority": 6}, "n", "index", True),
-        ({"state": "waiting", "priority": 6}, ["state", "-n"], "index", True),
-        ({"state": "waiting", "priority": {"$gte": 2, "$lt": 5}}, "-priority", "index", True),
-        ({"state": {"$in": ["running", "waiting"]}, "priority": 6}, "state", "index", True),
-        ({"state": "waiting", "other": None}, "-priority", "index", False),
-    ]:
-        plan = jobs.explain(query, sort=sort, limit=10)
-        assert (plan["plan"], plan["index"]) == ("index", [name]), query
-        assert (plan["order"], plan["covered"]) == (order, covered), query
-        assert plan["returned"] == 10
-        if covered:
-            assert plan["keys_examined"] == plan["documents_examined"] == 10
-        else:
-            assert 10 <= plan["keys_examined"] <= 40
-    plan = jobs.explain({"state": "waiting", "priority": 6}, sort=["priority", "-n"])
-    assert plan["reverse"]
-    assert jobs.explain({"state": "waiting"}, sort="n", limit=3)["order"] == "sort"
-    assert ns(jobs.find({"state": "waiting"}, sort=["-priority", "n"], limit=2)) == [6, 20]
-
-
-def test_the_cheapest_of_several_indexes(jobs):
-    jobs.create_index("state")
-    name = jobs.create_index("n")
-    plan = jobs.explain({"state": "waiting", "n": {"$in": [1, 2, 3]}})
-    assert (plan["index"], plan["keys_examined"], plan["returned"]) == ([name], 3, 1)
-    assert {tuple(each["index"]) for each in plan["candidates"]} >= {(), ("state_1",), ("n_1",)}
-    assert min(plan["candidates"], key=lambda each: each["cost"])["index"] == [name]
-    jobs.put_many((f"m{i}", {"state": "waiting"}) for i in range(2000))
-    assert jobs.explain({"state": "waiting"})["plan"] == "scan"  # most of many: dearer by index
-
-
-def test_alternatives_by_a_union_of_indexes(jobs):
-    jobs.create_index("n")
-    jobs.create_index(["priority", "n"])
-    query = {"$or": [{"n": {"$lt": 4}}, {"priority": 3, "n": {"$gt": 390}}, {"n": 3}]}
-    plan = jobs.explain(query, sort="-n")
-    assert plan["plan"] == "union"
-    assert plan["keys_examined"] < 10
-    assert ns(jobs.find(query, sort="-n")) == [395, 3, 2, 1, 0]
-    assert jobs.count(query) == 5
-    assert jobs.explain({"$or": [{"n": 3}, {"state": "waiting"}]})["plan"] == "scan"
-
-
-def test_a_beginning_of_strings_is_a_range(jobs):
-    jobs.create_index("name")
-    jobs.put_many((f"k{i}", {"name": f"{i:03}x"}) for i in range(300))
-    plan = jobs.explain({"name": {"$regex": "^02"}})
-    assert (plan["plan"], plan["returned"], plan["keys_examined"]) == ("index", 10, 10)
-
-
-def test_a_partial_index_is_used_only_where_it_has_all_that_can_match(jobs):
-    where = {"state": "waiting"}
-    jobs.create_index("-priority", where=where, name="w")
-    assert jobs.explain(where, sort="-priority", limit=5)["index"] == ["w"]
-    assert jobs.explain(where, sort="-priority", limit=5)["covered"]
-    assert jobs.explain({"state": "running"}, sort="-priority", limit=5)["plan"] == "scan"
-    for _ in range(3):
-        assert len(jobs.find(where, sort="-priority", limit=300).documents) == 200
-        found = jobs.find({"state": "running"}, sort="-priority", limit=300)
-        assert {document["state"] for document in found} == {"running"}
-        assert len(found) == 200
+# --- with indexes
 
 
 @pytest.mark.parametrize(
@@ -157,15 +73,7 @@ def test_covered_counts_look_at_no_document(jobs):
     assert jobs.count({"priority": 3, "state": "waiting"}) == 28
 
 
-def test_a_count_that_ranges_tell_is_no_scan_though_all_match(jobs, monkeypatch):
-    jobs.create_index("kind")
-    jobs.update_where({}, {"kind": 1})
-    monkeypatch.setattr(Collection, "_count_filter", None)
-    monkeypatch.setattr(Collection, "_count_plan", None)
-    assert jobs.count({"kind": 1}) == len(jobs) == 400
-
-
-# --- kept plans
+# --- repeated queries
 
 
 def test_a_kept_plan_ends_with_its_index(jobs):
@@ -195,56 +103,6 @@ def test_a_kept_plan_ends_when_a_list_comes(jobs):
     assert jobs.count({"n": {"$gt": 10, "$lt": 13}}) == 4
 
 
-@pytest.fixture
-def plans(monkeypatch):
-    """A list that grows with each query that is planned."""
-    planned, plan = [], Planner.plan
-
-    def counted(self, filter, *rest):
-        planned.append(filter)
-        return plan(self, filter, *rest)
-
-    monkeypatch.setattr(Planner, "plan", counted)
-    return planned
-
-
-def test_plans_are_kept_though_conditions_are_left_and_other_indexes_fit(jobs, plans):
-    jobs.create_index(["state", "priority"])
-    jobs.create_index("n")
-    jobs.create_index("priority")
-    for low in (10, 20, 30):
-        for state in ("waiting", "running"):
-            wanted = [
-                d["n"]
-                for d in jobs.scan()
-                if d["state"] == state and d["n"] >= low and d["priority"] > 2
-            ]
-            spec = {"state": state, "priority": {"$gt": 2}, "n": {"$gte": low}}
-            found = jobs.find(spec, sort="priority", limit=5).documents
-            assert len({each.id for each in found} & {f"j{n:03}" for n in wanted}) == 5
-            first = jobs.find_one(spec, sort="priority")
-            claimed = jobs.find_one_and_update(spec, {"seen": low}, sort="priority")
-            assert {each["priority"] for each in (*found, first, claimed)} == {3}
-            assert {first["n"], claimed["n"]} <= set(wanted)
-    assert len(plans) == 1
-
-
-def test_a_plan_is_kept_for_each_shape(jobs, plans):
-    """More shapes than there are hashes, of the same values, each met with other str objects. Of one hash four are
-    kept: where there are more, each has left when its turn comes again.
-    """
-    jobs.create_index("n")
-    names = [f"x{i}" for i in range(300)]
-    jobs.put("all", {"n": 7, **dict.fromkeys(names, 7)})
-    for again in range(2):
-        for name in names:
-            assert ids(jobs.find({"n": 7, name[:1] + name[1:]: 7}, limit=5)) == ["all"]
-        if not again:
-            assert len(plans) == 300
-    alike = Counter(jobs._shape({"n": 7, name: 7}, None).hash for name in names)
-    assert len(plans) == 300 + sum(count for count in alike.values() if count > 4)
-
-
 def test_what_differs_in_operators_or_sort_has_a_shape_of_its_own(jobs):
     jobs.create_index("n")
     filters = [{"n": 7}, {"n": {"$in": [7]}}, {"n": {"$in": [7, 8]}}, {"n": {"$gte": 7}}]
@@ -253,46 +111,6 @@ def test_what_differs_in_operators_or_sort_has_a_shape_of_its_own(jobs):
             for sort in ("n", ["n"], ("n", "state"), ["n", "state"]):
                 assert jobs.find_one(filter, sort)["n"] == jobs.find(filter, sort)[0]["n"] == 7
             assert jobs.find_one(filter, "-n")["n"] == last
-
-
-def test_the_shape_of_a_query_may_be_too_large(jobs, plans):
-    jobs.create_index("n")
-    for count, kept in ((250, True), (257, False)):
-        wide = {"n": 7, "priority": {"$in": list(range(count - 1))}}
-        assert [ids(jobs.find(wide, limit=2)) for _ in range(2)] == [["j007"], ["j007"]]
-        assert len(plans) == (1 if kept else 2)
-        plans.clear()
-        many = {"n": 7, **{f"x{i}": None for i in range(count // 4)}}
-        assert [ids(jobs.find(many, limit=2)) for _ in range(2)] == [["j007"], ["j007"]]
-        plans.clear()
-
-
-def test_a_partial_index_limited_to_a_range_is_kept_for_values_in_it(plans):
-    with velocity.open() as db:
-        c = db.create_collection("c")
-        c.create_index("label", where={"label": {"$gt": ""}})
-        labels = ["", "a", "b", "b", 3, *["z"] * 500]
-        c.insert_many((f"{n}", {"label": value}) for n, value in enumerate(labels))
-        for label, count in (("a", 1), ("b", 2), ("c", 0)):
-            assert len(c.find({"label": label})) == count
-        assert len(plans) == 1
-        for label in ("", 3, 4, True):  # not in the index
-            assert len(c.find({"label": label})) == (0 if label in (4, True) else 1)
-        assert len(plans) == 2  # of so few documents all may be looked at, whatever the value
-
-
-def test_a_kept_plan_is_given_up_where_it_looks_at_too_much(plans):
-    with velocity.open() as db:
-        c = db.create_collection("c")
-        c.create_index("a")
-        c.create_index("b")
-        c.put_many((f"{n}", {"a": 0, "b": n}) for n in range(20_000))
-        c.put_many((f"{n}", {"a": n, "b": 0}) for n in range(20_000, 40_000))
-        # By the other index each of these would look at up to 20,000 documents.
-        asked = [(0, 15_000), (0, 16_000), (35_000, 0), (36_000, 0), (0, 17_000)]
-        found = [c.find({"a": a, "b": b}).documents for a, b in asked]
-        assert [[each.id for each in ids] for ids in found] == [[f"{a or b}"] for a, b in asked]
-        assert plans == [{"a": a, "b": b} for a, b in (asked[0], asked[2], asked[4])]
 
 
 def test_values_that_no_document_can_hold(jobs):
@@ -304,15 +122,6 @@ def test_values_that_no_document_can_hold(jobs):
                 jobs.find_one({"n": value})
         assert jobs.find_one({"n": "x" * 5000}) is None
         assert jobs.find_one({"n": datetime(2020, 1, 1, tzinfo=timezone.utc)}) is None
-
-
-def test_what_is_on_disk_is_all_found_by_small_slices(tmp_path):
-    with velocity.open(tmp_path / "d", storage_mode="persistent", cache_size=1) as db:
-        c = db.create_collection("c")
-        c.create_index("k")
-        c.put_many((f"{i}", {"k": i % 100, "pad": "p" * 4000}) for i in range(1500))
-        for k in [*range(100), *range(100)]:
-            assert len(c.find({"k": k}, limit=200).documents) == 15
 
 
 # --- results
@@ -346,7 +155,8 @@ def test_fields_reach_into_objects_and_lists(db):
     assert c.find(fields=["o", "o.x"])[0].fields == {"o": {"x": 1, "y": 2}}
 
 
-def test_the_same_on_the_database_and_in_asyncio(db, jobs):
+@pytest.mark.needs("atomic")
+def test_the_same_on_the_database(db, jobs):
     query = Query("jobs", {"state": "waiting"}, sort="-n", limit=2, fields=["n"])
     assert ns(db.query(query)) == ns(db.find("jobs", {"state": "waiting"}, "-n", 2)) == [398, 396]
     assert db.find_one("jobs", {"n": 3}).id == "j003"
@@ -357,8 +167,11 @@ def test_the_same_on_the_database_and_in_asyncio(db, jobs):
     with pytest.raises(QueryError, match="Query"):
         db.query({"collection": "jobs"})
 
+
+@pytest.mark.needs("atomic")
+def test_the_same_in_asyncio(scratch):
     async def run():
-        async with velocity.aio.open() as adb:
+        async with scratch.open_async() as adb:
             c = await adb.create_collection("jobs")
             await c.put("a", {"n": 1})
             assert ids(await adb.query(Query("jobs"))) == ["a"]
@@ -389,12 +202,9 @@ def test_ids_in_a_filter(jobs):
     assert ids(jobs.find({"$or": [{"_id": "j001"}, {"n": 5}]}, sort="_id")) == ["j001", "j005"]
     assert jobs.count({"_id": {"$ne": "j001"}}) == jobs.count({"$nor": [{"_id": "j001"}]}) == 399
     assert jobs.count({"_id": {"$gte": 5}}) == jobs.count({"_id": None}) == 0
-    plan = jobs.explain({"_id": {"$in": ["j001", "j002"]}, "n": 1})
-    assert (plan["plan"], plan["documents_examined"], plan["returned"]) == ("id", 2, 1)
-    plan = jobs.explain({"_id": {"$gte": "j100"}}, sort="_id", limit=10)
-    assert (plan["plan"], plan["order"], plan["documents_examined"]) == ("id", "index", 10)
 
 
+@pytest.mark.needs("atomic")
 def test_ids_in_writes(jobs):
     assert jobs.find_one_and_update({"_id": "j001"}, {"$inc": {"n": 1}})["n"] == 2
     assert jobs.find_one_and_update({"_id": "j001", "n": 1}, {"$inc": {"n": 1}}) is None
@@ -418,6 +228,7 @@ def test_a_field_called_id_is_hidden_and_not_indexed(jobs):
 # --- refused
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize(
     ("query", "named"),
     [
@@ -478,8 +289,9 @@ def test_arguments_that_make_no_sense(jobs, arguments, named):
         jobs.find({"n": 3}, limit=1)
 
 
-def test_a_pattern_that_takes_for_ever_ends():
-    jobs = velocity.open().create_collection("jobs")
+@pytest.mark.needs("atomic")
+def test_a_pattern_that_takes_for_ever_ends(scratch):
+    jobs = scratch.open().create_collection("jobs")
     jobs.create_index("n")
     jobs.put("bad", {"n": -1, "text": "a" * 60 + "!"})
     query = {"text": {"$regex": "^(a|a)*$"}}
@@ -492,6 +304,7 @@ def test_a_pattern_that_takes_for_ever_ends():
     assert jobs["bad"].version == 1
 
 
+@pytest.mark.needs("atomic")
 def test_after_the_end(db, jobs):
     jobs.create_index("n")
     for _ in range(2):

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import os
-import resource
-import signal
-import subprocess
-import sys
 import unicodedata
 
 import pytest
 
 import velocity
-import velocity.aio
-from support.searching import declare, found
-from support.waiting import DEADLINE, eventually, run_async
-from velocity import ConfigError, NotFoundError, QueryError
+from support.searching import TITLE_BODY, declare, found
+from support.waiting import eventually, run_async
+from velocity import NotFoundError, QueryError
+
+pytestmark = pytest.mark.needs("search")
 
 ARTICLES = {
     "fox": {"title": "The quick brown fox", "body": "jumps over the <lazy> dog"},
@@ -212,6 +208,7 @@ def test_a_collection_without_such_fields(users):
         users.search("quick")
 
 
+@pytest.mark.needs("atomic")
 def test_every_write_is_found_at_once(db, articles):
     assert found(articles, "quick", fields="title") == ["fox"]
     articles.put("fox", {"title": "a slow fox"})
@@ -266,47 +263,11 @@ def test_after_close(db, articles):
 
 def test_asyncio(store):
     async def main():
-        async with velocity.aio.open(**{"data_dir": None, **store.settings()}) as db:
+        async with store.open_async() as db:
             articles = await db.create_collection("articles")
-            declare(articles._sync)
+            await articles.evolve({"fields": TITLE_BODY})
             await articles.put("fox", ARTICLES["fox"])
             (hit,) = await articles.search("lazy")
             return hit.id
 
     assert run_async(main()) == "fox"
-
-
-def test_without_the_package_the_error_says_what_to_install():
-    code = (
-        "import sys; sys.modules['tantivy'] = None\n"
-        "import velocity; from support.searching import declare\n"
-        "articles = declare(velocity.open().create_collection('articles'))\n"
-        "try: articles.search('quick')\n"
-        "except velocity.ConfigError as error: print(error)"
-    )
-    out = subprocess.run(
-        [sys.executable, "-c", code],
-        capture_output=True,
-        text=True,
-        check=True,
-        env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)},
-        timeout=DEADLINE,
-    ).stdout
-    assert 'pip install ".[search]"' in out
-    assert issubclass(ConfigError, ValueError)
-
-
-def test_a_search_that_finds_no_room_for_its_index(persistent):
-    """It says so, and the next one makes the index."""
-    notes = declare(persistent.open().create_collection("notes"))
-    notes.put_many((f"n{n}", {"title": "fox"}) for n in range(2000))
-    soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-    before = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (3000, hard))
-    try:
-        with pytest.raises(velocity.StorageError):
-            notes.search("fox")
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
-        signal.signal(signal.SIGXFSZ, before)
-    assert len(notes.search("fox")) == 10

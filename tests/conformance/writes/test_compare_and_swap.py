@@ -11,6 +11,8 @@ import pytest
 from support.store import contents
 from velocity import CASRequest, CASResult, ConsistencyError, SchemaError
 
+pytestmark = pytest.mark.needs("atomic")
+
 
 @pytest.fixture
 def jobs(db):
@@ -190,6 +192,7 @@ def test_on_the_database_as_on_the_collection(db, jobs):
     assert jobs["p1"]["n"] == 2
 
 
+@pytest.mark.needs("single_node")
 def test_a_request_means_the_same_on_collection_and_database(db, jobs):
     request = CASRequest("p1", {"state": "waiting"}, {"n": 5}, 1, replace=True, ttl=60)
     assert jobs.compare_and_swap(request).current_value == {"n": 5}

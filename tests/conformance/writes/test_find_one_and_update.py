@@ -26,6 +26,7 @@ def jobs(db, request):
     return jobs
 
 
+@pytest.mark.needs("atomic")
 def test_claims_in_order_until_none_is_left(jobs):
     order = ["-priority", "n"]
     wanted = sorted(range(60), key=lambda n: (-(n % 5), n))
@@ -37,6 +38,7 @@ def test_claims_in_order_until_none_is_left(jobs):
     assert jobs.count({"state": "running"}) == 60
 
 
+@pytest.mark.needs("atomic")
 def test_the_document_before(jobs):
     for version in (1, 2, 3):
         before = jobs.find_one_and_update(
@@ -47,6 +49,7 @@ def test_the_document_before(jobs):
     assert jobs["j4"]["seen"] == 3
 
 
+@pytest.mark.needs("atomic")
 def test_operators_and_plain_fields(jobs):
     order = ["-priority", "n"]
     for _ in range(2):
@@ -59,6 +62,7 @@ def test_operators_and_plain_fields(jobs):
     assert jobs["j4"].version == 7
 
 
+@pytest.mark.needs("atomic")
 def test_upsert(jobs):
     update = {"$inc": {"n": 1}, "$setOnInsert": {"made": True}}
     query = {"state": "new", "priority": {"$gt": 3}, "a.b": 5}
@@ -73,6 +77,7 @@ def test_upsert(jobs):
     assert plain.fields == {"state": "other", "x": 1}
 
 
+@pytest.mark.needs("atomic")
 def test_expiry_is_kept_and_expired_ones_are_not_claimed(jobs):
     jobs.update("j4", {}, ttl=3600)
     jobs.find_one_and_update(WAITING, CLAIM, sort=["-priority", "n"])
@@ -80,6 +85,7 @@ def test_expiry_is_kept_and_expired_ones_are_not_claimed(jobs):
     assert jobs.find_one_and_update(WAITING, CLAIM, sort=["-priority", "n"]).id == "j9"
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize(
     ("update", "named"),
     [
@@ -100,6 +106,7 @@ def test_an_update_that_is_none_changes_nothing(jobs, update, named):
     assert all(document.version == 1 for document in jobs.scan())
 
 
+@pytest.mark.needs("atomic")
 def test_what_cannot_be_stored_changes_nothing(jobs):
     for update in ({"a": object()}, {"$set": {"a": object()}}, {"$push": {"a": object()}}):
         for _ in range(2):
@@ -110,6 +117,7 @@ def test_what_cannot_be_stored_changes_nothing(jobs):
     assert all(document.version == 1 for document in jobs.scan())
 
 
+@pytest.mark.needs("atomic", "unique_indexes")
 def test_all_ways_keep_the_schema(db):
     schema = (
         Schema("s")
@@ -178,6 +186,7 @@ def test_update_where_and_delete_where_with_a_limit(db, jobs):
                 call({}, limit=wrong)
 
 
+@pytest.mark.needs("atomic", "single_node")
 def test_a_level_that_the_collection_has_not(jobs):
     for call in (
         lambda: jobs.find_one_and_update(WAITING, CLAIM, consistency="strong"),
@@ -190,6 +199,7 @@ def test_a_level_that_the_collection_has_not(jobs):
             call()
 
 
+@pytest.mark.needs("direct_writes")
 def test_writers_who_never_stop_win_over_a_write_of_all_that_match(jobs):
     before = len(jobs)
 
@@ -206,6 +216,7 @@ def test_writers_who_never_stop_win_over_a_write_of_all_that_match(jobs):
     assert jobs.update_where(WAITING, {"done": True}) == jobs.count(WAITING) > 0
 
 
+@pytest.mark.needs("atomic")
 def test_threads_claim_each_document_once_after_a_reopen(durable):
     jobs = durable.open().create_collection("jobs")
     jobs.create_index(["n"], where={"state": "waiting"})

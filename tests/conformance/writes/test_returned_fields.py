@@ -7,8 +7,9 @@ from dataclasses import dataclass
 import pytest
 
 import velocity
-import velocity.aio
 from support.waiting import run_async
+
+pytestmark = pytest.mark.needs("atomic")
 
 ANN = {"name": "Ann", "age": 30, "tags": ["a", "b"]}
 
@@ -69,6 +70,7 @@ def test_fields_that_are_refused_change_nothing(people):
     assert people["ann"].version == 1
 
 
+@pytest.mark.needs("queries_in_transactions")
 def test_in_a_transaction(db, people):
     with db.transaction() as tx:
         assert tx.find_one("people", fields=["age"]).to_dict() == {"age": 30}
@@ -89,9 +91,9 @@ def test_of_a_type(db, people):
     assert typed.find_one_and_delete({}, fields=["-age"]) == Person("Ann") and not typed
 
 
-def test_with_coroutines():
+def test_with_coroutines(scratch):
     async def claims():
-        async with velocity.aio.open() as db:
+        async with scratch.open_async() as db:
             people = await db.create_collection("people")
             await people.create_index("name")
             await people.put("ann", ANN)

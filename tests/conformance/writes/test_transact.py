@@ -7,6 +7,8 @@ import pytest
 from support.store import contents
 from velocity import BatchOperation, Compare, NotFoundError, VelocityError
 
+pytestmark = pytest.mark.needs("atomic")
+
 
 @pytest.fixture
 def filled(users):

@@ -18,6 +18,8 @@ from velocity import (
     SchemaError,
 )
 
+pytestmark = pytest.mark.needs("atomic")
+
 
 @pytest.fixture
 def filled(users):
@@ -53,6 +55,7 @@ def test_an_exception_rolls_back(db, filled):
     assert contents(filled) == before
 
 
+@pytest.mark.needs("queries_in_transactions")
 def test_it_reads_its_own_writes(db, filled):
     with db.transaction() as tx:
         tx.put("users", "u0", {"n": 100})
@@ -140,6 +143,7 @@ def test_write_skew(db, filled):
     assert [filled["d1"]["on_call"], filled["d2"]["on_call"]] == [True, False]
 
 
+@pytest.mark.needs("queries_in_transactions")
 @pytest.mark.parametrize("look", ["scan", "prefix", "count", "count filter"])
 @pytest.mark.parametrize("change", ["insert", "delete", "update"])
 def test_phantoms(look, change, db, filled):
@@ -253,6 +257,7 @@ def test_many_retries_add_up(db, filled):
     assert filled["counter"]["n"] >= 20
 
 
+@pytest.mark.needs("queries_in_transactions")
 def test_own_writes_have_the_version_they_will_have(users, db):
     users.put("u1", {"n": 1})
     with db.transaction() as tx:
@@ -265,6 +270,7 @@ def test_own_writes_have_the_version_they_will_have(users, db):
     assert [doc.version for doc in users.scan()] == [3, 1]
 
 
+@pytest.mark.needs("queries_in_transactions")
 def test_it_finds_with_its_own_writes(db, filled):
     with db.transaction() as tx:
         assert [doc.id for doc in tx.find("users", {"kind": "odd"}, "-n")] == ["u5", "u3", "u1"]
@@ -283,6 +289,7 @@ def test_it_finds_with_its_own_writes(db, filled):
         assert (tx.count("users", {"_id": "u9"}), tx.count("users", {"_id": "u3"})) == (1, 0)
 
 
+@pytest.mark.needs("queries_in_transactions")
 def test_what_it_found_may_not_have_changed(db, filled):
     with pytest.raises(ConflictError), db.transaction() as tx:
         total = sum(doc["n"] for doc in tx.find("users"))
@@ -291,6 +298,7 @@ def test_what_it_found_may_not_have_changed(db, filled):
     assert "sum" not in filled
 
 
+@pytest.mark.needs("queries_in_transactions")
 def test_a_collection_made_anew_is_another_one(db, filled):
     with pytest.raises(NotFoundError, match="dropped"), db.transaction() as tx:
         assert tx.count("users") == 6

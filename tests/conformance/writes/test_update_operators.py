@@ -8,7 +8,6 @@ from itertools import product
 
 import pytest
 
-import velocity
 from support.same import same
 from support.store import contents
 from velocity import BatchOperation, NotFoundError, QueryError, SchemaError, VelocityError
@@ -129,6 +128,7 @@ def test_lists_and_extremes(users):
     assert (users["a"]["tags"], users["a"]["scores"]) == (["y"], [9])
 
 
+@pytest.mark.needs("atomic")
 def test_in_a_transaction_and_a_batch(db, users):
     users.insert("a", {"l": [1]})
     with db.transaction() as tx:
@@ -216,6 +216,7 @@ def test_what_could_be_there_and_is_not(users):
     assert users["a"] == fields
 
 
+@pytest.mark.needs("atomic")
 def test_a_document_is_set_with_its_own_id(db, users):
     users.put("a", {"n": 1})
     [found] = users.aggregate([])
@@ -232,6 +233,7 @@ def test_a_document_is_set_with_its_own_id(db, users):
             change("a", {"$set": {"_id": "b"}})
 
 
+@pytest.mark.needs("atomic")
 def test_an_upsert_inserts_under_the_id_that_is_set(users):
     for n in (1, 2):
         made = users.find_one_and_update(
@@ -246,23 +248,24 @@ OLD = [None, True, 0, -(2**63), 2**63 - 1, 0.5, float("inf"), "x", [1], {"a": 1}
 AMOUNTS = [1, -1, True, 0.5, 2**63 - 1, 2**70, float("-inf"), "x", None]
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize("amount", AMOUNTS, ids=repr)
-def test_short_updates_do_what_long_ones_do(amount):
+def test_short_updates_do_what_long_ones_do(amount, scratch):
     """The core itself makes those of $set and $inc alone."""
-    with velocity.open() as db:
-        users = db.create_collection("users")
-        claim = partial(users.find_one_and_update, {"k": 1})
-        for old, name in product(OLD, ("n", "new")):
-            results = set()
-            update = {"$inc": {name: amount}, "$set": {"m": old}}
-            for whole, change in product(
-                (update, update | {"$unset": {"nothing": 1}}), (partial(users.update, "a"), claim)
-            ):
-                users.put("a", {"n": old, "k": 1})
-                try:
-                    change(whole)
-                except VelocityError as error:
-                    results.add((type(error), str(error)))
-                else:
-                    results.add(repr(users["a"].fields))
-            assert len(results) == 1, results
+    db = scratch.open()
+    users = db.create_collection("users")
+    claim = partial(users.find_one_and_update, {"k": 1})
+    for old, name in product(OLD, ("n", "new")):
+        results = set()
+        update = {"$inc": {name: amount}, "$set": {"m": old}}
+        for whole, change in product(
+            (update, update | {"$unset": {"nothing": 1}}), (partial(users.update, "a"), claim)
+        ):
+            users.put("a", {"n": old, "k": 1})
+            try:
+                change(whole)
+            except VelocityError as error:
+                results.add((type(error), str(error)))
+            else:
+                results.add(repr(users["a"].fields))
+        assert len(results) == 1, results

@@ -7,9 +7,12 @@ import threading
 
 import pytest
 
+from support.backends import cases
 from support.threads import run_threads
 from support.waiting import join
 from velocity import DuplicateKeyError, QueryError, UniqueError
+
+pytestmark = pytest.mark.needs("atomic")
 
 
 def test_equalities_of_any_type_are_taken_over(users):
@@ -42,7 +45,7 @@ def test_the_document_before_an_insert_is_none(users):
     assert [each.fields for each in users.values()] == [{"a": 1, "b": 2}]
 
 
-@pytest.mark.parametrize("unique", [None, False, True])
+@pytest.mark.parametrize("unique", cases([None, False, True], unique_indexes=[True]))
 def test_of_many_at_once_one_inserts(users, unique):
     if unique is not None:
         users.create_index("key", unique=unique)
@@ -57,6 +60,7 @@ def test_of_many_at_once_one_inserts(users, unique):
     ]
 
 
+@pytest.mark.needs("unique_indexes")
 def test_a_unique_value_of_a_document_that_does_not_match(users):
     users.create_index("email", unique=True)
     users.put("a", {"email": "e", "state": "old"})

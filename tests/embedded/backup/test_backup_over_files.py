@@ -10,6 +10,8 @@ import velocity
 from support.crash.files import image
 from velocity import CorruptionError
 
+pytestmark = pytest.mark.needs("directory")
+
 COUNT = 500
 
 

@@ -19,6 +19,7 @@ def write(users, count=50):
     users.delete("u3")
 
 
+@pytest.mark.needs("watch")
 def test_all_from_the_beginning_after_a_restart(durable):
     users = durable.open().create_collection("users")
     watch = users.watch()
@@ -30,6 +31,7 @@ def test_all_from_the_beginning_after_a_restart(durable):
     assert replay(again) == contents(users)
 
 
+@pytest.mark.needs("watch")
 def test_from_each_event(durable):
     users = durable.open().create_collection("users")
     write(users)
@@ -42,6 +44,7 @@ def test_from_each_event(durable):
         assert places(drain(users.watch(since=event.sequence))) == places(rest)
 
 
+@pytest.mark.needs("single_node", "watch")
 def test_over_many_segments_and_collections(small_segments, durable):
     db = durable.open()
     users, other = db.create_collection("users"), db.create_collection("other")
@@ -57,6 +60,7 @@ def test_over_many_segments_and_collections(small_segments, durable):
     assert places(drain(db["users"].watch(since=middle))) == places(events[201:])
 
 
+@pytest.mark.needs("single_node", "watch")
 def test_a_batch_larger_than_a_window_goes_on_in_its_middle(durable):
     users = durable.open().create_collection("users")
     users.insert_many((f"u{n}", {"n": n, "text": "x" * 1000}) for n in range(2000))
@@ -65,6 +69,7 @@ def test_a_batch_larger_than_a_window_goes_on_in_its_middle(durable):
         assert places(drain(users.watch(since=events[place]))) == places(events[place + 1 :])
 
 
+@pytest.mark.needs("sequence_numbers", "watch")
 def test_a_sequence_that_the_log_has_not_reached(db, users):
     users.put("a", {})
     newest = db.stats().sequence
@@ -74,6 +79,7 @@ def test_a_sequence_that_the_log_has_not_reached(db, users):
         assert drain(users.watch(since=newest)) == []
 
 
+@pytest.mark.needs("sequence_numbers", "watch")
 def test_an_event_that_the_log_has_not_reached(db, users):
     """A power failure took it: what comes in its place would be taken for seen."""
     watch = users.watch()
@@ -83,6 +89,7 @@ def test_an_event_that_the_log_has_not_reached(db, users):
         users.watch(since=lost)
 
 
+@pytest.mark.needs("sequence_numbers", "watch")
 def test_compacted_away(durable):
     db = durable.open()
     users = db.create_collection("users")
@@ -104,6 +111,7 @@ def test_compacted_away(durable):
     assert plain(drain(users.watch(since=floor))) == [("insert", "new", {"n": 1}, 1)]
 
 
+@pytest.mark.needs("sequence_numbers", "watch")
 def test_history_is_lost_when_all_was_dead(durable):
     """Compaction leaves no segment at all."""
     db = durable.open()
@@ -122,6 +130,7 @@ def test_history_is_lost_when_all_was_dead(durable):
     assert [event.id for event in drain(watch)] == ["b"]
 
 
+@pytest.mark.needs("directory", "watch")
 def test_compaction_leaves_alone_what_a_watch_has_still_to_read(small_segments, durable):
     db = durable.open()
     users = db.create_collection("users")

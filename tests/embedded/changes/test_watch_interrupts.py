@@ -51,6 +51,7 @@ def listen(watch, heard):
             return
 
 
+@pytest.mark.needs("watch")
 @pytest.mark.parametrize("filter", [None, {"_id": {"$gte": "b"}}], ids=["", "with ids"])
 def test_an_interrupt_anywhere_loses_nothing(filter, interrupts, users):
     watch = users.watch(filter)
@@ -70,6 +71,7 @@ def test_an_interrupt_anywhere_loses_nothing(filter, interrupts, users):
     assert steps > 10
 
 
+@pytest.mark.needs("internals")
 def test_a_handler_may_read_the_watch_that_it_interrupts(users):
     """And a finalizer, as here: `Watch.next` waited for itself."""
     heard = []

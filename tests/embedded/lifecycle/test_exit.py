@@ -108,6 +108,7 @@ def run(program, path):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_a_normal_exit_prints_nothing(name, tmp_path):
     for number in range(3):

@@ -9,10 +9,11 @@ import signal
 import pytest
 
 import velocity
+from support.backends import DURABLE
 from support.crash.files import state
 from support.processes.children import run_in_fork
 from support.processes.owner import Owner
-from support.store import DURABLE, contents
+from support.store import contents
 from support.waiting import DEADLINE, eventually
 from velocity import ReadOnlyError
 from velocity._core import engine

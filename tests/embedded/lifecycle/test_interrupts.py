@@ -74,6 +74,7 @@ def refuses_duplicates(users):
     return False
 
 
+@pytest.mark.needs("single_node", "unique_indexes")
 def test_an_index_is_made_whole(persistent, users, interrupted):
     interrupted(users.create_index, "email", unique=True)
     assert [index.name for index in users.indexes] == ["email_1"] and refuses_duplicates(users)
@@ -81,6 +82,7 @@ def test_an_index_is_made_whole(persistent, users, interrupted):
     assert [index.name for index in users.indexes] == ["email_1"] and refuses_duplicates(users)
 
 
+@pytest.mark.needs("single_node", "unique_indexes")
 def test_an_index_is_dropped_whole(persistent, users, interrupted):
     users.create_index("email", unique=True)
     interrupted(users.drop_index, "email_1")
@@ -88,6 +90,7 @@ def test_an_index_is_dropped_whole(persistent, users, interrupted):
     assert users.create_index("email", unique=True) == "email_1"
 
 
+@pytest.mark.needs("single_node", "unique_indexes")
 def test_a_schema_comes_whole(persistent, users, interrupted):
     interrupted(users.evolve, NAMED)
     for _ in range(2):
@@ -110,6 +113,7 @@ def test_a_handler_may_close_the_database(db, handle):
             users.find({"n": 1, "text": {"$regex": "(a|b)+c"}})
 
 
+@pytest.mark.needs("unique_indexes")
 def test_a_handler_may_change_another_database(users, handle):
     other = velocity.open()
     once, made = threading.Lock(), []  # the nodes of a cluster store at the same time
@@ -128,6 +132,7 @@ def test_a_handler_may_change_another_database(users, handle):
     other.close()
 
 
+@pytest.mark.needs("unique_indexes")
 def test_a_fork_during_a_change_has_databases_of_its_own(users):
     def work():
         with velocity.open() as own:
@@ -148,6 +153,7 @@ def test_a_fork_during_a_change_has_databases_of_its_own(users):
     assert outcomes == [""]
 
 
+@pytest.mark.needs("same_process", "single_node")
 def test_a_second_interrupt_changes_nothing(persistent, users, handle):
     sent = []
 

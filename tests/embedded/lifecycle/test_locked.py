@@ -18,6 +18,8 @@ import velocity
 from support.processes.children import run_in_fork, spawn
 from velocity import ConfigError, DatabaseLockedError, StorageError
 
+pytestmark = pytest.mark.needs("directory")
+
 SPAWNED = """
 import multiprocessing, sys
 import velocity
@@ -62,6 +64,7 @@ def test_the_host_is_named(tmp_path):
         assert caught.value.pid == 1
 
 
+@pytest.mark.needs("same_process")
 def test_a_grandchild_is_told_of_the_owner(persistent):
     db = persistent.open()
     db.create_collection("users")

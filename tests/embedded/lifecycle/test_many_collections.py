@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import shutil
 from pathlib import Path
 
@@ -10,8 +11,11 @@ import pytest
 import velocity
 from support.crash.files import image
 from support.store import contents
+from velocity import NotFoundError
 from velocity._core import engine
 from velocity._core.testing import storage
+
+pytestmark = pytest.mark.needs("directory")
 
 COUNT = 3000
 
@@ -80,3 +84,21 @@ def test_format_1_is_taken_over(durable, tmp_path):
             assert {name: contents(db[name]) for name in db.list_collections()} == expected
         listed = storage.manifest_load(manifest.parent)["segments"]
         assert all(a["first"] < b["first"] for a, b in zip(listed, listed[1:], strict=False))
+
+
+def test_thousands_are_found_by_name_through_drops_and_new_ones_of_the_name():
+    rng = random.Random(5)
+    with velocity.open() as db:
+        expected = {}
+        for n in range(6000):
+            name = f"c{rng.randrange(1500)}"
+            if name in expected and rng.random() < 0.7:
+                db.drop_collection(name)
+                del expected[name]
+                with pytest.raises(NotFoundError):
+                    db.collection(name)
+            elif name not in expected:
+                db.create_collection(name).put("n", {"n": n})
+                expected[name] = n
+        assert db.list_collections() == sorted(expected)
+        assert {name: db[name]["n"]["n"] for name in expected} == expected

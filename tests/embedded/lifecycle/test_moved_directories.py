@@ -17,6 +17,8 @@ from support.processes.programs import Program
 from support.waiting import DEADLINE
 from velocity import StorageError
 
+pytestmark = pytest.mark.needs("directory")
+
 FILL = [(str(n), {"n": n}) for n in range(1000)]
 
 

@@ -18,6 +18,8 @@ from support.processes.owner import Owner
 from support.waiting import DEADLINE, join, run_async
 from velocity import ConfigError, DatabaseClosedError, DatabaseLockedError, ReadOnlyError
 
+pytestmark = pytest.mark.needs("directory")
+
 READS = {"get", "get_many", "[]", "in", "len", "iter", "scan", "count", "count filter"}
 DATABASE_READS = {
     "collection",
@@ -184,6 +186,7 @@ def test_other_settings_are_named(durable):
     assert velocity.open(durable.path, read_only=True).list_collections() == []
 
 
+@pytest.mark.needs("same_process")
 def test_a_directory_is_known_by_itself_not_by_its_path(persistent, monkeypatch):
     persistent.open().create_collection("users")
     link = persistent.path.parent / "current"

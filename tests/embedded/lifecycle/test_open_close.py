@@ -9,9 +9,12 @@ import os
 import pytest
 
 import velocity
+from support.backends import DURABLE
 from support.calls import DATABASE_CALLS, DOCUMENT_CALLS
-from support.store import DURABLE, contents
+from support.store import contents
 from velocity import Config, DatabaseClosedError, StorageMode, VelocityDB
+
+pytestmark = pytest.mark.needs("directory")
 
 
 def test_open_without_a_directory_is_memory_only():
@@ -93,6 +96,7 @@ def test_iterators_of_a_closed_database(db):
     assert set(rest) <= {f"u{n:04}" for n in range(3000)}
 
 
+@pytest.mark.needs("same_process")
 def test_a_database_that_is_dropped_without_close_gives_its_lock_back(durable):
     db = durable.open()
     db.create_collection("users").insert("a", {"n": 1})
@@ -143,6 +147,7 @@ def test_sync_writes_in_each_durable_mode(durable):
     assert durable.reopen()["users"]["a"].fields == {"n": 19}
 
 
+@pytest.mark.needs("same_process")
 @pytest.mark.skipif(not os.path.isdir("/proc/self/task"), reason="only Linux counts threads there")
 def test_an_idle_database_has_one_thread(durable):
     before = len(os.listdir("/proc/self/task"))

@@ -14,6 +14,8 @@ from support.store import contents
 from support.waiting import DEADLINE
 from velocity import StorageError
 
+pytestmark = pytest.mark.needs("directory")
+
 COUNT = 6000
 
 SERVE = """

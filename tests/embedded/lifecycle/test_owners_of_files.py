@@ -9,6 +9,8 @@ import pytest
 import velocity
 from support.processes.children import run_in_fork
 
+pytestmark = pytest.mark.needs("directory")
+
 NOBODY = 65534
 root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be several users")
 
@@ -74,6 +76,7 @@ def test_a_group_that_may_make_files_may_use_those_of_the_owner(durable):
     assert {file.stat().st_mode & 0o060 for file in path.iterdir()} == {0o060}
 
 
+@pytest.mark.needs("search")
 @root
 def test_the_owner_searches_in_what_root_has_made(tmp_path):
     path = tmp_path / "data"

@@ -17,6 +17,8 @@ from support.waiting import DEADLINE, join
 from velocity import ConfigError, CorruptionError, DatabaseLockedError, StorageError
 from velocity._core import engine
 
+pytestmark = pytest.mark.needs("directory")
+
 
 def test_second_opener_in_another_process_names_the_holder(durable):
     durable.open()
@@ -43,6 +45,7 @@ def test_the_lock_ends_with_its_process(durable):
     assert durable.open().list_collections() == ["held"]
 
 
+@pytest.mark.needs("same_process")
 def test_a_fork_is_not_an_owner(durable):
     db = durable.open()
     users = db.create_collection("users")

@@ -201,6 +201,7 @@ def test_uvicorn_that_reloads(tmp_path):
         wait_for_reload(tmp_path, ask)
 
 
+@pytest.mark.slow
 def test_flask_that_reloads(tmp_path):
     pytest.importorskip("flask")
     fill(tmp_path)
@@ -217,6 +218,7 @@ def index():
         wait_for_reload(tmp_path, ask)
 
 
+@pytest.mark.slow
 def test_celery(tmp_path):
     pytest.importorskip("celery")
     fill(tmp_path)

@@ -17,6 +17,8 @@ from support.processes.children import run_in_fork
 from support.store import contents
 from velocity import NotFoundError, ReadOnlyError
 
+pytestmark = pytest.mark.needs("directory")
+
 
 def fill(db):
     users = db.create_collection("users")

@@ -6,6 +6,8 @@ import logging
 import subprocess
 import sys
 
+import pytest
+
 import velocity
 from support.crash.files import cut, image, segments, used_size
 from support.processes.children import spawn
@@ -39,6 +41,7 @@ def test_a_lock_that_is_taken_over(persistent, caplog):
     assert texts(caplog, logging.WARNING) == []
 
 
+@pytest.mark.needs("single_node")
 def test_a_slow_open(persistent, caplog, monkeypatch):
     monkeypatch.setattr(opening, "SLOW_OPEN", 0)
     persistent.open()

@@ -9,31 +9,6 @@ import pytest
 import velocity
 from support.store import contents
 from support.waiting import eventually
-from velocity import Health, Stats
-
-FIELDS = "collections documents memory_usage disk_usage uptime cache_hits cache_misses cache_hit_ratio garbage_ratio".split()
-
-
-def test_stats_of_an_empty_database(db):
-    stats = db.stats()
-    assert isinstance(stats, Stats)
-    assert all(hasattr(stats, name) for name in FIELDS)
-    assert (stats.collections, stats.documents) == (0, 0)
-    assert 0 <= stats.uptime < 3600
-    assert 0 <= stats.cache_hit_ratio <= 1
-    assert 0 <= stats.garbage_ratio <= 1
-
-
-def test_counts(db):
-    for name in ("a", "b", "c"):
-        db.create_collection(name).put_many((f"u{n}", {"n": n}) for n in range(100))
-    assert (db.stats().collections, db.stats().documents) == (3, 300)
-    db["a"].delete_many(f"u{n}" for n in range(50))
-    db["b"].put("u1", {})
-    db["b"].put("new", {})
-    assert db.stats().documents == 251
-    db.drop_collection("c")
-    assert (db.stats().collections, db.stats().documents) == (2, 151)
 
 
 def test_memory_is_accounted_for(db):
@@ -50,6 +25,7 @@ def test_memory_is_accounted_for(db):
     eventually(lambda: db.stats().memory_usage < start + 5_000_000)
 
 
+@pytest.mark.needs("same_process")
 def test_the_parts_of_memory_are_counted_once(db):
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"text": "x" * 20}) for n in range(50_000))
@@ -60,6 +36,7 @@ def test_the_parts_of_memory_are_counted_once(db):
     eventually(lambda: db.stats().extra["record_memory"] < 100_000)
 
 
+@pytest.mark.needs("directory")
 def test_disk_usage_is_what_the_files_take(durable):
     db = durable.open()
     db.create_collection("users").put_many((f"u{n}", {"text": "x" * 1000}) for n in range(3000))
@@ -76,22 +53,6 @@ def test_memory_only_takes_no_disk():
     with velocity.open() as db:
         db.create_collection("users").insert("a", {})
         assert db.stats().disk_usage == 0
-
-
-def test_uptime_rises(db):
-    first = db.stats().uptime
-    assert eventually(lambda: db.stats().uptime > first)
-
-
-def test_health(db):
-    db.create_collection("users").insert("a", {})
-    health = db.health()
-    assert isinstance(health, Health)
-    assert health.ok is True
-    assert health.checks
-    assert all(
-        isinstance(name, str) and isinstance(text, str) for name, text in health.checks.items()
-    )
 
 
 def test_flush_makes_everything_durable(durable):
@@ -117,6 +78,7 @@ def test_writes_reach_the_disk_without_flush(durable):
     eventually(lambda: db.stats().durable_sequence == db.stats().sequence)
 
 
+@pytest.mark.needs("no_outbox")
 def test_compact_gives_space_back(durable):
     db = durable.open()
     users = db.create_collection("users")
@@ -174,6 +136,7 @@ def test_deleted_documents_stay_deleted_after_compactions(durable):
         assert contents(users) == expected
 
 
+@pytest.mark.needs("no_outbox")
 def test_space_comes_back_by_itself(durable):
     db = durable.open()
     users = db.create_collection("users")
@@ -198,6 +161,7 @@ def test_verify_counts_records(durable):
     assert report.errors == []
 
 
+@pytest.mark.needs("directory")
 def test_verify_changes_nothing(durable):
     durable.open().create_collection("users").insert("a", {})
     durable.close()

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta, timezone
 import pytest
 
 import velocity
-from support.served import opened
+from support.backends import engine_collection
 
 numpy = pytest.importorskip("numpy")
 UTC = timezone.utc
@@ -153,6 +153,7 @@ def test_expired_documents_are_left_out():
         assert sorted(users.column("x", {"x": {"$gte": 40}})) == list(range(40, 50))
 
 
+@pytest.mark.needs("same_process")
 def test_all_modes_with_documents_on_disk(store):
     db = store.open(cache_size=1)
     users = db.create_collection("users")
@@ -161,10 +162,10 @@ def test_all_modes_with_documents_on_disk(store):
         users.put_many((f"u{n}", {"n": n, "s": text}) for n in range(at, at + 500))
     users.insert("late", {"f": 1.5})
     for _ in range(2):
-        ids, s, n, f = opened(users)._columns([None, "s", "n", "f"])
+        ids, s, n, f = engine_collection(users)._columns([None, "s", "n", "f"])
         got = {i: row for i, *row in zip(ids.objects(), s.objects(), n.objects(), f.objects())}
         assert got == {f"u{n}": [text, n, None] for n in range(2000)} | {"late": [None, None, 1.5]}
-        names = [data.name for data in opened(users)._columns(None)]
+        names = [data.name for data in engine_collection(users)._columns(None)]
         assert names == ["_id", "n", "s", "f"]
         assert users.column("n").sum() == sum(range(2000))
         assert sorted(users.column("n", {"n": {"$lt": 3}})) == [0, 1, 2]

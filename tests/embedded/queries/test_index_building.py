@@ -6,13 +6,15 @@ import threading
 
 import pytest
 
+from support.backends import engine_collection
 from support.held import Held
 from support.models.index_model import expected, held
-from support.served import opened
 from support.store import contents
 from support.waiting import DEADLINE, eventually, join
 from velocity import DatabaseClosedError, NotFoundError, SchemaError, UniqueError
 from velocity._core import engine
+
+pytestmark = pytest.mark.needs("single_node")
 
 COUNT = 3_000
 
@@ -116,10 +118,10 @@ def test_of_several_that_build_one_name_the_others_wait(jobs):
 
 def test_dropped_while_it_is_built(jobs):
     build = Held(lambda: jobs.create_index("n"))
-    assert engine.drop_index(opened(jobs), "n_1")
+    assert engine.drop_index(engine_collection(jobs), "n_1")
     error = build.end()
     assert isinstance(error, NotFoundError) and "dropped while it was built" in str(error)
-    assert jobs.indexes == [] and not engine.drop_index(opened(jobs), "n_1")
+    assert jobs.indexes == [] and not engine.drop_index(engine_collection(jobs), "n_1")
     jobs.create_index("n")
     agree(jobs)
 
@@ -135,6 +137,7 @@ def test_its_collection_is_dropped(db, jobs):
     assert db["jobs"].indexes == []
 
 
+@pytest.mark.needs("same_process")
 def test_the_database_is_closed(persistent, db, jobs):
     build = Held(lambda: jobs.create_index("n"))
     closing = threading.Thread(target=db.close, daemon=True)

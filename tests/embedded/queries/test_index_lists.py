@@ -30,6 +30,7 @@ def has_lists(jobs):
     return info.multikey
 
 
+@pytest.mark.needs("atomic", "unique_indexes")
 def test_a_refused_document_leaves_no_mark(db, jobs):
     listed = {"state": "new", "priority": [1, 2]}
     assert jobs.find_one_and_update(QUEUE[0], {"seen": True}, QUEUE[1])["priority"] == 6
@@ -49,6 +50,7 @@ def test_a_refused_document_leaves_no_mark(db, jobs):
     assert not has_lists(jobs)
 
 
+@pytest.mark.needs("unique_indexes")
 @pytest.mark.parametrize("how", ["delete", "scalar", "same key", "other path", "expires"])
 def test_the_last_list_takes_its_mark_with_it(how, jobs):
     for id in "a", "b":
@@ -119,6 +121,7 @@ def test_what_is_there_when_a_database_is_opened(durable):
     assert not jobs.indexes[0].multikey
 
 
+@pytest.mark.needs("single_node")
 def test_a_write_that_is_taken_back_brings_its_list_back(durable):
     db = durable.open(sync_writes=True)
     jobs = db.create_collection("jobs")

@@ -11,6 +11,8 @@ from support.waiting import join
 from velocity import FieldType, QueryError, Schema, SchemaError
 from velocity._core.engine import PreparedClaim
 
+pytestmark = pytest.mark.needs("internals")
+
 WAITING = {"state": "waiting"}
 ORDER = ["-priority", "n"]
 

@@ -6,6 +6,8 @@ import pytest
 
 from support.held import Held
 
+pytestmark = pytest.mark.needs("no_outbox")
+
 COUNT = 200
 
 

@@ -275,6 +275,7 @@ def test_more_ranges_than_the_plan_kept_for_another_number_of_values(jobs):
         )
 
 
+@pytest.mark.needs("atomic")
 def test_claims_come_in_order(jobs):
     jobs.create_index(INDEX)
     right = wanted(jobs)
@@ -364,6 +365,7 @@ def test_both_bounds_of_a_field_of_lists_are_not_one_range(tagged):
     assert [d["n"] for d in tagged.find(sort="-n", limit=4)] == [299, 298, 297, 296]
 
 
+@pytest.mark.needs("atomic")
 def test_kept_plans_end_when_lists_come_to_the_order(jobs):
     jobs.create_index(INDEX)
     right = wanted(jobs)
@@ -379,6 +381,7 @@ def test_kept_plans_end_when_lists_come_to_the_order(jobs):
     assert jobs.count(FILTER) == len(right)
 
 
+@pytest.mark.needs("atomic")
 def test_lists_that_come_in_front_of_the_order_come_once(jobs):
     jobs.create_index(INDEX)
     for _ in range(2):

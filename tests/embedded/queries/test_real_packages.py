@@ -10,7 +10,7 @@ from collections import Counter
 import pytest
 
 import velocity
-from support.packages import INDEXES, document, documents, stanzas
+from support.packages import INDEX_PARAMS, document, documents, stanzas
 
 STANZAS = """\
 Package: editor
@@ -53,7 +53,7 @@ def test_stanzas_are_parsed():
     assert empty["depends"] == empty["tags"] == [] and empty["size"] == 0
 
 
-@pytest.fixture(scope="module", params=INDEXES)
+@pytest.fixture(scope="module", params=INDEX_PARAMS)
 def index(request):
     return documents(request.param)
 

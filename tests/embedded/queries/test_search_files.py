@@ -15,6 +15,8 @@ from support.threads import run_threads
 from velocity import StorageError
 from velocity.py.embedded.search.index import SearchIndex
 
+pytestmark = pytest.mark.needs("internals")
+
 
 def fill(db, count=200):
     articles = declare(db.create_collection("articles"))
@@ -170,6 +172,7 @@ def test_killed_between_any_two_steps(durable):
     assert len(articles) >= acknowledged
 
 
+@pytest.mark.slow
 def test_threads(store):
     articles = fill(store.open())
 

@@ -9,11 +9,11 @@ from collections import Counter
 import pytest
 
 import velocity
-from support.packages import INDEXES, documents
+from support.packages import INDEX_PARAMS, documents
 from velocity import FieldType, Schema
 
 
-@pytest.fixture(scope="module", params=INDEXES)
+@pytest.fixture(scope="module", params=INDEX_PARAMS)
 def index(request):
     return documents(request.param)
 

@@ -10,6 +10,8 @@ import velocity
 from support.crash.files import image
 from support.store import contents
 
+pytestmark = pytest.mark.needs("directory")
+
 SIZES = [*range(0, 300, 7), *range(3900, 4300, 31), 8192, 65_500, 65_536, 1_000_000, 15_000_000]
 
 

@@ -44,6 +44,7 @@ def test_data_far_larger_than_the_cache(bounded):
     assert len(users) == COUNT
 
 
+@pytest.mark.needs("atomic")
 def test_cold_documents_take_every_verb(bounded):
     users = bounded.open(cache_size=1).create_collection("users")
     fill(users)
@@ -89,6 +90,7 @@ def misses(db, read):
     return db.stats().cache_misses - before
 
 
+@pytest.mark.needs("no_outbox")
 @pytest.mark.parametrize("how", ["scan", "get_many", "get"])
 def test_a_full_scan_does_not_flush_the_hot_set(how, bounded):
     db = bounded.open(cache_size=4)
@@ -139,6 +141,7 @@ def test_the_smallest_cache(bounded):
     assert {id: doc["n"] for id, doc in users.items()} == {f"u{n}": n for n in range(2000)}
 
 
+@pytest.mark.needs("no_outbox")
 def test_what_is_written_again_stays(bounded):
     db = bounded.open(cache_size=4)
     users = db.create_collection("users")
@@ -150,6 +153,7 @@ def test_what_is_written_again_stays(bounded):
     assert misses(db, lambda: [users[id] for id in hot]) < 20
 
 
+@pytest.mark.needs("no_outbox")
 def test_what_was_deleted_takes_no_room(bounded):
     db = bounded.open(cache_size=10)
     users = db.create_collection("users")

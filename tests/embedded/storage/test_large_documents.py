@@ -18,6 +18,7 @@ def large(seed: int, size: int) -> dict[str, object]:
     return {"n": seed, "data": bytes([seed]) * size, "last": [seed, {"x": seed}]}
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize("size", SIZES)
 def test_a_document_stays_as_it_was_read(db, users, size):
     users.put("a", large(1, size))

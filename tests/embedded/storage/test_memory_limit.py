@@ -13,10 +13,8 @@ LIMIT = 24 << 20
 
 
 @pytest.fixture(params=["memory-only", "memory-first"])
-def limited(request, tmp_path):
-    store = Store(request.param, tmp_path / "data")
-    yield store
-    store.finish()
+def mode(request):
+    return request.param
 
 
 def fill(users, size=1000):
@@ -31,8 +29,8 @@ def fill(users, size=1000):
 
 
 @pytest.mark.parametrize("size", [100, 1000, 50_000])
-def test_the_limit_is_met_and_held(size, limited):
-    db = limited.open(max_memory=LIMIT)
+def test_the_limit_is_met_and_held(size, store):
+    db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
     count = fill(users, size)
     stats = db.stats()
@@ -41,8 +39,8 @@ def test_the_limit_is_met_and_held(size, limited):
     assert count * size > LIMIT / 4  # most of it is documents
 
 
-def test_nothing_is_changed_by_a_refused_write(limited):
-    db = limited.open(max_memory=LIMIT)
+def test_nothing_is_changed_by_a_refused_write(store):
+    db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
     count = fill(users)
     big = {"data": bytes(3_000_000)}
@@ -72,8 +70,8 @@ def test_nothing_is_changed_by_a_refused_write(limited):
     assert all(doc["n"] == n for n, doc in enumerate(users.scan()))
 
 
-def test_deletes_make_room(limited):
-    db = limited.open(max_memory=LIMIT)
+def test_deletes_make_room(store):
+    db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
     for _ in range(3):
         count = fill(users)
@@ -98,8 +96,8 @@ def test_memory_of_large_documents_goes_back_soon_after_they_do(mode, tmp_path):
         eventually(lambda: db.stats().memory_usage < before + 1_000_000)
 
 
-def test_deleting_one_makes_room_for_one(limited):
-    users = limited.open(max_memory=LIMIT).create_collection("users")
+def test_deleting_one_makes_room_for_one(store):
+    users = store.open(max_memory=LIMIT).create_collection("users")
     count = fill(users)
     for n in range(100):
         users.delete(f"u{n:06}")
@@ -107,8 +105,8 @@ def test_deleting_one_makes_room_for_one(limited):
     assert len(users) == count
 
 
-def test_updates_of_the_same_size_go_on_for_ever(limited):
-    users = limited.open(max_memory=LIMIT).create_collection("users")
+def test_updates_of_the_same_size_go_on_for_ever(store):
+    users = store.open(max_memory=LIMIT).create_collection("users")
     users.put_many((f"u{n}", {"data": bytes(1000)}) for n in range(10_000))
     for turn in range(5):
         for n in range(10_000):
@@ -133,8 +131,8 @@ def test_no_limit_by_default():
         assert db.stats().memory_usage > 50_000_000
 
 
-def test_reads_go_on_at_the_limit(limited):
-    db = limited.open(max_memory=LIMIT)
+def test_reads_go_on_at_the_limit(store):
+    db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
     fill(users)
     for _ in range(3):

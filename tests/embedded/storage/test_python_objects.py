@@ -5,11 +5,14 @@ from __future__ import annotations
 import gc
 import sys
 
+import pytest
+
 from support.waiting import eventually
 
 COUNT = 200_000
 
 
+@pytest.mark.needs("no_outbox")
 def test_documents_are_no_python_objects(store):
     db = store.open()
     users = db.create_collection("users")
@@ -27,6 +30,7 @@ def test_documents_are_no_python_objects(store):
     assert len(users) == COUNT + 100
 
 
+@pytest.mark.needs("atomic", "single_node")
 def test_reads_and_writes_leave_nothing_behind(store):
     db = store.open()
     users = db.create_collection("users")
@@ -62,6 +66,7 @@ def test_reads_and_writes_leave_nothing_behind(store):
     assert sys.getallocatedblocks() - before < 500
 
 
+@pytest.mark.needs("single_node")
 def test_documents_give_their_memory_back(store):
     users = store.open().create_collection("users")
     users.insert("a", {"data": "x" * 100_000})

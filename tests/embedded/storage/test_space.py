@@ -8,6 +8,8 @@ import pytest
 
 from support.waiting import eventually
 
+pytestmark = pytest.mark.needs("directory")
+
 COUNT = 40_000
 
 

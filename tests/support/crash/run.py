@@ -14,11 +14,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import velocity
+from support.backends import DURABLE
 from support.crash.disk import UNCHANGING, Disk, Image, watched, write_files
 from support.crash.history import perform
 from support.crash.indexes import LATE, OF_SCHEMA, SCHEMA, check_indexes, key_of
 from support.models.collection import Model
-from support.store import DURABLE, contents
+from support.store import contents
 from support.waiting import eventually
 
 State = dict[str, dict[str, tuple[int, dict]]]  # collection -> id -> (version, fields)

@@ -8,12 +8,13 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import velocity
+from support.backends import DURABLE
 from support.crash.claims import check_claims
 from support.crash.disk import UNCHANGING, Disk, synced, watched, write_files
 from support.crash.indexes import MADE, check_indexes, check_refused
 from support.crash.power_loss import power_loss
 from support.crash.run import Run, State, differences, find
-from support.store import DURABLE, contents
+from support.store import contents
 
 NESTED = 0.15  # part of the crash states whose recovery is interrupted by another power loss
 KILLED = 0.1  # part of the crash states that a kill leaves: all that was written is there

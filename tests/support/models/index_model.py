@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import product
 
-from support.served import opened
+from support.backends import engine_collection
 from velocity._core.document import order_key
 from velocity._core.engine import find_index
 
@@ -61,7 +61,7 @@ def expected(documents, index_fields):
 
 def held(collection, name, low=b"", high=None, reverse=False):
     """The same of an index, which must be in order in both directions and count itself rightly."""
-    index = find_index(opened(collection), name)
+    index = find_index(engine_collection(collection), name)
     entries = index.scan(low, high)
     keys = [index.key(values) for values, _ in entries]
     assert keys == sorted(keys)

@@ -9,9 +9,9 @@ from functools import partial
 from multiprocessing import get_context
 from pathlib import Path
 
+from support.backends import MODES
 from support.soak.long import run
 from support.soak.run import Load
-from support.store import MODES
 
 
 def main() -> int:

@@ -83,6 +83,7 @@ WRONG = 'await users.put("c", {"name": "Cy"})\n', '\n\nusers.put("c", {"name": "
 CHECKERS = {"mypy": ["--config-file=", "--strict"], "pyright": ["--pythonpath", sys.executable]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("checker", CHECKERS)
 def test_typed_handles(checker, tmp_path):
     pytest.importorskip(checker)

@@ -1,23 +1,18 @@
-"""create_index, drop_index, indexes: names, errors, what is kept, and what an index holds."""
+"""What the engine's indexes hold after each kind of write, their limits and their memory."""
 
 from __future__ import annotations
 
-import threading
 from datetime import datetime, timezone
 
 import pytest
 
-import velocity
-import velocity.aio
+from support.backends import engine_collection
 from support.models.index_model import AFTER, expected, held
-from support.served import opened
 from support.store import contents
-from support.threads import run_threads
-from support.waiting import eventually, run_async
+from support.waiting import eventually
 from velocity import (
     BatchOperation,
     NotFoundError,
-    QueryError,
     SchemaError,
     UniqueError,
 )
@@ -38,6 +33,7 @@ def fill(jobs, count=100):
     return documents
 
 
+@pytest.mark.needs("unique_indexes")
 def test_names_and_what_is_listed(db, jobs):
     fill(jobs)
     assert jobs.create_index("n") == "n_1"
@@ -56,43 +52,10 @@ def test_names_and_what_is_listed(db, jobs):
     assert [info.name for info in jobs.indexes] == ["state_1_priority_-1"]
 
 
-def test_the_same_index_twice_is_one_and_another_of_its_name_is_refused(jobs):
-    assert jobs.create_index("n") == jobs.create_index(["n"]) == "n_1"
-    with pytest.raises(SchemaError, match="n_1"):
-        jobs.create_index("n", unique=True)
-    assert len(jobs.indexes) == 1
-
-
-@pytest.mark.parametrize(
-    ("arguments", "named"),
-    [
-        (([],), "1 to 32"),
-        ((["a"] * 33,), "1 to 32"),
-        ((["a", "a"],), "twice"),
-        ((["a", "-a"],), "twice"),
-        (("",), "path"),
-        (("-",), "path"),
-        (("a..b",), "path"),
-        ((".".join("a" * 200),), "path"),
-        ((7,), "int"),
-        (([7],), "int"),
-        (("\ud800",), "UTF-8"),
-        (("a", 1), "unique"),
-        (("a", False, None, ""), "empty"),
-        (("a", False, None, 5), "int"),
-        (("a", False, None, "x" * 1025), "1,024"),
-    ],
-)
-def test_definitions_that_cannot_be(jobs, arguments, named):
-    with pytest.raises(SchemaError, match=named):
-        jobs.create_index(*arguments)
-    assert jobs.indexes == []
-
-
 def test_indexes_that_are_not_there(jobs):
     with pytest.raises(NotFoundError, match="absent"):
         jobs.drop_index("absent")
-    assert find_index(opened(jobs), "absent") is None
+    assert find_index(engine_collection(jobs), "absent") is None
 
 
 def test_every_way_to_write_is_kept(db, jobs):
@@ -150,7 +113,10 @@ def test_order_across_types_and_ranges(jobs):
     jobs.put("none", {})
     jobs.create_index("v")
     jobs.create_index("-v")
-    up, down = find_index(opened(jobs), "v_1"), find_index(opened(jobs), "v_-1")
+    up, down = (
+        find_index(engine_collection(jobs), "v_1"),
+        find_index(engine_collection(jobs), "v_-1"),
+    )
     order = [d.id for d in up.documents()]
     assert order[2:] == [f"d{i:02}" for i in range(1, len(values))]
     assert set(order[:2]) == {"none", "d00"}
@@ -174,7 +140,7 @@ def test_a_list_is_indexed_by_each_of_its_elements(jobs):
     for info in jobs.indexes:
         assert info.multikey is (info.name != "items.0.p_1")
         assert held(jobs, info.name) == expected(documents, info.fields)
-    index = find_index(opened(jobs), "tags_1_n_1")
+    index = find_index(engine_collection(jobs), "tags_1_n_1")
     key = index.key(["x"])
     assert [d.id for d in index.documents(key, key + AFTER)] == ["a", "c"]
     jobs.update("a", {"tags": ["y", "z"]})
@@ -219,48 +185,7 @@ def test_too_long_a_value(jobs):
     jobs.put("both", {"tags": ["x" * 600, "y"], "t": "z" * 400})
 
 
-def test_a_unique_value_is_held_once(db, jobs):
-    jobs.create_index("email", unique=True)
-    jobs.insert("a", {"email": "x"})
-    for write in (
-        lambda: jobs.insert("b", {"email": "x"}),
-        lambda: jobs.put("b", {"email": "x"}),
-        lambda: jobs.insert_many([("b", {"email": "y"}), ("c", {"email": "y"})]),
-        lambda: db.batch([BatchOperation("put", "jobs", id="b", fields={"email": "x"})]),
-    ):
-        with pytest.raises(UniqueError, match="email"):
-            write()
-    assert contents(jobs) == {"a": (1, {"email": "x"})}
-    with pytest.raises(UniqueError, match=r"email of collection jobs .*'x'.*'a'"):
-        jobs.put("b", {"email": "x"})
-    jobs.put("b", {"email": "y"})
-    with pytest.raises(UniqueError, match="'b'"):
-        jobs.update("a", {"email": "y"})
-    with pytest.raises(UniqueError):
-        jobs.compare_and_swap("a", {"email": "x"}, {"email": "y"})
-    jobs.put("a", {"email": "x", "again": 1})
-    jobs.delete("b")
-    jobs.update("a", {"email": "y"})
-
-
-def test_missing_counts_as_a_value_of_a_unique_index(jobs):
-    jobs.create_index("email", unique=True)
-    jobs.put("a", {})
-    with pytest.raises(UniqueError, match="None"):
-        jobs.put("b", {"email": None})
-
-
-def test_unique_lists_and_compounds(jobs):
-    jobs.create_index("tags", unique=True)
-    jobs.create_index(["a", "b"], unique=True)
-    jobs.put("x", {"tags": [1, 1, 2], "a": 1, "b": 1})
-    with pytest.raises(UniqueError, match="2"):
-        jobs.put("y", {"tags": [2, 3], "a": 1, "b": 2})
-    jobs.put("y", {"tags": [3], "a": 1, "b": 2})
-    with pytest.raises(UniqueError, match=r"a, b.*\(1, 1\)"):
-        jobs.put("z", {"tags": [4], "a": 1.0, "b": 1})
-
-
+@pytest.mark.needs("unique_indexes")
 def test_a_batch_may_hand_a_unique_value_on(db, jobs):
     jobs.create_index("email", unique=True)
     jobs.put_many([("a", {"email": "x"}), ("b", {"email": "y"})])
@@ -284,16 +209,7 @@ def test_a_batch_may_hand_a_unique_value_on(db, jobs):
     assert held(jobs, "email_1") == expected(documents, ("email",))
 
 
-def test_a_unique_index_over_duplicates_names_some(jobs):
-    jobs.put_many([("a", {"v": 1}), ("b", {"v": 2}), ("c", {"v": 1.0})])
-    with pytest.raises(UniqueError, match=r"1 of documents '[ac]' and '[ac]'"):
-        jobs.create_index("v", unique=True)
-    assert jobs.indexes == []
-    jobs.put("d", {"v": 1})
-    jobs.delete_many(["a", "c"])
-    jobs.create_index("v", unique=True)
-
-
+@pytest.mark.needs("unique_indexes")
 def test_an_expired_document_holds_nothing(jobs):
     jobs.put("old", {"v": 1}, ttl=1000)
     jobs.create_index("v", unique=True)
@@ -314,7 +230,9 @@ def test_what_has_expired_is_not_found_and_no_duplicate_before_it_is_removed(job
         jobs.create_index("v", name="plain")
         jobs.put("old", {"v": 1}, ttl=1e-6)
         eventually(lambda: "old" not in jobs, every=0)
-        assert [each.id for each in find_index(opened(jobs), "plain").documents()] == ["new"]
+        assert [each.id for each in find_index(engine_collection(jobs), "plain").documents()] == [
+            "new"
+        ]
         jobs.put("old", {"v": 1}, ttl=1e-6)
         eventually(lambda: "old" not in jobs, every=0)
         jobs.create_index("v", unique=True)
@@ -322,17 +240,7 @@ def test_what_has_expired_is_not_found_and_no_duplicate_before_it_is_removed(job
         jobs.drop_index("v_1")
 
 
-def test_in_a_batch_an_expired_document_that_is_put_again_holds_its_value(db, jobs):
-    """Seen once: the batch changed no entry for it, so its next operation took the value to be free."""
-    jobs.create_index("v", unique=True)
-    for _ in range(30):  # until it is put again before it has been removed
-        jobs.put("old", {"v": 1}, ttl=1e-6)
-        eventually(lambda: "old" not in jobs, every=0)
-        with pytest.raises(UniqueError):
-            db.batch(BatchOperation("put", "jobs", id=id, fields={"v": 1}) for id in ("old", "new"))
-        assert len(jobs) == 0
-
-
+@pytest.mark.needs("unique_indexes")
 def test_indexes_are_there_after_reopening(durable):
     db = durable.open()
     jobs = db.create_collection("jobs")
@@ -359,13 +267,13 @@ def test_indexes_are_there_after_reopening(durable):
 def test_a_dropped_index_is_gone_for_who_holds_it(db, jobs):
     fill(jobs)
     jobs.create_index("n")
-    held_one = find_index(opened(jobs), "n_1")
+    held_one = find_index(engine_collection(jobs), "n_1")
     jobs.drop_index("n_1")
     for call in (held_one.scan, held_one.documents, held_one.count_range):
         with pytest.raises(NotFoundError, match="n_1"):
             call()
     jobs.create_index("n")
-    index = find_index(opened(jobs), "n_1")
+    index = find_index(engine_collection(jobs), "n_1")
     db.drop_collection("jobs")
     with pytest.raises(NotFoundError, match="jobs"):
         index.documents()
@@ -373,6 +281,7 @@ def test_a_dropped_index_is_gone_for_who_holds_it(db, jobs):
     assert other.indexes == []
 
 
+@pytest.mark.needs("no_outbox")
 def test_memory_is_counted_and_given_back(db, jobs):
     fill(jobs, 5000)
     before = db.stats().extra["index_memory"]
@@ -383,6 +292,7 @@ def test_memory_is_counted_and_given_back(db, jobs):
     assert db.stats().extra["index_memory"] == before
 
 
+@pytest.mark.needs("unique_indexes")
 def test_a_partial_index_holds_what_matches(store):
     db = store.open()
     jobs = db.create_collection("jobs")
@@ -420,75 +330,3 @@ def test_a_partial_index_holds_what_matches(store):
         check()
     jobs.drop_index("p")
     jobs.put("twice", {"state": "waiting", "priority": 3, "n": 10})
-
-
-@pytest.mark.parametrize("where", [{"a": {"$nope": 1}}, {"a": {"$regex": "x.*y+"}}, 5, {"$and": 1}])
-def test_filters_that_no_partial_index_can_have(jobs, where):
-    with pytest.raises(QueryError):
-        jobs.create_index("n", where=where)
-    assert jobs.indexes == []
-
-
-def test_from_asyncio(store):
-    async def main():
-        async with velocity.aio.open(**{"data_dir": None, **store.settings()}) as db:
-            jobs = await db.create_collection("jobs")
-            await jobs.put("a", {"n": 1})
-            assert await jobs.create_index("n", unique=True) == "n_1"
-            with pytest.raises(UniqueError):
-                await jobs.put("b", {"n": 1})
-            assert [info.name for info in await jobs.indexes()] == ["n_1"]
-            assert await db.indexes("jobs") == await jobs.indexes()
-            await db.drop_index("jobs", "n_1")
-            assert await jobs.indexes() == []
-
-    run_async(main())
-
-
-def test_a_list_at_a_position_counts_as_a_whole(users):
-    users.put_many((f"z{n}", {"b": [3]}) for n in range(60))
-    users.put("x", {"b": [[7, 8]]})
-    users.put("y", {"b": [[7, 9]]})
-    asked = [7, [7, 8], {"$gt": 6}, {"$in": [7, 8]}, {"$type": "array"}, 3]
-    before = [users.count({"b.0": wanted}) for wanted in asked]
-    assert before == [0, 1, 0, 0, 2, 60]
-    users.create_index("b.0")
-    assert [users.count({"b.0": wanted}) for wanted in asked] == before
-
-
-def test_the_same_partial_index_again(users):
-    for where in ({"s": {"$in": ("x", "y")}}, {"s": {"$in": ["x", "y"]}}):
-        assert users.create_index("a", where=where) == "a_1"
-    assert users.create_index("b", where={}) == users.create_index("b") == "b_1"
-    with pytest.raises(SchemaError, match="another definition"):
-        users.create_index("a", where={"s": {"$in": ["x"]}})
-
-
-def test_a_partial_index_goes_while_it_is_read(db, users):
-    """What it is limited to is looked at until the last who reads it is done."""
-    users.put_many((f"u{n}", {"s": "ab"[n % 2], "n": n}) for n in range(2000))
-    users.put("gone", {"s": "a", "n": 1}, ttl=3600)
-    stop = threading.Event()
-
-    def read(_):
-        while not stop.is_set():
-            assert len(users.find({"s": "a", "n": {"$gte": 0}}, sort="n").documents) == 1001
-
-    def drop(_):
-        try:
-            for _ in range(150):
-                users.create_index("n", where={"s": "a"})
-                users.drop_index("n_1")
-        finally:
-            stop.set()
-
-    run_threads(lambda number: (read, drop)[number == 0](number), 3)
-
-
-def test_definitions_are_the_same_as_values_are(jobs):
-    """For Python True is 1 and NaN is not NaN: a unique rule for one was taken for that of the other."""
-    jobs.create_index("k", unique=True, where={"live": 1}, name="p")
-    with pytest.raises(SchemaError, match="another definition"):
-        jobs.create_index("k", unique=True, where={"live": True}, name="p")
-    for _ in range(2):
-        assert jobs.create_index("k", where={"k": float("nan")}, name="q") == "q"

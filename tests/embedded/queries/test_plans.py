@@ -1,0 +1,233 @@
+"""The query planner: plans as explain() reports them, and the plan cache."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+import velocity
+from velocity.py.embedded.collection import Collection
+from velocity.py.embedded.planner.plan import Planner
+
+
+@pytest.fixture
+def jobs(db):
+    jobs = db.create_collection("jobs")
+    jobs.put_many(
+        (f"j{i:03}", {"state": ["waiting", "running"][i % 2], "priority": i % 7, "n": i})
+        for i in range(400)
+    )
+    return jobs
+
+
+def ids(found):
+    return [document.id for document in found]
+
+
+def ns(found):
+    return [document["n"] for document in found]
+
+
+def test_without_an_index_it_scans(jobs):
+    plan = jobs.explain({"n": 3})
+    assert (plan["plan"], plan["index"], plan["returned"]) == ("scan", [], 1)
+    assert plan["documents_examined"] == 400
+    assert jobs.explain(limit=10, offset=5)["documents_examined"] == 15
+    assert jobs.explain({"n": {"$gte": 0}}, limit=10, offset=5)["documents_examined"] == 15
+    rare = jobs.explain({"n": {"$lt": 40}}, limit=1)["documents_examined"]
+    assert 1 <= rare <= 361  # as many as come before the first of the 40
+    assert jobs.explain(sort="n", limit=10)["documents_examined"] == 400
+
+
+def test_equality_range_and_order_by_one_compound_index(jobs):
+    name = jobs.create_index(["state", "-priority", "n"])
+    for query, sort, order, covered in [
+        ({"state": "waiting"}, "-priority", "index", True),
+        ({"state": "waiting"}, ["-priority", "n"], "index", True),
+        ({"state": "waiting"}, ["priority", "-n"], "index", True),
+        ({"state": "waiting", "priority": 6}, "n", "index", True),
+        ({"state": "waiting", "priority": 6}, ["state", "-n"], "index", True),
+        ({"state": "waiting", "priority": {"$gte": 2, "$lt": 5}}, "-priority", "index", True),
+        ({"state": {"$in": ["running", "waiting"]}, "priority": 6}, "state", "index", True),
+        ({"state": "waiting", "other": None}, "-priority", "index", False),
+    ]:
+        plan = jobs.explain(query, sort=sort, limit=10)
+        assert (plan["plan"], plan["index"]) == ("index", [name]), query
+        assert (plan["order"], plan["covered"]) == (order, covered), query
+        assert plan["returned"] == 10
+        if covered:
+            assert plan["keys_examined"] == plan["documents_examined"] == 10
+        else:
+            assert 10 <= plan["keys_examined"] <= 40
+    plan = jobs.explain({"state": "waiting", "priority": 6}, sort=["priority", "-n"])
+    assert plan["reverse"]
+    assert jobs.explain({"state": "waiting"}, sort="n", limit=3)["order"] == "sort"
+    assert ns(jobs.find({"state": "waiting"}, sort=["-priority", "n"], limit=2)) == [6, 20]
+
+
+def test_the_cheapest_of_several_indexes(jobs):
+    jobs.create_index("state")
+    name = jobs.create_index("n")
+    plan = jobs.explain({"state": "waiting", "n": {"$in": [1, 2, 3]}})
+    assert (plan["index"], plan["keys_examined"], plan["returned"]) == ([name], 3, 1)
+    assert {tuple(each["index"]) for each in plan["candidates"]} >= {(), ("state_1",), ("n_1",)}
+    assert min(plan["candidates"], key=lambda each: each["cost"])["index"] == [name]
+    jobs.put_many((f"m{i}", {"state": "waiting"}) for i in range(2000))
+    assert jobs.explain({"state": "waiting"})["plan"] == "scan"  # most of many: dearer by index
+
+
+def test_alternatives_by_a_union_of_indexes(jobs):
+    jobs.create_index("n")
+    jobs.create_index(["priority", "n"])
+    query = {"$or": [{"n": {"$lt": 4}}, {"priority": 3, "n": {"$gt": 390}}, {"n": 3}]}
+    plan = jobs.explain(query, sort="-n")
+    assert plan["plan"] == "union"
+    assert plan["keys_examined"] < 10
+    assert ns(jobs.find(query, sort="-n")) == [395, 3, 2, 1, 0]
+    assert jobs.count(query) == 5
+    assert jobs.explain({"$or": [{"n": 3}, {"state": "waiting"}]})["plan"] == "scan"
+
+
+def test_a_beginning_of_strings_is_a_range(jobs):
+    jobs.create_index("name")
+    jobs.put_many((f"k{i}", {"name": f"{i:03}x"}) for i in range(300))
+    plan = jobs.explain({"name": {"$regex": "^02"}})
+    assert (plan["plan"], plan["returned"], plan["keys_examined"]) == ("index", 10, 10)
+
+
+def test_a_partial_index_is_used_only_where_it_has_all_that_can_match(jobs):
+    where = {"state": "waiting"}
+    jobs.create_index("-priority", where=where, name="w")
+    assert jobs.explain(where, sort="-priority", limit=5)["index"] == ["w"]
+    assert jobs.explain(where, sort="-priority", limit=5)["covered"]
+    assert jobs.explain({"state": "running"}, sort="-priority", limit=5)["plan"] == "scan"
+    for _ in range(3):
+        assert len(jobs.find(where, sort="-priority", limit=300).documents) == 200
+        found = jobs.find({"state": "running"}, sort="-priority", limit=300)
+        assert {document["state"] for document in found} == {"running"}
+        assert len(found) == 200
+
+
+def test_a_count_that_ranges_tell_is_no_scan_though_all_match(jobs, monkeypatch):
+    jobs.create_index("kind")
+    jobs.update_where({}, {"kind": 1})
+    monkeypatch.setattr(Collection, "_count_filter", None)
+    monkeypatch.setattr(Collection, "_count_plan", None)
+    assert jobs.count({"kind": 1}) == len(jobs) == 400
+
+
+@pytest.fixture
+def plans(monkeypatch):
+    """A list that grows with each query that is planned."""
+    planned, plan = [], Planner.plan
+
+    def counted(self, filter, *rest):
+        planned.append(filter)
+        return plan(self, filter, *rest)
+
+    monkeypatch.setattr(Planner, "plan", counted)
+    return planned
+
+
+@pytest.mark.needs("atomic", "single_node")
+def test_plans_are_kept_though_conditions_are_left_and_other_indexes_fit(jobs, plans):
+    jobs.create_index(["state", "priority"])
+    jobs.create_index("n")
+    jobs.create_index("priority")
+    for low in (10, 20, 30):
+        for state in ("waiting", "running"):
+            wanted = [
+                d["n"]
+                for d in jobs.scan()
+                if d["state"] == state and d["n"] >= low and d["priority"] > 2
+            ]
+            spec = {"state": state, "priority": {"$gt": 2}, "n": {"$gte": low}}
+            found = jobs.find(spec, sort="priority", limit=5).documents
+            assert len({each.id for each in found} & {f"j{n:03}" for n in wanted}) == 5
+            first = jobs.find_one(spec, sort="priority")
+            claimed = jobs.find_one_and_update(spec, {"seen": low}, sort="priority")
+            assert {each["priority"] for each in (*found, first, claimed)} == {3}
+            assert {first["n"], claimed["n"]} <= set(wanted)
+    assert len(plans) == 1
+
+
+@pytest.mark.needs("internals")
+def test_a_plan_is_kept_for_each_shape(jobs, plans):
+    """More shapes than there are hashes, of the same values, each met with other str objects. Of one hash four are
+    kept: where there are more, each has left when its turn comes again.
+    """
+    jobs.create_index("n")
+    names = [f"x{i}" for i in range(300)]
+    jobs.put("all", {"n": 7, **dict.fromkeys(names, 7)})
+    for again in range(2):
+        for name in names:
+            assert ids(jobs.find({"n": 7, name[:1] + name[1:]: 7}, limit=5)) == ["all"]
+        if not again:
+            assert len(plans) == 300
+    alike = Counter(jobs._shape({"n": 7, name: 7}, None).hash for name in names)
+    assert len(plans) == 300 + sum(count for count in alike.values() if count > 4)
+
+
+def test_the_shape_of_a_query_may_be_too_large(jobs, plans):
+    jobs.create_index("n")
+    for count, kept in ((250, True), (257, False)):
+        wide = {"n": 7, "priority": {"$in": list(range(count - 1))}}
+        assert [ids(jobs.find(wide, limit=2)) for _ in range(2)] == [["j007"], ["j007"]]
+        assert len(plans) == (1 if kept else 2)
+        plans.clear()
+        many = {"n": 7, **{f"x{i}": None for i in range(count // 4)}}
+        assert [ids(jobs.find(many, limit=2)) for _ in range(2)] == [["j007"], ["j007"]]
+        plans.clear()
+
+
+def test_a_partial_index_limited_to_a_range_is_kept_for_values_in_it(plans):
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.create_index("label", where={"label": {"$gt": ""}})
+        labels = ["", "a", "b", "b", 3, *["z"] * 500]
+        c.insert_many((f"{n}", {"label": value}) for n, value in enumerate(labels))
+        for label, count in (("a", 1), ("b", 2), ("c", 0)):
+            assert len(c.find({"label": label})) == count
+        assert len(plans) == 1
+        for label in ("", 3, 4, True):  # not in the index
+            assert len(c.find({"label": label})) == (0 if label in (4, True) else 1)
+        assert len(plans) == 2  # of so few documents all may be looked at, whatever the value
+
+
+def test_a_kept_plan_is_given_up_where_it_looks_at_too_much(plans):
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.create_index("a")
+        c.create_index("b")
+        c.put_many((f"{n}", {"a": 0, "b": n}) for n in range(20_000))
+        c.put_many((f"{n}", {"a": n, "b": 0}) for n in range(20_000, 40_000))
+        # By the other index each of these would look at up to 20,000 documents.
+        asked = [(0, 15_000), (0, 16_000), (35_000, 0), (36_000, 0), (0, 17_000)]
+        found = [c.find({"a": a, "b": b}).documents for a, b in asked]
+        assert [[each.id for each in ids] for ids in found] == [[f"{a or b}"] for a, b in asked]
+        assert plans == [{"a": a, "b": b} for a, b in (asked[0], asked[2], asked[4])]
+
+
+def test_what_is_on_disk_is_all_found_by_small_slices(tmp_path):
+    with velocity.open(tmp_path / "d", storage_mode="persistent", cache_size=1) as db:
+        c = db.create_collection("c")
+        c.create_index("k")
+        c.put_many((f"{i}", {"k": i % 100, "pad": "p" * 4000}) for i in range(1500))
+        for k in [*range(100), *range(100)]:
+            assert len(c.find({"k": k}, limit=200).documents) == 15
+
+
+def test_ids_in_a_filter_are_looked_up(jobs):
+    plan = jobs.explain({"_id": {"$in": ["j001", "j002"]}, "n": 1})
+    assert (plan["plan"], plan["documents_examined"], plan["returned"]) == ("id", 2, 1)
+    plan = jobs.explain({"_id": {"$gte": "j100"}}, sort="_id", limit=10)
+    assert (plan["plan"], plan["order"], plan["documents_examined"]) == ("id", "index", 10)
+
+
+def test_few_documents_are_found_by_an_index_too(users):
+    """Its plan is kept, and making one takes longer than reading them all."""
+    users.create_index("s")
+    users.put_many((f"u{n}", {"s": "abc"[n % 3]}) for n in range(9))
+    plan = users.explain({"s": "a"})
+    assert (plan["plan"], plan["documents_examined"]) == ("index", 3)

@@ -1,0 +1,236 @@
+"""The backends that `--backend` selects: how a database is set up on each, and what each offers.
+
+A test lists its requirements with `@pytest.mark.needs(...)`. They are capabilities, which a backend
+reports in `db.capabilities`, or traits of the way the tests set it up.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import sysconfig
+import tempfile
+import weakref
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import velocity
+import velocity.aio
+from support.cluster.clusters import free_ports
+from support.waiting import eventually
+from velocity.py.aio.database import _opens
+from velocity.py.server.session import handle_of
+from velocity.py.shared.guest import SharedDatabase
+
+CAPABILITIES = {
+    "atomic": "compare_and_swap, find_one_and_*, pop and transactions",
+    "backup": "backups",
+    "queries_in_transactions": "scans and queries in transactions",
+    "search": "full-text search",
+    "unique_indexes": "unique indexes",
+    "watch": "change streams",
+    "writable": "writes",
+}
+TRAITS = {
+    "direct_writes": "writes that the calling thread applies, without a server or a Raft log",
+    "directory": "a data directory with the files of one engine and nothing else",
+    "internals": "a handle of the embedded engine, for its private interface",
+    "large_writes": "writes larger than a Raft message",
+    "live_scans": "scans that notice the expiry of documents that they have read ahead",
+    "no_outbox": "an engine that keeps and reads no documents on behalf of other replicas",
+    "query_plans": "the engine's query planner, as explain() reports it",
+    "same_process": "a handle that is not a client of a server",
+    "sequence_numbers": "stats().sequence as the sequence number of the last write",
+    "single_node": "a database that is not replicated",
+}
+NEEDS = CAPABILITIES | TRAITS
+
+MODES = ("memory-only", "memory-first", "hybrid", "persistent")
+DURABLE = MODES[1:]
+TIMEOUT = 600  # seconds: three nodes share an interpreter, and many tests the machine
+
+
+@dataclass
+class Endpoint:
+    """How to get a handle of a database whose servers, if it has any, are running."""
+
+    open: Callable[[], velocity.VelocityDB]
+    open_async: Callable[[], Any]
+    has_servers: bool = False
+    owner: velocity.VelocityDB | None = None  # the database that serves the handle, if another does
+
+
+def by_opening(settings) -> Endpoint:
+    return Endpoint(
+        partial(velocity.open, **settings),
+        partial(velocity.aio.open, **settings),
+        has_servers="cluster" in settings,
+    )
+
+
+def by_connecting(address, owner=None, **options) -> Endpoint:
+    return Endpoint(
+        partial(velocity.connect, address, **options),
+        partial(velocity.aio.connect, address, **options),
+        has_servers=owner is not None,
+        owner=owner,
+    )
+
+
+@contextlib.contextmanager
+def embedded(settings, **more) -> Iterator[Endpoint]:
+    yield by_opening(settings | more)
+
+
+def traced(settings):
+    pytest.importorskip("opentelemetry.trace")
+    return embedded(settings, tracing=True)
+
+
+@contextlib.contextmanager
+def served(settings) -> Iterator[Endpoint]:
+    """A client of a server in this process."""
+    with velocity.open(**settings) as owner, tempfile.TemporaryDirectory() as directory:
+        address = f"unix:{directory}/socket"
+        with contextlib.closing(velocity.serve(owner, address)):
+            yield by_connecting(address, owner, default=owner.config.default)
+
+
+@contextlib.contextmanager
+def shared(settings) -> Iterator[Endpoint]:
+    """The handle of a process that does not own the directory. The owner is this process."""
+    if settings.get("read_only"):
+        yield by_opening(settings)
+        return
+    with velocity.open(**{"share": True} | settings) as owner:
+        # In the owner's process, open() would return a second handle of the owner.
+        guest = partial(SharedDatabase, owner.config)
+        yield Endpoint(guest, _opens(guest), has_servers=True, owner=owner)
+
+
+@contextlib.contextmanager
+def node(level, settings) -> Iterator[Endpoint]:
+    """One of three nodes in this process. Collections have the consistency level by default."""
+    pytest.importorskip("pysyncobj")
+    if settings.get("read_only"):
+        yield by_opening(settings)
+        return
+    addresses = {f"n{n}": f"127.0.0.1:{port}" for n, port in enumerate(free_ports(3), 1)}
+    directory = Path(settings["data_dir"])
+
+    def settings_of(name, data_dir):
+        peers = {other: address for other, address in addresses.items() if other != name}
+        return settings | {
+            "data_dir": str(data_dir),
+            "cluster": velocity.ClusterConfig(name, addresses[name], peers),
+            "default_consistency": level,
+            "timeout": TIMEOUT,
+        }
+
+    with (
+        velocity.open(**settings_of("n2", directory.with_name("n2"))),
+        velocity.open(**settings_of("n3", directory.with_name("n3"))),
+    ):
+        yield by_opening(settings_of("n1", directory))
+
+
+@contextlib.contextmanager
+def client_of_node(level, settings) -> Iterator[Endpoint]:
+    with node(level, settings) as endpoint:
+        if settings.get("read_only"):
+            yield endpoint
+            return
+        with endpoint.open() as owner:
+            eventually(owner.cluster.leader)
+            address, default = owner.config.cluster.listen, owner.config.default
+            yield by_connecting(address, owner, timeout=TIMEOUT, default=default)
+
+
+@dataclass(frozen=True)
+class Backend:
+    """deploy: takes the settings of velocity.open, and keeps the servers running while entered."""
+
+    name: str
+    deploy: Callable[[dict], contextlib.AbstractContextManager[Endpoint]] = field(repr=False)
+    lacks: frozenset[str] = frozenset()
+    modes: tuple[str, ...] = MODES
+
+
+# tantivy has no build for free-threaded interpreters.
+MISSING = frozenset({"search"} if sysconfig.get_config_var("Py_GIL_DISABLED") else ())
+CLIENT_LACKS = MISSING | {"direct_writes", "internals", "live_scans", "same_process"}
+NODE_LACKS = MISSING | {
+    "directory",
+    "internals",
+    "live_scans",
+    "queries_in_transactions",
+    "sequence_numbers",
+    "single_node",
+}
+LEVEL_LACKS = {
+    "strong": NODE_LACKS | {"direct_writes", "large_writes"},
+    "quorum": NODE_LACKS | {"direct_writes", "large_writes"},
+    "eventual": NODE_LACKS | {"atomic", "no_outbox", "unique_indexes"},
+}
+BACKENDS = {
+    backend.name: backend
+    for backend in (
+        Backend("embedded", embedded, MISSING),
+        Backend("traced", traced, MISSING),
+        Backend("served", served, CLIENT_LACKS),
+        Backend("shared", shared, CLIENT_LACKS, DURABLE),
+        *(
+            Backend(level, partial(node, level), lacks, ("persistent",))
+            for level, lacks in LEVEL_LACKS.items()
+        ),
+        *(
+            Backend(
+                f"{level}-client",
+                partial(client_of_node, level),
+                lacks | CLIENT_LACKS,
+                ("persistent",),
+            )
+            for level, lacks in LEVEL_LACKS.items()
+        ),
+    )
+}
+EMBEDDED = BACKENDS["embedded"]
+
+
+def backend_named(name: str) -> Backend:
+    if name not in BACKENDS:
+        raise pytest.UsageError(f"--backend: expected one of {', '.join(BACKENDS)}")
+    return BACKENDS[name]
+
+
+def cases(names, **needing):
+    """Parameters for these names. Each keyword is a need, and lists the names that have it."""
+    unknown = {name for some in needing.values() for name in some} - set(names)
+    assert not unknown, f"no such cases: {unknown}"
+    return [
+        pytest.param(
+            name, marks=[pytest.mark.needs(n) for n, some in needing.items() if name in some]
+        )
+        for name in names
+    ]
+
+
+# The open clients, each with the database that serves it, and the open nodes, with None.
+OWNERS = weakref.WeakKeyDictionary()
+
+
+def engine_collection(collection):
+    """The embedded collection that stores this one's documents, for the engine's private interface."""
+    name = collection.name
+    for db, owner in OWNERS.items():
+        if name in db and db[name] is collection:
+            owner = db if owner is None else owner
+            if owner.config.cluster is None:
+                return owner[name]
+            owner._node.read_barrier(60)
+            return handle_of(owner._node.replica.db, name, collection._number)
+    return collection
