@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import ctypes
 import os
 import sys
@@ -16,9 +17,11 @@ import pytest
 import velocity
 from support.processes.children import run_in_fork
 from support.processes.owner import Owner
-from support.waiting import DEADLINE, join, repeat_until, run_async, wait_until_set
+from support.waiting import DEADLINE, eventually, join, repeat_until, run_async, wait_until_set
 from velocity.py.embedded import filtered_writes, metadata
 from velocity.py.values import ids
+from velocity.py.wire.frames import RESULT
+from velocity.py.wire.values import encoded
 
 
 def fork_without_hooks():
@@ -146,6 +149,43 @@ def test_asyncio_handles(directory, in_fork, waiting_threads):
         in_fork(lambda: run_async(child()))
     finally:
         run_async(db.close())
+
+
+def test_an_asyncio_watch_that_has_waited_in_the_parent(tmp_path, in_fork, waiting_threads):
+    async def prepare():
+        db = await velocity.aio.connect(f"unix:{tmp_path}/data/velocity.sock")
+        users = await db.create_collection("users")
+        watch = users.watch()
+        assert await watch.next(0.05) is None
+        return db, users, watch
+
+    async def child():
+        waiting = asyncio.ensure_future(watch.next(DEADLINE))
+        await asyncio.to_thread(eventually, lambda: watch._has_thread and watch._answer)
+        await users.put("a", {})
+        assert (await asyncio.wait_for(waiting, DEADLINE / 2)).id == "a"
+
+    with Owner(tmp_path / "data", share=True):
+        db, users, watch = run_async(prepare())
+        try:
+            in_fork(lambda: run_async(child()))
+        finally:
+            run_async(watch.close())
+            run_async(db.close())
+
+
+def test_a_fork_leaves_the_multiplexed_connection_to_its_parent(tmp_path, in_fork):
+    pytest.importorskip("pysyncobj")
+    from support.cluster.nodes import Nodes
+
+    with Nodes(tmp_path) as nodes:
+        nodes.start("n1")
+        with nodes.connect() as db:
+            shared = db._multiplexer._connect(time.monotonic() + DEADLINE)
+            in_fork(db._multiplexer.close)
+            with db._multiplexer._pooled_call:  # the next call must share the connection
+                assert db._multiplexer.exchange(encoded({"method": "owner"}), True).kind == RESULT
+            assert db._multiplexer._shared is shared and not shared.stopping
 
 
 @contextmanager

@@ -17,7 +17,7 @@ PATCH = "from gevent import monkey; monkey.patch_all()\n"
 IMPORT = "import velocity, velocity.py.shared.opening, velocity.py.server.server\n"
 PROGRAM = """
 import gevent, os, sys
-from velocity.py.runtime import threads
+from velocity.py.runtime import forks
 
 def exercise(db, reader):
     c = db.create_collection("c", if_not_exists=True)
@@ -50,7 +50,7 @@ with velocity.open("data", share=True), velocity.connect("unix:data/velocity.soc
     with remote["c"].watch() as watch:
         waiting = gevent.spawn(watch.next, 60)
         gevent.sleep(0)
-        inherited = [each for each in threads._sockets if each.fileno() >= 0]
+        inherited = [each for each in forks._resets if hasattr(each, "fileno") and each.fileno() >= 0]
         if (child := os.fork()) == 0:
             os._exit(any(each.fileno() >= 0 for each in inherited))
         assert inherited and os.waitpid(child, 0)[1] == 0

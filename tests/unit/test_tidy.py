@@ -110,6 +110,7 @@ def test_the_python_layer_uses_a_few_doors_of_the_core():
         "filter",
         "filter_arguments",
         "foreign",
+        "interrupts",
         "waiting",
     )
 

@@ -9,6 +9,7 @@ from importlib import import_module
 from typing import Any
 
 from velocity._core.errors import QueryError
+from velocity._core.interrupts import reraise_interrupt
 
 OPERATORS = (
     "$eq $ne $gt $gte $lt $lte $in $nin $exists $type $regex $options $mod $not $all $elemMatch "
@@ -193,8 +194,7 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
         except MemoryError:  # (?R) alone
             raise QueryError(f"{where}: {pattern!r:.100} recurses without end") from None
         except TimeoutError as error:
-            if error.__traceback__ and error.__traceback__.tb_next:  # raised by a signal handler
-                raise
+            reraise_interrupt(error)
             raise QueryError(
                 f"{where}: {pattern!r:.100} took longer than {TEXT_SECONDS_MAX:g} s on a "
                 f"text of {len(text)} characters"

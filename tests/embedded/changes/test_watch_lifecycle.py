@@ -78,13 +78,13 @@ def test_close_ends_the_wait_of_another_task(settings):
             users = await db.create_collection("users")
             watch = users.watch()
             waiting = asyncio.create_task(watch.next())
-            while not watch._thread_pid:
+            while not watch._has_thread:
                 await asyncio.sleep(0)
             await watch.close()
             assert await waiting is None
             watch = users.watch()
             waiting = asyncio.create_task(watch.next())
-            while not watch._thread_pid:
+            while not watch._has_thread:
                 await asyncio.sleep(0)
         with pytest.raises(DatabaseClosedError):
             await waiting

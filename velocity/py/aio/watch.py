@@ -9,17 +9,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from queue import SimpleQueue
 from types import TracebackType
 from typing import Any
 
-from velocity._core.engine import ChangeReader
+from velocity._core.engine import ChangeReader, detect_fork
 from velocity._core.errors import VelocityError
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.shutdown import check_main_thread
 from velocity.py.runtime.threads import BackgroundThread
 
@@ -38,9 +38,13 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
     def __init__(self, watch: Watch, run: _Run) -> None:
         self._watch = watch
         self._run = run
+        self._reset_thread()
+        reset_on_fork(self, AsyncWatch._reset_thread)
+
+    def _reset_thread(self) -> None:
         self._questions: SimpleQueue[_Question | None] = SimpleQueue()
         self._answer: asyncio.Future[None] | None = None  # to the last question
-        self._thread_pid = 0  # of the process in which the thread runs
+        self._has_thread = False
 
     def __del__(self) -> None:
         self._end()
@@ -87,8 +91,9 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
     async def _wait(self, sequence: int, timeout: float | None) -> None:
         """Wait until there may be something after `sequence`, at most `timeout` seconds."""
         loop = asyncio.get_running_loop()
-        if self._thread_pid != os.getpid():
-            self._thread_pid, self._questions, self._answer = os.getpid(), SimpleQueue(), None
+        detect_fork()
+        if not self._has_thread:
+            self._has_thread = True
             BackgroundThread("velocity-watch", _answer, self._watch._reader, self._questions)
         answer = self._answer
         if answer is None or answer.done() or answer.get_loop() is not loop:

@@ -16,9 +16,9 @@ from typing import IO, Any
 
 from velocity._core.engine import BackupReader, Engine, write_backup
 from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.settings import path_setting
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
-from velocity.py.runtime.interrupts import reraise_interrupt
 
 ATTEMPTS_MAX = 5  # a backup restarts when writers outpace it
 DATABASE_FILE = re.compile(r"(LOCK|MANIFEST|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)")

@@ -7,10 +7,10 @@ from pathlib import Path
 
 from velocity._core.engine import verify_directory
 from velocity._core.errors import CorruptionError, DatabaseLockedError
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.backup.create import open_backup
 from velocity.py.config.settings import path_setting
 from velocity.py.records.results import VerifyReport
-from velocity.py.runtime.interrupts import reraise_interrupt
 
 PARTS = "eventual", "journal", "replicated"  # the engines of a cluster node
 ATTEMPTS_MAX = 20  # for a database that is being written

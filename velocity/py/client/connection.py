@@ -13,7 +13,7 @@ from typing import Any
 
 from velocity._core.engine import ConnectionState, Mailbox, has_input
 from velocity._core.errors import UnavailableError, VelocityError
-from velocity.py.runtime.interrupts import reraise_interrupt
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.frames import ERROR, MAILBOX, Channel, FrameError, Message
 from velocity.py.wire.handshake import STOP_NOTICE

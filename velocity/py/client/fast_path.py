@@ -20,10 +20,10 @@ from velocity._core.engine import (
     exchange,
 )
 from velocity._core.errors import NotFoundError, SchemaError
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.client.connection import BROKEN, Connection
 from velocity.py.language.operators import has_operators
 from velocity.py.records.results import CASRequest
-from velocity.py.runtime.interrupts import reraise_interrupt
 from velocity.py.values.ids import new_id
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.frames import CALL, ERROR, FRAGMENT_SIZE, READ, Message

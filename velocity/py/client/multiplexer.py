@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-import os
 import socket
 import threading
 import time
@@ -17,10 +16,11 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import detect_fork
 from velocity._core.errors import UnavailableError, VelocityError
+from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import TaskWait, Wait, WakeQueue, wake_tasks
 from velocity.py.client.connection import BROKEN, Connection, unanswered, unknown_outcome
 from velocity.py.client.pool import Pool
-from velocity.py.runtime.interrupts import reraise_interrupt
+from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import in_greenlet, released_on_fork
 from velocity.py.wire.frames import CALL, MULTIPLEX, RESULT, Message, framed
 from velocity.py.wire.values import encoded
@@ -91,10 +91,6 @@ class _MultiplexedConnection:
         self.stopping = True
         with contextlib.suppress(OSError):
             self.connection.socket.shutdown(socket.SHUT_RDWR)
-
-    def forget(self) -> None:
-        """In a fork: the connection is its parent's."""
-        self.connection.close()
 
     def _send(self) -> None:
         while not self.ended:
@@ -174,11 +170,12 @@ class Multiplexer:
     def __init__(self, pool: Pool) -> None:
         self._pool = pool
         self._shared: _MultiplexedConnection | None = None
-        self._owner = 0
         self._lock = released_on_fork(threading.Lock())  # held to connect
-        self._pooled_call = released_on_fork(
-            threading.Lock()
-        )  # held by a thread that uses the pool
+        self._pooled_call = released_on_fork(threading.Lock())  # held during a call on the pool
+        reset_on_fork(self, Multiplexer._drop_inherited)
+
+    def _drop_inherited(self) -> None:
+        self._shared = None
 
     def exchange(self, payload: bytes, reads: bool) -> Message:
         """As Pool.exchange, but multiplexed when calls overlap.
@@ -222,9 +219,8 @@ class Multiplexer:
 
         Raises UnavailableError if it must not be resent.
         """
-        if (
-            shared.unresponsive and reads and len(self._pool.addresses) > 1
-        ):  # another server may respond
+        # Another server may respond.
+        if shared.unresponsive and reads and len(self._pool.addresses) > 1:
             return time.monotonic() + self._pool.timeout
         if request.sent and (shared.unresponsive or not reads):
             raise unknown_outcome(shared.unresponsive or "the server has ended")
@@ -233,8 +229,9 @@ class Multiplexer:
         return deadline
 
     def _current(self) -> _MultiplexedConnection | None:
+        detect_fork()
         shared = self._shared
-        return None if shared is None or shared.stopping or self._owner != os.getpid() else shared
+        return None if shared is None or shared.stopping else shared
 
     def _connect(self, deadline: float) -> _MultiplexedConnection | None:
         """Return the multiplexed connection, or None if multiplexing is not available."""
@@ -242,16 +239,13 @@ class Multiplexer:
         if in_greenlet():
             return None
         with self._lock:
-            shared = self._shared
-            if shared is not None and self._owner != os.getpid():
-                shared.forget()
             while (shared := self._current()) is None:
                 connection = self._pool.take(deadline)
                 if not connection.gathers:
                     self._pool.keep(connection)
                     return None
                 if _announce(connection):
-                    self._shared, self._owner = _MultiplexedConnection(connection), os.getpid()
+                    self._shared = _MultiplexedConnection(connection)
                 elif time.monotonic() > deadline:
                     raise unanswered(connection)
         if self._pool.closed:  # possibly by a concurrent call
@@ -259,5 +253,6 @@ class Multiplexer:
         return shared
 
     def close(self) -> None:
-        if self._shared is not None and self._owner == os.getpid():
+        detect_fork()  # a child must not shut down its parent's connection
+        if self._shared is not None:
             self._shared.close()

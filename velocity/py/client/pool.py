@@ -8,12 +8,12 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-import weakref
 from collections.abc import Sequence
 from functools import partial
 
-from velocity._core.engine import after_fork, detect_fork
+from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, UnavailableError
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.client.connection import (
     BROKEN,
     SILENCE,
@@ -23,7 +23,7 @@ from velocity.py.client.connection import (
     unanswered,
 )
 from velocity.py.config.tls import TLSConfig
-from velocity.py.runtime.interrupts import reraise_interrupt
+from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.frames import HELLO, Message
@@ -35,27 +35,31 @@ PAUSE = 0.05  # seconds between two rounds over addresses where nobody answers
 
 
 class DedicatedConnection:
-    """A place for a connection that one user keeps. Close it."""
+    """Holds a connection outside the pool for one user, such as a watch. It must be closed."""
 
     def __init__(self) -> None:
         self._connection: Connection | None = None
-        self._owner = os.getpid()
         self._closed = False
+        reset_on_fork(self, DedicatedConnection._drop_inherited)
+
+    def _drop_inherited(self) -> None:
+        self._connection = None
 
     def take(self) -> Connection | None:
-        """What is kept here, if there is any."""
+        """Take the connection out for a request, or return None if there is none."""
+        detect_fork()
         if self._closed:
             raise DatabaseClosedError("it is closed")
         connection, self._connection = self._connection, None
-        return connection if self._owner == os.getpid() else None  # a fork has its own
+        return connection
 
     def keep(self, connection: Connection) -> None:
-        self._connection, self._owner = connection, os.getpid()
+        self._connection = connection
         if self._closed:
             connection.close()
 
     def close(self) -> None:
-        """End the connection, after the request that is under way. Idempotent."""
+        """Close the connection, after any request in flight. Idempotent."""
         self._closed = True
         connection, self._connection = self._connection, None
         if connection is not None:
@@ -78,7 +82,12 @@ class Pool:
         self._name = os.urandom(16)
         self._idle: list[Connection] = []
         self._lock = native_lock()  # held to close
-        _pools.add(self)
+        reset_on_fork(self, Pool._drop_inherited)
+
+    def _drop_inherited(self) -> None:
+        self._name = os.urandom(16)
+        while self._idle:
+            self._idle.pop().close()
 
     def close(self) -> None:
         """End all connections. Idempotent."""
@@ -203,14 +212,3 @@ def _silence(timeout: float) -> float:
     """Seconds until a server is looked for, which takes the timeout when it stands still. With a
     timeout of 0 that look is too short for a busy one, so it comes late."""
     return SILENCE_SHORT if 0 < timeout < SILENCE else min(max(timeout, SILENCE), SILENCE_MOST)
-
-
-_pools: weakref.WeakSet[Pool] = weakref.WeakSet()
-
-
-@after_fork
-def _drop_inherited_connections() -> None:
-    for pool in list(_pools):
-        pool._name = os.urandom(16)
-        while pool._idle:
-            pool._idle.pop().close()

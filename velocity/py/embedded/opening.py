@@ -26,6 +26,7 @@ from velocity._core.errors import (
     NotFoundError,
     StorageError,
 )
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.settings import MEGABYTE, Config
 from velocity.py.config.sizes import shown, warn_of_unit
 from velocity.py.embedded.call_stats import SLOW_KEPT
@@ -34,7 +35,6 @@ from velocity.py.embedded.evolve import make_ready
 from velocity.py.embedded.follower import refresh, start_following
 from velocity.py.embedded.indexes import build_all
 from velocity.py.embedded.search.index import SearchIndex, close_indexes
-from velocity.py.runtime.interrupts import reraise_interrupt
 from velocity.py.runtime.shutdown import close_at_exit
 from velocity.py.runtime.threads import native_lock
 

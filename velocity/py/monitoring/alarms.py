@@ -13,11 +13,11 @@ import time
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 
+from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import steady_clock
 from velocity.py.config.sizes import shown
 from velocity.py.monitoring.certificate import certificate_end
 from velocity.py.records.results import Level, level_of
-from velocity.py.runtime.interrupts import reraise_interrupt
 
 logger = logging.getLogger("velocity")
 

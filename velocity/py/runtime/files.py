@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
-from velocity.py.runtime.interrupts import reraise_interrupt
+from velocity._core.interrupts import reraise_interrupt
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import threading
 import time
-import weakref
 from collections.abc import Callable
 from importlib.machinery import BuiltinImporter
 from importlib.util import module_from_spec
 from typing import Any, TypeVar
 
 from velocity._core.engine import after_fork
+from velocity.py.runtime.forks import reset_on_fork
 
 L = TypeVar("L")
 
@@ -32,8 +32,7 @@ def _unpatched_thread_module() -> Any:
 
 _native = _unpatched_thread_module()
 _background: set[int] = set()  # ids of the native threads that were started under monkey patching
-_locks: weakref.WeakSet[Any] = weakref.WeakSet()  # that a child resets
-_sockets: weakref.WeakSet[Any] = weakref.WeakSet()  # that a child closes
+after_fork(_background.clear)
 
 
 def _is_patched() -> bool:
@@ -93,9 +92,7 @@ def native_lock() -> Any:
     It is reentrant, because a signal handler may run in the holder's thread, and is released in a
     forked child.
     """
-    lock = _native.RLock()
-    _locks.add(lock)
-    return lock
+    return reset_on_fork(_native.RLock(), _reinitialize)
 
 
 def released_on_fork(lock: L) -> L:
@@ -104,21 +101,9 @@ def released_on_fork(lock: L) -> L:
     Use this for locks that are held during I/O or callbacks, where a greenlet may yield.
     """
     if not _is_patched():  # greenlets survive a fork
-        _locks.add(lock)
+        reset_on_fork(lock, _reinitialize)
     return lock
 
 
-def closed_on_fork(socket: L) -> L:
-    """Have a forked child close its copy of a socket. Otherwise it could read its parent's replies,
-    keep its port, and hide its exit from the peer."""
-    _sockets.add(socket)
-    return socket
-
-
-@after_fork
-def _reset() -> None:
-    _background.clear()
-    for lock in list(_locks):
-        lock._at_fork_reinit()
-    for socket in list(_sockets):
-        socket.close()
+def _reinitialize(lock: Any) -> None:
+    lock._at_fork_reinit()

@@ -14,7 +14,7 @@ import stat
 
 from velocity._core.errors import StorageError
 from velocity.py.runtime.files import retry_interrupted
-from velocity.py.runtime.threads import closed_on_fork
+from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.wire.addresses import Address, reachable
 
 BACKLOG = 512  # connections that wait to be accepted

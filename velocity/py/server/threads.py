@@ -17,7 +17,8 @@ from typing import Protocol
 from velocity._core.engine import FastPathHandler
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.tls import TLSConfig
-from velocity.py.runtime.threads import BackgroundThread, closed_on_fork
+from velocity.py.runtime.forks import closed_on_fork
+from velocity.py.runtime.threads import BackgroundThread
 from velocity.py.server.connection import ClientConnection
 from velocity.py.server.dispatch import answer, answer_documents
 from velocity.py.server.session import Session

@@ -18,12 +18,12 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.database import VelocityDB
 from velocity.py.client.connection import BROKEN, SILENCE, Connection
 from velocity.py.client.database import RemoteDatabase
 from velocity.py.client.pool import Pool
 from velocity.py.config.settings import Config
-from velocity.py.runtime.interrupts import reraise_interrupt
 from velocity.py.shared.outcomes import MarkFile, current_marks
 from velocity.py.shared.owner import Service, own, socket_of
 from velocity.py.wire.addresses import Address

@@ -18,8 +18,8 @@ import weakref
 
 from velocity._core.engine import MARK_SIZE, MARK_SLOTS, read_mark
 from velocity._core.errors import StorageError
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.runtime.files import retry_interrupted
-from velocity.py.runtime.interrupts import reraise_interrupt
 
 logger = logging.getLogger("velocity")
 

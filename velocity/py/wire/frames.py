@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from velocity._core.errors import UnavailableError
-from velocity.py.runtime.threads import closed_on_fork
+from velocity.py.runtime.forks import closed_on_fork
 
 HELLO, WELCOME, ERROR, CALL, RESULT, CANCEL, PEER, MAILBOX = range(1, 9)
 READ, APPLY = 16, 17  # document requests that the core serves directly

@@ -71,9 +71,8 @@ class TombstoneEngine(Engine):
             nonlocal count
             for op in ops:
                 count += 1
-                if (
-                    op[0].startswith("delete") and op[1].name in self.clock_records
-                ):  # else it was dropped
+                # A collection without clock records was dropped.
+                if op[0].startswith("delete") and op[1].name in self.clock_records:
                     gone.append(("put", self.clock_records[op[1].name], op[2], about, None, None))
                 yield op
             yield from gone

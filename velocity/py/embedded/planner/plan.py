@@ -186,9 +186,8 @@ class Planner:
             examined = min(documents, wanted / share)
         cost = COST_PLAN + examined + (documents * share * COST_SORT if sort else 0.0)
         plan = Plan("scan", cost=cost, ordered=not sort, cacheable=not self.indexes)
-        if (
-            self.indexes and self.documents <= SMALL_COLLECTION
-        ):  # an index may be cheaper for other values
+        # An index may be cheaper for other values.
+        if self.indexes and self.documents <= SMALL_COLLECTION:
             plan.cacheable, plan.max_documents = True, SMALL_COLLECTION
         return plan
 

@@ -20,8 +20,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.runtime.files import retry_interrupted, sync_file
-from velocity.py.runtime.interrupts import reraise_interrupt
 
 FORMAT = 2  # an index in another format (such as another tokenizer) is rebuilt
 STATE = "STATE"

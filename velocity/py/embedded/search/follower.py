@@ -17,8 +17,8 @@ from typing import Any
 
 from velocity._core.engine import follow_catch_up
 from velocity._core.errors import UnavailableError
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.embedded.search.files import SEGMENT_LIST, checked_state, directories_of, path_of
-from velocity.py.runtime.interrupts import reraise_interrupt
 
 MEMORY = "/dev/shm"
 PREFIX = "velocity-search-"
@@ -41,9 +41,8 @@ class LinkedFiles:
                 theirs = path_of(opened)
                 sequence, _ = checked_state(theirs, fields)
                 self._link(theirs)
-                follow_catch_up(
-                    self._engine, CATCH_UP_TIMEOUT
-                )  # the index may be ahead of this process
+                # The index may be ahead of this process.
+                follow_catch_up(self._engine, CATCH_UP_TIMEOUT)
                 return sequence
         except (OSError, ValueError, UnavailableError) as error:
             reraise_interrupt(error)

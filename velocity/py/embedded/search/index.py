@@ -21,6 +21,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import plain
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.search.files import IndexFiles, field_texts
 from velocity.py.embedded.search.follower import LinkedFiles
@@ -28,7 +29,6 @@ from velocity.py.embedded.search.highlight import highlight
 from velocity.py.embedded.search.query import HighlightTerms, QueryBuilder, chosen_fields
 from velocity.py.records.search_hit import SearchHit
 from velocity.py.runtime.extras import missing_extra
-from velocity.py.runtime.interrupts import reraise_interrupt
 from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
@@ -205,9 +205,8 @@ class SearchIndex:
         try:
             for number, document in enumerate(self._collection.scan()):
                 self._put(document.id, document)
-                if (
-                    number % FEED_INTERVAL == FEED_INTERVAL - 1
-                ):  # before the feed discards concurrent changes
+                # Read the feed before it discards concurrent changes.
+                if number % FEED_INTERVAL == FEED_INTERVAL - 1:
                     self._follow()
             self._follow()
             self._commit()

@@ -8,8 +8,8 @@ from functools import lru_cache
 from typing import Any
 from zoneinfo import ZoneInfo
 
+from velocity._core.interrupts import reraise_interrupt
 from velocity.py.language.expressions.values import fail, kind_of
-from velocity.py.runtime.interrupts import reraise_interrupt
 
 UTC = "UTC"
 _OFFSET = re.compile(r"([+-])(\d\d):?(\d\d)?")
