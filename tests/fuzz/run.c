@@ -80,7 +80,7 @@ static void read_run(FILE *file, const uint8_t *data, size_t size, bool below) {
     vel_run run = {.info = write_pages(file, data + 1 + key_size, data + size), .fd = fileno(file)};
     run_cursor *c;
     CHECK(run_cursor_new(&run, &c) == VEL_OK);
-    c->kept = memset(&kept, 0, offsetof(run_page_cache, bytes));
+    c->cache = memset(&kept, 0, offsetof(run_page_cache, bytes));
     vel_status status = run_may_have(c, run_key_head(key), NULL);
     if (status == VEL_NOT_FOUND || !status) status = run_seek(c, key, key_size, below, NULL);
     for (int step = 0; !status && step < STEPS_MAX; step++) {
