@@ -133,7 +133,7 @@ static void filter_build(vel_filter *f, const vel_names *names, const document *
 
 static int decide(vel_filter *f, document *d) {
     f->context = d;
-    filter_answer alone = filter_try(f, d->body, d->size);
+    filter_result alone = filter_try(f, d->body, d->size);
     int answer = filter_decide(f, d->body, d->size);
     CHECK(answer == 0 || answer == 1);
     CHECK(alone == FILTER_MAYBE ? f->needs_python : answer == (alone == FILTER_YES));

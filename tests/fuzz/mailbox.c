@@ -13,10 +13,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     uint32_t request = 0, left = (uint32_t)(size - 5);
     uint8_t kind = 0;
     memcpy(box->request, data + 5, left < MAIL_REQUEST_MAX ? left : MAIL_REQUEST_MAX);
-    box->asked = (mail_head){.count = 1, .request = 7, .kind = data[0], .size = load_u32(data + 1)};
+    box->request_head =
+        (mail_head){.count = 1, .request = 7, .kind = data[0], .size = load_u32(data + 1)};
     if (!mailbox_take(box, &request, &kind, &payload)) {
         CHECK(request == 7 && (kind == FRAME_READ || kind == FRAME_APPLY));
-        CHECK(payload.size == box->asked.size && payload.size <= MAIL_REQUEST_MAX);
+        CHECK(payload.size == box->request_head.size && payload.size <= MAIL_REQUEST_MAX);
         CHECK(!payload.size || !memcmp(payload.data, box->request, payload.size));
     }
     buffer_free(&payload);

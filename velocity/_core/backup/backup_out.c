@@ -47,12 +47,12 @@ vel_status backup_out_begin(backup_out *o) {
 }
 
 static vel_status write_unchanged(backup_out *o) {
-    vel_buffer *kept = &o->kept;
+    vel_buffer *unchanged = &o->unchanged;
     vel_status status = VEL_OK;
-    uint32_t count = (uint32_t)(kept->size - BACKUP_BLOCK_HEADER) / 8;
-    if (kept->size > BACKUP_BLOCK_HEADER)
-        status = block_end(o, kept, BACKUP_UNCHANGED, o->collection, count);
-    kept->size = 0;
+    uint32_t count = (uint32_t)(unchanged->size - BACKUP_BLOCK_HEADER) / 8;
+    if (unchanged->size > BACKUP_BLOCK_HEADER)
+        status = block_end(o, unchanged, BACKUP_UNCHANGED, o->collection, count);
+    unchanged->size = 0;
     return status;
 }
 
@@ -68,13 +68,13 @@ vel_status backup_out_records(backup_out *o) {
 vel_status backup_out_unchanged(backup_out *o, uint32_t collection, const uint8_t *record) {
     vel_status status = VEL_OK;
     if (o->collection != collection) status = backup_out_records(o);
-    else if (o->kept.size > BLOCK_SIZE) status = write_unchanged(o);
-    if (!status && !o->kept.size) status = block_begin(&o->kept);
-    if (!status) status = buffer_reserve(&o->kept, 8);
+    else if (o->unchanged.size > BLOCK_SIZE) status = write_unchanged(o);
+    if (!status && !o->unchanged.size) status = block_begin(&o->unchanged);
+    if (!status) status = buffer_reserve(&o->unchanged, 8);
     if (status) return status;
-    store_u64(o->kept.data + o->kept.size,
+    store_u64(o->unchanged.data + o->unchanged.size,
               backup_hash(collection, record_id(record), record_id_size(record)));
-    o->kept.size += 8;
+    o->unchanged.size += 8;
     o->collection = collection;
     return VEL_OK;
 }
@@ -122,5 +122,5 @@ vel_status backup_out_end(backup_out *o) {
 
 void backup_out_close(backup_out *o) {
     buffer_free(&o->block);
-    buffer_free(&o->kept);
+    buffer_free(&o->unchanged);
 }

@@ -18,7 +18,7 @@ typedef struct backup_out {
     uint64_t written;            /* bytes */
     vel_buffer block;            /* being filled, with room for its header */
     uint32_t collection, count;  /* of the records in it */
-    vel_buffer kept;             /* hashes that wait to be written, of that collection */
+    vel_buffer unchanged;             /* hashes that wait to be written, of that collection */
     /* Called before records of a collection are written, or NULL. */
     vel_status (*before)(struct backup_out *o, uint32_t collection);
 } backup_out;

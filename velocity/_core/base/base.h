@@ -203,7 +203,7 @@ VEL_INLINE void buffer_free(vel_buffer *b) {
     *b = (vel_buffer){0};
 }
 /* Start to keep large arrays for reuse. */
-void buffers_keep(void);
+void buffers_enable_pool(void);
 /* Free those that were kept and not used since the last call. */
 void buffers_trim(void);
 

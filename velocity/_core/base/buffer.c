@@ -20,7 +20,7 @@ static array kept[KEPT_COUNT];
 static size_t kept_count, kept_bytes;
 static bool keeping;
 
-void buffers_keep(void) {
+void buffers_enable_pool(void) {
 #ifndef __SANITIZE_ADDRESS__  /* which is to see who uses freed memory */
     keeping = true;
 #endif

@@ -341,7 +341,7 @@ static void fault_in_all(vel_engine *e) {
 void checkpoint_run(vel_engine *e) {
     vel_error error;
     if (atomic_get_acquire(&e->keyspaces.waiting)) return;  /* opening is not done */
-    if (warm_up_is_due(e)) e->stays_cold = warm_up_all(e, checkpoint_if_due, &error) != VEL_OK;
+    if (warm_up_is_due(e)) e->warm_up_failed = warm_up_all(e, checkpoint_if_due, &error) != VEL_OK;
     partitions_end(e);
     bool behind = atomic_get_relaxed(&e->keyspaces.load_all_requested), merged = false;
     do {

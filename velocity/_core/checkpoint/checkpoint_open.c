@@ -172,7 +172,7 @@ static vel_status adopt_keydirs(vel_engine *e) {
     s->next_run = l->next_run;
     for (uint32_t i = 0; i < e->collection_count; i++) {  /* some may be newer than the list */
         keyspaces_add_keydir(e, e->collections[i]);
-        if (ids_noted(e->collections[i])) keyspaces_add(e, &e->collections[i]->ids);
+        if (ids_buffered_only(e->collections[i])) keyspaces_add(e, &e->collections[i]->ids);
     }
     for (uint32_t i = 0; i < l->tree_count && !status; i++) {
         const run_manifest_tree *x = &l->trees[i];

@@ -62,7 +62,7 @@ static void survey_all(survey *s) {
     for (uint32_t i = 0; i < e->alive_count; i++)
         if (!e->alive[i]->dropped) survey_collection(s, e->alive[i]);
     if (e->expiry.capacity <= 2 * EXPIRIES_SLICE || !leaves(s, e->expiry_charged)) return;
-    expiry_forget(&e->expiry);
+    expiry_evict_all(&e->expiry);
     slab_uncharge(&e->slab, e->expiry_charged);
     e->expiry_charged = 0;
 }

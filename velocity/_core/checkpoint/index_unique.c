@@ -132,14 +132,14 @@ vel_status index_build_status(const vel_engine *e, const vel_index *ix) {
     engine_requires_lock(e);
     if (atomic_get_relaxed(&e->closing)) return VEL_E_CLOSED;
     /* A dropped collection gives back its documents before its indexes. */
-    return index_state_of(ix) == INDEX_GONE || ix->collection->dropped ? VEL_NOT_FOUND : VEL_OK;
+    return index_state_of(ix) == INDEX_DROPPED || ix->collection->dropped ? VEL_NOT_FOUND : VEL_OK;
 }
 
 vel_status index_check_unique(vel_engine *e, vel_index *ix, vel_error *error) {
     search w = {.e = e, .ix = ix, .error = error};
     conflicts found = {NULL, &found.first, 0};
     pthread_mutex_lock(&e->commit_lock);
-    if (index_state_of(ix) != INDEX_GONE) atomic_set_release(&ix->state, INDEX_CHECKING);
+    if (index_state_of(ix) != INDEX_DROPPED) atomic_set_release(&ix->state, INDEX_CHECKING);
     pthread_mutex_unlock(&e->commit_lock);
     /* A write that is undone would stay in the index if that covered its document only later. */
     vel_status status = engine_wait_synced(e, atomic_get_acquire(&e->log.seq), error);

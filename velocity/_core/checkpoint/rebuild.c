@@ -45,7 +45,7 @@ static vel_status rebuild_document(recovery *r, vel_segment *s, vel_collection *
     s->live_bytes += block_bytes(header);
     s->live_count++;
     keydir_record(e, c, x->hash, header, true);
-    if (ids_noted(c))
+    if (ids_buffered_only(c))
         write_buffer_add(c->ids.write_buffer, c->ids.keyspace, record_id(record),
                          record_id_size(record), true);
     if (x->expiry) {

@@ -10,7 +10,7 @@
 
 /* Whether there is something to bring. Takes no lock. */
 VEL_INLINE bool warm_up_is_due(const vel_engine *e) {
-    return !e->options.bounded && !e->stays_cold && atomic_get_relaxed(&e->has_cold);
+    return !e->options.bounded && !e->warm_up_failed && atomic_get_relaxed(&e->has_cold);
 }
 /* Bring all documents in, in the order of the log. `periodic` is called now and then, unless NULL.
  * Returns VEL_OK; VEL_E_CLOSED: the engine is being closed; VEL_E_*: it is as before, or has some

@@ -234,11 +234,11 @@ typedef struct {
     vel_ref ref;          /* of the first document with the name's tag: see turn_find */
 } turn;
 
-/* The oldest records of a queue, up to CACHE_TURNS. All that they need is asked for in short loops,
+/* The oldest records of a queue, up to CACHE_BATCH. All that they need is asked for in short loops,
  * so that the processor looks several pages up at once. */
 static uint32_t queue_turns(const vel_engine *e, cache_queue *q, turn *turns) {
     uint32_t count = 0;
-    for (vel_ref place = queue_oldest(e, q); place && place != q->next && count < CACHE_TURNS;
+    for (vel_ref place = queue_oldest(e, q); place && place != q->next && count < CACHE_BATCH;
          place = queue_after(e, q, place)) {
         turn *t = &turns[count];
         t->name = *place_at(e, place);
@@ -324,7 +324,7 @@ void cache_evict(vel_engine *e, uint64_t more) {
     /* Small records go by the group, so that the next writes find room. */
     uint64_t headroom = c->budget / 64 < HEADROOM_MAX ? c->budget / 64 : HEADROOM_MAX;
     unsigned chances = CHANCES;
-    turn turns[CACHE_TURNS];
+    turn turns[CACHE_BATCH];
     epoch_group left;
     left.count = 0;
     while (taken(e) + more > c->budget) {
@@ -342,7 +342,7 @@ void cache_evict(vel_engine *e, uint64_t more) {
 uint32_t cache_victims(vel_engine *e, bool main, uint64_t bytes, cache_victim *victims) {
     engine_requires_lock(e);
     unsigned chances = CHANCES;
-    turn turns[CACHE_TURNS];
+    turn turns[CACHE_BATCH];
     cache_queue *q;
     uint32_t count, leaving = 0;
     uint64_t found = 0;

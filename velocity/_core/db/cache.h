@@ -38,7 +38,7 @@ typedef struct {
 } cache_queue;
 
 #define CACHE_RUN_SIZE 512u   /* bytes of a run's block */
-#define CACHE_TURNS 16u       /* records that have their turn together */
+#define CACHE_BATCH 16u       /* records that have their turn together */
 
 typedef struct {
     uint64_t budget;          /* bytes of blocks and runs; the ghosts' are taken off already */
@@ -71,7 +71,7 @@ void cache_move(struct vel_engine *e, block_mover move, void *context);
  */
 void cache_evict(struct vel_engine *e, uint64_t more);
 /* Name the next documents to delete, in an engine that drops them (engine_is_cache). It names at
- * least one, if there are any, and at most CACHE_TURNS. Whoever deletes a document removes it from
+ * least one, if there are any, and at most CACHE_BATCH. Whoever deletes a document removes it from
  * here, too. main: prefer the main queue, whatever its share. bytes: stop when their blocks have so
  * many. */
 typedef struct { struct vel_collection *collection; vel_ref ref; } cache_victim;

@@ -42,7 +42,7 @@ typedef struct vel_collection {
     uint8_t *metadata;        /* malloc'ed, or NULL: of the layers above; manifest_lock, too */
     uint32_t metadata_size;
     uint64_t metadata_changes; /* atomic: since open; a plan that is kept belongs to one of them */
-    uint64_t asked_changes;    /* change_count when columns were last considered; atomic */
+    uint64_t checked_changes;    /* change_count when columns were last considered; atomic */
     uint64_t change_count;    /* rises by one with each operation applied */
     struct vel_rules *rules;         /* what documents must be like; NULL: anything */
     struct index_list *indexes;  /* NULL: none */

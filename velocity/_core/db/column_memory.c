@@ -7,7 +7,7 @@ void cached_column_clear(cached_column *column) {
     free(column->types);
     free(column->values);
     codes_free(&column->codes);
-    *column = (cached_column){.number = column->number, .unfit = column->unfit,
+    *column = (cached_column){.number = column->number, .uncacheable = column->uncacheable,
                               .read_at = column->read_at};
 }
 
@@ -36,7 +36,8 @@ uint64_t column_cache_memory(const vel_collection *c, size_t capacity) {
     uint64_t memory = sizeof *x + capacity * sizeof *x->tags;
     if (c->changed_tags) memory += (c->changed_mask + 1) * sizeof *c->changed_tags;
     for (uint32_t i = 0; i < x->count; i++)
-        if (x->columns[i].kept) memory += capacity * CELL_SIZE + codes_memory(&x->columns[i].codes);
+        if (x->columns[i].populated)
+            memory += capacity * CELL_SIZE + codes_memory(&x->columns[i].codes);
     return memory;
 }
 
@@ -54,7 +55,7 @@ vel_status column_cache_reserve(vel_engine *e, vel_collection *c, size_t capacit
     x->tags = resized(x->tags, capacity * sizeof *x->tags, &failed);
     for (uint32_t i = 0; i < x->count; i++) {
         cached_column *column = &x->columns[i];
-        if (!column->kept) continue;
+        if (!column->populated) continue;
         column->types = resized(column->types, capacity, &failed);
         column->values = resized(column->values, capacity * sizeof *column->values, &failed);
     }
@@ -64,7 +65,7 @@ vel_status column_cache_reserve(vel_engine *e, vel_collection *c, size_t capacit
 }
 
 /* Forget the rows, not what was asked for. */
-void column_cache_forget(vel_engine *e, vel_collection *c) {
+void column_cache_invalidate(vel_engine *e, vel_collection *c) {
     column_cache *x = c->columns;
     for (uint32_t i = 0; i < x->count; i++) cached_column_clear(&x->columns[i]);
     free(x->tags);
@@ -92,7 +93,7 @@ void column_cache_close(vel_collection *c) {
 void column_cache_free(vel_engine *e, vel_collection *c) {
     pthread_rwlock_wrlock(&c->columns_lock);
     if (c->columns) {
-        column_cache_forget(e, c);
+        column_cache_invalidate(e, c);
         column_cache_charge(e, c->columns, 0);
         column_cache_close(c);
     }

@@ -14,8 +14,8 @@
 
 typedef struct {
     uint32_t number;           /* of the field's name */
-    bool kept;                 /* it has rows; else it was asked for once, or is unfit */
-    bool unfit;                /* its values cannot be kept */
+    bool populated;                 /* it has rows; else it was asked for once, or is unfit */
+    bool uncacheable;                /* its values cannot be kept */
     int64_t read_at;           /* when it was last asked for, monotonic ns; atomic */
     uint8_t *types;            /* [capacity] */
     int64_t *values;           /* [capacity] */
@@ -54,6 +54,6 @@ uint64_t column_cache_memory(const vel_collection *c, size_t capacity);
 bool column_cache_charge(vel_engine *e, column_cache *x, uint64_t memory);
 
 /* Forget the rows, but remember which fields were asked for. */
-void column_cache_forget(vel_engine *e, vel_collection *c);
+void column_cache_invalidate(vel_engine *e, vel_collection *c);
 
 #endif

@@ -69,7 +69,7 @@ struct vel_engine {
     uint32_t record_offset;
     uint32_t has_cold;        /* atomic: some documents are on disk only: in bounded modes, or
                                * until memory has all of them (checkpoint/warm_up.h) */
-    bool stays_cold;          /* one could not be read */
+    bool warm_up_failed;          /* one could not be read */
     struct vel_write *marker; /* owned by the caller; NULL: none: write/deterministic.h */
     int lock_fd;
     bool opened;              /* engine_open is done */

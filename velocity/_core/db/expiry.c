@@ -16,7 +16,7 @@ void expiry_set_horizon(vel_expiry *x, int64_t horizon) {
     update_next(x);
 }
 
-void expiry_forget(vel_expiry *x) {
+void expiry_evict_all(vel_expiry *x) {
     free(x->entries);
     x->entries = NULL;
     x->count = x->capacity = x->kept = 0;

@@ -38,7 +38,7 @@ void expiry_filter(vel_expiry *x, bool (*keep)(void *context, const expiry_entry
                    void *context);
 void expiry_set_horizon(vel_expiry *x, int64_t horizon);
 /* Free all entries; the horizon moves to the first of them. */
-void expiry_forget(vel_expiry *x);
+void expiry_evict_all(vel_expiry *x);
 VEL_INLINE bool expiry_is_stale(const vel_expiry *x) {
     return x->count > 2 * x->live + 4096 && x->count > 2 * x->kept;
 }

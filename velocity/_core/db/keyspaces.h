@@ -48,7 +48,7 @@ typedef struct {
     uint64_t first_run;       /* where the log was read instead: older ones are of no use */
     uint64_t next_run;        /* id; who writes runs */
     uint64_t evict_at;         /* bytes in the slab at which shed looks next; UINT64_MAX: never */
-    uint64_t stay_seq;        /* no document leaves a table until the log is on disk up to here */
+    uint64_t no_evict_seq;      /* no document leaves a table until the log is on disk up to here */
     uint64_t tail_reads;      /* that opening would make for the journal (keydir.h); read relaxed */
     uint64_t buffer_limit;            /* bytes that the journal may take; UINT64_MAX: any */
     void (*relieve_stall)(struct vel_engine *e);  /* checkpoint_relieve_stall in

@@ -4,13 +4,13 @@
 
 #include "db/engine.h"
 
-#define NOTED_MAX ((size_t)64 << 10)  /* bytes of ids noted at once */
+#define SUSPECTS_MAX ((size_t)64 << 10)  /* bytes of ids noted at once */
 
 void rules_free(vel_rules *r) {
     if (!r) return;
     schema_free(r->schema);
     schema_free(r->next);
-    buffer_free(&r->noted);
+    buffer_free(&r->suspects);
     free(r);
 }
 
@@ -40,13 +40,13 @@ vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body,
 }
 
 static void note(vel_rules *r, const uint8_t *id, size_t size) {
-    if (r->noted.size + size + 2 > NOTED_MAX || buffer_reserve(&r->noted, size + 2)) {
-        r->noted_all = false;
+    if (r->suspects.size + size + 2 > SUSPECTS_MAX || buffer_reserve(&r->suspects, size + 2)) {
+        r->suspects_complete = false;
         return;
     }
-    store_u16(r->noted.data + r->noted.size, (uint16_t)size);
-    memcpy(r->noted.data + r->noted.size + 2, id, size);
-    r->noted.size += size + 2;
+    store_u16(r->suspects.data + r->suspects.size, (uint16_t)size);
+    memcpy(r->suspects.data + r->suspects.size + 2, id, size);
+    r->suspects.size += size + 2;
 }
 
 vel_status rules_check_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,

@@ -17,8 +17,8 @@ typedef struct vel_rules {
     vel_schema *next;        /* what it is being changed to, NULL: nothing */
     bool evolving;
     bool both;               /* writes must fit `next`, too */
-    bool noted_all;          /* no id had to be left out of `noted` */
-    vel_buffer noted;        /* ids of documents that may not fit `next`: u16 size, bytes */
+    bool suspects_complete;          /* no id had to be left out of `suspects` */
+    vel_buffer suspects;        /* ids of documents that may not fit `next`: u16 size, bytes */
 } vel_rules;
 
 void rules_free(vel_rules *r);

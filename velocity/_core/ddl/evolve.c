@@ -39,7 +39,7 @@ void evolve_end(vel_engine *e, vel_collection *c, bool take) {
     if (take) r->schema = r->next;
     r->next = NULL;
     r->evolving = r->both = false;
-    buffer_free(&r->noted);
+    buffer_free(&r->suspects);
     pthread_mutex_unlock(&e->commit_lock);
     schema_free(old);
 }
@@ -52,7 +52,7 @@ typedef struct {
     size_t index_count;
     vel_buffer fitted;       /* a body as it is to be stored */
     index_keys keys;
-    vel_buffer ids;          /* as vel_rules.noted */
+    vel_buffer ids;          /* as vel_rules.suspects */
     size_t count;
     vel_error *error;
 } search;
@@ -138,8 +138,8 @@ static vel_status check_once(vel_engine *e, vel_collection *c, search *s, bool *
     size_t reported = 0;
     s->ids.size = s->count = 0;
     pthread_mutex_lock(&e->commit_lock);
-    r->noted.size = 0;
-    r->noted_all = true;
+    r->suspects.size = 0;
+    r->suspects_complete = true;
     pthread_mutex_unlock(&e->commit_lock);
     vel_walk walk = {.done = !r->next};
     vel_status status = VEL_OK;
@@ -150,8 +150,8 @@ static vel_status check_once(vel_engine *e, vel_collection *c, search *s, bool *
     if (!status) status = engine_usable(e);
     if (!status && collection_dropped(c)) status = VEL_NOT_FOUND;
     if (!status) status = report_all(e, c, s, &s->ids, report, &reported);
-    if (!status) status = report_all(e, c, s, &r->noted, report, &reported);
-    *sure = !status && !reported && all && r->noted_all;
+    if (!status) status = report_all(e, c, s, &r->suspects, report, &reported);
+    *sure = !status && !reported && all && r->suspects_complete;
     if (*sure) r->both = true;
     pthread_mutex_unlock(&e->commit_lock);
     return status || !reported ? status : VEL_MISMATCH;

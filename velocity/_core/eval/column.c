@@ -21,7 +21,7 @@ static void column_close(vel_column *c) {
 void columns_close(vel_columns *x) {
     for (uint32_t i = 0; i < x->count; i++) column_close(&x->columns[i]);
     free(x->columns);
-    free(x->places);
+    free(x->positions);
     free(x->others);
     memset(x, 0, sizeof *x);
 }
@@ -94,18 +94,18 @@ vel_status columns_open(vel_columns *x, const uint8_t *dotted, size_t size) {
 /* --- slices ----------------------------------------------------------------------------------- */
 
 static vel_status grow_places(vel_columns *x, uint32_t names) {
-    if (x->place_count > names) return VEL_OK;
-    uint32_t *places = realloc(x->places, (names + 1) * sizeof *places);
-    if (!places) return VEL_E_NOMEM;
-    memset(places + x->place_count, 0, (names + 1 - x->place_count) * sizeof *places);
-    x->places = places;
-    x->place_count = names + 1;
+    if (x->position_count > names) return VEL_OK;
+    uint32_t *positions = realloc(x->positions, (names + 1) * sizeof *positions);
+    if (!positions) return VEL_E_NOMEM;
+    memset(positions + x->position_count, 0, (names + 1 - x->position_count) * sizeof *positions);
+    x->positions = positions;
+    x->position_count = names + 1;
     return VEL_OK;
 }
 
 static void map_column(vel_columns *x, uint32_t index, uint32_t number) {
     x->columns[index].number = number;
-    x->places[number] = index + 1;
+    x->positions[number] = index + 1;
     x->mapped++;
 }
 
@@ -118,7 +118,7 @@ vel_status columns_begin(vel_columns *x, const vel_names *names, size_t rows) {
         if (!c->number) {
             if (c->path.parts) path_resolve(&c->path, names);
             uint32_t number = c->path.count == 1 ? c->path.parts[0].number : 0;
-            bool unmapped = number && number < x->place_count && !x->places[number];
+            bool unmapped = number && number < x->position_count && !x->positions[number];
             if (unmapped) map_column(x, i, number);
             else x->others[x->other_count++] = i;
         }
@@ -304,12 +304,12 @@ VEL_INLINE vel_status add_row(vel_columns *x, const uint8_t *record) {
         const uint8_t *field = at, *value;
         at = read_field(field, end, &number, &value);
         if (vel_unlikely(!at)) break;
-        if (vel_unlikely(number >= x->place_count)) continue;  /* damage: a name that is none */
-        uint32_t place = x->places[number];
+        if (vel_unlikely(number >= x->position_count)) continue;  /* damage: a name that is none */
+        uint32_t place = x->positions[number];
         if (!place && x->all) {
             status = meet_field(x, field, end);
             if (status) return status;
-            place = x->places[number];
+            place = x->positions[number];
         }
         if (!place) continue;
         status = set_value(&x->columns[place - 1], row, value, at);

@@ -65,8 +65,8 @@ typedef struct {
     int64_t now;           /* ns: documents that have expired by then are left out */
     size_t rows;           /* filled */
     size_t from, reserved;     /* rows before the current slice, and with it */
-    uint32_t *places;      /* by number of a name: the index of its column + 1; 0: none */
-    uint32_t place_count, mapped;      /* how many names have a place; how many columns do */
+    uint32_t *positions;      /* by number of a name: the index of its column + 1; 0: none */
+    uint32_t position_count, mapped;      /* how many names have a place; how many columns do */
     uint32_t *others;      /* the columns that are not found by a number */
     uint32_t other_count;
 } vel_columns;

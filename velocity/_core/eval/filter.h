@@ -50,7 +50,7 @@ typedef enum {
     FILTER_DOCUMENT             /* the whole document meets the condition number `text` in Python */
 } filter_op;
 
-typedef enum { FILTER_NO, FILTER_YES, FILTER_MAYBE } filter_answer;
+typedef enum { FILTER_NO, FILTER_YES, FILTER_MAYBE } filter_result;
 
 typedef struct { const uint8_t *at, *end; } filter_value;
 
@@ -143,12 +143,12 @@ VEL_INLINE void filter_resolve(vel_filter *f) {
 
 /* Whether a body matches, without Python. Requires: sealed, resolved. Safe on any bytes; malformed
  * values count as missing. */
-filter_answer filter_try(const vel_filter *f, const uint8_t *body, size_t size);
+filter_result filter_try(const vel_filter *f, const uint8_t *body, size_t size);
 /* Whether a value meets the condition fused[i]. value NULL: it is missing. */
-filter_answer filter_try_fused(const vel_filter *f, uint32_t i, const uint8_t *value,
+filter_result filter_try_fused(const vel_filter *f, uint32_t i, const uint8_t *value,
                                const uint8_t *end);
 /* filter_try without the fused conditions. */
-filter_answer filter_try_rest(const vel_filter *f, const uint8_t *body, size_t size);
+filter_result filter_try_rest(const vel_filter *f, const uint8_t *body, size_t size);
 /* filter_try with Python: 1, 0, -1 with an exception. Requires: an attached thread state, no lock,
  * not pinned. */
 int filter_decide(const vel_filter *f, const uint8_t *body, size_t size);

@@ -18,11 +18,11 @@ typedef struct {
     const uint8_t *value, *end;
 } subject;
 
-static filter_answer joined(evaluation *e, uint32_t first, const subject *on,
-                            filter_answer decides);
+static filter_result joined(evaluation *e, uint32_t first, const subject *on,
+                            filter_result decides);
 
-VEL_INLINE filter_answer answer_of(bool yes) { return yes ? FILTER_YES : FILTER_NO; }
-VEL_INLINE filter_answer negate(const filter_node *n, filter_answer a) {
+VEL_INLINE filter_result answer_of(bool yes) { return yes ? FILTER_YES : FILTER_NO; }
+VEL_INLINE filter_result negate(const filter_node *n, filter_result a) {
     if (!n->negated || a == FILTER_MAYBE) return a;
     return a == FILTER_YES ? FILTER_NO : FILTER_YES;
 }
@@ -102,7 +102,7 @@ static bool has_size(const filter_node *n, const value_parts *x) {
            count == n->size;
 }
 
-static filter_answer fits_text(evaluation *e, const filter_node *n, const value_parts *x) {
+static filter_result fits_text(evaluation *e, const filter_node *n, const value_parts *x) {
     const value_parts *want = &n->parts;
     if (x->kind != KIND_STRING) return FILTER_NO;
     switch (n->op) {
@@ -151,19 +151,19 @@ static bool object_subject(const uint8_t *v, const uint8_t *end, subject *out) {
 }
 
 /* Whether an element of a list meets all conditions. */
-static filter_answer any_element(evaluation *e, const filter_node *n, const value_parts *list) {
+static filter_result any_element(evaluation *e, const filter_node *n, const value_parts *list) {
     uint32_t count;
     if (list->kind != KIND_LIST) return FILTER_NO;
     const uint8_t *end = list->data + list->size;
     const uint8_t *p = varint_read(list->data, end, &count), *next;
-    filter_answer found = FILTER_NO;
+    filter_result found = FILTER_NO;
     for (; p && count; count--, p = next) {
         next = value_skip(p, end);
         if (!next) break;
         subject element = {.value = p, .end = next};
         bool list = *p == TAG_LIST8 || *p == TAG_LIST32;
         if (n->op == FILTER_ELEMENT && !list && !object_subject(p, next, &element)) continue;
-        filter_answer all = joined(e, n->first, &element, FILTER_NO);
+        filter_result all = joined(e, n->first, &element, FILTER_NO);
         if (all == FILTER_YES) return FILTER_YES;
         if (all == FILTER_MAYBE) found = FILTER_MAYBE;
     }
@@ -171,7 +171,7 @@ static filter_answer any_element(evaluation *e, const filter_node *n, const valu
 }
 
 /* Whether a value (NULL: missing), taken as it is, meets the condition of a leaf. */
-static filter_answer test_value(evaluation *e, const filter_node *n, const uint8_t *v,
+static filter_result test_value(evaluation *e, const filter_node *n, const uint8_t *v,
                                 const uint8_t *end) {
     switch ((filter_op)n->op) {
     case FILTER_EQ:
@@ -216,42 +216,42 @@ VEL_INLINE bool looks_into_lists(const filter_node *n) {
            n->op != FILTER_ELEMENT_VALUE;
 }
 
-static filter_answer test_elements(evaluation *e, const filter_node *n, const uint8_t *v,
+static filter_result test_elements(evaluation *e, const filter_node *n, const uint8_t *v,
                                    const uint8_t *end) {
     value_parts list = parts_read(v);
     uint32_t count;
     const uint8_t *p = varint_read(list.data, end, &count), *next;
-    filter_answer found = FILTER_NO;
+    filter_result found = FILTER_NO;
     for (; p && count; count--, p = next) {
         next = value_skip(p, end);
         if (!next) break;
-        filter_answer one = test_value(e, n, p, next);
+        filter_result one = test_value(e, n, p, next);
         if (one == FILTER_YES) return one;
         if (one == FILTER_MAYBE) found = one;
     }
-    filter_answer whole = test_value(e, n, v, end);
+    filter_result whole = test_value(e, n, v, end);
     return whole == FILTER_NO ? found : whole;
 }
 
 /* The value that a path ends in. */
-VEL_INLINE filter_answer test_leaf(evaluation *e, const filter_node *n, const uint8_t *v,
+VEL_INLINE filter_result test_leaf(evaluation *e, const filter_node *n, const uint8_t *v,
                                    const uint8_t *end) {
     if (v && vel_unlikely(*v == TAG_LIST8 || *v == TAG_LIST32) && looks_into_lists(n))
         return test_elements(e, n, v, end);
     return test_value(e, n, v, end);
 }
 
-typedef struct { evaluation *e; const filter_node *n; filter_answer answer; } visit;
+typedef struct { evaluation *e; const filter_node *n; filter_result answer; } visit;
 
 static bool visit_value(void *context, const uint8_t *v, const uint8_t *end, unsigned flags) {
     visit *at = context;
-    filter_answer one = flags & PATH_AT_POSITION ? test_value(at->e, at->n, v, end)
+    filter_result one = flags & PATH_AT_POSITION ? test_value(at->e, at->n, v, end)
                                                  : test_leaf(at->e, at->n, v, end);
     if (one != FILTER_NO) at->answer = one;
     return one == FILTER_YES;
 }
 
-static filter_answer along_path(evaluation *e, const filter_node *n, const subject *on) {
+static filter_result along_path(evaluation *e, const filter_node *n, const subject *on) {
     visit at = {e, n, FILTER_NO};
     if (!on->body) path_visit_list(&e->f->paths[n->path - 1], on->value, on->end, visit_value, &at);
     else path_visit(&e->f->paths[n->path - 1], on->body, on->size, visit_value, &at);
@@ -260,7 +260,7 @@ static filter_answer along_path(evaluation *e, const filter_node *n, const subje
 
 /* --- whole documents -------------------------------------------------------------------------- */
 
-static filter_answer fits_document(evaluation *e, uint32_t condition, const subject *on) {
+static filter_result fits_document(evaluation *e, uint32_t condition, const subject *on) {
     if (!on->body) return FILTER_NO;
     if (!e->python || e->failed) return FILTER_MAYBE;
     int fits = e->f->document(e->f->context, condition, on->body, on->size);
@@ -268,7 +268,7 @@ static filter_answer fits_document(evaluation *e, uint32_t condition, const subj
     return answer_of(fits > 0);
 }
 
-static filter_answer is_ordered(evaluation *e, const filter_node *n, const subject *on) {
+static filter_result is_ordered(evaluation *e, const filter_node *n, const subject *on) {
     const vel_filter *f = e->f;
     const uint8_t *a_end = NULL, *b_end = NULL, *a, *b;
     bool list = false, other_list = false;
@@ -288,21 +288,21 @@ static filter_answer is_ordered(evaluation *e, const filter_node *n, const subje
 
 /* --- trees ------------------------------------------------------------------------------------ */
 
-static filter_answer evaluate(evaluation *e, const filter_node *n, const subject *on);
+static filter_result evaluate(evaluation *e, const filter_node *n, const subject *on);
 
 /* Siblings joined by AND, which NO decides, or by OR, which YES does. */
-static filter_answer joined(evaluation *e, uint32_t first, const subject *on,
-                            filter_answer decides) {
-    filter_answer all = decides == FILTER_NO ? FILTER_YES : FILTER_NO;
+static filter_result joined(evaluation *e, uint32_t first, const subject *on,
+                            filter_result decides) {
+    filter_result all = decides == FILTER_NO ? FILTER_YES : FILTER_NO;
     for (uint32_t i = first; i; i = e->f->nodes[i].next) {
-        filter_answer one = evaluate(e, &e->f->nodes[i], on);
+        filter_result one = evaluate(e, &e->f->nodes[i], on);
         if (one == decides) return one;
         if (one == FILTER_MAYBE) all = one;
     }
     return all;
 }
 
-static filter_answer evaluate(evaluation *e, const filter_node *n, const subject *on) {
+static filter_result evaluate(evaluation *e, const filter_node *n, const subject *on) {
     if (n->op == FILTER_AND) return negate(n, joined(e, n->first, on, FILTER_NO));
     if (n->op == FILTER_OR) return negate(n, joined(e, n->first, on, FILTER_YES));
     if (n->op == FILTER_ORDER) return negate(n, is_ordered(e, n, on));
@@ -313,7 +313,7 @@ static filter_answer evaluate(evaluation *e, const filter_node *n, const subject
 /* --- the top ---------------------------------------------------------------------------------- */
 
 /* test_leaf of a value of a field, by the short way when there is one. */
-VEL_INLINE filter_answer test_top(evaluation *e, const filter_node *n, const uint8_t *v,
+VEL_INLINE filter_result test_top(evaluation *e, const filter_node *n, const uint8_t *v,
                                   const uint8_t *end) {
     if (n->shortcut == SHORTCUT_RANGE && *v >= TAG_FIXINT) {
         int64_t number = (int64_t)*v - FIXINT_ZERO;
@@ -332,9 +332,9 @@ VEL_INLINE filter_answer test_top(evaluation *e, const filter_node *n, const uin
 }
 
 /* Answer the conditions of one field; `left` has a bit for each condition not yet answered. */
-VEL_INLINE filter_answer test_field(evaluation *e, const vel_field *field, uint32_t *left) {
+VEL_INLINE filter_result test_field(evaluation *e, const vel_field *field, uint32_t *left) {
     const vel_filter *f = e->f;
-    filter_answer all = FILTER_YES;
+    filter_result all = FILTER_YES;
     for (uint32_t bits = *left; bits; bits &= bits - 1) {
         uint32_t i = (uint32_t)__builtin_ctz(bits);
         if (atomic_get_relaxed(&f->fused[i].number) != field->number) continue;
@@ -345,16 +345,16 @@ VEL_INLINE filter_answer test_field(evaluation *e, const vel_field *field, uint3
                 continue;
         }
         *left &= ~(1u << i);
-        filter_answer one = negate(n, test_top(e, n, field->value, field->next));
+        filter_result one = negate(n, test_top(e, n, field->value, field->next));
         if (one == FILTER_NO) return one;
         if (one == FILTER_MAYBE) all = one;
     }
     return all;
 }
 
-static filter_answer test_fused(evaluation *e, const uint8_t *body, size_t size) {
+static filter_result test_fused(evaluation *e, const uint8_t *body, size_t size) {
     const vel_filter *f = e->f;
-    filter_answer all = FILTER_YES;
+    filter_result all = FILTER_YES;
     uint32_t left = (1u << f->fused_count) - 1;
     uint64_t mask = atomic_get_relaxed(&f->fused_mask);
     vel_fields it;
@@ -362,7 +362,7 @@ static filter_answer test_fused(evaluation *e, const uint8_t *body, size_t size)
     if (fields_begin(&it, body, size) == VEL_OK) {
         while (left && fields_next(&it, &field) == VEL_OK) {
             if (!(mask >> field.number % 64 & 1)) continue;
-            filter_answer one = test_field(e, &field, &left);
+            filter_result one = test_field(e, &field, &left);
             if (one == FILTER_NO) return one;
             if (one == FILTER_MAYBE) all = one;
         }
@@ -374,45 +374,45 @@ static filter_answer test_fused(evaluation *e, const uint8_t *body, size_t size)
     return all;
 }
 
-VEL_INLINE filter_answer test_rest(evaluation *e, const uint8_t *body, size_t size) {
+VEL_INLINE filter_result test_rest(evaluation *e, const uint8_t *body, size_t size) {
     uint32_t first = e->f->nodes[0].first;
     subject on = {.body = body, .size = size};
     return first ? joined(e, first, &on, FILTER_NO) : FILTER_YES;
 }
 
-static filter_answer answer(evaluation *e, const uint8_t *body, size_t size) {
-    filter_answer all = e->f->fused_count ? test_fused(e, body, size) : FILTER_YES;
+static filter_result answer(evaluation *e, const uint8_t *body, size_t size) {
+    filter_result all = e->f->fused_count ? test_fused(e, body, size) : FILTER_YES;
     if (all == FILTER_NO) return all;
-    filter_answer rest = test_rest(e, body, size);
+    filter_result rest = test_rest(e, body, size);
     return rest == FILTER_YES ? all : rest;
 }
 
-filter_answer filter_try(const vel_filter *f, const uint8_t *body, size_t size) {
+filter_result filter_try(const vel_filter *f, const uint8_t *body, size_t size) {
     evaluation e = {.f = f};
     return answer(&e, body, size);
 }
 
-filter_answer filter_try_fused(const vel_filter *f, uint32_t i, const uint8_t *value,
+filter_result filter_try_fused(const vel_filter *f, uint32_t i, const uint8_t *value,
                                const uint8_t *end) {
     evaluation e = {.f = f};
     const filter_node *n = &f->nodes[f->fused[i].node];
     return negate(n, value ? test_top(&e, n, value, end) : test_value(&e, n, NULL, NULL));
 }
 
-filter_answer filter_try_rest(const vel_filter *f, const uint8_t *body, size_t size) {
+filter_result filter_try_rest(const vel_filter *f, const uint8_t *body, size_t size) {
     evaluation e = {.f = f};
     return test_rest(&e, body, size);
 }
 
 int filter_decide(const vel_filter *f, const uint8_t *body, size_t size) {
     evaluation e = {.f = f, .python = true};
-    filter_answer a = answer(&e, body, size);
+    filter_result a = answer(&e, body, size);
     return e.failed ? -1 : a == FILTER_YES;
 }
 
 int filter_decide_value(const vel_filter *f, const uint8_t *value, const uint8_t *end) {
     evaluation e = {.f = f, .python = true};
     subject on = {.value = value, .end = end};
-    filter_answer a = joined(&e, f->nodes[0].first, &on, FILTER_NO);
+    filter_result a = joined(&e, f->nodes[0].first, &on, FILTER_NO);
     return e.failed ? -1 : a == FILTER_YES;
 }

@@ -23,8 +23,8 @@ struct vel_follower {
     bool diverged;            /* the directory has another history than the one applied; final */
     bool syncs;               /* the owner's writes may be undone until they are on disk */
     bool limited;             /* the last read has stopped before a frame that is not on disk */
-    int64_t asked;            /* when `syncs` was determined; ns */
-    uint64_t asked_id;        /* and the trail's known_id at that time */
+    int64_t syncs_checked_at;            /* when `syncs` was determined; ns */
+    uint64_t syncs_checked_id;        /* and the trail's known_id at that time */
     bool files_wait;          /* the manifest may have other segments than the engine */
     int64_t files_after;      /* when to look at them; ns */
     uint64_t catalog_changes; /* atomic: follow_catalog_changes */

@@ -67,10 +67,11 @@ static vel_status open_beside(const vel_options *options, vel_engine **out, vel_
 /* A new owner begins a new segment. One that holds frames back may have exited. */
 uint64_t follower_limit(vel_follower *f, uint64_t durable) {
     int64_t now = clock_monotonic_ns();
-    if (f->asked_id != f->tailer.known_id || (f->limited && now - f->asked > SYNC_ASKED)) {
+    if (f->syncs_checked_id != f->tailer.known_id ||
+        (f->limited && now - f->syncs_checked_at > SYNC_ASKED)) {
         f->syncs = lock_owner_syncs(f->e->directory);
-        f->asked = now;
-        f->asked_id = f->tailer.known_id;
+        f->syncs_checked_at = now;
+        f->syncs_checked_id = f->tailer.known_id;
     }
     return f->syncs ? durable : UINT64_MAX;
 }
@@ -103,7 +104,7 @@ void follower_begin(vel_follower *f) {
     vel_segment *last = log->count ? log->list[log->count - 1] : NULL;
     f->current = last && last->kind == SEGMENT_LOG ? last : NULL;
     f->done = 0;
-    f->asked_id = UINT64_MAX;
+    f->syncs_checked_id = UINT64_MAX;
     tailer_close(&f->tailer);
     tailer_open(&f->tailer, &f->e->log);
 }

@@ -17,16 +17,16 @@ bool write_buffer_grow(vel_write_buffer *j, uint32_t size) {
     uint32_t capacity = j->last && 2 * j->last->capacity < PIECE_MAX ? 2 * j->last->capacity
                     : j->last                                ? PIECE_MAX
                                                              : PIECE_MIN;
-    write_buffer_chunk *piece = j->lost ? NULL
-                                        : malloc(sizeof *piece + capacity + WRITE_BUFFER_SLACK);
+    write_buffer_chunk *chunk = j->lost ? NULL
+                                        : malloc(sizeof *chunk + capacity + WRITE_BUFFER_SLACK);
     vel_assert(size <= PIECE_MIN);
-    if (!piece) {
+    if (!chunk) {
         j->lost = true;
         return false;
     }
-    *piece = (write_buffer_chunk){.capacity = capacity};
-    if (j->last) j->last->next = piece;
-    else j->first = piece;
-    j->last = piece;
+    *chunk = (write_buffer_chunk){.capacity = capacity};
+    if (j->last) j->last->next = chunk;
+    else j->first = chunk;
+    j->last = chunk;
     return true;
 }

@@ -49,7 +49,7 @@ typedef enum {
     INDEX_CHECKING,   /* all documents are in; writes must be unique, and older documents are
                        * being checked */
     INDEX_READY,
-    INDEX_GONE        /* it was dropped, or its collection was: it has no tree any more */
+    INDEX_DROPPED        /* it was dropped, or its collection was: it has no tree any more */
 } index_state;
 
 /* Where documents have lists. Guarded by commit_lock. */
@@ -222,7 +222,7 @@ typedef struct index_undo {
                                * or nothing was changed */
 } index_undo;
 
-#define INDEX_AHEAD 8u  /* changes whose leaves are being fetched */
+#define INDEX_PREFETCH 8u  /* changes whose leaves are being fetched */
 
 /* What the batch being planned does to indexes. Guarded by commit_lock. */
 typedef struct index_batch {
@@ -234,7 +234,8 @@ typedef struct index_batch {
     size_t slot_count;       /* a power of two, or 0 */
     index_undo *undos;        /* of operations that are not published yet, in order */
     index_keys before, after; /* of the operation at hand */
-    btree_path paths_ahead[INDEX_AHEAD];  /* of change i, from the first on, at i % INDEX_AHEAD */
+    btree_path prefetched[INDEX_PREFETCH];  /* of change i, from the first on, at i %
+                                             * INDEX_PREFETCH */
 } index_batch;
 
 typedef struct {
@@ -249,7 +250,7 @@ typedef struct {
     bool again;               /* `before` is what the batch itself has made */
     bool in_table;            /* the document was there before the batch */
     bool collision;                /* the batch has changed another document of the hash before */
-    bool alone;               /* index_plan's: surely no other document has this hash */
+    bool no_collision;               /* index_plan's: surely no other document has this hash */
 } index_write;
 
 /* Note what an operation will change in its collection's indexes. Nothing changes yet. Returns

@@ -80,7 +80,7 @@ static vel_status key_slots_reserve(index_batch *b) {
 /* Find the way of a change, so that its leaf is fetched until its turn. */
 VEL_INLINE void approach(index_batch *b, size_t i) {
     const index_change *c = &b->changes[i];
-    btree_find_path(&c->index->tree, &b->paths_ahead[i % INDEX_AHEAD], b->bytes.data + c->at,
+    btree_find_path(&c->index->tree, &b->prefetched[i % INDEX_PREFETCH], b->bytes.data + c->at,
                     c->size);
 }
 
@@ -88,7 +88,7 @@ VEL_INLINE void approach(index_batch *b, size_t i) {
 VEL_INLINE bool make_change(index_batch *b, size_t i) {
     const index_change *c = &b->changes[i];
     vel_index *ix = c->index;
-    btree_path *way = &b->paths_ahead[i % INDEX_AHEAD];
+    btree_path *way = &b->prefetched[i % INDEX_PREFETCH];
     const uint8_t *entry = b->bytes.data + c->at;
     latch_close(&ix->latch);
     bool changed = c->insert ? btree_insert_near(&ix->tree, way, entry, c->size)
@@ -120,7 +120,7 @@ VEL_INLINE vel_status add_change(index_batch *b, vel_index *ix, const index_writ
                        .shared = shared, .id = w->id, .id_size = w->id_size};
     b->bytes.size += size + INDEX_HASH_SIZE;
     if (ix->unique) place_change(b, b->count);
-    if (b->count < INDEX_AHEAD) approach(b, b->count);
+    if (b->count < INDEX_PREFETCH) approach(b, b->count);
     b->count++;
     return VEL_OK;
 }
@@ -209,7 +209,8 @@ static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *
     const index_batch *b = e->index_batch;
     index_collision other = {0};
     vel_status status = VEL_OK;
-    if (!w->alone) status = index_find_collision(e, ix, w, key, size, now, nonblock, &other, error);
+    if (!w->no_collision)
+        status = index_find_collision(e, ix, w, key, size, now, nonblock, &other, error);
     if (!status && other.id) status = refuse(ix, w, key, size, other.id, other.id_size, error);
     buffer_free(&other.cold);
     if (status) return status;
@@ -263,7 +264,7 @@ static vel_status note_difference(vel_engine *e, vel_index *ix, const index_writ
             status = check_unique(e, ix, w, key, spot->size, now, nonblock, error);
         index_collision other = {0};
         if (!status && (order < 0 || (order && ix->tree.unloaded_count)) &&
-            vel_unlikely(!w->alone)) {
+            vel_unlikely(!w->no_collision)) {
             status =
                 index_find_collision(e, ix, w, key, spot->size, INT64_MIN, nonblock, &other, error);
             buffer_free(&other.cold);
@@ -340,8 +341,8 @@ vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
         if (!((ix->field_mask | ix->where_field_mask) & changed) && !(w->expired && ix->unique))
             continue;
         /* Once for all the entries that go, or that come blindly. */
-        if ((w->before.body || ix->tree.unloaded_count) && !w->alone)
-            w->alone = index_has_no_collision(w);
+        if ((w->before.body || ix->tree.unloaded_count) && !w->no_collision)
+            w->no_collision = index_has_no_collision(w);
         status = plan_one(e, ix, w, changed, now, nonblock, error);
     }
     return status;
@@ -400,11 +401,11 @@ static vel_status insert_early(index_batch *b, bool *late) {
         } else if (c->insert && !(status = btree_reserve(&ix->tree, 1))) {
             c->early = make_change(b, i);
         }
-        if (i + INDEX_AHEAD < b->count && is_made_early(&b->changes[i + INDEX_AHEAD]))
-            approach(b, i + INDEX_AHEAD);
+        if (i + INDEX_PREFETCH < b->count && is_made_early(&b->changes[i + INDEX_PREFETCH]))
+            approach(b, i + INDEX_PREFETCH);
     }
     /* The ways of the first changes were those of others since. */
-    for (size_t i = 0; i < INDEX_AHEAD && b->count > INDEX_AHEAD; i++)
+    for (size_t i = 0; i < INDEX_PREFETCH && b->count > INDEX_PREFETCH; i++)
         if (is_made_late(&b->changes[i])) approach(b, i);
     return status;
 }
@@ -437,7 +438,7 @@ index_undo *index_publish(vel_engine *e, size_t write) {
         __builtin_prefetch((const uint8_t *)c + BYTES_AHEAD);
         if (is_made_late(c)) changed = make_change(b, b->published);
         if (vel_unlikely(c->listed < 0)) index_multikey_remove(c->index);
-        size_t ahead = b->published + INDEX_AHEAD;
+        size_t ahead = b->published + INDEX_PREFETCH;
         if (ahead < b->count && is_made_late(&b->changes[ahead])) approach(b, ahead);
         if (u && !changed) u->items[i].index = NULL;  /* it is not undone either */
     }

@@ -38,7 +38,7 @@ vel_status index_fault_in_next(vel_engine *e, const index_cursor *c, bool locked
     vel_status status = VEL_OK;
     if (!locked) pthread_mutex_lock(&e->commit_lock);
     if (!locked) evict_if_needed(e);
-    while (!status && index_state_of(ix) != INDEX_GONE) {
+    while (!status && index_state_of(ix) != INDEX_DROPPED) {
         index_cursor_seek(c, &at);
         /* Forwards a walk goes on at the entry given last, when that is still there. */
         bool more = btree_next(&at);
@@ -58,7 +58,7 @@ vel_status index_fault_in_bounds(vel_engine *e, vel_index *ix, const uint8_t *fr
     vel_status status = VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
     evict_if_needed(e);
-    if (index_state_of(ix) != INDEX_GONE) {
+    if (index_state_of(ix) != INDEX_DROPPED) {
         if (from_size)
             status = keyspaces_fault_in(e, &ix->tree, &ix->latch, from, from_size, false, error);
         if (!status && to)

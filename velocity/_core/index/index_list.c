@@ -119,7 +119,7 @@ static void close_tree(vel_engine *e, vel_index *ix) {
     for (uint64_t i = 0; i < e->undo_count; i++)
         if (e->undo[i].indexes) index_undo_forget(e->undo[i].indexes, ix);
     latch_close(&ix->latch);
-    atomic_set_release(&ix->state, INDEX_GONE);
+    atomic_set_release(&ix->state, INDEX_DROPPED);
     btree_close(&ix->tree);
     latch_open(&ix->latch);
 }
@@ -127,7 +127,7 @@ static void close_tree(vel_engine *e, vel_index *ix) {
 void index_remove(vel_engine *e, vel_index *ix) {
     engine_requires_lock(e);
     vel_collection *c = ix->collection;
-    if (index_state_of(ix) == INDEX_GONE) return;
+    if (index_state_of(ix) == INDEX_DROPPED) return;
     /* In place: a removal needs no memory. */
     index_list *list = c->indexes;
     uint32_t kept = 0;

@@ -40,9 +40,9 @@ vel_status index_scan(index_cursor *c, uint64_t *hashes, size_t capacity, size_t
     if (c->done) return VEL_OK;
     latch_enter(&ix->latch);
     index_state state = index_state_of(ix);
-    if (vel_unlikely(state == INDEX_GONE || state == INDEX_BUILDING)) {
+    if (vel_unlikely(state == INDEX_DROPPED || state == INDEX_BUILDING)) {
         latch_leave(&ix->latch);
-        return state == INDEX_GONE ? VEL_NOT_FOUND : VEL_BUSY;  /* it is being built anew */
+        return state == INDEX_DROPPED ? VEL_NOT_FOUND : VEL_BUSY;  /* it is being built anew */
     }
     index_cursor_seek(c, &at);
     at.size = 0;
@@ -70,7 +70,7 @@ vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_s
     *count = 0;
     latch_enter(&ix->latch);
     index_state state = index_state_of(ix);
-    bool gone = state == INDEX_GONE;
+    bool gone = state == INDEX_DROPPED;
     if (!gone) *count = btree_count_range(&ix->tree, from, from_size, to, to_size);
     bool estimated = state == INDEX_BUILDING ||
                      (vel_unlikely(ix->tree.unloaded_count) && *count &&

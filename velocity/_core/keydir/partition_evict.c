@@ -28,7 +28,7 @@ static void fit(vel_collection *c) {
 /* From which location on documents stay: a write that may be undone needs its own in the table. */
 static uint64_t first_staying(const vel_engine *e) {
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
-    if (e->keyspaces.stay_seq > durable) return 0;
+    if (e->keyspaces.no_evict_seq > durable) return 0;
     for (uint64_t i = 0; i < e->undo_count; i++)
         if (e->undo[i].seq > durable) return e->undo[i].address;
     return UINT64_MAX;

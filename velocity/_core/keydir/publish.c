@@ -55,7 +55,7 @@ void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_p
     table_remove(&c->table, hash, old->ref);
     /* An undo would put it back without the others of its tag, if these had left. */
     if (e->options.sync_writes && table_has_tag(&c->table, hash))
-        e->keyspaces.stay_seq = e->log.seq;
+        e->keyspaces.no_evict_seq = e->log.seq;
     atomic_set_relaxed(&c->documents, c->documents - 1);
     count_live(e, c, hash, old, -1);
     if (e->options.bounded && !block_is_cold(e, slab_at(&e->slab, old->ref)))

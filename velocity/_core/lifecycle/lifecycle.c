@@ -130,7 +130,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
                             vel_error *error) {
     vel_engine *e = calloc(1, sizeof *e);
     if (!e) return VEL_E_NOMEM;
-    buffers_keep();
+    buffers_enable_pool();
     e->options = *options;
     e->options.bounded = options->bounded && (options->data_dir || options->max_memory);
     e->options.sync_writes = options->sync_writes && options->data_dir;
@@ -163,7 +163,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->log.segment_synced = catalog_store;
     e->log.context = e;
     e->log.writers_wait = e->options.sync_writes;
-    if (!status && e->options.read_only) open_files_keep(&e->log.files);
+    if (!status && e->options.read_only) open_files_raise_limit(&e->log.files);
     if (!status) status = open_parts(e, error);
     /* Whether there is room for all is said at once. */
     if (!status && e->options.max_memory && warm_up_is_due(e)) status = warm_up_all(e, NULL, error);

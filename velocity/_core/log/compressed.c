@@ -264,9 +264,9 @@ vel_status compressed_read_op(vel_compressed *x, int fd, const char *path, uint6
     uint64_t from = block_from(i), end = from + block_size(x->size, i);
     size_t here = 0, more = 0;
     vel_status status = VEL_OK;
-    if (!keeps || x->kept != i + 1)
+    if (!keeps || x->cached_block != i + 1)
         status = compressed_read(x, fd, path, from, plain, end - from, got, error);
-    if (keeps) x->kept = status ? 0 : i + 1;
+    if (keeps) x->cached_block = status ? 0 : i + 1;
     if (!status && (*offset = find_op(&x->blocks[i], plain, from, end, address))) {
         here = end - *offset < size ? end - *offset : size;
         memcpy(to, plain + (*offset - from), here);

@@ -43,7 +43,7 @@ typedef struct vel_compressed {
     /* The block that an operation was read of last: who reads in the order of writing unpacks each
      * once, and not for each of its thirty documents. */
     bool taken;               /* atomic */
-    uint32_t kept;            /* its number + 1; 0: none */
+    uint32_t cached_block;            /* its number + 1; 0: none */
     uint8_t plain[COMPRESSED_BLOCK];
     compressed_block blocks[];    /* [count + 1] */
 } vel_compressed;

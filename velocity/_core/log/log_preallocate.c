@@ -70,7 +70,7 @@ static vel_status segment_make_ready(vel_segment *s, uint64_t needed, vel_error 
     if (end < needed) end = needed;
     if (end > s->allocated) end = s->allocated;
     while (s->ready < end) {
-        uint64_t size = s->piece - s->ready % s->piece;
+        uint64_t size = s->chunk - s->ready % s->chunk;
         if (size > end - s->ready) size = end - s->ready;
         vel_status status = file_write(s->fd, s->path, s->ready, zeros, size, error);
         /* What is needed now may fit on a disk that is all but full. */
@@ -116,7 +116,7 @@ static vel_status segment_create(const vel_log *log, uint64_t id, uint64_t map_s
     s->kind = SEGMENT_LOG;
     s->salt = random_u64();
     s->map_size = map_size;
-    s->piece = log->writers_wait ? (uint32_t)PAGE : PIECE_LARGE;
+    s->chunk = log->writers_wait ? (uint32_t)PAGE : PIECE_LARGE;
     s->tail = SEGMENT_HEADER_SIZE;
     segment_name(s->path, sizeof s->path, log->directory, s->id, "seg");
     /* In a directory that was emptied it would look like what is left of a database. */
@@ -361,7 +361,7 @@ void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
     uint64_t size = s ? log_prealloc_size(log) : 0, left = bytes_left(log);
     if (s) {  /* but for `synced`, which is the syncing thread's */
         copy = (vel_segment){.fd = s->fd, .map_size = s->map_size, .allocated = s->allocated,
-                             .ready = s->ready, .piece = s->piece};
+                             .ready = s->ready, .chunk = s->chunk};
         memcpy(copy.path, s->path, sizeof copy.path);
     }
     pthread_mutex_unlock(commit_lock);

@@ -30,7 +30,7 @@ void open_files_end(vel_open_files *f) {
     pthread_mutex_destroy(&f->lock);
 }
 
-void open_files_keep(vel_open_files *f) {
+void open_files_raise_limit(vel_open_files *f) {
     uint64_t allowed = files_allowed();
     if (allowed > UINT32_MAX) allowed = UINT32_MAX;
     if (allowed > OTHERS + f->limit) f->limit = (uint32_t)allowed - OTHERS;

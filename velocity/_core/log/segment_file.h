@@ -34,7 +34,7 @@ struct vel_segment {
     uint64_t allocated;       /* bytes of blocks in the file */
     vel_compressed *compressed;       /* owned, as long as the file is open; NULL: that is plain */
     uint64_t ready;           /* bytes written, with zeros or frames: storing there is cheap */
-    uint32_t piece;           /* bytes that one write of zeros makes ready */
+    uint32_t chunk;           /* bytes that one write of zeros makes ready */
     uint64_t tail;            /* bytes in use; the size once sealed */
     uint64_t synced;          /* bytes known to be on disk; who is `syncing` */
     bool sealed;              /* cut and on disk: never changes again */
@@ -61,7 +61,7 @@ struct vel_segment {
 void open_files_begin(vel_open_files *f, const vel_directory *directory);
 void open_files_end(vel_open_files *f);
 /* Keep as many files open as the process may, because they may be removed while in use. */
-void open_files_keep(vel_open_files *f);
+void open_files_raise_limit(vel_open_files *f);
 
 /* The segment was just given an open file, which only this thread knows. */
 VEL_INLINE void segment_opened(vel_segment *s) { s->holds = SEGMENT_OPEN | 1; }

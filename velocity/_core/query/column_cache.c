@@ -21,7 +21,7 @@ static bool find_all(vel_collection *c, column_request *r) {
     int64_t now = clock_monotonic_ns();
     for (uint32_t i = 0; i < r->count; i++) {
         cached_column *column = c->columns ? cached_column_find(c->columns, r->numbers[i]) : NULL;
-        if (!column || !column->kept) return false;
+        if (!column || !column->populated) return false;
         atomic_set_relaxed(&column->read_at, now);
         r->columns[i] = column;
     }
@@ -34,7 +34,7 @@ static bool find_all(vel_collection *c, column_request *r) {
 /* Note that a field is asked for. Whether it was before, and can be kept. */
 static bool ask(column_cache *x, uint32_t number, int64_t now) {
     cached_column *column = cached_column_find(x, number);
-    bool again = column && !column->unfit;
+    bool again = column && !column->uncacheable;
     if (!column && x->count < COLUMN_CACHE_MAX) {
         column = &x->columns[x->count++];
         column->number = number;
@@ -55,10 +55,10 @@ static bool keep_more(vel_engine *e, vel_collection *c, const column_request *r)
     bool before[COLUMN_CACHE_MAX];
     column_cache *x = c->columns;
     size_t count = collection_count(c);
-    for (uint32_t i = 0; i < x->count; i++) before[i] = x->columns[i].kept;
-    for (uint32_t i = 0; i < r->count; i++) cached_column_find(x, r->numbers[i])->kept = true;
+    for (uint32_t i = 0; i < x->count; i++) before[i] = x->columns[i].populated;
+    for (uint32_t i = 0; i < r->count; i++) cached_column_find(x, r->numbers[i])->populated = true;
     if (column_cache_charge(e, x, column_cache_memory(c, count + count / SPARE_SHARE))) return true;
-    for (uint32_t i = 0; i < x->count; i++) x->columns[i].kept = before[i];
+    for (uint32_t i = 0; i < x->count; i++) x->columns[i].populated = before[i];
     return false;
 }
 
@@ -72,16 +72,17 @@ static column_cache *open_cache(vel_engine *e, vel_collection *c) {
 /* Have the columns of a request, up to date. Requires columns_lock for writing. */
 static bool keep(vel_engine *e, vel_collection *c, const column_request *r) {
     column_cache *x = c->columns;
-    bool again = true, kept = true;
+    bool again = true, populated = true;
     int64_t now = clock_monotonic_ns();
     if (!x && !(x = open_cache(e, c))) return false;
     for (uint32_t i = 0; i < r->count; i++) again &= ask(x, r->numbers[i], now);
     if (!again) return false;
-    for (uint32_t i = 0; i < r->count; i++) kept &= cached_column_find(x, r->numbers[i])->kept;
-    if (!kept && !keep_more(e, c, r)) return false;
-    vel_status status = kept ? VEL_OK : column_rows_fill(e, c);
+    for (uint32_t i = 0; i < r->count; i++)
+        populated &= cached_column_find(x, r->numbers[i])->populated;
+    if (!populated && !keep_more(e, c, r)) return false;
+    vel_status status = populated ? VEL_OK : column_rows_fill(e, c);
     if (!status) status = column_rows_follow(e, c);
-    if (status) column_cache_forget(e, c);
+    if (status) column_cache_invalidate(e, c);
     return !status;
 }
 
@@ -102,9 +103,9 @@ bool column_cache_enter(vel_engine *e, vel_collection *c, column_request *r) {
     if (c->columns && c->columns->changes == collection_changes(c) && find_all(c, r)) return true;
     pthread_rwlock_unlock(&c->columns_lock);
     pthread_rwlock_wrlock(&c->columns_lock);
-    bool kept = keep(e, c, r);
+    bool populated = keep(e, c, r);
     pthread_rwlock_unlock(&c->columns_lock);
-    if (!kept) return false;
+    if (!populated) return false;
     pthread_rwlock_rdlock(&c->columns_lock);
     if (find_all(c, r)) return true;
     pthread_rwlock_unlock(&c->columns_lock);  /* they were given back meanwhile */

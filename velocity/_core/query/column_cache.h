@@ -47,7 +47,7 @@ void column_cache_leave(vel_collection *c);
  * keeping up with them costs less than it saves. */
 VEL_INLINE bool column_cache_is_worthwhile(vel_collection *c) {
     uint64_t changes = collection_changes(c);
-    uint64_t before = __atomic_exchange_n(&c->asked_changes, changes, __ATOMIC_RELAXED);
+    uint64_t before = __atomic_exchange_n(&c->checked_changes, changes, __ATOMIC_RELAXED);
     return changes - before <= collection_count(c) / 32;
 }
 

@@ -52,7 +52,7 @@ bool column_filter_request(column_filter *x, vel_filter *f, column_request *r) {
     filter_resolve(f);
     if (f->needs_python || f->nodes[0].first) return false;
     for (uint32_t i = 0; i < f->fused_count; i++)
-        if (!column_request_add(r, atomic_get_relaxed(&f->fused[i].number), &x->places[i]))
+        if (!column_request_add(r, atomic_get_relaxed(&f->fused[i].number), &x->positions[i]))
             return false;
     return true;
 }
@@ -66,7 +66,7 @@ static bool test_row(const column_filter *x, uint32_t i, const cached_column *co
 
 vel_status column_filter_open(column_filter *x, const column_request *r) {
     for (uint32_t i = 0; x->filter && i < x->filter->fused_count; i++) {
-        const column_codes *codes = &r->columns[x->places[i]]->codes;
+        const column_codes *codes = &r->columns[x->positions[i]]->codes;
         uint32_t matching = 0;
         x->only[i] = -1;
         if (!(x->answers[i] = malloc(codes->count + 1u))) return VEL_E_NOMEM;
@@ -114,6 +114,6 @@ size_t column_filter_next(const column_filter *x, const column_request *r, size_
     size_t count = r->rows - from < COLUMN_BLOCK ? r->rows - from : COLUMN_BLOCK;
     memset(matches, 1, count);
     for (uint32_t i = 0; x->filter && i < x->filter->fused_count; i++)
-        test_rows(x, i, r->columns[x->places[i]], from, count, matches);
+        test_rows(x, i, r->columns[x->positions[i]], from, count, matches);
     return count;
 }

@@ -15,7 +15,7 @@
 
 typedef struct {
     const vel_filter *filter;  /* NULL: every row matches */
-    uint32_t places[FILTER_FUSED_MAX];     /* of the conditions' columns in the request */
+    uint32_t positions[FILTER_FUSED_MAX];     /* of the conditions' columns in the request */
     uint8_t *answers[FILTER_FUSED_MAX];    /* by code: 1 or 0; owned */
     int64_t only[FILTER_FUSED_MAX];        /* the one code that matches; -1: none or several */
 } column_filter;

@@ -34,7 +34,7 @@ static vel_status set_row(column_cache *x, size_t row, const uint8_t *record) {
     vel_field field;
     uint32_t left = 0;
     for (uint32_t i = 0; i < x->count; i++) {
-        if (!x->columns[i].kept) continue;
+        if (!x->columns[i].populated) continue;
         x->columns[i].types[row] = 0;
         x->columns[i].values[row] = 0;
         left++;
@@ -43,11 +43,11 @@ static vel_status set_row(column_cache *x, size_t row, const uint8_t *record) {
     while (left && !status && fields_next(&it, &field) == VEL_OK) {
         if (!(x->mask >> field.number % 64 & 1) || !field.number) continue;
         cached_column *column = cached_column_find(x, field.number);
-        if (!column || !column->kept) continue;
+        if (!column || !column->populated) continue;
         left--;
         status = set_cell(column, row, field.value, field.next);
         if (status != VEL_E_TOO_LARGE) continue;
-        column->unfit = true;
+        column->uncacheable = true;
         cached_column_clear(column);
         status = VEL_OK;
     }
@@ -66,7 +66,7 @@ static void move_row(column_cache *x, size_t from, size_t to) {
     x->tags[to] = x->tags[from];
     for (uint32_t i = 0; i < x->count; i++) {
         cached_column *column = &x->columns[i];
-        if (!column->kept) continue;
+        if (!column->populated) continue;
         column->types[to] = column->types[from];
         column->values[to] = column->values[from];
     }
@@ -103,7 +103,7 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     x->mask = 0;
     for (uint32_t i = 0; i < x->count; i++) {
         codes_free(&x->columns[i].codes);
-        if (x->columns[i].kept) x->mask |= (uint64_t)1 << x->columns[i].number % 64;
+        if (x->columns[i].populated) x->mask |= (uint64_t)1 << x->columns[i].number % 64;
     }
     x->rows = 0;
     vel_status status = note_changes(e, c);
@@ -111,7 +111,7 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     while (!status && !walk.done)
         status = memory_visit_next(e, c, &walk, add_document, x, &error);
     bool any = false;
-    for (uint32_t i = 0; i < x->count; i++) any |= x->columns[i].kept;
+    for (uint32_t i = 0; i < x->count; i++) any |= x->columns[i].populated;
     if (!status && !any) status = VEL_NOT_FOUND;
     /* Now it is known what the distinct values take. */
     if (!status) status = column_cache_reserve(e, c, x->capacity);
@@ -224,7 +224,7 @@ static uint64_t sum_row(const column_cache *x, size_t row, uint32_t tag) {
     uint8_t reserved[9];
     for (uint32_t i = 0; i < x->count; i++) {
         const uint8_t *end = NULL;
-        if (!x->columns[i].kept) continue;
+        if (!x->columns[i].populated) continue;
         const uint8_t *value = cached_value(&x->columns[i], row, reserved, &end);
         sum = xxh3_64(value ? value : reserved, value ? (size_t)(end - value) : 0, sum);
     }

@@ -23,7 +23,7 @@ vel_status column_scan_add(vel_collection *c, vel_column_scan *s, const uint8_t 
 static vel_status filter_record(vel_column_scan *s, const uint8_t *record, bool *wanted) {
     vel_record r;
     record_read(record, &r);
-    filter_answer answer = FILTER_NO;
+    filter_result answer = FILTER_NO;
     if (!r.expiry || r.expiry > s->columns.now)
         answer = filter_try(s->filter, r.body, r.body_size);
     *wanted = answer == FILTER_YES;
@@ -32,17 +32,17 @@ static vel_status filter_record(vel_column_scan *s, const uint8_t *record, bool 
 
 /* Leave those that match in `records`. */
 static vel_status filter_records(vel_column_scan *s, const uint8_t **records, size_t *count) {
-    size_t kept = 0;
+    size_t populated = 0;
     vel_status status = VEL_OK;
     filter_resolve(s->filter);
     for (size_t i = 0; i < *count && !status; i++) {
         bool wanted;
         memory_prefetch(records, i, *count);
         status = filter_record(s, records[i], &wanted);
-        records[kept] = records[i];
-        kept += wanted;
+        records[populated] = records[i];
+        populated += wanted;
     }
-    *count = kept;
+    *count = populated;
     return status;
 }
 

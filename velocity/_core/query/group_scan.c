@@ -25,7 +25,7 @@ static vel_status group_record(void *context, vel_engine *e, const uint8_t *reco
 /* The columns of a grouping, and groups that were found before, by the row's key where that is one
  * value. */
 typedef struct {
-    uint32_t places[GROUP_PATHS_MAX];  /* of the paths, in the request */
+    uint32_t positions[GROUP_PATHS_MAX];  /* of the paths, in the request */
     struct { int64_t value; uint32_t group; uint8_t type; bool known; } keys[KNOWN_KEYS];
 } group_columns;
 
@@ -34,7 +34,8 @@ static bool ask_columns(vel_group *g, column_request *r, group_columns *x) {
     for (uint32_t i = 0; i < g->path_count; i++) {
         path_resolve(&g->paths[i], g->names);
         uint32_t number = atomic_get_relaxed(&g->paths[i].parts[0].number);
-        if (g->paths[i].count != 1 || !column_request_add(r, number, &x->places[i])) return false;
+        if (g->paths[i].count != 1 || !column_request_add(r, number, &x->positions[i]))
+            return false;
     }
     return true;
 }
@@ -62,10 +63,10 @@ static vel_status add_row(vel_group *g, const column_request *r, group_columns *
     uint32_t group = 0;
     for (uint32_t i = 0; i < g->path_count; i++) {
         group_value *found = &g->found[i];
-        found->at = cached_value(r->columns[x->places[i]], row, stacks[i], &found->end);
+        found->at = cached_value(r->columns[x->positions[i]], row, stacks[i], &found->end);
     }
     vel_status status = g->key_count == 1
-                            ? find_group(g, r->columns[x->places[0]], row, x, &group)
+                            ? find_group(g, r->columns[x->positions[0]], row, x, &group)
                             : group_find(g, &group);
     return status ? status : group_accumulate(g, group);
 }

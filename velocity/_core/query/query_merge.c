@@ -116,9 +116,9 @@ vel_status query_merge_scan(query_merge *m, index_cursor *c, uint64_t *hashes, s
     if (c->done) return VEL_OK;
     latch_enter(&ix->latch);
     index_state state = index_state_of(ix);
-    if (vel_unlikely(state == INDEX_GONE || state == INDEX_BUILDING)) {
+    if (vel_unlikely(state == INDEX_DROPPED || state == INDEX_BUILDING)) {
         latch_leave(&ix->latch);
-        return state == INDEX_GONE ? VEL_NOT_FOUND : VEL_BUSY;
+        return state == INDEX_DROPPED ? VEL_NOT_FOUND : VEL_BUSY;
     }
     bool there = heap_fill(m, c);
     /* What is there again counts as read, too: the lock is let go after a slice. */
@@ -142,7 +142,7 @@ vel_status query_merge_fault_in(query_merge *m, vel_engine *e, const index_curso
     vel_status status = VEL_OK;
     if (!locked) pthread_mutex_lock(&e->commit_lock);
     if (!locked) evict_if_needed(e);
-    for (size_t i = 0; i < m->range_count && !status && index_state_of(ix) != INDEX_GONE;) {
+    for (size_t i = 0; i < m->range_count && !status && index_state_of(ix) != INDEX_DROPPED;) {
         merge_head *h = &m->heads[i];
         bool more = head_seek(h, c);
         if (more && c->begun && !c->reverse &&

@@ -97,7 +97,7 @@ static vel_status replay_document(vel_engine *e, uint64_t address, vel_collectio
     if (status || (x.plan.deletes && !x.before)) return status;
     if (vel_unlikely(e->keyspaces.tail != NULL)) {
         status =
-            tail_note(e->keyspaces.tail, &x.write, x.before, x.plan.deletes ? NULL : op->payload);
+            tail_record(e->keyspaces.tail, &x.write, x.before, x.plan.deletes ? NULL : op->payload);
         if (status) return status;
     }
     if (!(status = reserve(&x))) {

@@ -66,8 +66,8 @@ static vel_status keep_record(runs_tail *t, const uint8_t *record, size_t *at) {
     return VEL_OK;
 }
 
-vel_status tail_note(runs_tail *t, const vel_write *w, const uint8_t *before,
-                     const uint8_t *after) {
+vel_status tail_record(runs_tail *t, const vel_write *w, const uint8_t *before,
+                       const uint8_t *after) {
     uint32_t check = (uint32_t)xxh3_64(w->id, w->id_size, w->hash), collection = w->collection->id;
     uint32_t found = *place_of(t, collection, w->hash, check);
     if (found) return keep_record(t, after, &t->documents[found - 1].after);

@@ -33,8 +33,8 @@ typedef struct runs_tail {
 vel_status tail_new(uint32_t position, uint64_t offset, runs_tail **out);
 void tail_free(runs_tail *t);
 /* A document changes: its records, or NULL. VEL_OK or VEL_E_NOMEM. */
-vel_status tail_note(runs_tail *t, const vel_write *w, const uint8_t *before,
-                     const uint8_t *after);
+vel_status tail_record(runs_tail *t, const vel_write *w, const uint8_t *before,
+                       const uint8_t *after);
 /* Requires: all changes were noted. */
 void tail_sort(runs_tail *t);
 /* Write the keys that the runs lack to the journal, and correct *count by them: tail_index for an

@@ -36,12 +36,12 @@ static vel_status sort_in(vel_memtable *u, const uint8_t *key, uint32_t size, bo
 
 /* The entry at a place, which may be at the end of its piece. NULL: there is none yet. */
 VEL_INLINE const uint8_t *entry_at(const vel_write_buffer *j, write_buffer_position *p) {
-    if (!p->piece) p->piece = j->first;
-    while (p->at == p->piece->used) {
-        if (!p->piece->next) return NULL;
-        *p = (write_buffer_position){p->piece->next, 0};
+    if (!p->chunk) p->chunk = j->first;
+    while (p->at == p->chunk->used) {
+        if (!p->chunk->next) return NULL;
+        *p = (write_buffer_position){p->chunk->next, 0};
     }
-    return p->piece->bytes + p->at;
+    return p->chunk->bytes + p->at;
 }
 
 static vel_status catch_up(vel_memtable *u, const vel_write_buffer *j, uint32_t keyspace) {

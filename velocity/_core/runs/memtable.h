@@ -15,7 +15,7 @@
 #define MEMTABLE_KEYSPACES 15u  /* are sorted in one by one; all further ones together */
 
 /* A place in a journal. Zeroed: its beginning. */
-typedef struct { const write_buffer_chunk *piece; uint32_t at; } write_buffer_position;
+typedef struct { const write_buffer_chunk *chunk; uint32_t at; } write_buffer_position;
 
 typedef struct {
     vel_btree keys[2];        /* that went; that came */

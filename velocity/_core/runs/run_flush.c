@@ -22,9 +22,9 @@ typedef struct { size_t keydirs, deleted; } counts;  /* of entries */
  * lowest bit, a few key spaces differ in one byte. */
 static counts gather(const vel_write_buffer *j, radix_item *item) {
     counts met = {0};
-    for (const write_buffer_chunk *piece = j->first; piece; piece = piece->next) {
-        for (uint32_t at = 0; at < piece->used; at += 5 + load_u32(piece->bytes + at + 1)) {
-            const uint8_t *entry = piece->bytes + at;
+    for (const write_buffer_chunk *chunk = j->first; chunk; chunk = chunk->next) {
+        for (uint32_t at = 0; at < chunk->used; at += 5 + load_u32(chunk->bytes + at + 1)) {
+            const uint8_t *entry = chunk->bytes + at;
             uint32_t keyspace = run_keyspace(entry + 5);
             __builtin_prefetch(entry + GATHER_AHEAD);
             *item++ =

@@ -28,16 +28,16 @@ static bool holds_more(const vel_log_scan *s) { return log_scan_reached(s) < s->
 void log_scan_close(vel_log_scan *s) {
     if (s->held) partitions_unpin(s->c);
     free(s->slots);
-    buffer_free(&s->places);
-    buffer_free(&s->piece);
+    buffer_free(&s->pointers);
+    buffer_free(&s->chunk);
 }
 
-static vel_status add_place(vel_log_scan *s, uint64_t header) {
-    vel_status status = buffer_reserve(&s->places, sizeof(radix_item));
+static vel_status add_pointer(vel_log_scan *s, uint64_t header) {
+    vel_status status = buffer_reserve(&s->pointers, sizeof(radix_item));
     if (status) return status;
     radix_item place = {header & BLOCK_ADDRESS, header};
-    memcpy(s->places.data + s->places.size, &place, sizeof place);
-    s->places.size += sizeof place;
+    memcpy(s->pointers.data + s->pointers.size, &place, sizeof place);
+    s->pointers.size += sizeof place;
     return VEL_OK;
 }
 
@@ -56,7 +56,7 @@ static vel_status visit_memory(vel_log_scan *s, size_t *found, log_scan_visit vi
         }
         const uint8_t *block = slab_at(&e->slab, table_slot_ref(s->slots[i]));
         uint64_t header = e->directory ? block_header(block) : 0;
-        if (block_is_cold(e, block)) status = add_place(s, header);
+        if (block_is_cold(e, block)) status = add_pointer(s, header);
         else status = visit(context, block_record(e, block), header);
     }
     *found += count;
@@ -73,33 +73,34 @@ static vel_status visit_op(vel_log_scan *s, const vel_segment *segment, uint64_t
 }
 
 /* Visit the first places, as many as one piece of the file has. Returns how many. */
-static size_t visit_piece(vel_log_scan *s, vel_segment *segment, const radix_item *places,
+static size_t visit_piece(vel_log_scan *s, vel_segment *segment, const radix_item *pointers,
                           size_t count, log_scan_visit visit, void *context, vel_status *status) {
-    uint64_t start = places[0].key, end = 0;
+    uint64_t start = pointers[0].key, end = 0;
     size_t got = 0, n = 0;
-    while (n < count && log_segment(&s->e->log, places[n].key) == segment) {
-        uint64_t at = (places[n].key - start) * 8, size = block_bytes(places[n].value);
+    while (n < count && log_segment(&s->e->log, pointers[n].key) == segment) {
+        uint64_t at = (pointers[n].key - start) * 8, size = block_bytes(pointers[n].value);
         if (n && (at > end + GAP_MAX || at + size > PIECE_MAX)) break;
         end = at + size;
         n++;
     }
     uint64_t from = (start - segment->first) * 8;
-    *status = buffer_reserve(&s->piece, end);
-    if (!*status) *status = segment_read(segment, from, s->piece.data, end, &got, s->error);
+    *status = buffer_reserve(&s->chunk, end);
+    if (!*status) *status = segment_read(segment, from, s->chunk.data, end, &got, s->error);
     for (size_t i = 0; i < n && !*status; i++) {
-        uint64_t at = (places[i].key - start) * 8;
-        *status = visit_op(s, segment, from + at, s->piece.data + at, got > at ? got - at : 0,
-                           places[i].value, visit, context);
+        uint64_t at = (pointers[i].key - start) * 8;
+        *status = visit_op(s, segment, from + at, s->chunk.data + at, got > at ? got - at : 0,
+                           pointers[i].value, visit, context);
     }
     return n;
 }
 
 /* Bytes to read of a SEGMENT_SPARSE: up to the last of the places that follow closely. It goes by
  * their addresses, which count the holes, too. */
-static size_t sparse_size(const radix_item *places, size_t count) {
-    uint64_t size = block_bytes(places[0].value);
+static size_t sparse_size(const radix_item *pointers, size_t count) {
+    uint64_t size = block_bytes(pointers[0].value);
     for (size_t n = 1; n < count; n++) {
-        uint64_t at = (places[n].key - places[0].key) * 8, end = at + block_bytes(places[n].value);
+        uint64_t at = (pointers[n].key - pointers[0].key) * 8,
+                 end = at + block_bytes(pointers[n].value);
         if (at > size + COMPRESSED_BLOCK || end > PIECE_SPARSE) break;
         size = end;
     }
@@ -107,51 +108,54 @@ static size_t sparse_size(const radix_item *places, size_t count) {
 }
 
 /* The same as visit_piece in a SEGMENT_SPARSE, where operations are found by walking. */
-static size_t visit_sparse(vel_log_scan *s, vel_segment *segment, const radix_item *places,
+static size_t visit_sparse(vel_log_scan *s, vel_segment *segment, const radix_item *pointers,
                            size_t count, log_scan_visit visit, void *context, vel_status *status) {
-    uint64_t from, at = 0, address = places[0].key;
-    size_t got, n = 0, size = sparse_size(places, count);
-    *status = buffer_reserve(&s->piece, size);
+    uint64_t from, at = 0, address = pointers[0].key;
+    size_t got, n = 0, size = sparse_size(pointers, count);
+    *status = buffer_reserve(&s->chunk, size);
     if (!*status)
-        *status = segment_read_op(segment, address, s->piece.data, size, &got, &from, s->error);
+        *status = segment_read_op(segment, address, s->chunk.data, size, &got, &from, s->error);
     while (!*status && n < count && at + OP_HEADER_SIZE <= got) {
         segment_op op;
-        const uint8_t *p = s->piece.data + at;
+        const uint8_t *p = s->chunk.data + at;
         op_view(p, &op);
         if (n) address += op.gap;
         if (n && (op.size < OP_SIZE_MIN || op.size > got - at)) break;
-        if (address == places[n].key) {
-            *status = visit_op(s, segment, from + at, p, got - at, places[n].value, visit, context);
+        if (address == pointers[n].key) {
+            *status =
+                visit_op(s, segment, from + at, p, got - at, pointers[n].value, visit, context);
             n++;
         }
         address += op_extent(&op);
         at += op.size;
     }
     if (!n && !*status)
-        *status = logged_put_check(segment, from, s->piece.data, 0, false, s->error);
+        *status = logged_put_check(segment, from, s->chunk.data, 0, false, s->error);
     return n;
 }
 
-static vel_status sort_places(vel_log_scan *s) {
-    size_t count = s->places.size / sizeof(radix_item);
-    vel_status status = buffer_reserve(&s->places, s->places.size);
+static vel_status sort_pointers(vel_log_scan *s) {
+    size_t count = s->pointers.size / sizeof(radix_item);
+    vel_status status = buffer_reserve(&s->pointers, s->pointers.size);
     if (status) return status;
-    radix_item *places = (radix_item *)(void *)s->places.data;
-    radix_sort(places, places + count, count);
+    radix_item *pointers = (radix_item *)(void *)s->pointers.data;
+    radix_sort(pointers, pointers + count, count);
     s->at = 0;
     return VEL_OK;
 }
 
-bool log_scan_ended(const vel_log_scan *s) { return s->at == s->places.size / sizeof(radix_item); }
+bool log_scan_ended(const vel_log_scan *s) {
+    return s->at == s->pointers.size / sizeof(radix_item);
+}
 
 vel_status log_scan_chunk(vel_log_scan *s, log_scan_visit visit, void *context) {
-    const radix_item *places = (const radix_item *)(const void *)s->places.data + s->at;
-    size_t count = s->places.size / sizeof(radix_item) - s->at;
-    vel_segment *segment = log_segment(&s->e->log, places->key);
+    const radix_item *pointers = (const radix_item *)(const void *)s->pointers.data + s->at;
+    size_t count = s->pointers.size / sizeof(radix_item) - s->at;
+    vel_segment *segment = log_segment(&s->e->log, pointers->key);
     vel_status status = VEL_OK;
-    s->piece.size = 0;
+    s->chunk.size = 0;
     s->at += (segment->kind == SEGMENT_SPARSE ? visit_sparse : visit_piece)(
-        s, segment, places, count, visit, context, &status);
+        s, segment, pointers, count, visit, context, &status);
     /* Its files may be gone then. */
     if (status == VEL_E_CORRUPT && atomic_get_acquire(&s->c->dropped)) return VEL_NOT_FOUND;
     return status;
@@ -163,25 +167,25 @@ static vel_status visit_nothing(void *context, const uint8_t *record, uint64_t h
 
 vel_status log_scan_collect(vel_log_scan *s, size_t count) {
     vel_status status = hold_next(s, count);
-    s->places.size = 0;
-    while (holds_more(s) && !status && s->places.size < count * sizeof(radix_item)) {
+    s->pointers.size = 0;
+    while (holds_more(s) && !status && s->pointers.size < count * sizeof(radix_item)) {
         size_t found = 0;
         epoch_slot *slot = epoch_pin_take();
         status = engine_readable(s->e, s->c);
         if (!status) status = visit_memory(s, &found, visit_nothing, NULL);
         epoch_pin_give(slot);
     }
-    return status ? status : sort_places(s);
+    return status ? status : sort_pointers(s);
 }
 
 vel_status log_scan_next(vel_log_scan *s, size_t count, log_scan_visit visit, void *context) {
     vel_status status = s->locked ? VEL_OK : hold_next(s, count);
     epoch_slot *slot = s->locked ? NULL : epoch_pin_take();
     if (!status && slot) status = engine_readable(s->e, s->c);
-    s->places.size = 0;
+    s->pointers.size = 0;
     for (size_t found = 0; found < count && holds_more(s) && !status;)
         status = visit_memory(s, &found, visit, context);
-    if (!status) status = sort_places(s);
+    if (!status) status = sort_pointers(s);
     while (!status && !log_scan_ended(s)) status = log_scan_chunk(s, visit, context);
     if (slot) epoch_pin_give(slot);
     return status;

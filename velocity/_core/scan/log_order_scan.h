@@ -16,9 +16,9 @@ typedef struct {
     uint64_t end;             /* the table has the documents from there to below this tag */
     bool locked, held;
     bool done;                /* all documents were visited */
-    vel_buffer places;        /* radix_item: location and header of documents on disk */
+    vel_buffer pointers;        /* radix_item: location and header of documents on disk */
     size_t at;                /* the next of them */
-    vel_buffer piece;         /* of a segment */
+    vel_buffer chunk;         /* of a segment */
     vel_error *error;
 } vel_log_scan;
 

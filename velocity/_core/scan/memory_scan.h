@@ -45,11 +45,11 @@ vel_status memory_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
                              void *context, vel_error *error);
 
 /* Start fetching a record that is visited soon. */
-#define MEMORY_AHEAD 24
+#define MEMORY_PREFETCH 24
 VEL_INLINE void memory_prefetch(const uint8_t *const *records, size_t at, size_t count) {
-    if (at + MEMORY_AHEAD >= count) return;
-    __builtin_prefetch(records[at + MEMORY_AHEAD]);
-    __builtin_prefetch(records[at + MEMORY_AHEAD] + 64);
+    if (at + MEMORY_PREFETCH >= count) return;
+    __builtin_prefetch(records[at + MEMORY_PREFETCH]);
+    __builtin_prefetch(records[at + MEMORY_PREFETCH] + 64);
 }
 
 #endif

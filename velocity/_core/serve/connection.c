@@ -26,7 +26,7 @@
 /* --- the end ---------------------------------------------------------------------------------- */
 
 void connection_end(vel_server *s, vel_connection *c) {
-    poller_forget(s->poller, c->fd, key_of(s, c));
+    poller_remove(s->poller, c->fd, key_of(s, c));
     fork_lock();
     close(c->fd);
     atomic_set_release(&c->fd, -1);
@@ -317,7 +317,7 @@ void connection_serve(vel_server *s, vel_connection *c, uint32_t what) {
     else go_on(s, c);
 }
 
-void connection_answer(vel_server *s, vel_connection *c, vel_job *job) {
+void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
     if (!job->mail) c->open--;
     if (job->fault) {
         refuse(s, c, REFUSE_WRONG, job->request, job->fault);

@@ -76,7 +76,7 @@ void connection_begin(vel_server *s, vel_connection *c);
 /* Do what an event of the poller asks for. */
 void connection_serve(vel_server *s, vel_connection *c, uint32_t what);
 /* Send an answer that comes from a lane. The function frees the job. */
-void connection_answer(vel_server *s, vel_connection *c, vel_job *job);
+void connection_reply(vel_server *s, vel_connection *c, vel_job *job);
 /* Called repeatedly while the server stops. Once every request that was begun has its reply, send
  * the stop notice and close. Clients take the notice as proof that their unanswered requests had no
  * effect, and resend them: it must never come earlier. */
@@ -103,7 +103,7 @@ void mail_end(vel_mail *m);
 /* Whether it has ended, and owes nothing. */
 bool mail_has_ended(const vel_mail *m);
 /* A lane has given an answer back. */
-void mail_answered(vel_mail *m);
+void mail_replied(vel_mail *m);
 /* Wait until it has ended, and free it. */
 void mail_free(vel_server *s, vel_connection *c);
 

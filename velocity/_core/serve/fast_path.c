@@ -5,7 +5,7 @@
 
 #define REQUEST_HEAD 20u
 #define OPERATION_HEAD 32u
-#define ANSWER_HEAD 24u
+#define REPLY_HEAD 24u
 #define FLAGS (WRITE_KEEP_EXPIRY | WRITE_IF_VERSION | WRITE_IF_MATCHES)
 
 /* Append names from known + 1 on, and store how many bytes that takes at `size_at`. */
@@ -181,10 +181,10 @@ vel_status fast_path_check_body(const uint8_t *body, size_t size, const vel_name
 /* --- answers ---------------------------------------------------------------------------------- */
 
 vel_status fast_path_begin_reply(vel_buffer *out, size_t *at) {
-    vel_status status = buffer_reserve(out, ANSWER_HEAD);
+    vel_status status = buffer_reserve(out, REPLY_HEAD);
     if (status) return status;
     *at = out->size;
-    out->size += ANSWER_HEAD;
+    out->size += REPLY_HEAD;
     return VEL_OK;
 }
 
@@ -202,8 +202,8 @@ vel_status fast_path_end_reply(vel_buffer *out, size_t at, const fast_path_reply
 }
 
 vel_status fast_path_read_reply(const uint8_t *data, size_t size, fast_path_reply *out) {
-    if (size < ANSWER_HEAD || data[0] > FAST_PATH_RETRY || load_u16(data + 2) ||
-        load_u32(data + 4) > size - ANSWER_HEAD)
+    if (size < REPLY_HEAD || data[0] > FAST_PATH_RETRY || load_u16(data + 2) ||
+        load_u32(data + 4) > size - REPLY_HEAD)
         return VEL_E_CORRUPT;
     out->result = data[0];
     out->unmet = data[1];
@@ -211,7 +211,7 @@ vel_status fast_path_read_reply(const uint8_t *data, size_t size, fast_path_repl
     out->failed = load_u32(data + 8);
     out->existed = load_u32(data + 12);
     out->version = load_u64(data + 16);
-    out->rest = data + ANSWER_HEAD;
+    out->rest = data + REPLY_HEAD;
     out->end = out->names = data + size - out->names_size;
     return VEL_OK;
 }

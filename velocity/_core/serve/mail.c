@@ -61,7 +61,7 @@ static vel_status answer(vel_mail *m, vel_job *job) {
  * no memory. */
 static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
     vel_server *s = m->server;
-    mail_head *out = &m->box->answered;
+    mail_head *out = &m->box->reply_head;
     atomic_add_relaxed(&s->requests, 1);
     job->slot = m->slot;
     job->generation = m->generation;
@@ -72,15 +72,15 @@ static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
     else job->fault = status == VEL_E_NOMEM ? "there was no memory for its request"
                                             : "it left what is no request";
     uint32_t request = job->request;
-    if (!status && job->reply.size && job->reply.size <= MAIL_ANSWER_MAX) {
-        mail_put(out, m->box->answer, count, request, job->kind, job->reply.data,
+    if (!status && job->reply.size && job->reply.size <= MAIL_REPLY_MAX) {
+        mail_put(out, m->box->reply, count, request, job->kind, job->reply.data,
                  (uint32_t)job->reply.size);
         return job;
     }
     bool there = !status || job->fault;  /* else Python repeats it, and raises what it means */
     if (!there) buffer_free(&job->reply);
     job = hand_over(m, there ? &s->done : &s->calls, job);
-    mail_put(out, m->box->answer, count, request, 0, NULL, 0);
+    mail_put(out, m->box->reply, count, request, 0, NULL, 0);
     return job;
 }
 
@@ -91,15 +91,16 @@ static void *mail_main(void *context) {
     uint32_t seen = 0;
     vel_spin spin = {0};
     while (job && !atomic_get_seq(&m->ending)) {
-        if (mail_wait(&box->asked, seen, LOOK_NS, &spin) != MAIL_COME || atomic_get_seq(&m->ending))
+        if (mail_wait(&box->request_head, seen, LOOK_NS, &spin) != MAIL_ARRIVED ||
+            atomic_get_seq(&m->ending))
             continue;
-        seen = atomic_get_acquire(&box->asked.count);
+        seen = atomic_get_acquire(&box->request_head.count);
         atomic_set_seq(&box->begun, seen);
         job = serve_one(m, seen, job);
     }
     if (job) job_free(job);
     atomic_set_seq(&box->left, 1);
-    mail_wake(&box->answered);
+    mail_wake(&box->reply_head);
     mailbox_unmap(box);
     atomic_set_seq(&m->ended, 1);
     return NULL;
@@ -167,14 +168,14 @@ void mail_open(vel_server *s, vel_connection *c, uint32_t request) {
 
 void mail_end(vel_mail *m) {
     atomic_set_seq(&m->ending, 1);
-    if (!atomic_get_seq(&m->ended)) mail_wake(&m->box->asked);
+    if (!atomic_get_seq(&m->ended)) mail_wake(&m->box->request_head);
 }
 
 bool mail_has_ended(const vel_mail *m) {
     return atomic_get_seq(&m->ended) && !atomic_get_seq(&m->owed);
 }
 
-void mail_answered(vel_mail *m) { __atomic_fetch_sub(&m->owed, 1, __ATOMIC_SEQ_CST); }
+void mail_replied(vel_mail *m) { __atomic_fetch_sub(&m->owed, 1, __ATOMIC_SEQ_CST); }
 
 void mail_free(vel_server *s, vel_connection *c) {
     const struct timespec pause = {0, 1000000};

@@ -91,19 +91,19 @@ static bool has_mail(void *context) {
 mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, vel_spin *spin) {
     int failed = 0;
     awaited_mail a = {m, seen};
-    if (has_mail(&a) || spin_until(spin, SPIN_MAILBOX_NS, has_mail, &a)) return MAIL_COME;
+    if (has_mail(&a) || spin_until(spin, SPIN_MAILBOX_NS, has_mail, &a)) return MAIL_ARRIVED;
     atomic_set_seq(&m->awaited, 1);
     if (atomic_get_seq(&m->count) == seen) failed = sleep_while(&m->count, seen, ns);
     atomic_set_relaxed(&m->awaited, 0);
-    if (has_mail(&a)) return MAIL_COME;
+    if (has_mail(&a)) return MAIL_ARRIVED;
     return failed == EINTR ? MAIL_SIGNAL : MAIL_NONE;
 }
 
 vel_status mailbox_take(const vel_mailbox *box, uint32_t *request, uint8_t *kind,
                         vel_buffer *payload) {
-    uint32_t size = atomic_get_relaxed(&box->asked.size);
-    uint32_t wanted = atomic_get_relaxed(&box->asked.kind);
-    *request = atomic_get_relaxed(&box->asked.request);
+    uint32_t size = atomic_get_relaxed(&box->request_head.size);
+    uint32_t wanted = atomic_get_relaxed(&box->request_head.kind);
+    *request = atomic_get_relaxed(&box->request_head.request);
     payload->size = 0;
     if (size > MAIL_REQUEST_MAX || (wanted != FRAME_READ && wanted != FRAME_APPLY))
         return VEL_E_CORRUPT;
@@ -119,19 +119,20 @@ static bool has_ended(int fd) {
     return poll(&p, 1, 0) > 0 && p.revents & (POLLHUP | POLLRDHUP | POLLERR | POLLNVAL);
 }
 
-mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin) {
+mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin) {
     int64_t end = 0;
     for (bool ended = false;;) {
         /* In this order: what the server leaves behind is answered, and after its end both stay. */
         bool left = atomic_get_seq(&box->left);
-        mail_outcome come = mail_wait(&box->answered, count - 1, left || ended ? 0 : LOOK_NS, spin);
-        if (come == MAIL_COME) return box->answered.kind ? ANSWER_HERE : ANSWER_BY_FRAME;
-        if (left) return ANSWER_NEVER;
-        if (ended) return atomic_get_seq(&box->begun) == count ? ANSWER_UNKNOWN : ANSWER_NEVER;
-        if (come == MAIL_SIGNAL) return ANSWER_SIGNAL;
+        mail_outcome come =
+            mail_wait(&box->reply_head, count - 1, left || ended ? 0 : LOOK_NS, spin);
+        if (come == MAIL_ARRIVED) return box->reply_head.kind ? REPLY_READY : REPLY_BY_FRAME;
+        if (left) return REPLY_NOT_EXECUTED;
+        if (ended) return atomic_get_seq(&box->begun) == count ? REPLY_UNKNOWN : REPLY_NOT_EXECUTED;
+        if (come == MAIL_SIGNAL) return REPLY_SIGNAL;
         int64_t now = clock_monotonic_ns();
         if (!end) end = now + ns;
-        else if (now > end) return ANSWER_LATE;
+        else if (now > end) return REPLY_PENDING;
         ended = has_ended(fd);
     }
 }

@@ -12,7 +12,7 @@
 #include "serve/spin.h"
 
 #define MAIL_REQUEST_MAX ((uint32_t)64 << 10)
-#define MAIL_ANSWER_MAX ((uint32_t)256 << 10)
+#define MAIL_REPLY_MAX ((uint32_t)256 << 10)
 
 typedef struct {
     uint32_t count;        /* atomic: of the messages so far */
@@ -24,11 +24,11 @@ typedef struct {
 } mail_head;
 
 typedef struct {
-    mail_head asked, answered;
+    mail_head request_head, reply_head;
     uint32_t left;         /* atomic: the server takes no more; what it took has been answered */
     uint32_t begun;        /* atomic: the number of the request that the server took last */
     uint32_t rest[990];
-    uint8_t request[MAIL_REQUEST_MAX], answer[MAIL_ANSWER_MAX];
+    uint8_t request[MAIL_REQUEST_MAX], reply[MAIL_REPLY_MAX];
 } vel_mailbox;
 
 /* Make a mailbox. Returns a descriptor for the client, which the caller closes, or -1 if this
@@ -43,7 +43,7 @@ void mailbox_unmap(vel_mailbox *box);
 void mail_put(mail_head *m, uint8_t *buffer, uint32_t count, uint32_t request, uint8_t kind,
               const void *payload, uint32_t size);
 
-typedef enum { MAIL_COME, MAIL_NONE, MAIL_SIGNAL } mail_outcome;
+typedef enum { MAIL_ARRIVED, MAIL_NONE, MAIL_SIGNAL } mail_outcome;
 /* Wait for another message than number `seen`, at most ns. */
 mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, vel_spin *spin);
 /* Wake who waits, without a message. */
@@ -55,15 +55,15 @@ vel_status mailbox_take(const vel_mailbox *box, uint32_t *request, uint8_t *kind
                         vel_buffer *payload);
 
 typedef enum {
-    ANSWER_HERE,
-    ANSWER_BY_FRAME,       /* it comes over the connection, */
-    ANSWER_NEVER,          /* or the server has gone, and not looked at the request, */
-    ANSWER_UNKNOWN,        /* or it has gone while it was at it */
-    ANSWER_LATE,           /* not yet */
-    ANSWER_SIGNAL          /* not yet, but there may be a signal to look after */
-} mail_answer;
+    REPLY_READY,
+    REPLY_BY_FRAME,       /* it comes over the connection, */
+    REPLY_NOT_EXECUTED,          /* or the server has gone, and not looked at the request, */
+    REPLY_UNKNOWN,        /* or it has gone while it was at it */
+    REPLY_PENDING,           /* not yet */
+    REPLY_SIGNAL          /* not yet, but there may be a signal to look after */
+} mail_reply;
 
 /* Wait for the answer to request number `count`, at most ns. fd: the connection. */
-mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin);
+mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin);
 
 #endif

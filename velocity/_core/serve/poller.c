@@ -96,7 +96,7 @@ bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added
     return !epoll_ctl(p->epoll, added ? EPOLL_CTL_MOD : EPOLL_CTL_ADD, fd, &event);
 }
 
-void poller_forget(vel_poller *p, int fd, uint32_t key) {
+void poller_remove(vel_poller *p, int fd, uint32_t key) {
     struct epoll_event event = {0};
     (void)key;
     epoll_ctl(p->epoll, EPOLL_CTL_DEL, fd, &event);
@@ -163,7 +163,7 @@ bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added
     return true;
 }
 
-void poller_forget(vel_poller *p, int fd, uint32_t key) {
+void poller_remove(vel_poller *p, int fd, uint32_t key) {
     (void)fd;
     p->fds[key + 1].fd = -1;
 }

@@ -28,7 +28,7 @@ int poller_descriptors(const vel_poller *p, int out[3]);
  * that. Keys are small numbers. `added`: it is watched already. Returns false with errno. */
 bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added);
 /* Before the socket is closed. */
-void poller_forget(vel_poller *p, int fd, uint32_t key);
+void poller_remove(vel_poller *p, int fd, uint32_t key);
 /* Wait for events, at most ns (below 0: without end). Returns how many there are. */
 int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]);
 /* End a wait, or the next one if nobody waits. Any thread may call it. */

@@ -83,8 +83,8 @@ static void take_done(vel_server *s) {
         next = job->next;
         vel_connection *c = &s->slots[job->slot];
         s->held -= job->held;
-        if (job->mail) mail_answered(job->mail);
-        if (c->fd >= 0 && c->generation == job->generation) connection_answer(s, c, job);
+        if (job->mail) mail_replied(job->mail);
+        if (c->fd >= 0 && c->generation == job->generation) connection_reply(s, c, job);
         else job_free(job);
     }
 }
@@ -103,7 +103,7 @@ static void close_sockets(vel_server *s) {
     fork_lock();
     for (uint32_t i = 0; i < s->socket_count; i++) {
         if (s->sockets[i] < 0) continue;
-        poller_forget(s->poller, s->sockets[i], i);
+        poller_remove(s->poller, s->sockets[i], i);
         close(s->sockets[i]);
         s->sockets[i] = -1;
     }
@@ -115,7 +115,7 @@ static void begin_to_stop(vel_server *s) {
     close_sockets(s);
     for (vel_job *job = job_queue_take(&s->calls, 0, true), *next; job; job = next) {
         next = job->next;
-        server_answer(s, job, 0, NULL, 0);
+        server_reply(s, job, 0, NULL, 0);
     }
 }
 
@@ -208,7 +208,7 @@ bool server_has_stopped(vel_server *s) { return atomic_get_acquire(&s->stopped);
 
 void server_work_on(vel_server *s, const vel_job *job) { mark_enter(mark_of(s, job->slot)); }
 
-void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size) {
+void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size) {
     mark_leave();
     buffer_free(&job->reply);
     job->kind = kind;
@@ -218,7 +218,7 @@ void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payloa
 
 void server_abandon(vel_server *s, vel_job *job) {
     const vel_buffer *unknown = &s->refusals[REFUSE_FULL];
-    server_answer(s, job, FRAME_ERROR, unknown->data, unknown->size);
+    server_reply(s, job, FRAME_ERROR, unknown->data, unknown->size);
 }
 
 void server_count(vel_server *s, server_counts *out) {

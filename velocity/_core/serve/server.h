@@ -13,7 +13,7 @@
  * answers. It ends a connection that sends something else than messages, or that stands still in
  * the middle of one.
  *
- * Threads: any thread may call server_take, server_answer and server_stop. One thread calls the
+ * Threads: any thread may call server_take, server_reply and server_stop. One thread calls the
  * others.
  */
 #ifndef VEL_SERVER_H
@@ -39,13 +39,13 @@ typedef struct vel_server vel_server;
 vel_status server_open(vel_handler *handler, const int *sockets, uint32_t count,
                        const vel_buffer refusals[REFUSALS], int64_t stall_timeout, vel_mark *marks,
                        vel_server **out, vel_error *error);
-/* Note the writes of this thread as those of the request, until server_answer. */
+/* Note the writes of this thread as those of the request, until server_reply. */
 void server_work_on(vel_server *s, const vel_job *job);
 
 typedef enum { SERVER_CALLS, SERVER_CONTROL } server_queue;
 enum { FRAME_ENDED = 0 };  /* a job of this kind tells of a connection's end; it has no answer */
 
-/* Take a request, which the caller answers by server_answer. Waits at most ns (below 0: without
+/* Take a request, which the caller answers by server_reply. Waits at most ns (below 0: without
  * end). NULL: the time is over, or the server has stopped. Without the GIL. */
 vel_job *server_take(vel_server *s, server_queue queue, int64_t ns);
 /* Whether the next request in a lane would find no thread that waits for it. */
@@ -54,7 +54,7 @@ bool server_is_backlogged(vel_server *s, server_queue queue);
 bool server_has_stopped(vel_server *s);
 /* Answer a request; kind 0: without an answer, for one that had no effect. The server then owns the
  * job. The payload is copied. */
-void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size);
+void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size);
 /* The same for a request whose execution has failed: report that its outcome is unknown. */
 void server_abandon(vel_server *s, vel_job *job);
 

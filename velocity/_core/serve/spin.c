@@ -1,7 +1,7 @@
 /* spin.c: see spin.h. */
 #include "serve/spin.h"
 
-#define LEFT_OUT_MAX 1000u
+#define BACKOFF_MAX 1000u
 
 static void relax(void) {
 #if defined(__x86_64__) || defined(__i386__)
@@ -11,20 +11,20 @@ static void relax(void) {
 #endif
 }
 
-bool spin_until(vel_spin *spin, int64_t ns, bool (*has_come)(void *context), void *context) {
-    if (spin->to_leave_out) {
-        spin->to_leave_out--;
+bool spin_until(vel_spin *spin, int64_t ns, bool (*has_arrived)(void *context), void *context) {
+    if (spin->skips_left) {
+        spin->skips_left--;
         return false;
     }
     int64_t end = clock_monotonic_ns() + ns;
     do {
-        if (has_come(context)) {
-            spin->left_out /= 2;
+        if (has_arrived(context)) {
+            spin->backoff /= 2;
             return true;
         }
         relax();
     } while (clock_monotonic_ns() < end);
-    if (spin->left_out < LEFT_OUT_MAX) spin->left_out = 4 * spin->left_out + 4;
-    spin->to_leave_out = spin->left_out;
+    if (spin->backoff < BACKOFF_MAX) spin->backoff = 4 * spin->backoff + 4;
+    spin->skips_left = spin->backoff;
     return false;
 }

@@ -17,11 +17,11 @@
 
 /* Zeros to begin with. Each side has one of its own. */
 typedef struct {
-    uint32_t left_out;     /* how often after the last time in vain */
-    uint32_t to_leave_out; /* of them are to come */
+    uint32_t backoff;     /* how often after the last time in vain */
+    uint32_t skips_left; /* of them are to come */
 } vel_spin;
 
-/* Ask `has_come` again and again, for at most ns. Returns whether it said yes. */
-bool spin_until(vel_spin *spin, int64_t ns, bool (*has_come)(void *context), void *context);
+/* Ask `has_arrived` again and again, for at most ns. Returns whether it said yes. */
+bool spin_until(vel_spin *spin, int64_t ns, bool (*has_arrived)(void *context), void *context);
 
 #endif

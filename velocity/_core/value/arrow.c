@@ -111,15 +111,15 @@ static vel_status write_bytes(const column *c, const struct ArrowArray *a, int64
 static vel_status write_value(const column *c, const struct ArrowArray *a, int64_t index,
                               vel_buffer *out, vel_error *error);
 
-/* left_out: the column that is no field; -1: none. */
+/* backoff: the column that is no field; -1: none. */
 static vel_status write_fields(const column *c, const struct ArrowArray *a, int64_t at,
-                               int64_t left_out, vel_buffer *out, vel_error *error) {
+                               int64_t backoff, vel_buffer *out, vel_error *error) {
     if (buffer_reserve(out, 5)) return VEL_E_NOMEM;
-    uint8_t *p = varint_write(out->data + out->size, c->count - (uint32_t)(left_out >= 0));
+    uint8_t *p = varint_write(out->data + out->size, c->count - (uint32_t)(backoff >= 0));
     out->size = (size_t)(p - out->data);
     for (uint32_t i = 0; i < c->count; i++) {
         const column *field = &c->inner[i];
-        if (i == left_out) continue;
+        if (i == backoff) continue;
         size_t inlined = field->number ? 0 : strlen(field->name);
         if (buffer_reserve(out, 10 + inlined)) return VEL_E_NOMEM;
         p = varint_write(out->data + out->size, field->number);
@@ -287,9 +287,9 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
 vel_status arrow_body(const arrow_plan *plan, const struct ArrowArray *array, int64_t row,
                       vel_buffer *out, vel_error *error) {
     size_t begin = out->size;
-    int64_t left_out = plan->keep_id ? -1 : (int64_t)plan->id_column;
+    int64_t backoff = plan->keep_id ? -1 : (int64_t)plan->id_column;
     vel_status status =
-        write_fields(&plan->row, array, row + array->offset, left_out, out, error);
+        write_fields(&plan->row, array, row + array->offset, backoff, out, error);
     if (!status && out->size - begin > BODY_SIZE_MAX)
         return wrong(error, &plan->row.inner[0], "a document takes at most 16 MiB");
     return status;

@@ -13,19 +13,19 @@ typedef struct {
     vel_engine *e;
     bool main;                /* see cache_victims */
     uint64_t wanted, bytes;   /* of blocks: to delete, and chosen */
-    uint8_t ids[CACHE_TURNS * ID_SIZE_MAX];  /* copies: the records may be freed before the end */
+    uint8_t ids[CACHE_BATCH * ID_SIZE_MAX];  /* copies: the records may be freed before the end */
 } dropper;
 
 /* Which documents go; operations that are left over do nothing. */
 static vel_status choose_victims(void *context, vel_write *writes, vel_error *error) {
     dropper *d = context;
     vel_engine *e = d->e;
-    cache_victim victims[CACHE_TURNS];
+    cache_victim victims[CACHE_BATCH];
     if (!d->bytes) defragment(e, d->wanted);
     uint32_t count = cache_victims(e, d->main, d->wanted - d->bytes, victims);
     uint8_t *id = d->ids;
     if (!count) return VEL_NOT_FOUND;
-    for (uint32_t i = 0; i < CACHE_TURNS; i++) {
+    for (uint32_t i = 0; i < CACHE_BATCH; i++) {
         vel_collection *c = victims[i < count ? i : 0].collection;
         write_begin(&writes[i], c, 0, NULL, 0, WRITE_UNCHANGED, REQUIRE_NONE);
         writes[i].expected_stamp = (int64_t)c->change_count;
@@ -46,7 +46,7 @@ static vel_status choose_victims(void *context, vel_write *writes, vel_error *er
  * engine_apply. */
 static vel_status drop(vel_engine *e, bool main, uint64_t bytes, int64_t now, int flags,
                        vel_error *error) {
-    vel_write writes[CACHE_TURNS];
+    vel_write writes[CACHE_BATCH];
     dropper d;
     d.e = e;
     d.main = main;
@@ -56,7 +56,7 @@ static vel_status drop(vel_engine *e, bool main, uint64_t bytes, int64_t now, in
     while (!status && d.bytes < d.wanted) {
         vel_outcome outcome = {0};
         writes[0].id = NULL;
-        status = apply_batch(e, writes, CACHE_TURNS, choose_victims, &d, now,
+        status = apply_batch(e, writes, CACHE_BATCH, choose_victims, &d, now,
                              flags & APPLY_NONBLOCK, &outcome, error);
     }
     return status == VEL_NOT_FOUND && d.bytes ? VEL_OK : status;

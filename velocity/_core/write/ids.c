@@ -43,7 +43,7 @@ static vel_status tree_reserve(vel_engine *e, vel_collection *c, size_t inserts)
 
 /* Whether an operation brings an id that the table does not have before the batch. */
 static bool adds_id(const vel_write *w, const write_plan *p) {
-    return p->writes && !p->deletes && !p->old.ref && ids_kept(w->collection);
+    return p->writes && !p->deletes && !p->old.ref && ids_has_tree(w->collection);
 }
 
 static vel_status put_in(vel_engine *e, const vel_write *writes, const write_plan *plans,
@@ -69,7 +69,7 @@ vel_status ids_reserve_all(vel_engine *e, const vel_write *writes, const write_p
     size_t again = 0;
     for (size_t i = 0; i < count; i++) again += plans[i].writes && plans[i].previous;
     for (size_t i = 0; !status && again && i < count; i++) {
-        if (!plans[i].writes || !plans[i].previous || !ids_kept(writes[i].collection)) continue;
+        if (!plans[i].writes || !plans[i].previous || !ids_has_tree(writes[i].collection)) continue;
         if ((status = tree_reserve(e, writes[i].collection, again)))
             ids_release_all(writes, plans, count);
     }
@@ -150,7 +150,7 @@ static vel_status put_slice(const builder *b, const radix_item *items, size_t co
                             vel_error *error) {
     engine_requires_lock(b->e);
     vel_status status = engine_readable(b->e, b->c);
-    if (!status && !ids_kept(b->c)) status = VEL_END;
+    if (!status && !ids_has_tree(b->c)) status = VEL_END;
     for (size_t i = 0; i < count && !status; i++) {
         const uint8_t *string = b->strings.data + items[i].value;
         bool there;
@@ -201,9 +201,9 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_error *error) {
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = fill(&b, error);
     pthread_mutex_lock(&e->commit_lock);
-    if (!status && !ids_kept(c)) status = VEL_END;
+    if (!status && !ids_has_tree(c)) status = VEL_END;
     if (!status) c->ids_complete = true;
-    else if (ids_kept(c)) ids_close(c);
+    else if (ids_has_tree(c)) ids_close(c);
     evict_request(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffer_free(&b.strings);
@@ -261,7 +261,7 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
         if (!attached) pthread_mutex_lock(&e->commit_lock);
         else if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
         status = engine_readable(e, c);
-        if (!status && ids_noted(c) && e->keyspaces.read && !e->keyspaces.lost)
+        if (!status && ids_buffered_only(c) && e->keyspaces.read && !e->keyspaces.lost)
             status = ids_open(e, c);
         if (!status && !c->ids_complete) status = VEL_BUSY;
         if (!status && !attached) evict_if_needed(e);

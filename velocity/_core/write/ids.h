@@ -39,9 +39,11 @@ void ids_change(vel_collection *c, const vel_write *w, bool deletes);
 /* Drop the tree, because its right contents are unknown. */
 void ids_close(vel_collection *c);
 
-VEL_INLINE bool ids_kept(const vel_collection *c) { return c->ids.root != 0; }
+VEL_INLINE bool ids_has_tree(const vel_collection *c) { return c->ids.root != 0; }
 /* Whether there is no tree yet, but the runs and the journal get all ids. */
-VEL_INLINE bool ids_noted(const vel_collection *c) { return c->ids.write_buffer && !c->ids.root; }
+VEL_INLINE bool ids_buffered_only(const vel_collection *c) {
+    return c->ids.write_buffer && !c->ids.root;
+}
 /* Make the tree of noted ids: one gap. VEL_OK, VEL_E_NOMEM, VEL_E_MEMORY_LIMIT. */
 vel_status ids_open(vel_engine *e, vel_collection *c);
 
@@ -59,13 +61,13 @@ VEL_INLINE vel_status ids_fault_in(vel_engine *e, const vel_write *w, const writ
 VEL_INLINE vel_status ids_reserve(vel_engine *e, const vel_write *writes, const write_plan *plans,
                                   size_t count) {
     for (size_t i = 0; i < count; i++)
-        if (vel_unlikely(ids_kept(writes[i].collection)))
+        if (vel_unlikely(ids_has_tree(writes[i].collection)))
             return ids_reserve_all(e, writes, plans, count);
     return VEL_OK;
 }
 VEL_INLINE void ids_release(const vel_write *writes, const write_plan *plans, size_t count) {
     for (size_t i = 0; i < count; i++)
-        if (vel_unlikely(ids_kept(writes[i].collection))) {
+        if (vel_unlikely(ids_has_tree(writes[i].collection))) {
             ids_release_all(writes, plans, count);
             return;
         }
@@ -74,9 +76,10 @@ VEL_INLINE void ids_release(const vel_write *writes, const write_plan *plans, si
 VEL_INLINE void ids_publish(const vel_write *w, const write_plan *p, bool existed) {
     vel_collection *c = w->collection;
     if (existed != p->deletes) return;
-    if (ids_noted(c))
+    if (ids_buffered_only(c))
         write_buffer_add(c->ids.write_buffer, c->ids.keyspace, w->id, w->id_size, !existed);
-    else if (vel_unlikely(ids_kept(c)) && (existed || p->previous)) ids_change(c, w, p->deletes);
+    else if (vel_unlikely(ids_has_tree(c)) && (existed || p->previous))
+        ids_change(c, w, p->deletes);
 }
 
 #endif

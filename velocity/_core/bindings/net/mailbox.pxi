@@ -3,20 +3,20 @@
 cdef extern from "serve/mailbox.h" nogil:
     ctypedef struct vel_spin:
         pass
-    enum: MAIL_REQUEST_MAX, MAIL_ANSWER_MAX
+    enum: MAIL_REQUEST_MAX, MAIL_REPLY_MAX
     ctypedef struct mail_head:
         uint32_t request, size
     ctypedef struct vel_mailbox:
-        mail_head asked, answered
+        mail_head request_head, reply_head
         uint8_t *request
-        uint8_t *answer
-    ctypedef enum mail_answer:
-        ANSWER_HERE, ANSWER_BY_FRAME, ANSWER_NEVER, ANSWER_UNKNOWN, ANSWER_LATE, ANSWER_SIGNAL
+        uint8_t *reply
+    ctypedef enum mail_reply:
+        REPLY_READY, REPLY_BY_FRAME, REPLY_NOT_EXECUTED, REPLY_UNKNOWN, REPLY_PENDING, REPLY_SIGNAL
     vel_mailbox *mailbox_map(int fd)
     void mailbox_unmap(vel_mailbox *box)
     void mail_put(mail_head *m, uint8_t *buffer, uint32_t count, uint32_t request, uint8_t kind,
                   const void *payload, uint32_t size)
-    mail_answer mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin)
+    mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin)
 
 MAILBOX_PAYLOAD_MAX = MAIL_REQUEST_MAX  # bytes of a payload
 
@@ -45,25 +45,25 @@ cdef class Mailbox:
         if self.box != NULL:
             mailbox_unmap(self.box)
 
-    cdef mail_answer _wait(self, uint32_t request, int kind, bytes payload,
-                           object still_there) except *:
+    cdef mail_reply _wait(self, uint32_t request, int kind, bytes payload,
+                          object still_there) except *:
         """Leave a request, and wait for what comes of it."""
         cdef const uint8_t *data = <const uint8_t *><const char *>payload
         cdef size_t size = len(payload)
-        cdef mail_answer come = ANSWER_SIGNAL
+        cdef mail_reply come = REPLY_SIGNAL
         if size > MAIL_REQUEST_MAX:
             raise ValueError("a request that has no room in a mailbox")
         self.count += 1
         self.waits = True
         with nogil:
-            mail_put(&self.box.asked, self.box.request, self.count, request, <uint8_t>kind, data,
-                     <uint32_t>size)
+            mail_put(&self.box.request_head, self.box.request, self.count, request, <uint8_t>kind,
+                     data, <uint32_t>size)
             come = mailbox_wait(self.box, self.count, self.fd, self.silence,
                                 &self.spin)
             gil_request()
         gil_acquired()
-        while come == ANSWER_LATE or come == ANSWER_SIGNAL:
-            if come == ANSWER_SIGNAL:
+        while come == REPLY_PENDING or come == REPLY_SIGNAL:
+            if come == REPLY_SIGNAL:
                 PyErr_CheckSignals()
             else:
                 still_there()
@@ -72,10 +72,10 @@ cdef class Mailbox:
                                     &self.spin)
                 gil_request()
             gil_acquired()
-        if come == ANSWER_HERE and (self.box.answered.request != request
-                                    or self.box.answered.size > MAIL_ANSWER_MAX):
+        if come == REPLY_READY and (self.box.reply_head.request != request
+                                    or self.box.reply_head.size > MAIL_REPLY_MAX):
             raise_unreadable()
-        self.waits = come != ANSWER_HERE and come != ANSWER_NEVER
+        self.waits = come != REPLY_READY and come != REPLY_NOT_EXECUTED
         return come
 
     cpdef ask(self, uint32_t request, FastPathCall call, object still_there):
@@ -83,18 +83,18 @@ cdef class Mailbox:
         connection, or the server has ended while it was at it."""
         cdef uint8_t buffer[REPLY_STACK_BYTES]
         cdef size_t size
-        cdef mail_answer come = self._wait(request, call.kind, call.payload, still_there)
-        if come != ANSWER_HERE:
-            return ENDED if come == ANSWER_NEVER else WAITING
-        size = self.box.answered.size
+        cdef mail_reply come = self._wait(request, call.kind, call.payload, still_there)
+        if come != REPLY_READY:
+            return ENDED if come == REPLY_NOT_EXECUTED else WAITING
+        size = self.box.reply_head.size
         if size > REPLY_STACK_BYTES:
-            return call.answer(PyBytes_FromStringAndSize(<const char *>self.box.answer, size))
-        memcpy(buffer, self.box.answer, size)  # the server could change it while it is read
+            return call.answer(PyBytes_FromStringAndSize(<const char *>self.box.reply, size))
+        memcpy(buffer, self.box.reply, size)  # the server could change it while it is read
         return call._finish(buffer, size)
 
     def exchange(self, uint32_t request, uint8_t kind, bytes payload not None):
         """The payload of the answer to any request, or as `ask`."""
-        cdef mail_answer come = self._wait(request, kind, payload, int)
-        if come != ANSWER_HERE:
-            return ENDED if come == ANSWER_NEVER else WAITING
-        return PyBytes_FromStringAndSize(<const char *>self.box.answer, self.box.answered.size)
+        cdef mail_reply come = self._wait(request, kind, payload, int)
+        if come != REPLY_READY:
+            return ENDED if come == REPLY_NOT_EXECUTED else WAITING
+        return PyBytes_FromStringAndSize(<const char *>self.box.reply, self.box.reply_head.size)

@@ -43,7 +43,7 @@ cdef extern from "serve/server.h" nogil:
     vel_job *server_take(vel_server *s, server_queue queue, int64_t ns)
     bint server_is_backlogged(vel_server *s, server_queue queue)
     bint server_has_stopped(vel_server *s)
-    void server_answer(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size)
+    void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size)
     void server_abandon(vel_server *s, vel_job *job)
     void server_count(vel_server *s, server_counts *out)
     void server_stop(vel_server *s)
@@ -135,7 +135,7 @@ cdef class Request:
         if self.job != NULL and self._begun:
             server_abandon(self._server.s, self.job)
         elif self.job != NULL:
-            server_answer(self._server.s, self.job, 0, NULL, 0)
+            server_reply(self._server.s, self.job, 0, NULL, 0)
 
     @property
     def payload(self):
@@ -158,7 +158,7 @@ cdef class Request:
             raise ValueError("the request has been answered")
         self.job = NULL
         with nogil:
-            server_answer(self._server.s, job, kind, data, size)
+            server_reply(self._server.s, job, kind, data, size)
 
 
 @cython.final

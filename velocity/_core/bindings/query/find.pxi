@@ -49,7 +49,7 @@ cdef class QueryBase(QueryExecutor):
         return collection_metadata_changes(self.c)
 
     @cython.final
-    cdef _Shape _cached_plan(self, object filter, object sort, uint64_t limit, asked *a):
+    cdef _Shape _cached_plan(self, object filter, object sort, uint64_t limit, bound_query *a):
         """A cached plan that suits the query, if its indexes are still the same. limit: UINT64_MAX
         for none. A replicated log is applied without them: they differ between nodes."""
         cdef _Shape kept
@@ -78,7 +78,7 @@ cdef class QueryBase(QueryExecutor):
         return kept.is_current(self.c)
 
     @cython.final
-    cdef inline bint _find_cached(self, object filter, object sort, asked *a) except -1:
+    cdef inline bint _find_cached(self, object filter, object sort, bound_query *a) except -1:
         """Put the first document of a query into a.q.records; False: no plan is kept for it that
         gives it first."""
         cdef _Shape kept = self._cached_plan(filter, sort, 1, a)
@@ -95,10 +95,10 @@ cdef class QueryBase(QueryExecutor):
 
     cdef list _find_cached_list(self, object filter, object sort, uint64_t limit, uint64_t skip):
         """The documents of a query, after those to skip; None: no plan is kept for it."""
-        cdef asked a
+        cdef bound_query a
         cdef _Shape kept
         cdef bint exact
-        asked_open(&a)
+        bound_query_open(&a)
         try:
             kept = self._cached_plan(filter, sort, limit, &a)
             if kept is None:
@@ -117,18 +117,18 @@ cdef class QueryBase(QueryExecutor):
         except (IndexGone, SchemaError):
             return None  # the general way says what is wrong
         finally:
-            asked_close(&a)
+            bound_query_close(&a)
 
     def _count_cached(self, filter, bint monitored=False):
         """How many documents match, by a kept plan; None: there is none, or calls are counted and
         this one is not yet."""
-        cdef asked a
+        cdef bound_query a
         cdef _Shape kept
         cdef uint64_t entries
         cdef bint exact = True
         if self.e.calls != NULL and not monitored:
             return None
-        asked_open(&a)
+        bound_query_open(&a)
         try:
             kept = self._cached_plan(filter, COUNTING, UINT64_MAX, &a)
             if kept is None:
@@ -149,7 +149,7 @@ cdef class QueryBase(QueryExecutor):
         except (IndexGone, SchemaError):
             return None  # the general way says what is wrong
         finally:
-            asked_close(&a)
+            bound_query_close(&a)
 
     def find_one(self, filter=None, sort=None, *, fields=None, consistency=None):
         """The first document that matches, or None. Arguments are those of find."""
@@ -168,15 +168,15 @@ cdef class QueryBase(QueryExecutor):
 
     @cython.final
     cdef object _find_one(self, object filter, object sort):
-        cdef asked a
-        asked_open(&a)
+        cdef bound_query a
+        bound_query_open(&a)
         try:
             if self._find_cached(filter, sort, &a):
                 if not a.q.records.size:
                     return None
                 return document_new(self._hold(), self.c.names, a.q.records.data)
         finally:
-            asked_close(&a)
+            bound_query_close(&a)
         documents = self._find_cached_list(filter, sort, 1, 0)
         if documents is None:
             return self._find_first(filter, sort)
@@ -278,10 +278,10 @@ cdef class QueryBase(QueryExecutor):
         """The step under one lock, for a shape whose plan is kept; None: not that way. patience:
         entries that it may look at, if the plan allows more."""
         cdef _Shape kept
-        cdef asked a
+        cdef bound_query a
         cdef vel_buffer body
         cdef uint8_t stack[BODY_STACK_BYTES]
-        asked_open(&a)
+        bound_query_open(&a)
         buffer_borrow(&body, stack, BODY_STACK_BYTES)
         try:
             kept = self._cached_plan(filter, sort, 1, &a)
@@ -296,7 +296,7 @@ cdef class QueryBase(QueryExecutor):
         except (IndexGone, SchemaError):
             return None  # the general way says what is wrong
         finally:
-            asked_close(&a)
+            bound_query_close(&a)
             buffer_free(&body)
 
     @cython.final

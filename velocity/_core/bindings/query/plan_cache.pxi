@@ -13,7 +13,7 @@ DEF WALK_SLACK = 64        # entries that a walk may read however few a rival ha
 DEF WALK_LEAST = 4.0       # entries that it is expected to read per match: 1 / MATCHES_RESIDUAL
 
 
-cdef struct asked:             # by a kept plan
+cdef struct bound_query:             # by a kept plan
     query_shape shape          # and the values
     vel_query q
     vel_buffer bytes           # of the ranges' ends
@@ -25,7 +25,7 @@ cdef struct asked:             # by a kept plan
     uint64_t budget            # entries after which a rival is cheaper than walking on
 
 
-cdef inline void asked_open(asked *a) noexcept:
+cdef inline void bound_query_open(bound_query *a) noexcept:
     a.shape.part_count = a.shape.value_count = 0
     a.range_count = a.source_count = 0
     a.budget = UINT64_MAX
@@ -33,7 +33,7 @@ cdef inline void asked_open(asked *a) noexcept:
     query_clear(&a.q)
 
 
-cdef inline void asked_close(asked *a) noexcept:
+cdef inline void bound_query_close(bound_query *a) noexcept:
     query_close(&a.q)
     buffer_free(&a.bytes)
     query_shape_close(&a.shape)
@@ -63,7 +63,7 @@ cdef class _CachedSource:
     cdef inline bint is_current(self) noexcept:
         return index_multikey(self.index.ix) == self.multikey
 
-    cdef inline bint ask(self, asked *a) except -1:
+    cdef inline bint ask(self, bound_query *a) except -1:
         """Add a source for these values; False: nothing can match. The ranges' ends are offsets in
         the bytes still. Raises SchemaError for what is no value."""
         cdef bytes first = b"", last = ENTRY_AFTER
@@ -82,7 +82,7 @@ cdef class _CachedSource:
         a.source_count += 1
         return True
 
-    cdef uint64_t entries(self, asked *a) except? 0:
+    cdef uint64_t entries(self, bound_query *a) except? 0:
         """How many entries it has for these values. Requires: `a` has no sources."""
         cdef bint exact
         try:
@@ -93,7 +93,7 @@ cdef class _CachedSource:
         finally:
             a.range_count = a.source_count = a.bytes.size = 0
 
-    cdef inline int add_range(self, size_t n, bytes first, bytes last, asked *a) except -1:
+    cdef inline int add_range(self, size_t n, bytes first, bytes last, bound_query *a) except -1:
         """Append the ends of range n: a choice of values, and behind it `first` and `last`. Without
         a `first`, the one begins the other."""
         cdef size_t start = a.bytes.size, size
@@ -178,14 +178,14 @@ cdef class _Shape:
         return (self.rivals is None or other.rivals is None
                 or self.source.index.ix == other.source.index.ix)
 
-    cdef inline bint suits(self, uint64_t limit, asked *a) except -1:
+    cdef inline bint suits(self, uint64_t limit, bound_query *a) except -1:
         """Whether it is still a good choice for values that it fits."""
         if self.temporary:
             self.uses += 1
             return self.uses <= TEMPORARY_USES
         return self.rivals is None or self.beats_rivals(limit, a)
 
-    cdef bint beats_rivals(self, uint64_t limit, asked *a) except -1:
+    cdef bint beats_rivals(self, uint64_t limit, bound_query *a) except -1:
         """Whether the index counts for these values support the plan, as in py/plan.py. Near the
         break-even point both rivals pass, so that such queries are not planned every time."""
         cdef uint64_t own, rival = UINT64_MAX
@@ -215,7 +215,7 @@ cdef class _Shape:
                     return False
         return collection_count(c) <= self.documents
 
-    cdef inline bint fits(self, asked *a) except -1:
+    cdef inline bint fits(self, bound_query *a) except -1:
         """Whether it holds for the values."""
         if self.limits is None and self.constants is None:
             return True
@@ -234,7 +234,7 @@ cdef class _Shape:
                 return False
         return True
 
-    cdef inline bint ask(self, asked *a) except -1:
+    cdef inline bint ask(self, bound_query *a) except -1:
         """Fill in a query for these values; False: nothing can match. Raises SchemaError for what
         is no value."""
         if not self.source.ask(a) and not self.joins:
@@ -251,7 +251,7 @@ cdef class _Shape:
         a.q.recheck = self.others is None and not self.joins
         return a.source_count > 0
 
-    cdef Filter rest_filter(self, QueryBase collection, dict filter, asked *a):
+    cdef Filter rest_filter(self, QueryBase collection, dict filter, bound_query *a):
         """What the ranges do not say, compiled."""
         cdef Filter found
         cdef uint32_t place
@@ -266,7 +266,7 @@ cdef class _Shape:
             self.filters[known] = found
         return found
 
-    cdef object prepare(self, QueryBase collection, dict filter, uint64_t limit, asked *a):
+    cdef object prepare(self, QueryBase collection, dict filter, uint64_t limit, bound_query *a):
         """Fill in a query for these values, as ask does, with what is left to a filter. Returns
         what has to live as long as the query; None: nothing can match."""
         cdef Filter rest
@@ -282,7 +282,7 @@ cdef class _Shape:
         return rest
 
 
-cdef inline void resolve_ranges(asked *a) noexcept:
+cdef inline void resolve_ranges(bound_query *a) noexcept:
     """Turn the ends of the ranges from offsets into pointers."""
     cdef size_t n
     for n in range(a.range_count):
@@ -309,7 +309,7 @@ cdef int append(vel_buffer *to, const void *bytes, size_t size) except -1:
     return 0
 
 
-cdef uint64_t range_entries(const asked *a, bint *exact) noexcept:
+cdef uint64_t range_entries(const bound_query *a, bint *exact) noexcept:
     """How many entries are in the ranges. Not exact if some are on disk, or an index is gone."""
     cdef uint64_t all = 0, count
     cdef size_t i, n

@@ -23,7 +23,7 @@ cdef class _Ready:
         q.limit, q.entry_limit, q.filter = 1, self.entry_limit, self.filter
 
 
-cdef _Ready ready_of(_Shape kept, object rest, const asked *a):
+cdef _Ready ready_of(_Shape kept, object rest, const bound_query *a):
     """Take over what a query was filled in with."""
     cdef _Ready made = _Ready.__new__(_Ready)
     cdef size_t i
@@ -166,8 +166,8 @@ cdef class PreparedClaim:
             if self._listless.get(path, self) != wanted])
 
     cdef _Ready _planned(self, dict filter):
-        cdef asked a
-        asked_open(&a)
+        cdef bound_query a
+        bound_query_open(&a)
         try:
             kept = self._collection._cached_plan(filter, self._sort, 1, &a)
             if kept is None or not kept.is_plain():
@@ -178,7 +178,7 @@ cdef class PreparedClaim:
         except (IndexGone, SchemaError):
             return None  # the general way says what is wrong
         finally:
-            asked_close(&a)
+            bound_query_close(&a)
 
 
 cdef bytes TIME = bytes([TAG_TIME])
