@@ -64,17 +64,17 @@ from velocity._core.errors import (
     UniqueError,
     VelocityError,
 )
+from velocity.py.api.collection import Collection
+from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB, open
 from velocity.py.api.transaction import Transaction
 from velocity.py.backup.create import BackupReport
 from velocity.py.backup.repair import repair
 from velocity.py.backup.restore import restore
 from velocity.py.backup.verify import verify
-from velocity.py.client.connect import connect
 from velocity.py.config.cluster import ClusterConfig, Member
 from velocity.py.config.settings import Config
 from velocity.py.config.tls import TLSConfig
-from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency, StorageMode

@@ -186,4 +186,4 @@ def test_eventual_documents_reach_other_nodes_as_they_are(tmp_path):
                     logs.put(id, fields, ttl=3600 if id == "a" else None)
                 eventually(lambda: "logs" in other and state(other) == state(one))
         assert logs["a"].version > 20
-        eventually(lambda: not other._node.state.merger.merged_sequences)
+        eventually(lambda: not other._backend.node.state.merger.merged_sequences)

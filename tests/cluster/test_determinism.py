@@ -112,7 +112,7 @@ def test_a_rejected_output_changes_nothing(cluster, stage):
     db = cluster.nodes["n1"]
 
     def catalogs():
-        return [engine.list_collections() for engine in db._all_engines()]
+        return [engine.list_collections() for engine in db._backend.admin.engines()]
 
     before = catalogs()
     for source, target in (

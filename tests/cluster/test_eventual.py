@@ -74,7 +74,7 @@ def test_the_newest_write_stays_on_all_nodes(cluster):
         client["logs"].clear()
         assert len(client["logs"]) == 0
     converged(cluster, {})
-    notes = [db._node.state.eventual.clock_records("logs") for db in cluster.nodes.values()]
+    notes = [db._backend.node.state.eventual.clock_records("logs") for db in cluster.nodes.values()]
     eventually(lambda: not any(map(len, notes)))  # nothing is kept of what is gone
 
 
@@ -101,7 +101,9 @@ def test_a_node_that_writes_more_than_the_feed_keeps_sends_on(tmp_path):
         converged(cluster, {"a": {}})
         cluster.stop("n2")
         logs.put("b", {})
-        eventually(lambda: one._node.writes.calls() or not one.cluster.leader())  # its sender waits
+        eventually(
+            lambda: one._backend.node.writes.calls() or not one.cluster.leader()
+        )  # its sender waits
         for _ in range(40):
             logs.put("c", {"data": bytes(8 << 20)})
         logs.put("c", {"n": 1})
@@ -144,7 +146,7 @@ def test_documents_larger_than_an_entry(cluster):
         assert len(db["large"]["text"]["text"]) == 15 << 20
         assert len(db["large"]["names"]["list"]) == 250_000
         eventually(
-            lambda own=db._eventual.own: list(own.scan(prefix="piece/")) == []
+            lambda own=db._backend.eventual.own: list(own.scan(prefix="piece/")) == []
         )  # none is kept
     two["large"].delete("text")
     eventually(lambda: all("text" not in db["large"] for db in cluster.nodes.values()))
@@ -220,14 +222,14 @@ def test_texts_are_searched(cluster):
 def test_an_index_that_cannot_take_a_document_stops_no_node(cluster):
     one, two, _ = cluster.nodes.values()
     logs = one.create_collection("logs", consistency="eventual")
-    two._sender.stop()
+    two._backend.sender.stop()
     two["logs"].put("long", {"s": "x" * 2000})
     with pytest.raises(velocity.SchemaError, match="document long"):
         two["logs"].create_index("s")
     logs.create_index("s")
     logs.create_index("n")
-    join(two._sender._thread)
-    two._sender = Sender(two._node)
+    join(two._backend.sender._thread)
+    two._backend.sender = Sender(two._backend.node)
     logs.put("a", {"n": 1})
     converged(cluster, {"long": {"s": "x" * 2000}, "a": {"n": 1}})
     for db in cluster.nodes.values():

@@ -57,7 +57,7 @@ def test_each_thread_gets_its_own_answers(cluster):
         together(work)
         assert not wrong
         assert jobs["shared"]["n"] == sum(counts)
-        assert db._multiplexer._shared is not None, "no thread waited for another"
+        assert db._backend.multiplexer._shared is not None, "no thread waited for another"
 
 
 def test_reads_on_a_follower_share_a_connection_and_see_all(tmp_path):
@@ -79,7 +79,7 @@ def test_reads_on_a_follower_share_a_connection_and_see_all(tmp_path):
 
             together(work)
             assert right == [True] * THREADS * WRITES
-            assert len(db._pool._idle) <= 2
+            assert len(db._backend.pool._idle) <= 2
 
 
 def test_a_call_of_no_form_stops_no_node(cluster):
@@ -88,7 +88,7 @@ def test_a_call_of_no_form_stops_no_node(cluster):
         jobs.put("a", {})
         call = {"method": "update", "collection": ["jobs", jobs._number], "args": ["a", {}]}
         for wrong in ({"kwargs": 5}, {"args": 5}, {"collection": ["jobs"]}):
-            assert db._pool.exchange(CALL, encoded(call | wrong), False).kind == ERROR
+            assert db._backend.pool.exchange(CALL, encoded(call | wrong), False).kind == ERROR
         assert jobs.put("a", {}) == 2
 
 
@@ -114,9 +114,9 @@ def test_a_node_that_stops_still_hears_the_others(tmp_path, monkeypatch):
             jobs = db.create_collection("jobs", consistency="strong")
             with disk_stands_still("/n2/journal/"):
                 written = threads.submit(jobs.put, "a", {})
-                eventually(one._node.writes.calls)
+                eventually(one._backend.node.writes.calls)
                 stopped = threads.submit(cluster.stop, "n1")
-                join(one._server._thread)
+                join(one._backend.server._thread)
             assert written.result(DEADLINE) == 1
             stopped.result(DEADLINE)
 

@@ -62,7 +62,7 @@ def test_large_entries_do_not_pile_up(tmp_path, monkeypatch):
         files = cluster.nodes["n1"].create_collection("files", consistency="strong")
         for n in range(30):
             files.put("a", {"n": n, "data": bytes(30_000)})
-        log = cluster.nodes["n1"]._node._consensus.log
+        log = cluster.nodes["n1"]._backend.node._consensus.log
         eventually(lambda: sum(len(row.command) for row in log.entries) <= 2 * 100_000)
         cluster.stop("n1")
         assert cluster.start("n1")["files"]["a"]["n"] == 29

@@ -55,7 +55,9 @@ def test_what_a_follower_knows(tmp_path, monkeypatch):
             lambda: follower.cluster.lags().get(name, 9) < 1 and 0 < follower.stats().lag < 1
         )
         ahead = eventually(
-            lambda: (said := follower._node.peers.clock_offsets()) and len(said) == 2 and said
+            lambda: (
+                (said := follower._backend.node.peers.clock_offsets()) and len(said) == 2 and said
+            )
         )
         assert all(-1 < by <= 0 for by in ahead.values())
         assert follower.health().checks["clock"] == "ok"

@@ -75,7 +75,7 @@ def test_all_that_a_node_knew_have_gone(tmp_path):
         one = cluster.nodes["n1"]
         one.create_collection("jobs", consistency="strong").put("a", {})
         eventually(
-            lambda: cluster.nodes["n3"]._node.replica.members.cluster
+            lambda: cluster.nodes["n3"]._backend.node.replica.members.cluster
         )  # it knows which one it is of
         cluster.agree()
         cluster.stop("n3")
@@ -145,12 +145,12 @@ def test_a_node_that_was_added_is_not_told_otherwise(tmp_path):
     with Cluster(tmp_path, 2) as cluster:
         leader = eventually(cluster.nodes["n1"].cluster.leader)
         asked = next(db for name, db in cluster.nodes.items() if name != leader)
-        agree = asked._node.change_membership
+        agree = asked._backend.node.change_membership
 
         def agree_and_lose(*what):
             agree(*what)
             cluster.stop(leader)
 
-        asked._node.change_membership = agree_and_lose
+        asked._backend.node.change_membership = agree_and_lose
         asked.cluster.add_node("n3", f"127.0.0.1:{free_ports(1)[0]}")
         assert "n3" in roles(asked)

@@ -31,7 +31,7 @@ def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):
         leader = eventually(one.cluster.leader)
         others = [db for name, db in cluster.nodes.items() if name != leader]
         for db in others:
-            consensus = db._node._consensus
+            consensus = db._backend.node._consensus
             eventually(lambda it=consensus: it._SyncObj__raftElectionDeadline > it.clock() + 500)
         cluster.stop(leader)
         for db in others:
@@ -58,7 +58,7 @@ def test_a_read_on_a_follower_counts_once_for_the_cache(tmp_path):
         follower = eventually(
             lambda: [db for name, db in cluster.nodes.items() if db.cluster.leader() != name]
         )[0]
-        replica = follower._node.replica.db
+        replica = follower._backend.node.replica.db
 
         def hits_of_a_read():
             before = replica.stats().cache_hits
@@ -115,5 +115,5 @@ def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
         with pytest.raises(
             velocity.UnavailableError, match="not the 3 nodes that quorum_size asks for"
         ) as error:
-            cluster.nodes[leader]._node.await_acks(3, 0.1)
+            cluster.nodes[leader]._backend.node.await_acks(3, 0.1)
         assert error.value.outcome == "unknown"

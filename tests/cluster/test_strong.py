@@ -26,10 +26,10 @@ def cluster(tmp_path):
 def test_nodes_rest_while_they_are_led_and_have_applied_all(tmp_path):
     with Cluster(tmp_path, 2, timeout=60) as cluster:
         leader = eventually(cluster.nodes["n1"].cluster.leader)
-        (follower,) = [db._node for name, db in cluster.nodes.items() if name != leader]
+        (follower,) = [db._backend.node for name, db in cluster.nodes.items() if name != leader]
         cluster.nodes[leader].create_collection("jobs", consistency="strong").put("a", {})
         eventually(lambda: "jobs" in follower.replica.db and "a" in follower.replica.db["jobs"])
-        eventually(lambda: follower._idle and cluster.nodes[leader]._node._idle)
+        eventually(lambda: follower._idle and cluster.nodes[leader]._backend.node._idle)
         cluster.stop(leader)
         eventually(lambda: not follower._idle)
 
@@ -232,7 +232,7 @@ def test_calls_that_wait_do_not_keep_a_node(tmp_path, monkeypatch):
 
             thread = threading.Thread(target=write)
             thread.start()
-            eventually(one._node.writes.calls)
+            eventually(one._backend.node.writes.calls)
             cluster.stop("n1")
             join(thread)
             assert errors == ["unknown"]
@@ -285,9 +285,9 @@ def test_handles_outlast_a_snapshot(tmp_path):
         jobs = one.create_collection("jobs", consistency="strong")
         jobs.put("a", {})
         eventually(
-            lambda: jobs["a"].version and jobs._here is not None
+            lambda: jobs["a"].version and jobs._local is not None
         )  # which is read under a lease
-        with one._node._drive_lock:
-            one._node.replica.db.backup(tmp_path / "snapshot")
-            one._node.replica.install(str(tmp_path / "snapshot"))
+        with one._backend.node._drive_lock:
+            one._backend.node.replica.db.backup(tmp_path / "snapshot")
+            one._backend.node.replica.install(str(tmp_path / "snapshot"))
         assert jobs.put("a", {}) == jobs["a"].version == 2

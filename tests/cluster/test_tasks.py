@@ -27,7 +27,7 @@ async def opened(cluster, client):
         db = await stack.enter_async_context(
             aio.open(config.data_dir, cluster=config.cluster, **cluster.settings)
         )
-        node = db._sync._node
+        node = db._sync._backend.node
         if client:
             db = await stack.enter_async_context(aio.connect(config.cluster.listen, timeout=60))
         yield db, node
@@ -90,7 +90,7 @@ def test_the_writes_of_one_turn_share_an_entry(tmp_path):
     """Also when the node's own thread runs meanwhile."""
 
     async def write(db):
-        jobs, node = AsyncVelocityDB(db, Runner())["jobs"], db._node
+        jobs, node = AsyncVelocityDB(db, Runner())["jobs"], db._backend.node
 
         async def put(n):
             node._drive(wait=True)

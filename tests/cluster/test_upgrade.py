@@ -8,12 +8,15 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
+from dataclasses import replace
+
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.cluster.other_release import MARK  # noqa: E402
 from support.cluster.replacing import check, counted  # noqa: E402
 from support.waiting import eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
+from velocity.py.api.methods import METHODS
 from velocity.py.cluster.raft.members import MEMBERS, unpack_members  # noqa: E402
 from velocity.py.wire.values import encoded  # noqa: E402
 
@@ -86,13 +89,14 @@ def test_a_call_of_a_newer_release(tmp_path):
         one.create_collection("jobs", consistency="strong").put("a", {})
         with velocity.connect(cluster.addresses["n1"]) as client:
             with pytest.raises(velocity.QueryError, match="knows no call 'put_better'"):
-                client["jobs"]._call("put_better", "a", {"n": 1})
+                newer = replace(METHODS["put"], wire="put_better")
+                client._backend.send(newer, client["jobs"], ("a", {"n": 1}), {})
             assert client["jobs"].put("a", {}) == 2
         with pytest.raises(
             velocity.DatabaseClosedError,
             match="a newer release wrote 'put_better' .* upgrade this node",
         ):
-            one._node.write(
+            one._backend.node.write(
                 encoded({"method": "put_better", "collection": ["jobs", 1], "args": ["a", {}]}), 60
             )
         assert not one.health().ok and "has stopped" in one.health().checks["cluster"]

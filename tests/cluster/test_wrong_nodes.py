@@ -52,7 +52,7 @@ def test_a_node_that_names_a_member_of_another_cluster(tmp_path):
     with Cluster(tmp_path, 1) as cluster:
         one, mine = cluster.addresses["n1"], f"127.0.0.1:{port}"
         with start(tmp_path / "other", "o1", mine) as other:
-            eventually(lambda: other._node.replica.members.cluster)
+            eventually(lambda: other._backend.node.replica.members.cluster)
         with pytest.raises(
             velocity.ConfigError, match="is of another cluster than this node's directory"
         ):

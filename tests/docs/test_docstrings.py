@@ -12,7 +12,7 @@ import velocity
 
 
 @pytest.mark.parametrize(
-    "name", ["velocity", "velocity.py.embedded.collection", "velocity.py.schema.definition"]
+    "name", ["velocity", "velocity.py.api.collection", "velocity.py.schema.definition"]
 )
 def test_examples_are_right(name):
     module = importlib.import_module(name)

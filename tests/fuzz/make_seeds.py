@@ -131,7 +131,7 @@ def seed_wire():
         db.create_collection("users").put_many(
             [("a", {"n": 1, "s": "x"}), ("b", {"n": {"s": [1]}})]
         )
-        names, answers = RemoteNames("users", 1), FastPathHandler(db._engine)
+        names, answers = RemoteNames("users", 1), FastPathHandler(db._backend.engine)
         names.get("a").answer(answers.answer(16, names.get("a").payload))
         calls = {
             "get": names.get("a"),

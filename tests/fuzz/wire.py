@@ -46,7 +46,7 @@ def hot(data):
         users = db.create_collection("users")
         users.put("a", {"n": 1, "s": 2})
         try:
-            FastPathHandler(db._engine).answer(16 + kind % 2, payload)
+            FastPathHandler(db._backend.engine).answer(16 + kind % 2, payload)
         finally:
             for document in users.scan():
                 users.put(document.id, document.to_dict())

@@ -18,7 +18,8 @@ import velocity
 from support.processes.children import run_in_fork
 from support.processes.owner import Owner
 from support.waiting import DEADLINE, eventually, join, repeat_until, run_async, wait_until_set
-from velocity.py.embedded import filtered_writes, metadata
+from velocity.py.api import filtered_writes
+from velocity.py.embedded import metadata
 from velocity.py.values import ids
 from velocity.py.wire.frames import RESULT
 from velocity.py.wire.values import encoded
@@ -123,14 +124,14 @@ def test_a_fork_does_not_use_the_connections_of_its_parent(tmp_path, in_fork):
     ):
         users = db.create_collection("users")
         users.put("a", {"n": 1})
-        inherited = db._pool._idle[-1]
+        inherited = db._backend.pool._idle[-1]
 
         def child():
             assert users["a"]["n"] == users.find_one()["n"] == 1
             assert not inherited.open
 
         in_fork(child)
-        assert users["a"]["n"] == 1 and db._pool._idle == [inherited]
+        assert users["a"]["n"] == 1 and db._backend.pool._idle == [inherited]
 
 
 def test_asyncio_handles(directory, in_fork, waiting_threads):
@@ -181,11 +182,11 @@ def test_a_fork_leaves_the_multiplexed_connection_to_its_parent(tmp_path, in_for
     with Nodes(tmp_path) as nodes:
         nodes.start("n1")
         with nodes.connect() as db:
-            shared = db._multiplexer._connect(time.monotonic() + DEADLINE)
-            in_fork(db._multiplexer.close)
-            with db._multiplexer._pooled_call:  # the next call must share the connection
-                assert db._multiplexer.exchange(encoded({"method": "owner"}), True).kind == RESULT
-            assert db._multiplexer._shared is shared and not shared.stopping
+            shared = db._backend.multiplexer._connect(time.monotonic() + DEADLINE)
+            in_fork(db._backend.multiplexer.close)
+            with db._backend.multiplexer._pooled_call:  # the next call must share the connection
+                assert db._backend.multiplexer.exchange(encoded({"method": "owner"}), True).kind == RESULT
+            assert db._backend.multiplexer._shared is shared and not shared.stopping
 
 
 @contextmanager

@@ -14,7 +14,7 @@ from support.waiting import DEADLINE
 pytestmark = pytest.mark.skipif(find_spec("gevent") is None, reason="gevent is not installed")
 
 PATCH = "from gevent import monkey; monkey.patch_all()\n"
-IMPORT = "import velocity, velocity.py.shared.opening, velocity.py.server.server\n"
+IMPORT = "import velocity, velocity.py.shared.opening, velocity.py.server.serving\n"
 PROGRAM = """
 import gevent, os, sys
 from velocity.py.runtime import forks

@@ -6,7 +6,7 @@ import pytest
 
 import velocity
 from velocity import BatchOperation, QueryError
-from velocity.py.api.methods import only_reads
+from velocity.py.api.methods import METHODS
 
 
 def test_the_language_over_the_wire(served):
@@ -35,10 +35,10 @@ def test_the_language_over_the_wire(served):
 
 def test_a_pipeline_that_writes_is_no_read():
     assert (
-        only_reads("aggregate", [[{"$limit": 1}]])
-        and only_reads("aggregate", [[]])
-        and only_reads("find", [{}])
+        METHODS["aggregate"].only_reads([[{"$limit": 1}]])
+        and METHODS["aggregate"].only_reads([[]])
+        and METHODS["find"].only_reads([{}])
     )
     for last in ({"$out": "x"}, {"$merge": {"into": "x"}}):
-        assert not only_reads("aggregate", [[{"$limit": 1}, last]])
-    assert not only_reads("put", ["a", {}])
+        assert not METHODS["aggregate"].only_reads([[{"$limit": 1}, last]])
+    assert not METHODS["put"].only_reads(["a", {}])

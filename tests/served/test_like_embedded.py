@@ -167,7 +167,7 @@ def test_a_forgotten_handle_that_a_serving_thread_collects_releases_the_director
         owner.do("db.close()")
         heir.do("""
 import gc
-from velocity.py.server import server as serving
+from velocity.py.server import serving
 gc.disable()
 db["c"].put("b", {})
 del db
@@ -205,7 +205,7 @@ def test_a_write_in_flight_when_its_handle_is_closed_is_unknown(owner, tmp_path)
         c = db["c"]
         owner.pause()
         write = pool.submit(c.update, "a", {"$inc": {"n": 1}})
-        eventually(lambda: not db._pool._idle)
+        eventually(lambda: not db._backend.pool._idle)
         db.close()
         assert write.exception(DEADLINE).outcome == "unknown"
 

@@ -39,7 +39,7 @@ def server(db, tmp_path):
 
 def mailbox_of(remote):
     """Of the connection that was used last."""
-    return remote._pool._idle[-1].mailbox
+    return remote._backend.pool._idle[-1].mailbox
 
 
 def test_clients_of_this_machine_have_one(db, server):

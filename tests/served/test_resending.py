@@ -18,8 +18,8 @@ from support.processes.owner import Owner
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually, join
 from velocity._core.engine import ConnectionState
+from velocity.py.api import filtered_writes
 from velocity.py.client.connection import Connection
-from velocity.py.embedded import filtered_writes
 from velocity.py.server.backups import BackupStream
 from velocity.py.wire.frames import CALL, ERROR, RESULT, framed
 from velocity.py.wire.handshake import STOP_NOTICE
@@ -28,7 +28,7 @@ from velocity.py.wire.values import encoded
 # Makes the owner kill itself before or after it executes the first call that contains `word`.
 DIE = """
 import os, signal
-from velocity.py.server import server as serving
+from velocity.py.server import serving
 execute = serving.answer
 def answer(db, payload, session):
     if {word!r} in payload and not {after}:
@@ -107,7 +107,7 @@ def is_in(function_name):
 def test_a_put_that_the_owner_never_took_is_resent(owner, db):
     c = db["c"]
     c.put("a", {"n": 1})
-    mailbox = db._pool._idle[-1].mailbox
+    mailbox = db._backend.pool._idle[-1].mailbox
     owner.pause()
     sent = mailbox.count
     with ThreadPoolExecutor(1) as pool:
@@ -247,7 +247,7 @@ def test_a_watch_has_no_gap_while_servers_stop_under_load(tmp_path):
 
 def test_a_backup_that_a_stopping_server_cuts_off_is_not_reported_complete():
     with velocity.open() as db:
-        stream = BackupStream(nullcontext(db._engine), None)
+        stream = BackupStream(nullcontext(db._backend.engine), None)
         stream.close()
         with pytest.raises(velocity.UnavailableError, match="the backup was interrupted"):
             stream.read()

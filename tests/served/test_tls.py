@@ -130,7 +130,7 @@ def test_a_stopping_server_sends_its_notice():
     """Without it, a write that arrives just then has an unknown outcome."""
     with serving("node") as address:
         remote = velocity.connect(address, tls=certificates("node"))
-        (connection,) = remote._pool._idle
+        (connection,) = remote._backend.pool._idle
     with remote:
         assert connection.receive() == (0, ERROR, STOP_NOTICE)
 

@@ -27,7 +27,7 @@ from support.waiting import (
 )
 from velocity import UnavailableError
 from velocity._core.engine import FastPathHandler
-from velocity.py.api.methods import COLLECTION_CALLS
+from velocity.py.backends.direct import DirectCollection
 from velocity.py.client import pool
 from velocity.py.server import threads
 from velocity.py.server.dispatch import answer, answer_documents
@@ -120,7 +120,7 @@ def test_a_call_that_takes_long_does_not_keep_a_server(db, tmp_path, monkeypatch
         wait_until_set(ended)
         return len(users)
 
-    monkeypatch.setitem(COLLECTION_CALLS, "count", count)
+    monkeypatch.setattr(DirectCollection, "count", count)
     with (
         velocity.serve(db, f"unix:{tmp_path}/s") as server,
         velocity.connect(f"unix:{tmp_path}/s") as remote,
@@ -128,7 +128,7 @@ def test_a_call_that_takes_long_does_not_keep_a_server(db, tmp_path, monkeypatch
         asking = threading.Thread(
             target=lambda: pytest.raises(UnavailableError, remote["users"].count)
         )
-        remote._pool.timeout = 0
+        remote._backend.pool.timeout = 0
         asking.start()
         wait_until_set(begun)
         server.close()
@@ -165,7 +165,7 @@ def test_the_next_address_is_taken(db, tmp_path):
         assert remote["users"].put("b", {}) == 1
         servers["b"].close()
         os.unlink(tmp_path / "b")
-        remote._pool.timeout = 0
+        remote._backend.pool.timeout = 0
         with pytest.raises(UnavailableError, match="no server answers") as gone:
             remote["users"].put("c", {})
         assert gone.value.outcome == "not-applied"
@@ -198,7 +198,7 @@ class Unreliable:
         self.thread.start()
 
     def run(self):
-        answers = FastPathHandler(self.db._engine)
+        answers = FastPathHandler(self.db._backend.engine)
         while True:
             try:
                 connection = accept(self.listener)

@@ -24,7 +24,7 @@ from support.cluster.clusters import free_ports
 from support.waiting import eventually
 from velocity.py.aio.database import _opens
 from velocity.py.server.session import handle_of
-from velocity.py.shared.guest import SharedDatabase
+from velocity.py.shared.guest import SharedBackend, SharedPool, anchored
 
 CAPABILITIES = {
     "atomic": "compare_and_swap, find_one_and_*, pop and transactions",
@@ -108,7 +108,10 @@ def shared(settings) -> Iterator[Endpoint]:
         return
     with velocity.open(**{"share": True} | settings) as owner:
         # In the owner's process, open() would return a second handle of the owner.
-        guest = partial(SharedDatabase, owner.config)
+        def guest():
+            pool = SharedPool(anchored(owner.config))
+            return velocity.VelocityDB(backend=SharedBackend(owner.config, pool))
+
         yield Endpoint(guest, _opens(guest), has_servers=True, owner=owner)
 
 
@@ -180,7 +183,7 @@ BACKENDS = {
     backend.name: backend
     for backend in (
         Backend("embedded", embedded, MISSING),
-        Backend("traced", traced, MISSING),
+        Backend("traced", traced, MISSING | {"internals"}),
         Backend("served", served, CLIENT_LACKS),
         Backend("shared", shared, CLIENT_LACKS, DURABLE),
         *(
@@ -231,6 +234,6 @@ def engine_collection(collection):
             owner = db if owner is None else owner
             if owner.config.cluster is None:
                 return owner[name]
-            owner._node.read_barrier(60)
-            return handle_of(owner._node.replica.db, name, collection._number)
+            owner._backend.node.read_barrier(60)
+            return handle_of(owner._backend.node.replica.db, name, collection._number)
     return collection

@@ -15,10 +15,10 @@ from support.processes.children import TESTS
 from support.processes.programs import Program
 from support.waiting import DEADLINE, receive
 from velocity._core.engine import AGAIN, MAILBOX_PAYLOAD_MAX, WAITING, FastPathCall, RemoteNames
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.client.pool import Connection
-from velocity.py.embedded.collection import Collection
-from velocity.py.server.server import Server
+from velocity.py.server.serving import Server
 from velocity.py.wire.addresses import address_of, reachable
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.frames import ERROR, HELLO, WELCOME, Channel

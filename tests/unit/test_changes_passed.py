@@ -19,7 +19,7 @@ def test_passed_batches_are_left_out(tmp_path, small_segments, seed):
         reader = ChangeReader(jobs, passed=passed)
         for batch in range(60):
             ids = [f"{batch}.{n}" for n in range(chance.choice([1, 3, 256, 700]))]
-            sequence = db._engine.apply_sequenced(
+            sequence = db._backend.engine.apply_sequenced(
                 ("put", c, id, {}, None, None) for id in ids for c in (jobs, others)
             )
             if chance.random() < 0.6:

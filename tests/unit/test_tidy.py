@@ -103,6 +103,7 @@ def test_the_core_knows_nothing_above_it():
 
 def test_the_python_layer_uses_a_few_doors_of_the_core():
     doors = (
+        "arguments",
         "codec",
         "document",
         "engine",

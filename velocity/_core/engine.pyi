@@ -82,9 +82,7 @@ class Engine:
         """
     def apply(
         self,
-        ops: Iterable[
-            tuple[str, CollectionBase, str | None, Fields | None, TimeToLive | None, int | None]
-        ],
+        ops: Iterable[tuple[str, Any, str | None, Fields | None, TimeToLive | None, int | None]],
     ) -> list[int]:
         """Apply a batch, all or nothing; returns per op the new version.
 
@@ -114,6 +112,7 @@ class CollectionBase:
     def __init__(self, engine: Engine, name: str) -> None:
         """Raises NotFoundError when the engine has no such collection."""
     _moved: Any  # in a fork of an owner that shares: the handle in its place
+    _intercepts: bool
     @property
     def _engine(self) -> Engine: ...
     @property
@@ -121,7 +120,7 @@ class CollectionBase:
     @property
     def level(self) -> int: ...
     @property
-    def _dropped(self) -> bool: ...
+    def _stale(self) -> bool: ...
     @property
     def _number(self) -> int: ...
     @property
@@ -129,12 +128,7 @@ class CollectionBase:
     @property
     def _ready(self) -> bool: ...
     def _set_ready(self) -> None: ...
-    def _check_level(self, consistency: Any, write: bool) -> None: ...
-    def _apply_operators(
-        self, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
-    ) -> int: ...
-    def _swap_request(self, request: Any, consistency: Any) -> CASResult:
-        """Called when compare_and_swap is given a request for an id; overridden above."""
+    def _successor(self) -> Any: ...
     @overload
     def get(self, id: str, default: None = None, *, consistency: Any = None) -> Document | None: ...
     @overload
@@ -147,8 +141,7 @@ class CollectionBase:
         *,
         ttl: TimeToLive | None = None,
         consistency: Any = None,
-    ) -> int:
-        """Also insert(Document(id, fields)); so do put and replace."""
+    ) -> int: ...
     def put(
         self,
         id: str | Document,
@@ -177,8 +170,7 @@ class CollectionBase:
     def delete(self, id: str, *, consistency: Any = None) -> bool: ...
     def insert_many(
         self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Any = None
-    ) -> int:
-        """pairs: (id, fields) or Document."""
+    ) -> int: ...
     def put_many(
         self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Any = None
     ) -> int: ...
@@ -192,11 +184,7 @@ class CollectionBase:
         replace: bool = False,
         ttl: TimeToLive | None = None,
         consistency: Any = None,
-    ) -> CASResult:
-        """id: a str, or one CASRequest in place of the arguments up to ttl."""
-    def _bounds(
-        self, prefix: str | None, start: str | None, end: str | None
-    ) -> tuple[bytes, bytes | None]: ...
+    ) -> CASResult: ...
     def _ids(self, low: bytes = b"", high: bytes | None = None) -> list[str]: ...
     def _filter(self, spec: Mapping[str, Any]) -> Filter: ...
     def _count_filter(self, filter: Filter | Mapping[str, Any]) -> int: ...
@@ -210,7 +198,7 @@ class CollectionBase:
 class Scan(Iterator[Any]):
     """An iterator over the documents of a range, or over their ids alone.
 
-    low, high: the range, as _bounds gives it. limit: most to give, None: all. Threads may share a
+    low, high: the range in UTF-8, without high. limit: the maximum number. Threads may share a
     scan: each document goes to one of them.
     """
 
@@ -340,6 +328,7 @@ class QueryBase(QueryExecutor):
     @property
     def _usable(self) -> dict[None, Any]:
         """Of None: (version of the indexes, what plans may use)."""
+    def count(self, filter: Mapping[str, Any] | None = None, *, consistency: Any = None) -> int: ...
     def _count_cached(self, filter: Mapping[str, Any], monitored: bool = False) -> int | None:
         """How many documents match, by a kept plan; None: there is none."""
     def find(
@@ -405,6 +394,9 @@ class QueryBase(QueryExecutor):
         ttl: TimeToLive | None = None,
         merge: bool = False,
     ) -> Document | None: ...
+
+def as_pair(pair: Any) -> tuple[str, Fields]:
+    """An item of put_many as (id, fields). Raises SchemaError."""
 
 def simple_update_fields(document: Document, update: Any) -> dict[str, Any] | None:
     """The fields that $set and $inc give a document; None: there is more to the update, or
@@ -493,7 +485,7 @@ def evolve_schema(
 ) -> list[tuple[str, str]] | None: ...
 def fill_documents(collection: CollectionBase) -> int: ...
 def validated_fields(
-    collection: CollectionBase, id: str, fields: Mapping[str, Any], fill: bool
+    collection: CollectionBase, id: Any, fields: Any, fill: bool
 ) -> Mapping[str, Any]: ...
 def verify_directory(path: str) -> tuple[int, list[str]]: ...
 def fault_set(
@@ -591,7 +583,7 @@ def create_index(
 ) -> bool: ...
 def create_indexes(
     collection: CollectionBase,
-    definitions: list[tuple[str, list[tuple[str, int]], bool, Mapping[str, Any] | None]],
+    definitions: Sequence[tuple[str, list[tuple[str, int]], bool, Mapping[str, Any] | None]],
 ) -> None: ...
 def drop_index(collection: CollectionBase, name: str) -> bool: ...
 
@@ -727,12 +719,12 @@ def exchange(connection: Any, call: FastPathCall) -> Any: ...
 class FastPathClient:
     """Makes the calls of one collection that a server's core answers: quickly, or by `call`."""
 
-    db: Any
+    backend: Any
     known: tuple[bytes, RemoteNames] | None  # the instance of the server that was asked last
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any: ...
 
 class FastPathHandler:
-    """Answers hot calls for an open database, and raises what its own methods would."""
+    """FastPathHandler hot calls for an open database, and raises what its own methods would."""
     def __init__(self, engine: Engine) -> None: ...
     def answer(self, kind: int, payload: bytes) -> bytes: ...
 

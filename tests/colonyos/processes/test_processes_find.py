@@ -9,6 +9,7 @@ import pytest
 from support.colonyos.one_step import changes_of_one_step
 from support.colonyos.processes import SIZES, add, claim, ids, stored
 from velocity import QueryError, SchemaError
+from velocity.py.backends.direct import DirectCollection
 from velocity.py.colonyos import (
     CANCELLED,
     ENV,
@@ -342,9 +343,7 @@ def test_other_finders_by_index(filled):
 
 def test_counts_by_index_look_at_no_document(filled, monkeypatch):
     for way in ("_count_filter", "_count_plan"):  # which look at documents
-        monkeypatch.setattr(
-            f"velocity.py.colonyos.storage.store.Collection.{way}", None, raising=False
-        )
+        monkeypatch.setattr(DirectCollection, way, None)
     assert (
         filled.count_running_processes() == 60 == filled.count_running_processes_by_colony_name("c")
     )

@@ -232,6 +232,6 @@ def test_a_pipe_stays_one(tmp_path):
 def test_a_backup_for_a_client_ends_twice():
     """Its connection ends while the server closes."""
     with velocity.open() as db:
-        stream = BackupStream(nullcontext(db._engine), None)
+        stream = BackupStream(nullcontext(db._backend.engine), None)
         stream.close()
         stream.close()

@@ -292,7 +292,7 @@ def test_synced_writes_are_seen_when_they_are_on_disk(tmp_path):
 
 def test_one_engine_for_all_readers_of_a_process(owner, reader, tmp_path):
     with velocity.open(tmp_path / "data", read_only=True) as another:
-        assert another._engine.root is reader._engine.root
+        assert another._backend.engine.root is reader._backend.engine.root
     assert len(reader["users"]) == 2000
 
 
@@ -307,6 +307,6 @@ def test_refresh_elsewhere_does_nothing(tmp_path):
 
 def test_a_forgotten_reader_ends(owner, tmp_path):
     reader = velocity.open(tmp_path / "data", read_only=True)
-    engine = reader._engine.root
+    engine = reader._backend.engine.root
     del reader
     eventually(lambda: engine.closed)

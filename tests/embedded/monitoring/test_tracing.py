@@ -9,8 +9,7 @@ import pytest
 import velocity
 from support.processes.owner import Owner
 from velocity import BatchOperation, ConfigError, DuplicateKeyError
-from velocity.py.api.tracing import COLLECTION_CALLS, DATABASE_CALLS
-from velocity.py.embedded.collection import Collection
+from velocity.py.backends.direct import DirectCollection
 
 trace = pytest.importorskip("opentelemetry.sdk.trace")
 
@@ -87,14 +86,9 @@ def test_a_failed_call_records_only_the_type_of_its_error(spans, call):
 
 def test_others_make_none_and_have_the_plain_type(spans):
     with velocity.open() as db:
-        assert type(db.create_collection("users")) is Collection
+        assert type(db.create_collection("users")) is DirectCollection
         db["users"].put("a", {})
     assert spans() == ()
-
-
-def test_every_name_is_a_method():
-    assert all(callable(getattr(Collection, name)) for name in COLLECTION_CALLS)
-    assert all(callable(getattr(velocity.VelocityDB, name)) for name in DATABASE_CALLS)
 
 
 def test_without_the_library(monkeypatch):

@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 import velocity
-from velocity.py.embedded.collection import Collection
+from velocity.py.backends.direct import DirectCollection
 from velocity.py.embedded.planner.plan import Planner
 
 
@@ -112,8 +112,8 @@ def test_a_partial_index_is_used_only_where_it_has_all_that_can_match(jobs):
 def test_a_count_that_ranges_tell_is_no_scan_though_all_match(jobs, monkeypatch):
     jobs.create_index("kind")
     jobs.update_where({}, {"kind": 1})
-    monkeypatch.setattr(Collection, "_count_filter", None)
-    monkeypatch.setattr(Collection, "_count_plan", None)
+    monkeypatch.setattr(DirectCollection, "_count_filter", None)
+    monkeypatch.setattr(DirectCollection, "_count_plan", None)
     assert jobs.count({"kind": 1}) == len(jobs) == 400
 
 

@@ -89,7 +89,7 @@ class Cluster:
 
     def agree(self):
         """All nodes have the same documents, down to versions and times."""
-        replicas = [db._node.replica for db in self.nodes.values()]
+        replicas = [db._backend.node.replica for db in self.nodes.values()]
 
         def states():
             """None: an entry was applied meanwhile, on some node."""

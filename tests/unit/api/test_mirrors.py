@@ -58,7 +58,7 @@ def test_asyncio_has_it(kind, mirror):
 def test_help_shows_them():
     # From 3.13 on long signatures are broken over lines.
     text = "".join(pydoc.render_doc(VelocityDB, renderer=pydoc.plaintext).split()).replace("|", "")
-    assert "get(self,collection,id,default=None,*,consistency=None)" in text
+    assert "get(self,collection,id:'str',default:'Any'=None,*,consistency:'Level'=None)" in text
     assert "compare_and_swap(self,collection" in text
 
 

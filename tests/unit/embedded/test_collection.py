@@ -8,8 +8,10 @@ import pytest
 
 import velocity
 from support.waiting import join
-from velocity import Collection, ConsistencyError, NotFoundError, QueryError
-from velocity.py.embedded.collection import CHUNK
+from velocity import ConsistencyError, NotFoundError, QueryError
+from velocity.py.api import filtered_writes
+from velocity.py.api.bulk import DELETE_CHUNK as CHUNK
+from velocity.py.backends.direct import DirectCollection
 
 
 @pytest.fixture
@@ -136,7 +138,7 @@ def test_handles_come_and_go_with_their_collection(db, users):
 
 def test_pop_returns_what_it_deleted(users, monkeypatch):
     """Another writes between pop's read and its delete: pop must not lose that write."""
-    delete = Collection._delete_exactly
+    delete = filtered_writes.delete_if_unchanged
     rivals = [{"n": 2}]
 
     def delete_after_rival(self, document):
@@ -144,7 +146,7 @@ def test_pop_returns_what_it_deleted(users, monkeypatch):
             self.put(document.id, rivals.pop())
         return delete(self, document)
 
-    monkeypatch.setattr(Collection, "_delete_exactly", delete_after_rival)
+    monkeypatch.setattr(filtered_writes, "delete_if_unchanged", delete_after_rival)
     users.put("a", {"n": 1})
     assert users.pop("a")["n"] == 2
     assert "a" not in users
@@ -155,7 +157,7 @@ def test_a_handle_made_while_its_collection_is_dropped_is_not_given_out(db, user
     db.create_collection("jobs")
 
     def make(engine, name):
-        handle = Collection(engine, name)
+        handle = DirectCollection(engine, name)
         if moments:
             moments.pop()()
         return handle
@@ -165,8 +167,8 @@ def test_a_handle_made_while_its_collection_is_dropped_is_not_given_out(db, user
         db.create_collection("users").put("a", {})
 
     moments = []
-    monkeypatch.setattr(db, "_collection_type", make)
-    db._engine.create_collection("users", 0)
+    monkeypatch.setattr(db._backend, "_collection_type", make)
+    db._backend.engine.create_collection("users", 0)
     moments.append(drop_and_make)
     users = db["users"]
     assert users["a"].version == 1 and db["users"] is users

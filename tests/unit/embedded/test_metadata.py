@@ -48,13 +48,13 @@ def test_what_is_no_metadata_is_refused():
 
 def test_created_with_changed_and_gone(users, db):
     assert read_metadata(users) == {}
-    db._engine.create_collection("described", 0, pack(METADATA))
+    db._backend.engine.create_collection("described", 0, pack(METADATA))
     described = db["described"]
     assert read_metadata(described) == METADATA
     change_metadata(described, lambda m: m.pop("schema"))
     assert read_metadata(described) == {"indexes": METADATA["indexes"]}
     change_metadata(described, dict.clear)
-    assert db._engine.metadata(described) == b""
+    assert db._backend.engine.metadata(described) == b""
     db.drop_collection("described")
     with pytest.raises(NotFoundError):
         change_metadata(described, lambda m: m.update(METADATA))
@@ -66,7 +66,7 @@ def test_kept_across_reopening(durable):
     db = durable.open()
     users = db.create_collection("users")
     change_metadata(users, lambda m: m.update(METADATA))
-    db._engine.create_collection("others", 0, pack({"a": 1}))
+    db._backend.engine.create_collection("others", 0, pack({"a": 1}))
     for _ in range(2):
         db = durable.reopen(db)
         assert read_metadata(db["users"]) == METADATA
@@ -110,12 +110,12 @@ def test_bounds_and_damage(users, db):
     with pytest.raises(SchemaError, match="at most 1048576 bytes"):
         change_metadata(users, lambda m: m.update(text="x" * (1 << 20)))
     with pytest.raises(SchemaError, match="at most 1048576 bytes"):
-        db._engine.create_collection("large", 0, bytes((1 << 20) + 1))
+        db._backend.engine.create_collection("large", 0, bytes((1 << 20) + 1))
     assert "large" not in db.list_collections()
-    db._engine.set_metadata(users, bytes(1 << 20))
+    db._backend.engine.set_metadata(users, bytes(1 << 20))
     with pytest.raises(CorruptionError, match="'users' cannot be read"):
         read_metadata(users)
-    db._engine.set_metadata(users, b"")
+    db._backend.engine.set_metadata(users, b"")
 
 
 def test_changes_by_many_threads_are_all_kept(users):
@@ -138,4 +138,4 @@ def test_closed():
     with pytest.raises(velocity.DatabaseClosedError):
         read_metadata(users)
     with pytest.raises(velocity.DatabaseClosedError):
-        db._engine.set_metadata(users, b"x")
+        db._backend.engine.set_metadata(users, b"x")

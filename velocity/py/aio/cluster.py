@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from velocity.py.aio.wrappers import Mirror
+from velocity.py.aio.wrappers import AsyncWrapper
 from velocity.py.aio.wrappers import waits as _wait
 from velocity.py.api.cluster import Cluster
 from velocity.py.config.cluster import Member
 
 
-class AsyncCluster(Mirror[Cluster]):
+class AsyncCluster(AsyncWrapper[Cluster]):
     """The nodes that are one database; its methods are coroutines."""
 
     __slots__ = ()

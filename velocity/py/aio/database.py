@@ -13,13 +13,13 @@ import asyncio
 import functools
 import os
 from collections.abc import AsyncIterator, Callable, Generator, Mapping
-from types import SimpleNamespace, TracebackType
+from types import TracebackType
 from typing import Any, ParamSpec, TypeVar, overload
 
 from velocity.py.aio.cluster import AsyncCluster
 from velocity.py.aio.multiplexed import runner_of
 from velocity.py.aio.typed import AsyncTypedCollection
-from velocity.py.aio.wrappers import Mirror, streamed
+from velocity.py.aio.wrappers import AsyncWrapper, streamed
 from velocity.py.aio.wrappers import claims as _claim
 from velocity.py.aio.wrappers import lists as _listed
 from velocity.py.aio.wrappers import reads as _read
@@ -28,13 +28,14 @@ from velocity.py.aio.wrappers import waits as _wait
 from velocity.py.aio.wrappers import watches as _watch
 from velocity.py.aio.wrappers import writes as _write
 from velocity.py.api import database as sync
+from velocity.py.api.backend import Capabilities
+from velocity.py.api.collection import Collection
+from velocity.py.api.connect import connect as sync_connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.memoize import memoize as _memoize
 from velocity.py.api.transaction import Transaction
 from velocity.py.backup.verify import verify as sync_verify
-from velocity.py.client.connect import connect as sync_connect
 from velocity.py.config.settings import Config
-from velocity.py.embedded.collection import Collection
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.results import VerifyReport
@@ -45,7 +46,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class AsyncCollection(Mirror[Collection]):
+class AsyncCollection(AsyncWrapper[Collection]):
     """A collection's handle whose methods are coroutines."""
 
     __slots__ = ()
@@ -122,7 +123,7 @@ class AsyncCollection(Mirror[Collection]):
     put_arrow = _wait(Collection.put_arrow)
 
 
-class AsyncTransaction(Mirror[Transaction]):
+class AsyncTransaction(AsyncWrapper[Transaction]):
     """A transaction for an `async with` block; one task at a time uses it."""
 
     __slots__ = ()
@@ -160,7 +161,7 @@ class AsyncTransaction(Mirror[Transaction]):
     count = _wait(Transaction.count)
 
 
-class AsyncVelocityDB(Mirror[VelocityDB]):
+class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """An open database whose methods are coroutines; made by `velocity.aio.open`."""
 
     __slots__ = ("_collections",)
@@ -168,11 +169,9 @@ class AsyncVelocityDB(Mirror[VelocityDB]):
     def __init__(self, db: VelocityDB, runner: Runner) -> None:
         super().__init__(db, runner)
         self._collections: dict[str, AsyncCollection] = {}
-        # A node's calls may wait for other nodes, wherever its own documents are.
-        side: Any = getattr(db, "_replicated", db)
-        runner.serve(side._engine)
-        if hasattr(side, "_writes"):  # calls of one task run on several threads
-            side._writes = SimpleNamespace(count=0)
+        runner.reads_may_wait = db.capabilities.reads_may_wait
+        runner.writes_may_wait = db.capabilities.writes_may_wait
+        db._backend.prepare_for_tasks()
 
     async def __aenter__(self) -> AsyncVelocityDB:
         self._sync.__enter__()
@@ -192,6 +191,10 @@ class AsyncVelocityDB(Mirror[VelocityDB]):
     @property
     def config(self) -> Config:
         return self._sync.config
+
+    @property
+    def capabilities(self) -> Capabilities:
+        return self._sync.capabilities
 
     @property
     def closed(self) -> bool:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import Generic, TypeVar
 
-from velocity.py.aio.wrappers import Mirror, reads, scans, streamed, waits, writes
+from velocity.py.aio.wrappers import AsyncWrapper, reads, scans, streamed, waits, writes
 from velocity.py.api.typed import TypedCollection
 
 T = TypeVar("T")
 
 
-class AsyncTypedCollection(Mirror[TypedCollection[T]], Generic[T]):
+class AsyncTypedCollection(AsyncWrapper[TypedCollection[T]], Generic[T]):
     """A collection whose documents are instances of a program's own type."""
 
     __slots__ = ()

@@ -24,10 +24,10 @@ S = TypeVar("S", covariant=True)
 
 SOON = 256  # documents that a scan gives at once, before others on the loop have their turn
 
-Async = Callable[Concatenate["Mirror[S]", P], Coroutine[Any, Any, T]]
+Async = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
 
 
-class Mirror(Generic[S]):
+class AsyncWrapper(Generic[S]):
     """A synchronous object and where its calls run."""
 
     __slots__ = ("_runner", "_sync")
@@ -37,7 +37,7 @@ class Mirror(Generic[S]):
         self._runner = runner
 
 
-def _of(mirror: Mirror[S], method: Callable[Concatenate[S, P], T]) -> Callable[P, T]:
+def _of(mirror: AsyncWrapper[S], method: Callable[Concatenate[S, P], T]) -> Callable[P, T]:
     """The method of this name that the synchronous object has, which may be served elsewhere."""
     bound: Callable[P, T] = getattr(mirror._sync, method.__name__)
     return bound
@@ -53,7 +53,7 @@ def _named(call: Any, method: Any) -> None:
 def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     name = method.__name__
 
-    async def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if self._runner.reads_may_wait:
             done: T = await self._runner.begin(self._sync, name, args, kwargs)
         else:
@@ -67,7 +67,7 @@ def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
 def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     name = method.__name__
 
-    async def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if self._runner.writes_may_wait:
             done: T = await self._runner.begin(self._sync, name, args, kwargs)
         else:
@@ -79,7 +79,7 @@ def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
 
 
 def waits(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    async def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         return await self._runner.wait(_of(self, method), *args, **kwargs)
 
     _named(call, method)
@@ -92,7 +92,7 @@ def claims(
 ) -> Async[S, P, Document | None]:
     """soon: does the same if it takes no time; otherwise it does nothing and returns None."""
 
-    async def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> Document | None:
+    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> Document | None:
         if not self._runner.writes_may_wait:
             found = _of(self, soon)(*args, **kwargs)
             if found is not None:
@@ -108,7 +108,7 @@ def lists(
 ) -> Async[S, P, list[Any]]:
     """A view of the collection, read whole into a list."""
 
-    async def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> list[Any]:
+    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> list[Any]:
         def read() -> list[Any]:
             return list(_of(self, method)(*args, **kwargs))
 
@@ -120,10 +120,10 @@ def lists(
 
 def scans(
     method: Callable[Concatenate[S, P], Iterator[T]],
-) -> Callable[Concatenate[Mirror[S], P], AsyncIterator[T]]:
+) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncIterator[T]]:
     """An asynchronous iterator of a scan."""
 
-    async def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncIterator[T]:
+    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncIterator[T]:
         scan = await self._runner.wait(_of(self, method), *args, **kwargs)
         async for document in streamed(scan, self._runner):
             yield document
@@ -144,10 +144,10 @@ async def streamed(scan: Any, runner: Runner) -> AsyncIterator[Any]:
 
 def watches(
     method: Callable[Concatenate[S, P], Watch],
-) -> Callable[Concatenate[Mirror[S], P], AsyncWatch]:
+) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncWatch]:
     """An asynchronous iterator of changes."""
 
-    def call(self: Mirror[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncWatch:
+    def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncWatch:
         return AsyncWatch(_of(self, method)(*args, **kwargs), self._runner.wait)
 
     _named(call, method)

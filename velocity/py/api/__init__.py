@@ -1,1 +1,1 @@
-"""What programs hold: the database, transactions, batches, typed collections."""
+"""The public handles (VelocityDB, Collection, Transaction) and the Backend interface below them."""

@@ -17,8 +17,8 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import plain
+from velocity.py.api.backend import Op
 from velocity.py.api.batch_transaction import BatchTransaction
-from velocity.py.api.transaction import Op
 from velocity.py.language.id_field import ID
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import equalities, new_document
@@ -103,11 +103,11 @@ def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -
     def ops() -> Iterator[Op]:
         nonlocal position
         for op in batch:
-            yield op.kind, db.collection(op.collection), op.id, op.fields, op.ttl, None
+            yield op.kind, db._handle(op.collection), op.id, op.fields, op.ttl, None
             position += 1
 
     try:
-        return db._engine.apply(chain(checks, ops()))[len(checks) :]
+        return db._backend.apply(chain(checks, ops()))[len(checks) :]
     except (NotFoundError, DuplicateKeyError) as error:
         if position < len(batch):
             raise at_position(error, position) from None

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
+from velocity.py.api.collection import Collection
 from velocity.py.api.transaction import Transaction
 
 if TYPE_CHECKING:
@@ -27,6 +28,9 @@ class BatchTransaction(Transaction):
         super().__init__(db)
         self._matched: dict[tuple[str, str], int] = {}  # the stamps of those documents
         self._origins: dict[int, int] = {}  # position of a write -> that of its batch operation
+
+    def _handle(self, name: str) -> Collection:
+        return self._db._handle(name)  # the backend has accepted the batch's collections
 
     def require(self, collection: str, id: str) -> None:
         """Make the commit depend on a document that an operation names by its id."""

@@ -1,7 +1,7 @@
-"""VelocityDB: one open database, and the functions that open and verify one.
+"""VelocityDB: an open database on any Backend, and the function that opens one.
 
-It holds the engine, hands out collection handles (one per name, kept) and has every method of
-Collection with the collection's name first. Any thread may use it.
+It caches one collection handle per name, and has every method of Collection with the collection's
+name as the first argument. Any thread may use it.
 """
 
 from __future__ import annotations
@@ -9,17 +9,11 @@ from __future__ import annotations
 import functools
 import inspect
 import os
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
+from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 
-from velocity._core.engine import (
-    CASResult,
-    QueryResult,
-    count_calls,
-    directory_owner,
-)
+from velocity._core.engine import QueryResult
 from velocity._core.errors import (
     ConfigError,
     ConsistencyError,
@@ -27,98 +21,77 @@ from velocity._core.errors import (
     QueryError,
     SchemaError,
 )
-from velocity._core.foreign import Fields, TimeToLive
-from velocity.py.api.backends import load_backend
+from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.batch import apply_batch
+from velocity.py.api.cluster import Cluster
+from velocity.py.api.collection import Collection
+from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.memoize import memoize
+from velocity.py.api.methods import Call, Method, intercepted
+from velocity.py.api.registry import backend_for_config
 from velocity.py.api.signatures import method_signature
+from velocity.py.api.tracing import Tracer
 from velocity.py.api.transact import transact
 from velocity.py.api.transaction import Transaction
 from velocity.py.api.typed import TypedCollection
-from velocity.py.backup.create import BackupReport, backup
-from velocity.py.config.settings import NAME_LEASE, Config, consistency_setting, seconds_setting
-from velocity.py.embedded.collection import Collection
-from velocity.py.embedded.evolve import first_metadata, make_ready
-from velocity.py.embedded.follower import refresh
-from velocity.py.embedded.metadata import pack
-from velocity.py.embedded.opening import close_handle, open_handle
-from velocity.py.embedded.search.index import drop_index
-from velocity.py.monitoring.alarms import ClockWatch
-from velocity.py.monitoring.status import Monitoring
+from velocity.py.backup.create import BackupReport
+from velocity.py.config.settings import Config, consistency_setting, seconds_setting
+from velocity.py.monitoring.metrics import Metrics
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.query import Query
-from velocity.py.records.results import CASRequest, Compare, TransactResult
-from velocity.py.runtime.shutdown import end_daemons_quietly
+from velocity.py.records.results import Compare, Health, Stats, TransactResult
 from velocity.py.runtime.threads import native_lock
 from velocity.py.schema.definition import Schema, schema_of
-
-if TYPE_CHECKING:
-    from velocity.py.api.cluster import Cluster
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def _of(
+def _by_name(
     method: Callable[Concatenate[Collection, P], T],
 ) -> Callable[Concatenate[VelocityDB, str, P], T]:
-    """The Collection's method as one of the database, the collection's name first."""
+    """A method of Collection as one of the database, with the collection's name first."""
+    name = method.__name__
 
     def call(self: VelocityDB, collection: str, *args: P.args, **kwargs: P.kwargs) -> T:
-        return method(self.collection(collection), *args, **kwargs)
+        result: T = getattr(self[collection], name)(*args, **kwargs)
+        return result
 
-    name = method.__name__
     call.__name__, call.__qualname__ = name, f"VelocityDB.{name}"
-    text = inspect.getdoc(getattr(Collection, name)) or ""
-    call.__doc__ = f"Collection.{name} of the collection named.\n\n{text}".rstrip()
+    text = inspect.getdoc(method) or ""
+    call.__doc__ = f"Collection.{name} of the named collection.\n\n{text}".rstrip()
     call.__signature__ = method_signature(  # type: ignore[attr-defined]
         method, first=("self", "collection")
     )
-    return call  # type: ignore[return-value]  # names may be given, which Concatenate cannot say
+    return call  # type: ignore[return-value]  # Concatenate cannot express keyword arguments
 
 
-class VelocityDB(Monitoring):
+class VelocityDB:
     """An open database, as `velocity.open` returns it: `db["users"]` is a collection, and
-    `db.get("users", "ada")` a document. Close it, or use it in a `with` block."""
+    `db.get("users", "ada")` a document. Close it, or use it in a `with` block.
 
-    _collection_type: Any = Collection
+    backend: an open Backend to use instead of a config; closing the database closes it. tracing:
+    as in Config.
+    """
 
-    def __new__(cls, config: Config | None = None, *args: Any) -> VelocityDB:
-        if cls is VelocityDB and isinstance(config, Config) and config.cluster is not None:
-            cls = load_backend("cluster")
-        if cls is VelocityDB and isinstance(config, Config) and config.data_dir is not None:
-            if os.path.exists(os.path.join(config.data_dir, "replicated", "MANIFEST")):
-                cls = load_backend("offline-node")
-        return object.__new__(cls)
+    _intercepts = True
 
-    def __init__(self, config: Config | None = None) -> None:
+    def __init__(
+        self, config: Config | None = None, *, backend: Backend | None = None, tracing: bool = False
+    ) -> None:
+        if backend is not None and config is not None:
+            raise ConfigError("pass either a config or a backend, not both")
         if config is None:
             config = Config()
         if not isinstance(config, Config):
             raise ConfigError(f"config: wants a Config, not {type(config).__name__}")
-        if not config.share:
-            self._open(config)
-            return
-        load_backend("shared")(self, config)
-
-    def _open(self, config: Config) -> None:
-        """Have the database in this process."""
-        self.config = config
-        self._engine = open_handle(config)
-        self._engine.default = config.default
-        if config.slow_query is not None:
-            count_calls(self._engine, config.slow_query)
-        self._opened = time.monotonic()
-        self._told, self._certificates, self._clock = {}, set(), ClockWatch()
-        self._servers = []
-        self._handles: dict[str, Collection] = {}
+        self._tracer = Tracer() if tracing or config.tracing else None
+        self._opened = backend_for_config(config) if backend is None else backend
+        self._handles: dict[str, Collection] = {}  # the backend's own
+        self._public = self._handles if self._tracer is None else {}  # what the program gets
         self._handles_lock = native_lock()  # held to change them; never across a call
-        if config.tracing:
-            from velocity.py.api.tracing import trace  # it needs a library
-
-            trace(self)
 
     def __enter__(self) -> VelocityDB:
         self._check_open()
@@ -133,32 +106,49 @@ class VelocityDB(Monitoring):
         self.close()
 
     def __repr__(self) -> str:
-        where = self.config.data_dir or "memory"
-        state = "closed" if self.closed else self.config.storage_mode.value
-        return f"<velocity.VelocityDB {where!r}, {state}>"
+        return f"<velocity.VelocityDB {self._backend}>"
+
+    @property
+    def _backend(self) -> Backend:
+        return self._opened.current()
+
+    def _intercept(
+        self,
+        method: Method,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+    ) -> Any:
+        call, run = Call(method, self, args, kwargs, function), self._backend.intercept
+        return run(call) if self._tracer is None else self._tracer.trace(call, run)
+
+    def _check_open(self) -> None:
+        self._backend.apply(())  # a backend that cannot be used rejects even an empty batch
+
+    @property
+    def config(self) -> Config:
+        """The settings of the database. For a client, those of the server."""
+        return self._backend.config
+
+    @property
+    def capabilities(self) -> Capabilities:
+        """The optional features that this database's backend supports."""
+        return self._backend.capabilities
 
     @property
     def closed(self) -> bool:
         """Whether this handle was closed."""
-        return self._engine.closed
+        return self._backend.closed
 
     def close(self) -> None:
         """Close this handle. Closing the last handle of a directory syncs all writes and releases
-        the directory. Idempotent."""
-        for server in list(self._servers):
-            server.close()
-        end_daemons_quietly()
-        close_handle(self._engine)
+        the directory. A served database stays open on its server. Idempotent."""
+        self._backend.close()
         self._forget_handles(list(self._handles))
 
-    def _check_open(self) -> None:
-        self._engine.apply(())  # nothing, which an engine that may not be used refuses, too
+    # --- collections ---
 
-    def _forget_handles(self, names: list[str]) -> None:
-        with self._handles_lock:
-            for name in names:
-                self._handles.pop(name, None)
-
+    @intercepted
     def create_collection(
         self,
         name: str,
@@ -167,122 +157,122 @@ class VelocityDB(Monitoring):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
     ) -> Collection:
-        """Make a collection. Raises DuplicateKeyError when it exists, unless if_not_exists.
+        """Create a collection. Raises DuplicateKeyError if it exists, unless if_not_exists.
 
-        schema: what its documents must be like, a Schema or its dict. An existing collection must
+        schema: a Schema or its dict, which the documents must satisfy. An existing collection must
         have the same schema (SchemaError).
         """
         wanted = None if schema is None else schema_of(schema)
-        level = self.config.default_consistency
-        if consistency is not None:
-            level = consistency_setting("consistency", consistency)
-        if self._engine.create_collection(name, level.level, pack(first_metadata(wanted))):
-            return self.collection(name)
+        level = None if consistency is None else consistency_setting("consistency", consistency)
+        if self._backend.create_collection(name, wanted, level):
+            self._refresh_handle(name)
+            return self[name]
         if not if_not_exists:
             raise DuplicateKeyError(f"there is a collection {name!r} already")
-        collection = self.collection(name)
-        if consistency is not None and collection.consistency is not level:
+        collection = self._refresh_handle(name)
+        if level is not None and collection.consistency is not level:
             raise ConsistencyError(
                 f"collection {name!r} is {collection.consistency.value}, not {level.value}"
             )
         if wanted is not None and collection.schema != wanted:
             raise SchemaError(f"collection {name!r} has another schema; evolve changes it")
-        return collection
+        return self[name]
 
     @overload
     def collection(self, name: str, type: None = None) -> Collection: ...
     @overload
     def collection(self, name: str, type: type[T]) -> TypedCollection[T]: ...
     def collection(self, name: str, type: Any = None) -> Any:
-        """The collection's handle. Raises NotFoundError when there is none.
+        """Return a collection's handle. Raises NotFoundError if there is none.
 
         type: a dataclass, pydantic model, msgspec Struct or TypedDict; documents are then instances
         of it.
         """
-        if type is not None:
-            return TypedCollection(self._handle(name), type)
-        return self._handle(name)
-
-    def _handle(self, name: str) -> Collection:
-        before = self._handles.get(name) if isinstance(name, str) else None
-        if before is not None and not before._dropped:
-            return before
-        handle: Collection = self._collection_type(self._engine, name)
-        make_ready(handle)
-        with self._handles_lock:
-            known = self._handles.get(name)
-            if known is not None and not known._dropped:
-                return known
-            self._handles[name] = handle
-        return handle
+        return self[name] if type is None else TypedCollection(self[name], type)
 
     def __getitem__(self, name: str) -> Collection:
-        return self.collection(name)
+        known = self._public.get(name) if isinstance(name, str) else None
+        if known is not None and not known._stale:
+            return known
+        handle = self._refresh_handle(name)
+        return self._public.get(name, handle)  # another thread may have dropped it since
+
+    def _handle(self, name: str) -> Collection:
+        """The backend's own handle, which its primitives take. It is never traced."""
+        known = self._handles.get(name) if isinstance(name, str) else None
+        return self._refresh_handle(name) if known is None or known._stale else known
+
+    def _refresh_handle(self, name: str) -> Collection:
+        """Ask the backend. A cached handle stays if it belongs to the same collection, or if
+        another thread has cached it in the meantime."""
+        before = self._handles.get(name) if isinstance(name, str) else None
+        handle = self._backend.collection(name)
+        with self._handles_lock:
+            known = self._handles.get(name)
+            if known is not None and (known is not before or _identity(known) == _identity(handle)):
+                return known
+            self._handles[name] = handle
+            if self._tracer is not None:
+                self._public[name] = ProxyCollection(handle, self._tracer.trace)
+        return handle
+
+    def _forget_handles(self, names: list[str]) -> None:
+        with self._handles_lock:
+            for name in names:
+                self._handles.pop(name, None)
+                self._public.pop(name, None)
 
     def __contains__(self, name: object) -> bool:
-        return name in self._engine.list_collections()
+        return name in self.list_collections()
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.list_collections())
 
+    @intercepted
     def drop_collection(self, name: str) -> None:
-        """Drop a collection with its documents. Raises NotFoundError when there is none."""
-        number = self.collection(name)._number
-        dropped = self._engine.drop_collection(name)
-        self._forget_handles([name])
-        drop_index(self._engine, number)
-        if self._servers or self.config.share:
-            time.sleep(NAME_LEASE)
-        if not dropped:
-            self.collection(name)  # another dropped it first: raises
+        """Drop a collection with its documents. Raises NotFoundError if there is none."""
+        try:
+            self._backend.drop_collection(name)
+        finally:
+            self._forget_handles([name] if isinstance(name, str) else [])
 
     def list_collections(self) -> list[str]:
-        """Names of all collections, sorted."""
-        return self._engine.list_collections()
+        """Return the names of all collections, sorted."""
+        return self._backend.list_collections()
 
     _ipython_key_completions_ = list_collections
 
+    # --- several documents in one step ---
+
+    @intercepted
     def batch(self, operations: Iterable[BatchOperation]) -> list[int]:
-        """Apply all operations or none. Returns the new version of each; for a delete, 1 if the
-        document was there."""
+        """Apply all operations atomically. Return the new version of each; for a delete, 1 if the
+        document existed."""
         return apply_batch(self, operations)
 
+    @intercepted
     def transaction(self) -> Transaction:
-        """A serializable transaction, for a `with` block; ConflictError at its end: run again."""
+        """Begin a serializable transaction, for a `with` block. If the block's end raises
+        ConflictError, run it again."""
         self._check_open()
         return Transaction(self)
 
+    @intercepted
     def transact(
         self,
         compare: Iterable[Compare | Mapping[str, Any]] = (),
         then: Iterable[BatchOperation] = (),
         otherwise: Iterable[BatchOperation] = (),
     ) -> TransactResult:
-        """One atomic step: `then` when all comparisons hold, `otherwise` when one does not."""
+        """Atomically apply `then` if all comparisons hold, and `otherwise` if one does not."""
         self._check_open()
         return transact(self, compare, then, otherwise)
 
-    def compare_and_swap(
-        self,
-        collection: str,
-        id: str | CASRequest,
-        expected: Fields | None = None,
-        value: Fields | None = None,
-        expected_version: int | None = None,
-        replace: bool = False,
-        ttl: TimeToLive | None = None,
-        consistency: Consistency | str | None = None,
-    ) -> CASResult:
-        """Collection.compare_and_swap of the collection named."""
-        return self.collection(collection).compare_and_swap(
-            id, expected, value, expected_version, replace, ttl, consistency
-        )
-
     def query(self, query: Query, *, consistency: Consistency | str | None = None) -> QueryResult:
-        """Collection.find with the arguments in one object."""
+        """Collection.find, with the arguments in one object."""
         if not isinstance(query, Query):
             raise QueryError(f"query: wants a Query, not {type(query).__name__}")
-        return self.collection(query.collection).find(
+        return self[query.collection].find(
             query.filter,
             query.sort,
             query.limit,
@@ -291,31 +281,37 @@ class VelocityDB(Monitoring):
             consistency=consistency,
         )
 
+    memoize = memoize
+
+    # --- administration ---
+
     @property
     def cluster(self) -> Cluster:
         """The cluster that this node belongs to. Raises ConfigError if there is none."""
-        raise ConfigError("this database is no node of a cluster: cluster=ClusterConfig(...)")
-
-    def flush(self) -> None:
-        """Return when every earlier write is on disk."""
-        self._engine.flush()
-
-    def refresh(self, timeout: float = 5.0) -> None:
-        """With read_only: wait until this handle sees everything that any process has written so
-        far. Raises UnavailableError when that takes longer than timeout seconds. Elsewhere it does
-        nothing."""
-        refresh(self._engine, seconds_setting("timeout", timeout))
+        return self._backend.admin.cluster()
 
     @property
     def owner(self) -> int | None:
-        """The pid of the directory's owner; None if there is none or it is unknown."""
-        return directory_owner(self._engine)[0]
+        """The pid of the directory's owner, or None if there is none or it is unknown."""
+        return self._backend.admin.owner()
 
+    @intercepted
+    def flush(self) -> None:
+        """Return when every earlier write is on disk."""
+        self._backend.admin.flush()
+
+    def refresh(self, timeout: float = 5.0) -> None:
+        """With read_only, wait until this handle sees everything that any process has written so
+        far; otherwise do nothing. Raises UnavailableError after `timeout` seconds."""
+        self._backend.admin.refresh(seconds_setting("timeout", timeout))
+
+    @intercepted
     def compact(self) -> int:
-        """Rewrite all files that hold garbage now. Returns the bytes given back. Compaction also
-        runs by itself."""
-        return self._engine.compact()
+        """Rewrite all files that hold garbage, and return the bytes reclaimed. Compaction also runs
+        automatically."""
+        return self._backend.admin.compact()
 
+    @intercepted
     def backup(
         self,
         file: str | os.PathLike[str],
@@ -323,61 +319,89 @@ class VelocityDB(Monitoring):
         *,
         progress: Callable[[int], object] | None = None,
     ) -> BackupReport:
-        """Write everything, as it is at one moment, to one file; others go on writing.
+        """Write a consistent snapshot to one file, while writes continue.
 
-        since: an earlier backup, for one that holds only what changed. A file of that name is
-        replaced when the new one is whole. progress: called with the count of documents so far.
-        A `since` of another history gives a full backup; one of another database, BackupError.
+        An existing file is replaced once the new one is complete. since: an earlier backup, for an
+        incremental one. A `since` from another history gives a full backup; one from another
+        database raises BackupError. progress: called with the number of documents so far.
         """
-        return backup(self._engine, file, since, progress)
+        return self._backend.admin.backup(file, since, progress)
 
-    memoize = memoize
+    def stats(self) -> Stats:
+        """Return the counters of documents, memory, disk, cache and log."""
+        return self._backend.admin.stats()
 
-    # Every method of Collection; tests/unit/api/test_mirrors.py sees that none is missing.
-    get = _of(Collection.get)
-    get_many = _of(Collection.get_many)
-    insert = _of(Collection.insert)
-    insert_many = _of(Collection.insert_many)
-    add = _of(Collection.add)
-    put = _of(Collection.put)
-    put_many = _of(Collection.put_many)
-    update = _of(Collection.update)
-    replace = _of(Collection.replace)
-    delete = _of(Collection.delete)
-    delete_many = _of(Collection.delete_many)
-    scan = _of(Collection.scan)
-    count = _of(Collection.count)
-    find = _of(Collection.find)
-    find_one = _of(Collection.find_one)
-    find_one_and_update = _of(Collection.find_one_and_update)
-    find_one_and_delete = _of(Collection.find_one_and_delete)
-    distinct = _of(Collection.distinct)
-    _claim_nowait = _of(Collection._claim_nowait)
-    explain = _of(Collection.explain)
-    update_where = _of(Collection.update_where)
-    delete_where = _of(Collection.delete_where)
-    evolve = _of(Collection.evolve)
-    aggregate = _of(Collection.aggregate)
-    keys = _of(Collection.keys)
-    values = _of(Collection.values)
-    items = _of(Collection.items)
-    pop = _of(Collection.pop)
-    popitem = _of(Collection.popitem)
-    setdefault = _of(Collection.setdefault)
-    clear = _of(Collection.clear)
-    watch = _of(Collection.watch)
-    create_index = _of(Collection.create_index)
-    drop_index = _of(Collection.drop_index)
+    def health(self) -> Health:
+        """Run the health checks and return their results. New warnings are logged."""
+        return self._backend.admin.health()
+
+    def calls(self) -> dict[str, dict[str, Any]]:
+        """Return the number and the latency of calls, by kind.
+
+        Counting begins with the first call of this method or of metrics(). "count" includes all
+        calls. "seconds" and "times" cover those that were timed: their sum, and how many took at
+        most 256 ns, 512 ns and so on, doubling. "sync" describes the syncs of the log.
+        """
+        return self._backend.admin.calls()
+
+    def slow_queries(self) -> list[dict[str, Any]]:
+        """Return the latest queries that took at least `slow_query` seconds, the newest first."""
+        return self._backend.admin.slow_queries()
+
+    def metrics(self) -> Metrics:
+        """Return a collector of the database's metrics, for a prometheus-client registry."""
+        return Metrics(self)
+
+    # --- the methods of Collection ---
+
+    get = _by_name(Collection.get)
+    get_many = _by_name(Collection.get_many)
+    insert = _by_name(Collection.insert)
+    insert_many = _by_name(Collection.insert_many)
+    add = _by_name(Collection.add)
+    put = _by_name(Collection.put)
+    put_many = _by_name(Collection.put_many)
+    update = _by_name(Collection.update)
+    replace = _by_name(Collection.replace)
+    delete = _by_name(Collection.delete)
+    delete_many = _by_name(Collection.delete_many)
+    compare_and_swap = _by_name(Collection.compare_and_swap)
+    scan = _by_name(Collection.scan)
+    count = _by_name(Collection.count)
+    find = _by_name(Collection.find)
+    find_one = _by_name(Collection.find_one)
+    find_one_and_update = _by_name(Collection.find_one_and_update)
+    find_one_and_delete = _by_name(Collection.find_one_and_delete)
+    distinct = _by_name(Collection.distinct)
+    explain = _by_name(Collection.explain)
+    update_where = _by_name(Collection.update_where)
+    delete_where = _by_name(Collection.delete_where)
+    evolve = _by_name(Collection.evolve)
+    aggregate = _by_name(Collection.aggregate)
+    keys = _by_name(Collection.keys)
+    values = _by_name(Collection.values)
+    items = _by_name(Collection.items)
+    pop = _by_name(Collection.pop)
+    popitem = _by_name(Collection.popitem)
+    setdefault = _by_name(Collection.setdefault)
+    clear = _by_name(Collection.clear)
+    watch = _by_name(Collection.watch)
+    create_index = _by_name(Collection.create_index)
+    drop_index = _by_name(Collection.drop_index)
+    search = _by_name(Collection.search)
+    column = _by_name(Collection.column)
+    to_arrow = _by_name(Collection.to_arrow)
+    to_pandas = _by_name(Collection.to_pandas)
+    put_arrow = _by_name(Collection.put_arrow)
+    _claim_nowait = _by_name(Collection._claim_nowait)
 
     def indexes(self, collection: str) -> list[IndexInfo]:
-        """Collection.indexes of the collection named."""
-        return self.collection(collection).indexes
+        """Collection.indexes of the named collection."""
+        return self[collection].indexes
 
-    search = _of(Collection.search)
-    column = _of(Collection.column)
-    to_arrow = _of(Collection.to_arrow)
-    to_pandas = _of(Collection.to_pandas)
-    put_arrow = _of(Collection.put_arrow)
+
+def _identity(handle: Collection) -> tuple[Backend, int]:
+    return handle._backend, handle._number
 
 
 def _opens(make_config: Callable[P, Config]) -> Callable[P, VelocityDB]:

@@ -135,7 +135,7 @@ class _Memory:
 
     def keep(self, id: str, result: Any) -> Any:
         """Store a result; returns what later calls will get, without a read that stats() counts."""
-        fields = plain({_RESULT: result}, self.results._engine.default)
+        fields = plain({_RESULT: result}, self.results._backend.default)
         try:
             self.results.put(id, fields, ttl=self.ttl)
         except MemoryLimitError:
@@ -159,7 +159,7 @@ class _Memory:
 def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
     if collection is not None:
         return db.create_collection(collection, if_not_exists=True)
-    if db._engine.writes_may_wait:
+    if db.capabilities.writes_may_wait:
         raise ConfigError(
             f"collection: None is not possible for {name}, since its results outlive this program; "
             "allowed: the name of a collection for them"
@@ -268,7 +268,7 @@ def _memoized(
     memory = _Memory(db, function, ttl, collection, key)
     call: Any
     if inspect.iscoroutinefunction(function):
-        call = _coroutine(memory, function, db._engine.writes_may_wait)
+        call = _coroutine(memory, function, db.capabilities.writes_may_wait)
     else:
         call = _call(memory, function)
     call.cache_info, call.cache_clear = memory.info, memory.clear

@@ -1,72 +1,211 @@
-"""What can be called over the wire: the public methods of the database and its collections.
+"""The method table: every call of a database or a collection, and how it may be treated.
 
-Both sides read the list here, so that a new method is served as soon as it is there. What keeps
-something open between calls (scans, watches, transactions) has calls of its own.
+The server, the client's retries, the replicated log, tracing and refusals all read this table. A
+method is only reachable over the network if it has a wire name here. Wire names and keyword
+arguments are stored in the Raft log and sent by released clients, so they never change.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from dataclasses import dataclass
+from enum import Enum
+from functools import wraps
+from typing import Any, NamedTuple, ParamSpec, TypeVar
 
-from velocity.py.api.database import VelocityDB
-from velocity.py.embedded.collection import Collection
-
-# Each side has these of its own.
-_OWN = {
-    "backup", "close", "closed", "cluster", "collection", "config", "create_collection",
-    "memoize", "metrics", "transaction",
-}  # fmt: skip
-_OWN_OF_COLLECTION = {
-    "column", "items", "keys", "name", "scan", "to_arrow", "to_pandas", "values", "watch",
-}  # fmt: skip
-_MAPPING = ("__contains__", "__delitem__", "__getitem__", "__len__", "__setitem__")
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
-def _public(cls: type, own: set[str]) -> dict[str, Any]:
-    return {
-        name: getattr(cls, name)
-        for name in dir(cls)
-        if not name.startswith("_") and name not in own
-    }
+class Target(Enum):
+    """What a method is called on."""
+
+    DATABASE = "database"
+    COLLECTION = "collection"
 
 
-def _asked(attribute: Any) -> Callable[..., Any]:
-    """The attribute as a method: a property is asked for."""
-    return attribute if callable(attribute) else lambda owner: attribute.__get__(owner)
+class Access(Enum):
+    """What a method does to the data."""
+
+    READ = "read"  # changes nothing, so it may be sent again
+    WRITE = "write"  # refused where the data cannot be changed
+    ADMIN = "admin"  # changes no documents, but is not sent again
 
 
-COLLECTION = _public(Collection, _OWN_OF_COLLECTION)
-COLLECTION_CALLS: dict[str, Callable[..., Any]] = {
-    name: _asked(attribute) for name, attribute in COLLECTION.items()
-} | {name: getattr(Collection, name) for name in _MAPPING}
+@dataclass(frozen=True, slots=True)
+class Method:
+    """One row of the table.
 
-DATABASE = {
-    name: attribute
-    for name, attribute in _public(VelocityDB, _OWN).items()
-    if name not in dir(Collection)
-}
-DATABASE_CALLS: dict[str, Callable[..., Any]] = {
-    name: _asked(attribute) for name, attribute in DATABASE.items()
-}
+    Attributes:
+        wire: The name in the wire protocol and the Raft log; None if the call is never sent.
+        push_down: A remote backend sends the whole call. Otherwise the method runs locally, on the
+            backend's primitives.
+        atomic: Reads and writes in one step, which an eventual collection cannot do.
+        changes_catalog: Changes the collections, a schema or the indexes.
+        traced: Makes a span when tracing is on.
+        internal: Exists only in the protocol; the handles have no attribute of this name.
+    """
 
-# These change nothing, so a client may ask again when a connection has ended.
-READS = {
-    "_begin_scan", "_changes", "_collection", "_config", "_fitted", "_page",
-    "__contains__", "__getitem__", "__len__", "aggregate", "change_count", "collection",
-    "consistency", "count", "distinct", "explain", "find", "find_one", "get", "get_many", "health",
-    "indexes", "level", "list_collections", "owner", "query", "schema", "search",
-    "calls", "slow_queries", "stats",
-}  # fmt: skip
+    target: Target
+    name: str
+    wire: str | None
+    access: Access
+    push_down: bool = False
+    atomic: bool = False
+    changes_catalog: bool = False
+    traced: bool = False
+    is_property: bool = False
+    internal: bool = False
+
+    def invoke(self, handle: object, /, *args: Any, **kwargs: Any) -> Any:
+        """Call the handle's method of this name, or read its property."""
+        attribute = getattr(handle, self.name)
+        return attribute if self.is_property else attribute(*args, **kwargs)
+
+    def only_reads(self, arguments: Iterable[Any]) -> bool:
+        """Whether a call changes nothing. A pipeline must visibly have no $out or $merge."""
+        if self.name != "aggregate":
+            return self.access is Access.READ
+        pipelines = [each for each in arguments if isinstance(each, (list, tuple))]
+        return bool(pipelines) and all(
+            isinstance(stage, Mapping) and "$out" not in stage and "$merge" not in stage
+            for pipeline in pipelines
+            for stage in pipeline
+        )
 
 
-def only_reads(method: str, arguments: Iterable[Any]) -> bool:
-    """Whether a call changes nothing: a pipeline only if it visibly has no $out or $merge."""
-    if method != "aggregate":
-        return method in READS
-    pipelines = [each for each in arguments if isinstance(each, (list, tuple))]
-    return bool(pipelines) and all(
-        isinstance(stage, Mapping) and "$out" not in stage and "$merge" not in stage
-        for pipeline in pipelines
-        for stage in pipeline
-    )
+_DB, _COLLECTION = Target.DATABASE, Target.COLLECTION
+_READ, _WRITE, _ADMIN = Access.READ, Access.WRITE, Access.ADMIN
+_ONE_CALL = {"push_down": True, "traced": True}
+_ATOMIC = {**_ONE_CALL, "atomic": True}
+_DDL = {"changes_catalog": True, "traced": True}
+
+_TABLE = (
+    # Documents by id
+    Method(_COLLECTION, "get", "get", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "get_many", "get_many", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "add", "add", _WRITE, traced=True),
+    Method(_COLLECTION, "insert", "insert", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "insert_many", "insert_many", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "put", "put", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "put_many", "put_many", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "replace", "replace", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "update", "update", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "delete", "delete", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "delete_many", "delete_many", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "compare_and_swap", "compare_and_swap", _WRITE, **_ATOMIC),
+    # The mapping protocol
+    Method(_COLLECTION, "__contains__", "__contains__", _READ),
+    Method(_COLLECTION, "__getitem__", "__getitem__", _READ, traced=True),
+    Method(_COLLECTION, "__setitem__", "__setitem__", _WRITE),
+    Method(_COLLECTION, "__delitem__", "__delitem__", _WRITE, traced=True),
+    Method(_COLLECTION, "__len__", "__len__", _READ, push_down=True),
+    Method(_COLLECTION, "__iter__", None, _READ),
+    Method(_COLLECTION, "keys", None, _READ),
+    Method(_COLLECTION, "values", None, _READ),
+    Method(_COLLECTION, "items", None, _READ),
+    Method(_COLLECTION, "pop", "pop", _WRITE, **_ATOMIC),
+    Method(_COLLECTION, "popitem", "popitem", _WRITE, **_ATOMIC),
+    Method(_COLLECTION, "setdefault", "setdefault", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "clear", "clear", _WRITE, **_ONE_CALL),
+    # Queries
+    Method(_COLLECTION, "scan", "_begin_scan", _READ),
+    Method(_COLLECTION, "scan_bounds", "_bounds", _READ, internal=True),
+    Method(_COLLECTION, "scan_page", "_page", _READ, internal=True),
+    Method(_COLLECTION, "find", "find", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "find_one", "find_one", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "count", "count", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "distinct", "distinct", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "aggregate", "aggregate", _READ, **_ONE_CALL),  # see only_reads
+    Method(_COLLECTION, "explain", "explain", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "search", "search", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "watch", "_changes", _READ),
+    # Writes by filter
+    Method(_COLLECTION, "find_one_and_update", "find_one_and_update", _WRITE, **_ATOMIC),
+    Method(_COLLECTION, "find_one_and_delete", "find_one_and_delete", _WRITE, **_ATOMIC),
+    Method(_COLLECTION, "update_where", "update_where", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "delete_where", "delete_where", _WRITE, **_ONE_CALL),
+    # Columns
+    Method(_COLLECTION, "column", None, _READ, traced=True),
+    Method(_COLLECTION, "to_arrow", None, _READ, traced=True),
+    Method(_COLLECTION, "to_pandas", None, _READ, traced=True),
+    Method(_COLLECTION, "put_arrow", "put_arrow", _WRITE, traced=True),
+    # A collection's definition
+    Method(_COLLECTION, "name", None, _READ, is_property=True),
+    Method(_COLLECTION, "level", "level", _READ, is_property=True),
+    Method(_COLLECTION, "consistency", "consistency", _READ, is_property=True),
+    Method(_COLLECTION, "change_count", "change_count", _READ, is_property=True),
+    Method(_COLLECTION, "schema", "schema", _READ, is_property=True),
+    Method(_COLLECTION, "indexes", "indexes", _READ, is_property=True),
+    Method(_COLLECTION, "evolve", "evolve", _WRITE, **_DDL),
+    Method(_COLLECTION, "create_index", "create_index", _WRITE, **_DDL),
+    Method(_COLLECTION, "drop_index", "drop_index", _WRITE, **_DDL),
+    # The catalog
+    Method(_DB, "collection", "_collection", _READ),
+    Method(_DB, "list_collections", "list_collections", _READ),
+    Method(_DB, "create_collection", "_create_collection", _WRITE, changes_catalog=True),
+    Method(_DB, "drop_collection", "drop_collection", _WRITE, changes_catalog=True),
+    # Several documents in one step
+    Method(_DB, "batch", "batch", _WRITE, **_ONE_CALL),
+    Method(_DB, "transact", "transact", _WRITE, **_ATOMIC),
+    Method(_DB, "transaction", None, _WRITE, atomic=True),
+    Method(_DB, "commit", "_apply", _WRITE, internal=True),
+    Method(_COLLECTION, "validate", "_fitted", _READ, internal=True),
+    Method(_DB, "query", "query", _READ),
+    Method(_DB, "memoize", None, _WRITE),
+    # Administration
+    Method(_DB, "config", "_config", _READ, is_property=True),
+    Method(_DB, "capabilities", None, _READ, is_property=True),
+    Method(_DB, "owner", "owner", _READ, is_property=True),
+    Method(_DB, "cluster", "_cluster", _ADMIN, is_property=True),
+    Method(_DB, "closed", None, _READ, is_property=True),
+    Method(_DB, "close", None, _ADMIN),
+    Method(_DB, "stats", "stats", _READ),
+    Method(_DB, "health", "health", _READ),
+    Method(_DB, "calls", "calls", _READ),
+    Method(_DB, "slow_queries", "slow_queries", _READ),
+    Method(_DB, "metrics", None, _READ),
+    Method(_DB, "flush", "flush", _ADMIN, traced=True),
+    Method(_DB, "compact", "compact", _ADMIN, traced=True),
+    Method(_DB, "refresh", "refresh", _ADMIN),
+    Method(_DB, "backup", "_begin_backup", _ADMIN, traced=True),
+    Method(_DB, "read_backup", "_backup", _ADMIN, internal=True),
+    Method(_DB, "expire", "_expire", _WRITE, internal=True),
+)
+
+METHODS = {method.name: method for method in _TABLE}
+WIRE_METHODS = {method.wire: method for method in _TABLE if method.wire is not None}
+
+# The Raft log also carries the writes of eventual collections. No client may send this call.
+MERGE = "_merge"
+
+
+class Call(NamedTuple):
+    """A call of a public method that has not run yet."""
+
+    method: Method
+    handle: Any  # the VelocityDB or the Collection
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+    function: Callable[..., Any]
+
+    def run(self) -> Any:
+        """Run the standard implementation."""
+        return self.function(self.handle, *self.args, **self.kwargs)
+
+
+def intercepted(function: Callable[P, T]) -> Callable[P, T]:
+    """Mark a method of the table whose calls go through the handle's `_intercept`, unless the
+    handle's `_intercepts` is false."""
+    method = METHODS[function.__name__]
+    run: Callable[..., T] = function
+
+    @wraps(function)
+    def call(handle: Any, /, *args: Any, **kwargs: Any) -> T:
+        if handle._intercepts:
+            result: T = handle._intercept(method, function, args, kwargs)
+            return result
+        return run(handle, *args, **kwargs)
+
+    wrapper: Callable[..., T] = call
+    return wrapper

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, QueryError
 from velocity._core.foreign import plain
+from velocity.py.api.backend import Op
 from velocity.py.api.batch import WRITES, apply_plain, checked, perform
 from velocity.py.api.batch_transaction import BatchTransaction
-from velocity.py.api.transaction import Op
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare, TransactResult
 from velocity.py.values.equality import fields_match, is_object
@@ -40,7 +40,7 @@ def transact(
         succeeded = True
         checks: list[Op] = []
         for condition in conditions:  # all are read: the branch taken depends on each
-            collection = db.collection(condition.collection)
+            collection = db._handle(condition.collection)
             document: Document | None = collection.get(condition.id)
             stamp = 0 if document is None else document._stamp
             checks.append(("check", collection, condition.id, None, None, stamp))

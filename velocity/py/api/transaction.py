@@ -1,9 +1,9 @@
-"""Transaction: optimistic and serializable.
+"""Transaction: optimistic and serializable, on any Backend.
 
-A transaction remembers what it has read: the stamps of documents and, for scans and counts, the
-collection's change count. It keeps its writes back, but its own reads see them. The commit is one
-batch of the engine: it checks every remembered stamp, then writes. If a check fails, it raises
-ConflictError.
+A transaction records what it has read: the stamps of documents and, for scans and counts, the
+collection's change count. It buffers its writes, and its own reads see them. The commit is one
+Backend.apply, which checks everything that was recorded and then writes, or raises ConflictError.
+No lock is held between calls.
 
 One thread at a time uses a transaction.
 """
@@ -13,19 +13,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.engine import (
     CASResult,
-    CollectionBase,
     QueryResult,
-    Scan,
     cas_result_of,
-    validated_fields,
 )
 from velocity._core.errors import (
     ConflictError,
+    ConsistencyError,
     DuplicateKeyError,
     NotFoundError,
     SchemaError,
@@ -33,21 +31,21 @@ from velocity._core.errors import (
 )
 from velocity._core.filter import Filter
 from velocity._core.foreign import Fields, TimeToLive, plain
+from velocity.py.api.backend import Op
+from velocity.py.api.bulk import id_and_fields
+from velocity.py.api.collection import Collection
 from velocity.py.api.overlay import OverlayScan, overlay_result
-from velocity.py.embedded.dry_run import refuse_unstorable
-from velocity.py.language.arguments import checked_count
+from velocity.py.api.swap import Swap, checked_object, value_of
+from velocity.py.language.arguments import checked_count, id_range
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import projection_of
 from velocity.py.language.updates import Change, read_update
 from velocity.py.records.results import CASRequest
-from velocity.py.values.equality import copied, fields_match, is_object
+from velocity.py.values.equality import copied
 from velocity.py.values.ids import new_id
-from velocity.py.values.ordering import is_integer
 
 if TYPE_CHECKING:
     from velocity.py.api.database import VelocityDB
-
-Op = tuple[str, CollectionBase, str | None, Fields | None, TimeToLive | None, int | None]
 
 
 class _State(NamedTuple):
@@ -62,7 +60,6 @@ class Transaction:
     `with db.transaction() as tx: tx.update("users", "ada", {"age": 37})`. If the block's end raises
     ConflictError, nothing was written: run it again."""
 
-    _range: Any = Scan  # what scans a range of a collection
     _search_check = "unchanged"  # the condition on a collection that was searched
 
     def __init__(self, db: VelocityDB) -> None:
@@ -71,8 +68,9 @@ class Transaction:
         self._read: dict[tuple[str, str], _State] = {}  # as first read: repeatable
         self._written: dict[str, dict[str, _State]] = {}
         # Change counts at the first scan or count, each with its collection.
-        self._counts: dict[str, tuple[CollectionBase, int]] = {}
+        self._counts: dict[str, tuple[Collection, int]] = {}
         self._ops: list[Op] = []
+        self._scope: str | None = None  # of the collections that it has used
 
     def __enter__(self) -> Transaction:
         self._check_active()
@@ -104,8 +102,17 @@ class Transaction:
             ops.append((self._search_check, handle, None, None, None, count))
         for (name, id), state in self._read.items():
             stamp = 0 if state.document is None else state.document._stamp
-            ops.append(("check", self._db.collection(name), id, None, None, stamp))
-        return self._db._engine.apply(ops + self._ops)[len(ops) :]
+            ops.append(("check", self._db._handle(name), id, None, None, stamp))
+        return self._apply(ops + self._ops)[len(ops) :]
+
+    def _apply(self, ops: list[Op]) -> list[int]:
+        return self._db._backend.apply(ops)
+
+    def _handle(self, name: str) -> Collection:
+        """The backend's handle of a collection that this transaction may use."""
+        handle = self._db._handle(name)
+        self._scope = common_scope(self._scope, handle)
+        return handle
 
     def rollback(self) -> None:
         """Forget the writes; a later call on the transaction raises VelocityError."""
@@ -136,7 +143,7 @@ class Transaction:
         ttl: TimeToLive | None = None,
     ) -> int:
         """As the collection's insert; DuplicateKeyError is raised here, not at the commit."""
-        id, fields = _named(id, fields)
+        id, fields = id_and_fields(id, fields)
         if self._state(collection, id).document is not None:
             raise DuplicateKeyError(f"collection {collection!r} has a document {id!r} already")
         return self._write("insert", collection, id, fields, ttl)
@@ -156,7 +163,7 @@ class Transaction:
         ttl: TimeToLive | None = None,
     ) -> int:
         """Insert or replace; returns the version that it will have. Also put(name, document)."""
-        id, fields = _named(id, fields)
+        id, fields = id_and_fields(id, fields)
         return self._write("put", collection, id, fields, ttl)
 
     def replace(
@@ -168,7 +175,7 @@ class Transaction:
         ttl: TimeToLive | None = None,
     ) -> int:
         """As the collection's replace; NotFoundError is raised here, not at the commit."""
-        id, fields = _named(id, fields)
+        id, fields = id_and_fields(id, fields)
         self._present(collection, id)
         return self._write("replace", collection, id, fields, ttl)
 
@@ -183,7 +190,7 @@ class Transaction:
     ) -> int:
         """As the collection's update, on what this transaction sees."""
         if isinstance(fields, (list, tuple)):
-            changes: Any = plain(fields, self._db._engine.default)
+            changes: Any = plain(fields, self._db._backend.default)
         else:
             changes = self._object("fields", fields)
         return self._change(collection, id, read_update(changes, None, array_filters), ttl)
@@ -213,26 +220,12 @@ class Transaction:
         if isinstance(id, CASRequest):
             return self.compare_and_swap(collection, *vars(id).values())
         document, version = self._state(collection, id)
-        changes = self._object("value", value)
-        if expected is not None:
-            expected = self._object("expected", expected)
-        expected_version = plain(expected_version)
-        if expected_version is not None and not is_integer(expected_version):
-            kind = type(expected_version).__name__
-            raise SchemaError(f"expected_version must be an int, not {kind}")
-        if expected is None and not expected_version:
-            holds = document is None
-        else:
-            holds = document is not None and expected_version in (None, version)
-            holds = holds and fields_match(document or {}, expected or {})
-        current = None if document is None else copied(document.to_dict())
-        if not holds:
-            return cas_result_of(False, version, current)
-        new = dict(changes) if current is None or replace else {**current, **changes}
-        kind = "put" if current is None else "replace" if replace else "rewrite"
-        version = self._write(kind, collection, id, new, ttl)
-        written = self._present(collection, id).to_dict()
-        return cas_result_of(True, version, copied(written))
+        swap = Swap(expected, value, expected_version, replace, self._db._backend.default)
+        if not swap.holds(document):
+            return cas_result_of(False, version, value_of(document))
+        kind, fields = swap.write(document)
+        version = self._write(kind, collection, id, fields, ttl)
+        return cas_result_of(True, version, value_of(self._present(collection, id)))
 
     def scan(
         self,
@@ -247,13 +240,12 @@ class Transaction:
 
         Any other writer's change to the collection before the commit is a conflict.
         """
-        self._remember_count(collection)
-        handle = self._db.collection(collection)
+        handle = self._remember_count(collection)
         most = checked_count("limit", limit)
         written = self._written.get(collection, {})
         own = {id: state.document for id, state in written.items()}
-        bounds = handle._bounds(prefix, start, end)
-        ranges = partial(self._range, handle)
+        bounds = id_range(prefix, start, end)
+        ranges = partial(handle._backend.scan, handle)
         return OverlayScan(ranges, bounds, reverse, most, own, _copied, self._check_active)
 
     def find(
@@ -267,7 +259,7 @@ class Transaction:
     ) -> QueryResult:
         """As the collection's find, with the writes made so far; conflicts as scan's."""
         self._remember_count(collection)
-        handle = self._db.collection(collection)
+        handle = self._db[collection]
         written = self._written.get(collection)
         if not written:
             return handle.find(filter, sort, limit, offset, fields)
@@ -291,7 +283,7 @@ class Transaction:
     def count(self, collection: str, filter: Mapping[str, Any] | None = None) -> int:
         """As the collection's count, with the writes made so far; conflicts as scan's."""
         self._remember_count(collection)
-        total = self._db.collection(collection).count(filter)
+        total = self._db[collection].count(filter)
         written = self._written.get(collection)
         if written:
             wanted = Filter({} if filter is None else filter)
@@ -301,35 +293,31 @@ class Transaction:
         return total
 
     def _object(self, what: str, fields: Any) -> Mapping[str, Any]:
-        """Fields with values of ours; of a Document what its `fields` are now."""
-        if isinstance(fields, Document):  # what is expected of it is what was read
-            fields = fields.to_dict() if what == "expected" else fields.fields
-        known = plain(fields, self._db._engine.default)
-        if not is_object(known):
-            raise SchemaError(f"{what}: wants an object, not {type(fields).__name__}")
-        return cast(Mapping[str, Any], known)
+        return checked_object(what, fields, self._db._backend.default)
 
     def _check_active(self) -> None:
         if self._ended:
             raise VelocityError(f"the transaction {self._ended}: start another")
 
-    def _remember_count(self, collection: str) -> None:
+    def _remember_count(self, collection: str) -> Collection:
         """Before the read it guards. An older count stays: a change since is a conflict anyway."""
         self._check_active()
-        handle = self._db.collection(collection)
+        handle = self._handle(collection)
         if collection not in self._counts:
             self._counts[collection] = handle, handle.change_count
+        return handle
 
     def _state(self, collection: str, id: str) -> _State:
         self._check_active()
         if not isinstance(collection, str) or not isinstance(id, str):
-            self._db.collection(collection).get(id)  # says what is wrong with them
+            self._handle(collection).get(id)  # raises the error that fits
         written = self._written.get(collection)
         if written is not None and id in written:
             return written[id]
         state = self._read.get((collection, id))
         if state is None:
-            document = self._db.collection(collection).get(id)
+            self._handle(collection)
+            document = self._db[collection].get(id)
             state = _State(document, 0 if document is None else document.version)
             self._read[collection, id] = state
         return state
@@ -348,16 +336,8 @@ class Transaction:
             raise NotFoundError(f"collection {collection!r} has no document {id!r}")
         return document
 
-    def _fitted(self, op: Op) -> Mapping[str, Any]:
-        """The fields as the operation would store them. Raises SchemaError when it may not."""
-        kind, handle, id, fields, ttl, _ = op
-        own = validated_fields(handle, cast(str, id), cast(Any, fields), kind != "rewrite")
-        if ttl is not None:
-            refuse_unstorable(self._db._engine, (kind, handle, id, own, ttl, None))
-        return own
-
     def _delete(self, collection: str, id: str) -> None:
-        self._ops.append(("delete", self._db.collection(collection), id, None, None, None))
+        self._ops.append(("delete", self._handle(collection), id, None, None, None))
         self._written.setdefault(collection, {})[id] = _State(None, 0)
 
     def _has_deleted(self, collection: str, id: str) -> bool:
@@ -369,19 +349,26 @@ class Transaction:
     ) -> int:
         """Keep a write back; the version that the document will have."""
         version = self._state(collection, id).version + 1
-        handle = self._db.collection(collection)
-        own = self._fitted((kind, handle, id, self._object("fields", fields), ttl, None))
+        handle = self._handle(collection)
+        own = handle._backend.validate(
+            (kind, handle, id, self._object("fields", fields), ttl, None)
+        )
         self._ops.append((kind, handle, id, own, ttl, None))
         document = Document(id, own)._as_version(version)
         self._written.setdefault(collection, {})[id] = _State(document, version)
         return version
 
 
-def _named(id: str | Document, fields: Fields | None) -> tuple[str, Fields | None]:
-    """An id and fields, also of a Document alone."""
-    if fields is None and isinstance(id, Document):
-        return id.id, id.fields
-    return id, fields  # type: ignore[return-value]  # what is no id is refused where it is used
+def common_scope(scope: str | None, collection: Collection) -> str | None:
+    """Return the scope of a transaction that also uses this collection. Raises ConsistencyError if
+    its writes could not be committed together with the others."""
+    own = collection._transaction_scope()
+    if scope not in (None, own):
+        raise ConsistencyError(
+            f"collection {collection.name!r} is {own}: a transaction uses replicated "
+            f"collections or local ones, not both, and this one has used {scope} ones"
+        )
+    return own
 
 
 def _given(state: _State) -> Document | None:

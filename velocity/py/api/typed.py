@@ -9,7 +9,7 @@ from typing import Any, Generic, TypeVar
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import TimeToLive, plain
-from velocity.py.embedded.collection import Collection
+from velocity.py.api.collection import Collection
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.text_types import written
 
@@ -46,7 +46,7 @@ class TypedCollection(MutableMapping[str, T]):
         self.type = type
         self._all: Any = collection  # takes a T, which is one of the types that it stores
         self._read = reader_of(type)
-        self._default = collection._engine.default or written
+        self._default = collection._backend.default or written
 
     def __repr__(self) -> str:
         return f"<velocity.TypedCollection {self.untyped.name!r} of {self.type.__name__}>"

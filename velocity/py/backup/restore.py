@@ -25,7 +25,6 @@ from velocity._core.errors import (
 from velocity.py.backup.create import Progress, collection_ids, open_backup, reporting_write_errors
 from velocity.py.backup.verify import verify
 from velocity.py.config.settings import path_setting
-from velocity.py.embedded.collection import Collection
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 
 WORK = "restore.tmp"  # the subdirectory in which the database is built
@@ -147,7 +146,7 @@ def _build(chain: Chain, path: str, progress: Progress | None) -> int:
         collections: dict[int, CollectionBase] = {}
         for number, name, level, metadata in last.collections():
             engine.create_collection(name, level, metadata)
-            collections[number] = Collection(engine, name)
+            collections[number] = CollectionBase(engine, name)
         _load([reader for _, reader in chain], engine, collections, progress)
         counters = engine.stats()
         found, expected = counters["documents"] + counters["expired"], last.summary["documents"]

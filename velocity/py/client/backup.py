@@ -5,15 +5,16 @@ from __future__ import annotations
 import os
 from typing import IO, TYPE_CHECKING
 
+from velocity.py.api.methods import METHODS
 from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
 from velocity.py.client.pool import DedicatedConnection
 
 if TYPE_CHECKING:
-    from velocity.py.client.database import RemoteDatabase
+    from velocity.py.client.remote import RemoteBackend
 
 
 def backup(
-    db: RemoteDatabase,
+    backend: RemoteBackend,
     file: str | os.PathLike[str],
     since: str | os.PathLike[str] | None,
     progress: Progress | None,
@@ -23,9 +24,9 @@ def backup(
     def write(out: IO[bytes], path: str, before: Summary | None) -> Summary | None:
         line = DedicatedConnection()
         try:
-            db._call("_begin_backup", None, (before,), line=line)
+            backend.send(METHODS["backup"], None, (before,), {}, line)
             while True:
-                data, count, summary = db._call("_backup", line=line)
+                data, count, summary = backend.send(METHODS["read_backup"], None, (), {}, line)
                 if not data:
                     return summary  # type: ignore[no-any-return]
                 while data:  # a disk that is nearly full takes a part

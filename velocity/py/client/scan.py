@@ -1,7 +1,7 @@
-"""RemoteScan: a scan of a served collection, which asks for one page after the other.
+"""RemoteScan: a scan that fetches one page of documents at a time.
 
-Each document is given as it is when its page is asked for. What this client has written since then
-is seen, too: the page is asked for again.
+A document is as it was when its page was fetched. The caller's own writes since then are visible,
+because the page is fetched again after each.
 """
 
 from __future__ import annotations
@@ -12,28 +12,42 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import detect_fork
+from velocity.py.api.collection import Collection
 from velocity.py.runtime.threads import released_on_fork
 
 if TYPE_CHECKING:
-    from velocity.py.client.collection import RemoteCollection
+    from velocity.py.client.rpc import RpcBackend
 
 PAGE_FIRST = 32  # documents, so that the first come soon; each later page has twice as many
 PAGE_MOST = 1024
 
 
+class WriteCount(threading.local):
+    """The calls of the current thread that may have changed something."""
+
+    count = 0
+
+
+class SharedWriteCount:
+    """The same for all threads together."""
+
+    count = 0
+
+
 class RemoteScan(Iterator[Any]):
-    """As Scan of the core: low and high are the range of ids, ids gives these alone."""
+    """The result of Backend.scan."""
 
     def __init__(
         self,
-        collection: RemoteCollection,
+        backend: RpcBackend,
+        collection: Collection,
         low: bytes,
         high: bytes | None,
         reverse: bool = False,
         limit: int | None = None,
         ids: bool = False,
     ) -> None:
-        self._collection = collection
+        self._backend, self._collection = backend, collection
         self._low, self._high, self._reverse = low, high, reverse
         self._left = sys.maxsize if limit is None else limit
         self._ids = ids
@@ -46,7 +60,7 @@ class RemoteScan(Iterator[Any]):
     def __next__(self) -> Any:
         detect_fork()
         with self._lock:
-            if self._writes != self._collection._db._writes.count:
+            if self._writes != self._backend.writes.count:
                 self._ahead, self._more = [], self._more or bool(self._ahead)
             if self._left and not self._ahead and self._more:
                 self._read()
@@ -57,7 +71,7 @@ class RemoteScan(Iterator[Any]):
     def next_nowait(self) -> Any:
         """The next one if it is here, else None."""
         with self._lock:
-            current = self._writes == self._collection._db._writes.count
+            current = self._writes == self._backend.writes.count
             return self._take() if current and self._left and self._ahead else None
 
     def _take(self) -> Any:
@@ -71,9 +85,15 @@ class RemoteScan(Iterator[Any]):
         return item
 
     def _read(self) -> None:
-        self._writes = self._collection._db._writes.count
-        page, self._more = self._collection._call(
-            "_page", self._low, self._high, self._reverse, min(self._size, self._left), self._ids
+        self._writes = self._backend.writes.count
+        page, self._more = self._backend.call(
+            "scan_page",
+            self._collection,
+            self._low,
+            self._high,
+            self._reverse,
+            min(self._size, self._left),
+            self._ids,
         )
         self._ahead = page[::-1]  # a list of ids, or a QueryResult
         self._size = min(2 * self._size, PAGE_MOST)

@@ -16,13 +16,15 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import HistoryPin
 from velocity._core.errors import DatabaseClosedError
+from velocity.py.api.collection import Collection
+from velocity.py.api.methods import METHODS
 from velocity.py.client.pool import DedicatedConnection
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.runtime.threads import released_on_fork
 
 if TYPE_CHECKING:
-    from velocity.py.client.collection import RemoteCollection
+    from velocity.py.client.remote import RemoteBackend
 
 
 class RemoteReader:
@@ -32,14 +34,17 @@ class RemoteReader:
     between. Events are taken from the iterator of a list.
     """
 
-    def __init__(self, collection: RemoteCollection, filter: Any, since: Any) -> None:
+    def __init__(
+        self, backend: RemoteBackend, collection: Collection, filter: Any, since: Any
+    ) -> None:
         self._line = DedicatedConnection()
-        self._collection, self._filter, self._since = collection, filter, since
+        self._backend, self._collection = backend, collection
+        self._filter, self._since = filter, since
         self._ready: Iterator[ChangeEvent] = iter([])
         self._lock: Any = released_on_fork(threading.RLock())  # held by who asks
         self._stopped = False
         self.sequence = 0  # everything up to it was read
-        directory = collection._db._pool.directory
+        directory = backend.pool.directory
         self._pin = None if directory is None else HistoryPin(directory)
         try:
             self._ask(0.0)
@@ -70,11 +75,11 @@ class RemoteReader:
                 return False  # another thread asks, and what comes is for all
             if self._stopped or length_hint(self._ready):
                 return not self._stopped
-            if self._collection._db.closed:
+            if self._backend.closed:
                 raise DatabaseClosedError("the database is closed: open it again")
             since = self._since
-            events, sequence, place = self._collection._db._call(
-                "_changes", self._collection, (self._filter, since, seconds), line=self._line
+            events, sequence, place = self._backend.send(
+                METHODS["watch"], self._collection, (self._filter, since, seconds), {}, self._line
             )
             ready = iter(events)
             if self._since is since:  # else a signal handler has read on meanwhile
@@ -100,11 +105,12 @@ class RemoteWatch(Watch):
 
     def __init__(
         self,
-        collection: RemoteCollection,
+        backend: RemoteBackend,
+        collection: Collection,
         filter: Mapping[str, Any] | None = None,
         since: int | ChangeEvent | None = None,
     ) -> None:
-        self._begin(RemoteReader(collection, filter, since))
+        self._begin(RemoteReader(backend, collection, filter, since))
 
     def _wait_after(self, sequence: int, seconds: float) -> None:
         self._reader.wait(sequence, seconds)  # on a socket, where a greenlet yields

@@ -16,10 +16,10 @@ from glob import glob
 from velocity._core.engine import CollectionBase, Engine
 from velocity._core.errors import BackupError
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.create import BackupReport, backup, open_backup
 from velocity.py.cluster.raft.members import is_internal
 from velocity.py.config.settings import Config, path_setting
-from velocity.py.embedded.collection import Collection
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.files import retry_interrupted
 
@@ -27,7 +27,7 @@ TEMPORARY_PREFIX = ".backup-"  # of the working directories of backups in progre
 
 
 @contextmanager
-def merged_engine(engines: Iterable[Engine], directory: str) -> Iterator[Engine]:
+def merged_engine(engines: Iterable[Engine], directory: str | None) -> Iterator[Engine]:
     """Yield a temporary engine with the collections of all `engines`.
 
     It requires space for two more copies of the data in `directory`.
@@ -37,7 +37,7 @@ def merged_engine(engines: Iterable[Engine], directory: str) -> Iterator[Engine]
         with VelocityDB(settings) as db:
             for engine in engines:
                 _add(db, engine, os.path.join(work, "part"))
-            yield db._engine
+            yield engine_of(db)
 
 
 def remove_temporary(directory: str) -> None:
@@ -70,7 +70,7 @@ def _add(db: VelocityDB, engine: Engine, part: str) -> None:
         collections: dict[int, CollectionBase] = {}
         for number, name, level, metadata in reader.collections():
             if not is_internal(name):
-                db._engine.create_collection(name, level, metadata)
-                collections[number] = Collection(db._engine, name)
-        reader.load(db._engine, collections)
+                engine_of(db).create_collection(name, level, metadata)
+                collections[number] = CollectionBase(engine_of(db), name)
+        reader.load(engine_of(db), collections)
     retry_interrupted(os.unlink, part)

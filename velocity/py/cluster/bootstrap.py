@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import shutil
 
+from velocity._core.engine import CollectionBase, Engine
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import backup
@@ -17,6 +18,7 @@ from velocity.py.cluster.raft.members import REPLICA_META, Members
 from velocity.py.cluster.state.replica import APPLIED, MEMBERS
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
+from velocity.py.embedded.indexes import stored_indexes
 from velocity.py.embedded.search.index import drop_index
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
@@ -25,32 +27,31 @@ from velocity.py.runtime.files import retry_interrupted, sync_directory
 START_INDEX = 2
 
 
-def bootstrap(db: VelocityDB, names: list[str], cluster: ClusterConfig) -> None:
-    """Move the replicated collections among `names` to the replica engine.
+def bootstrap(engine: Engine, config: Config, cluster: ClusterConfig) -> None:
+    """Move an engine's replicated collections to the replica engine.
 
     Raises ConfigError if this node cannot be the first one.
     """
-    directory = str(db.config.data_dir)
-    handles = {name: VelocityDB._handle(db, name) for name in names}
-    moved = [name for name, each in handles.items() if each.consistency is not Consistency.LOCAL]
+    directory, names = str(config.data_dir), engine.list_collections()
+    handles = {name: CollectionBase(engine, name) for name in names}
+    moved = [name for name, each in handles.items() if each.level != Consistency.LOCAL.level]
     if not moved:
         return
     target = os.path.join(directory, "replicated")
     if not os.path.exists(target):
         _check_first_node(directory, moved, cluster)
         for name in moved:
-            unique = [index.name for index in handles[name].indexes if index.unique]
-            if unique and handles[name].consistency is Consistency.EVENTUAL:
+            unique = [index.name for index in stored_indexes(handles[name]) if index.unique]
+            if unique and handles[name].level == Consistency.EVENTUAL.level:
                 raise ConfigError(
                     f"{directory}: collection {name!r} is eventual, and no cluster can keep its "
                     f"unique index {unique[0]!r}: drop that, or the unique field of its schema"
                 )
-        _copy(db, target, sorted(set(names) - set(moved)), Members((cluster.node_id,)))
+        _copy(engine, config, target, sorted(set(names) - set(moved)), Members((cluster.node_id,)))
     for name in moved:
-        db._engine.drop_collection(name)
-        drop_index(db._engine, handles[name]._number)
-    db._forget_handles(moved)
-    db._engine.flush()
+        engine.drop_collection(name)
+        drop_index(engine, handles[name]._number)
+    engine.flush()
 
 
 def _check_first_node(directory: str, moved: list[str], cluster: ClusterConfig) -> None:
@@ -63,17 +64,17 @@ def _check_first_node(directory: str, moved: list[str], cluster: ClusterConfig) 
         )
 
 
-def _copy(db: VelocityDB, target: str, local: list[str], members: Members) -> None:
+def _copy(engine: Engine, config: Config, target: str, local: list[str], members: Members) -> None:
     """Create the replica engine as a copy of the database without its local collections."""
     staging, copy = f"{target}.begun", f"{target}.copy"
     shutil.rmtree(staging, ignore_errors=True)
     try:
-        backup(db._engine, copy)
+        backup(engine, copy)
         restore(copy, staging)
     finally:
         if os.path.exists(copy):
             retry_interrupted(os.unlink, copy)
-    with VelocityDB(Config(staging, storage_mode=db.config.storage_mode)) as replica:
+    with VelocityDB(Config(staging, storage_mode=config.storage_mode)) as replica:
         for name in local:
             replica.drop_collection(name)
         meta = replica.create_collection(REPLICA_META)

@@ -1,116 +1,100 @@
-"""A node's directory that is opened without `cluster`: everything can be read.
-
-What is written there would be missing on the other nodes.
-"""
+"""OfflineBackend: a node's directory that is opened without `cluster`. It is read-only, since the
+other nodes would miss any write."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
-from contextlib import ExitStack
-from dataclasses import fields
-from typing import NoReturn
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, ExitStack
+from dataclasses import replace
+from typing import Any
 
 from velocity._core.engine import Engine, follower_lag
 from velocity._core.errors import ReadOnlyError
-from velocity.py.api.database import VelocityDB
-from velocity.py.backup.create import BackupReport
-from velocity.py.cluster.backup import backup_node
+from velocity.py.api.collection import Collection
+from velocity.py.api.handles import ProxyCollection
+from velocity.py.api.methods import Access, Call
+from velocity.py.backends.embedded import EmbeddedAdmin, EmbeddedBackend
+from velocity.py.backup.create import BackupReport, Summary
+from velocity.py.cluster.backup import backup_node, merged_engine, reject_incremental
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
-from velocity.py.embedded.collection import Collection
-from velocity.py.embedded.evolve import make_ready
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Stats
 
-PARTS = "replicated", "eventual"
-WRITES = (
-    "add", "clear", "compare_and_swap", "create_index", "delete", "delete_many", "delete_where",
-    "drop_index", "evolve", "find_one_and_delete", "find_one_and_update", "insert", "insert_many",
-    "pop", "popitem", "put", "put_many", "replace", "setdefault", "update", "update_where",
-    "__delitem__", "__setitem__",
-)  # fmt: skip
 
+class OfflineAdmin(EmbeddedAdmin):
+    """Covers the local engine and the replicated ones."""
 
-def _refuse(self: object, /, *args: object, **kwargs: object) -> NoReturn:
-    raise ReadOnlyError(
-        "this directory belongs to a node of a cluster, and the others would miss what is written "
-        "here: open it with cluster=ClusterConfig(...); without that it is only read"
-    )
+    def __init__(self, local: Engine, config: Config, replicated: Sequence[Engine]) -> None:
+        super().__init__(local, config)
+        self._replicated = replicated
 
-
-class OfflineCollection(Collection):
-    """A collection of a node that is only read."""
-
-    __slots__ = ()
-
-
-for _name in WRITES:
-    setattr(OfflineCollection, _name, _refuse)
-
-
-class OfflineNode(VelocityDB):
-    """What VelocityDB(Config(...)) gives for a node's directory."""
-
-    def __init__(self, config: Config) -> None:
-        settings = {each.name: getattr(config, each.name) for each in fields(config)}
-        settings |= {"read_only": True, "share": False, "sync_writes": False}
-        super().__init__(Config(**settings))
-        with ExitStack() as stack:
-            stack.callback(super().close)
-            self._replicated, self._eventual = (
-                stack.enter_context(VelocityDB(Config(**{**settings, "data_dir": directory})))
-                for directory in (os.path.join(str(config.data_dir), part) for part in PARTS)
-            )
-            self._parts = stack.pop_all()
-
-    def close(self) -> None:
-        self._parts.close()
-
-    def _engines(self) -> tuple[Engine, Engine]:
-        """Of the replicated collections."""
-        return self._replicated._engine, self._eventual._engine
+    def engines(self) -> Sequence[Engine]:
+        return (self._engine, *self._replicated)
 
     def backup(
         self,
         file: str | os.PathLike[str],
-        since: str | os.PathLike[str] | None = None,
-        *,
-        progress: Callable[[int], object] | None = None,
+        since: str | os.PathLike[str] | None,
+        progress: Callable[[int], object] | None,
     ) -> BackupReport:
-        engines = self._engine, *self._engines()
-        return backup_node(engines, file, since, progress)
+        return backup_node(self.engines(), file, since, progress)
 
-    def _all_engines(self) -> tuple[Engine, ...]:
-        return (self._engine, *self._engines())
+    def backup_source(self, before: Summary | None) -> AbstractContextManager[Engine]:
+        reject_incremental(before)
+        return merged_engine(self.engines(), None)
 
     def stats(self) -> Stats:
-        counters = merged_stats(self._engine, self._engines())
-        counters["lag"] = max(map(follower_lag, (self._engine, *self._engines())))
-        return self._stats(counters)
+        counters = merged_stats(self._engine, self._replicated)
+        return self._stats({**counters, "lag": max(map(follower_lag, self.engines()))})
 
     def _checks(self) -> dict[str, str]:
-        return merged_checks(self._engine, self._engines(), {})
+        return merged_checks(self._engine, self._replicated, {})
 
-    def _handle(self, name: str) -> Collection:
-        engine = self._engine
-        if name != REPLICA_META and name in self._replicated:
-            level = self._replicated._handle(name).consistency
-            part = self._eventual if level is Consistency.EVENTUAL else self._replicated
-            engine = part._engine
-        handle = OfflineCollection(engine, name)
-        make_ready(handle)
-        return handle
+
+class OfflineBackend(EmbeddedBackend):
+    """The backend of VelocityDB(Config(...)) for a node's directory."""
+
+    def __init__(self, config: Config) -> None:
+        config = replace(config, read_only=True, share=False, sync_writes=False)
+        super().__init__(config)
+        with ExitStack() as stack:
+            stack.callback(super().close)
+
+            def part(name: str) -> EmbeddedBackend:
+                directory = os.path.join(str(config.data_dir), name)
+                backend = EmbeddedBackend(replace(config, data_dir=directory))
+                stack.callback(backend.close)
+                return backend
+
+            self._replicated, self._eventual = part("replicated"), part("eventual")
+            self._parts = stack.pop_all()
+        engines = self._replicated.engine, self._eventual.engine
+        self.admin = OfflineAdmin(self.engine, config, engines)
+
+    def close(self) -> None:
+        self._parts.close()
+
+    def intercept(self, call: Call) -> Any:
+        if call.method.access is Access.WRITE:
+            raise ReadOnlyError(
+                "this directory belongs to a node of a cluster, and the others would miss what is "
+                "written here: open it with cluster=ClusterConfig(...); without that it is only "
+                "read"
+            )
+        return call.run()
 
     def list_collections(self) -> list[str]:
-        there = [name for name in self._replicated.list_collections() if name != REPLICA_META]
-        return sorted([*super().list_collections(), *there])
+        return sorted([*super().list_collections(), *self._replicated_names()])
 
-    def __contains__(self, name: object) -> bool:
-        return name in self.list_collections()
+    def _replicated_names(self) -> list[str]:
+        return [name for name in self._replicated.list_collections() if name != REPLICA_META]
 
-
-for _name in (*WRITES, "batch", "create_collection", "drop_collection", "transact", "transaction"):
-    if hasattr(VelocityDB, _name):
-        setattr(OfflineNode, _name, _refuse)
+    def collection(self, name: str) -> Collection:
+        if name not in self._replicated_names():
+            handle = super().collection(name)
+        elif (handle := self._replicated.collection(name)).consistency is Consistency.EVENTUAL:
+            handle = self._eventual.collection(name)
+        return ProxyCollection(handle, self.intercept)

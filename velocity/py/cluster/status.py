@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from velocity._core.engine import Engine
+from velocity._core.engine import CollectionBase, Engine
 from velocity.py.cluster.raft.members import is_internal
-from velocity.py.embedded.collection import Collection
 from velocity.py.records.results import Level, level_of
 
 SUMMED = (
@@ -27,7 +26,7 @@ def merged_stats(local: Engine, replicated: Iterable[Engine]) -> dict[str, Any]:
             counters[name] = counters.get(name, 0) + extra.get(name, 0)
         counters["index_progress"] = min(counters["index_progress"], extra["index_progress"])
         internal = [name for name in engine.list_collections() if is_internal(name)]
-        counters["documents"] -= sum(len(Collection(engine, name)) for name in internal)
+        counters["documents"] -= sum(len(CollectionBase(engine, name)) for name in internal)
         names |= {name for name in engine.list_collections() if not is_internal(name)}
     counters["collections"] += len(names)
     written = counters["garbage_bytes"] + counters["live_bytes"]

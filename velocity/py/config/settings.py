@@ -104,7 +104,7 @@ def _max_memory(value: object) -> int:
     return _whole("max_memory", value if size is None else size, sys.maxsize, allowed)
 
 
-def _flag(name: str, value: object) -> bool:
+def flag_setting(name: str, value: object) -> bool:
     value = plain(value)
     if not isinstance(value, bool):
         _refuse(name, value, "True or False")
@@ -262,8 +262,8 @@ class Config:
             "default_consistency": consistency_setting("default_consistency", default_consistency),
             "cache_size": _cache_size(cache_size),
             "max_memory": None if max_memory is None else _max_memory(max_memory),
-            "evict": _flag("evict", evict),
-            "sync_writes": _flag("sync_writes", sync_writes),
+            "evict": flag_setting("evict", evict),
+            "sync_writes": flag_setting("sync_writes", sync_writes),
             "flush_interval": _number(
                 "flush_interval",
                 flush_interval,
@@ -273,13 +273,13 @@ class Config:
             "replication_factor": replication_factor,
             "quorum_size": quorum_size,
             "cluster": None if cluster is None else _cluster(cluster),
-            "create": _flag("create", create),
+            "create": flag_setting("create", create),
             "lock_timeout": seconds_setting("lock_timeout", lock_timeout),
-            "read_only": _flag("read_only", read_only),
-            "share": _flag("share", share),
+            "read_only": flag_setting("read_only", read_only),
+            "share": flag_setting("share", share),
             "timeout": seconds_setting("timeout", timeout),
             "default": default,
-            "tracing": _flag("tracing", tracing),
+            "tracing": flag_setting("tracing", tracing),
             "slow_query": None if slow_query is None else seconds_setting("slow_query", slow_query),
         }
         for name, value in settings.items():

@@ -19,10 +19,10 @@ import threading
 import time
 from typing import Any
 
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
 from velocity.py.demo.latency import Latencies
-from velocity.py.embedded.collection import Collection
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 

@@ -12,102 +12,63 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import Any
 
+from velocity._core.document import Document
 from velocity._core.engine import ColumnData, ColumnsBase, Engine, put_rows
 from velocity._core.errors import QueryError, SchemaError
-from velocity.py.embedded.planner.id_lookup import answer_by_id
 from velocity.py.language.expressions.time_zones import UTC, offset_of
-from velocity.py.language.id_field import ID, names_id
+from velocity.py.language.id_field import ID
 from velocity.py.runtime.extras import missing_extra
 
 NULL, BOOL, INT, FLOAT, STRING, BYTES, TIME = (1 << bit for bit in range(7))
 WIDTH_MAX = 64  # characters of a fixed-width string: a column takes no more than 256 B per row
 
 
-class Columns(ColumnsBase):
-    """The methods of Collection for analysis."""
+def in_memory(name: str, documents: Iterable[Document]) -> ColumnsBase:
+    """A copy of documents in an engine of its own, for those that the core cannot read in place."""
+    engine = Engine()
+    engine.create_collection(name, 0)
+    copy = ColumnsBase(engine, name)
+    copy.put_many((each.id, each.fields) for each in documents)
+    return copy
 
-    __slots__ = ()
 
-    def column(self, path: str, filter: Mapping[str, Any] | None = None) -> Any:
-        """The values at a path of all documents, or of those that match, as a numpy array.
+def column(path: str, source: ColumnsBase, filter: Mapping[str, Any] | None) -> Any:
+    """Collection.column."""
+    numpy = needed("numpy", "numpy")
+    [data] = source._columns(checked_paths("path", [path]), filter)
+    if path.startswith("-") and data.met == NULL:  # else a field has this name
+        raise QueryError(f"path: {path!r}: a column is of one path; to_arrow leaves fields out")
+    return numpy_array(numpy, data)
 
-        int64, float64 (also of ints and floats mixed), bool, datetime64[us] (UTC), fixed-width
-        strings, else Python objects; a masked array where the path leads to nothing or None. The
-        path `_id` stands for the ids. Needs numpy. Raises QueryError for an invalid path.
-        """
-        numpy = needed("numpy", "numpy")
-        paths = checked_paths("path", [path])
-        if isinstance(filter, Mapping) and names_id(filter):
-            return self._chosen(filter).column(path)
-        [data] = self._columns(paths, filter)
-        if path.startswith("-") and data.met == NULL:  # else a field has this name
-            raise QueryError(f"path: {path!r}: a column is of one path; to_arrow leaves fields out")
-        return numpy_array(numpy, data)
 
-    def _has_values(self, path: str) -> bool:
-        return self._columns([path], None)[0].met not in (0, NULL)
+def to_arrow(
+    fields: Iterable[str] | None, source: ColumnsBase, filter: Mapping[str, Any] | None
+) -> Any:
+    """Collection.to_arrow."""
+    pyarrow, numpy = needed("pyarrow", "arrow"), needed("numpy", "arrow")
+    paths, left_out = _wanted_columns(
+        fields, lambda path: source._columns([path], None)[0].met not in (0, NULL)
+    )
+    ids, *rest = source._columns(paths, filter)
+    columns = [ids, *(data for data in rest if data.name != ID)]
+    columns = [data for data in columns if data.name not in left_out]
+    return pyarrow.Table.from_arrays(
+        [arrow_array(numpy, pyarrow, data) for data in columns],
+        names=[data.name for data in columns],
+    )
 
-    def _chosen(self, filter: Mapping[str, Any]) -> Columns:
-        """A collection in memory of the documents that match a filter that speaks of "_id", which
-        the encoded documents do not hold."""
-        engine = Engine()
-        engine.create_collection(self.name, 0)
-        chosen = Columns(engine, self.name)
-        matching = answer_by_id(self, filter, (), 0, None)[0]
-        chosen.put_many((each.id, each.fields) for each in matching)
-        return chosen
 
-    def to_arrow(
-        self, fields: Iterable[str] | None = None, filter: Mapping[str, Any] | None = None
-    ) -> Any:
-        """A pyarrow.Table of all documents, or of those that match: `_id`, and `fields`.
-
-        fields: paths, or top-level fields with a "-" in front to leave out; None: all top-level
-        fields there are. Needs pyarrow. Raises QueryError where values of a column do not go
-        together in Arrow.
-        """
-        pyarrow, numpy = needed("pyarrow", "arrow"), needed("numpy", "arrow")
-        paths, left_out = _wanted_columns(fields, self._has_values)
-        source = self
-        if isinstance(filter, Mapping) and names_id(filter):
-            source, filter = self._chosen(filter), None
-        ids, *rest = source._columns(paths, filter)
-        columns = [ids, *(data for data in rest if data.name != ID)]
-        columns = [data for data in columns if data.name not in left_out]
-        return pyarrow.Table.from_arrays(
-            [arrow_array(numpy, pyarrow, data) for data in columns],
-            names=[data.name for data in columns],
+def put_arrow(target: ColumnsBase, data: Any, id_field: str, timezone: str | None) -> int:
+    """Collection.put_arrow."""
+    if not isinstance(id_field, str):
+        raise SchemaError(f"id_field: a str is wanted, not {type(id_field).__name__}")
+    stream = getattr(_with_index(data), "__arrow_c_stream__", None)
+    if stream is None:
+        raise SchemaError(
+            f"{type(data).__name__} gives no Arrow stream: make it a pyarrow.Table first "
+            "(pandas gives one from version 2.2 on)"
         )
-
-    def to_pandas(
-        self, fields: Iterable[str] | None = None, filter: Mapping[str, Any] | None = None
-    ) -> Any:
-        """A pandas.DataFrame of what to_arrow gives. Needs pandas and pyarrow."""
-        needed("pandas", "pandas")
-        return self.to_arrow(fields, filter).to_pandas()
-
-    def put_arrow(self, data: Any, id_field: str = ID, *, timezone: str | None = None) -> int:
-        """Insert or replace a document for each row of a table; returns how many.
-
-        data: anything that gives an Arrow stream: a pyarrow, polars or pandas table, the result of
-        a DuckDB query. id_field: the column with the ids, texts or whole numbers; it is stored as a
-        field, too, unless it is `_id`. timezone: of times whose column names none, "UTC" or an
-        offset such as "+02:00". Rows are stored some thousand at a time. Raises SchemaError for
-        what cannot be stored, with the row; those before it may be stored.
-        """
-        if not isinstance(id_field, str):
-            raise SchemaError(f"id_field: a str is wanted, not {type(id_field).__name__}")
-        stream = getattr(_with_index(data), "__arrow_c_stream__", None)
-        if stream is None:
-            raise SchemaError(
-                f"{type(data).__name__} gives no Arrow stream: make it a pyarrow.Table first "
-                "(pandas gives one from version 2.2 on)"
-            )
-        return put_rows(self, stream(), id_field, id_field != ID, _east_us(timezone))
-
-    def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
-        """All documents as an Arrow stream, for readers of the Arrow PyCapsule interface."""
-        return self.to_arrow().__arrow_c_stream__(requested_schema)
+    return put_rows(target, stream(), id_field, id_field != ID, _east_us(timezone))
 
 
 def _wanted_columns(

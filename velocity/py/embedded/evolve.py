@@ -7,9 +7,7 @@ opening finishes it.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from velocity._core.engine import evolve_schema, fill_documents, set_schema
+from velocity._core.engine import CollectionBase, evolve_schema, fill_documents, set_schema
 from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, UniqueError
 from velocity.py.embedded import indexes
 from velocity.py.embedded.metadata import Metadata, change_metadata, read_metadata
@@ -28,9 +26,6 @@ _TYPES = {
     FieldType.OBJECT: "object",
 }
 
-if TYPE_CHECKING:
-    from velocity.py.embedded.collection import Collection
-
 _changing = native_lock()  # one collection at a time is put under a schema
 
 
@@ -42,7 +37,7 @@ def first_metadata(schema: Schema | None) -> Metadata:
     return {"schema": schema.to_dict(), **({"indexes": indexes} if indexes else {})}
 
 
-def make_ready(collection: Collection) -> None:
+def make_ready(collection: CollectionBase) -> None:
     """Put a collection that was just opened or created under its schema, before it is used."""
     if collection._ready:
         return
@@ -53,7 +48,7 @@ def make_ready(collection: Collection) -> None:
 
 
 @uninterrupted
-def _prepare(collection: Collection) -> None:
+def _prepare(collection: CollectionBase) -> None:
     with _changing:
         if collection._ready:
             return
@@ -77,7 +72,7 @@ def stored_schema(metadata: Metadata) -> Schema | None:
 
 
 @uninterrupted
-def evolve(collection: Collection, schema: Schema | None) -> None:
+def evolve(collection: CollectionBase, schema: Schema | None) -> None:
     """Give a live collection another schema. If anything is refused, nothing changes.
 
     Raises SchemaError that names the first documents which do not fit, UniqueError.
@@ -94,7 +89,7 @@ def evolve(collection: Collection, schema: Schema | None) -> None:
         )
         dropped = [name for name in old if name not in new]
         gone = {*dropped, *(index["name"] for index in changed)}
-        kept = [index.name for index in collection.indexes if index.name not in gone]
+        kept = [index.name for index in indexes.infos(collection) if index.name not in gone]
         try:
             _put_under(collection, schema, kept)
         except BaseException:
@@ -115,7 +110,7 @@ def evolve(collection: Collection, schema: Schema | None) -> None:
                 ) from error
 
 
-def _put_under(collection: Collection, schema: Schema | None, indexes: list[str]) -> None:
+def _put_under(collection: CollectionBase, schema: Schema | None, indexes: list[str]) -> None:
     """Store the schema and check the documents; SchemaError if some do not fit. indexes: those that
     will exist."""
     wrong = evolve_schema(
@@ -154,35 +149,34 @@ def _where(field: Field) -> Metadata | None:
     return {field.name: {"$type": _TYPES[field.type]}}
 
 
-def _make_indexes(collection: Collection, wanted: list[Metadata]) -> list[str]:
+def _make_indexes(collection: CollectionBase, wanted: list[Metadata]) -> list[str]:
     """Create the missing indexes and return their names. After a failure none of them is left."""
-    there = {index.name for index in collection.indexes}
+    there = {index.name for index in indexes.infos(collection)}
     made: list[str] = []
     try:
         for index in wanted:
-            fields = [path for path, _ in index["fields"]]
-            name = collection.create_index(fields, index["unique"], index["where"], index["name"])
-            if name not in there:
-                made.append(name)
+            indexes.create(collection, indexes.definition_of(index))
+            if index["name"] not in there:
+                made.append(index["name"])
     except BaseException:
         _drop_indexes(collection, made)
         raise
     return made
 
 
-def _drop_indexes(collection: Collection, names: list[str]) -> None:
-    there = {index.name for index in collection.indexes}
+def _drop_indexes(collection: CollectionBase, names: list[str]) -> None:
+    there = {index.name for index in indexes.infos(collection)}
     for name in names:
         if name in there:
             indexes.drop(collection, name)
 
 
-def check_not_of_schema(collection: Collection, name: str) -> None:
-    """Refuse to drop an index that the schema asks for."""
-    if name in _indexes(stored_schema(read_metadata(collection))):
+def check_not_of_schema(collection: str, schema: Schema | None, index: str) -> None:
+    """Refuse to drop an index that the schema requires."""
+    if index in _indexes(schema):
         raise SchemaError(
-            f"index {name!r} belongs to the schema of collection {collection.name!r}: evolve to "
-            "one whose field is not indexed"
+            f"index {index!r} belongs to the schema of collection {collection!r}: evolve to one "
+            "whose field is not indexed"
         )
 
 
@@ -193,6 +187,6 @@ def _keep(metadata: Metadata, schema: Schema | None) -> None:
         metadata.update(schema=schema.to_dict(), filling=True)
 
 
-def _fill(collection: Collection) -> None:
+def _fill(collection: CollectionBase) -> None:
     fill_documents(collection)
     change_metadata(collection, lambda m: m.pop("filling", None))

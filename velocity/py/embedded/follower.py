@@ -10,9 +10,8 @@ import math
 import weakref
 from typing import Any
 
-from velocity._core.engine import catalog_changes, follow_catch_up, follow_run
+from velocity._core.engine import CollectionBase, catalog_changes, follow_catch_up, follow_run
 from velocity._core.errors import DatabaseClosedError, VelocityError
-from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.indexes import follow_indexes
 from velocity.py.embedded.search.index import close_dropped
 from velocity.py.runtime.threads import BackgroundThread
@@ -49,7 +48,7 @@ def _sync_indexes(engine: Any) -> None:
     numbers = set()
     for name in engine.list_collections():
         try:
-            collection = Collection(engine, name)
+            collection = CollectionBase(engine, name)
             numbers.add(collection._number)
             follow_indexes(collection)
         except DatabaseClosedError:

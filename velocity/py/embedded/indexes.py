@@ -33,14 +33,14 @@ from velocity._core.errors import (
 from velocity._core.foreign import plain
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
 from velocity.py.language.id_field import names_id
-from velocity.py.records.index_info import IndexInfo
+from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.values.equality import values_equal
 
 FIELDS_MAX = 32
 
-Fields = str | Iterable[str | tuple[str, int]]
+IndexFields = str | Iterable[str | tuple[str, int]]
 
 # A lock for each index that is being created or dropped, by engine, collection and name.
 _index_locks: weakref.WeakValueDictionary[tuple[int, int, str], Any] = weakref.WeakValueDictionary()
@@ -48,7 +48,7 @@ _index_locks_guard = native_lock()
 _following = native_lock()  # held in follow_indexes
 
 
-def parse_fields(fields: Fields) -> list[tuple[str, int]]:
+def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:
     """[(path, 1 or -1)] of "state", ["state", "-priority"] or [("state", 1), ("priority", -1)]."""
     if isinstance(fields, str):
         fields = [fields]
@@ -101,15 +101,10 @@ def _lock_of(collection: CollectionBase, name: str) -> Any:
         return _index_locks.setdefault(key, native_lock())
 
 
-@uninterrupted
-def create(
-    collection: CollectionBase,
-    fields: Fields,
-    unique: bool,
-    where: Mapping[str, Any] | None,
-    name: str | None,
-) -> str:
-    """Build an index and keep its definition; returns its name."""
+def index_definition(
+    fields: IndexFields, unique: bool, where: Mapping[str, Any] | None, name: str | None
+) -> IndexDefinition:
+    """Check the arguments of Collection.create_index."""
     parsed = parse_fields(fields)
     if not isinstance(unique, bool):
         raise SchemaError(f"unique must be a bool, not {type(unique).__name__}")
@@ -118,12 +113,15 @@ def create(
         raise QueryError(f"where must be a filter, a dict, not {type(where).__name__}")
     if where is not None and names_id(where):
         raise QueryError("where: _id: what documents an index has cannot depend on their ids")
-    if name is None:
-        name = default_name(parsed)
-    definition = {"name": name, "fields": parsed, "unique": unique, "where": where or None}
-    with _lock_of(collection, name):
-        _create(collection, definition)
-    return name
+    name = default_name(parsed) if name is None else name
+    return IndexDefinition(name, parsed, unique, where or None)
+
+
+@uninterrupted
+def create(collection: CollectionBase, index: IndexDefinition) -> None:
+    """Build an index and store its definition."""
+    with _lock_of(collection, index.name):
+        _create(collection, index._asdict())
 
 
 def _create(collection: CollectionBase, definition: Metadata) -> None:
@@ -165,9 +163,10 @@ def drop(collection: CollectionBase, name: str) -> None:
         drop_index(collection, name)
 
 
-def _arguments(known: Metadata) -> tuple[str, list[tuple[str, int]], bool, Any]:
+def definition_of(known: Metadata) -> IndexDefinition:
+    """An index as the metadata stores it."""
     fields = [(path, direction) for path, direction in known["fields"]]
-    return known["name"], fields, known["unique"], known["where"]
+    return IndexDefinition(known["name"], fields, known["unique"], known["where"])
 
 
 def _find(collection: CollectionBase, known: Metadata) -> Index | None:
@@ -176,7 +175,7 @@ def _find(collection: CollectionBase, known: Metadata) -> Index | None:
     index = find_index(collection, known["name"])
     if index is None or not is_follower(collection._engine):
         return index
-    return index if index_matches(index, *_arguments(known)[1:]) else None
+    return index if index_matches(index, *definition_of(known)[1:]) else None
 
 
 def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple[Index, Any]]:
@@ -200,7 +199,7 @@ def infos(collection: CollectionBase) -> list[IndexInfo]:
     return [
         IndexInfo(
             name=index.name,
-            fields=tuple(path if direction > 0 else f"-{path}" for path, direction in index.fields),
+            fields=signed_fields(index.fields),
             unique=index.unique,
             where=where,
             multikey=index.multikey,
@@ -211,11 +210,9 @@ def infos(collection: CollectionBase) -> list[IndexInfo]:
     ]
 
 
-def stored_indexes(
-    collection: CollectionBase,
-) -> list[tuple[str, list[tuple[str, int]], bool, Any]]:
+def stored_indexes(collection: CollectionBase) -> list[IndexDefinition]:
     """The indexes that a collection's metadata names, as create_index takes them."""
-    return [_arguments(known) for known in _definitions(read_metadata(collection))]
+    return [definition_of(known) for known in _definitions(read_metadata(collection))]
 
 
 def build(collection: CollectionBase) -> None:
@@ -241,7 +238,7 @@ def follow_indexes(collection: CollectionBase) -> bool:
         for known in definitions:
             try:
                 if known["name"] not in kept:
-                    create_index(collection, *_arguments(known))
+                    create_index(collection, *definition_of(known))
             except (MemoryLimitError, NotFoundError, SchemaError, UniqueError):
                 complete = False
         if gone or len(kept) < len(definitions):

@@ -18,7 +18,14 @@ from collections import deque
 from dataclasses import fields
 from typing import Any
 
-from velocity._core.engine import Engine, after_fork, detect_fork, make_directory, set_local_owner
+from velocity._core.engine import (
+    CollectionBase,
+    Engine,
+    after_fork,
+    detect_fork,
+    make_directory,
+    set_local_owner,
+)
 from velocity._core.errors import (
     ConfigError,
     DatabaseClosedError,
@@ -30,7 +37,6 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.settings import MEGABYTE, Config
 from velocity.py.config.sizes import shown, warn_of_unit
 from velocity.py.embedded.call_stats import SLOW_KEPT
-from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.evolve import make_ready
 from velocity.py.embedded.follower import refresh, start_following
 from velocity.py.embedded.indexes import build_all
@@ -271,7 +277,7 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     try:
         build_all(engine)
         for name in engine.list_collections():  # complete work that a crash interrupted
-            make_ready(Collection(engine, name))
+            make_ready(CollectionBase(engine, name))
         refresh(engine)  # the owner may have changed the catalog during a read-only open
     except BaseException:
         engine.close()

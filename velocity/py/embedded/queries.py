@@ -1,12 +1,12 @@
-"""The queries of a Collection: find, explain and count.
+"""Plans and runs the queries of an embedded collection.
 
-py/embedded/planner/plan.py makes plans and the core runs them (find.pxi). Simple queries that come
-often do not come here: the core keeps their plans by shape and runs them itself.
+planner/ makes plans and the core runs them. Frequent simple queries do not reach this module: the
+core caches their plans by shape.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.document import Document
@@ -14,8 +14,6 @@ from velocity._core.engine import (
     COUNTING,
     IndexGone,
     QueryBase,
-    QueryResult,
-    monitored_query,
     walk_budget,
 )
 from velocity._core.errors import (
@@ -30,43 +28,19 @@ from velocity.py.embedded.planner.index_use import UsableIndex
 from velocity.py.embedded.planner.plan import Plan, Planner, is_type_alone
 from velocity.py.embedded.planner.plan_cache import cached_plan
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
-from velocity.py.language.arguments import Sort, checked_count, checked_filter, sort_of
+from velocity.py.language.arguments import Sort, checked_filter, sort_of
 from velocity.py.language.conditions import Conditions, conditions_of, judges_documents
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.operators import Update
-from velocity.py.language.projections import projection_of
-from velocity.py.records.enums import Consistency
 
 INDEX_SHARE = 300  # the core gathers so many documents while one is looked up and made an object
 GATHERED_FEW = 20_000  # documents that it gathers in less time than making a plan takes
 
-Level = Consistency | str | None
-Filters = Mapping[str, Any] | None
-
 
 class Queries(QueryBase):
-    """The queries of Collection. The core has find, find_one and find_one_and_update. It calls the
-    methods with an underscore here when it knows no plan."""
+    """The planning half of DirectCollection. The core calls it when it has no cached plan."""
 
     __slots__ = ()
-
-    def _find(self, filter: Any, sort: Any, limit: Any, offset: Any, fields: Any) -> QueryResult:
-        filter = self._plain_filter(filter)
-        order = sort_of(sort)
-        most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
-        project = projection_of(fields, filter)
-        more = None if most is None else most + 1
-        documents = self._answer(filter, sort, order, skipped, more)[0]
-        has_more = most is not None and len(documents) > most
-        if has_more:
-            del documents[most:]
-        total = None if has_more or (skipped and not documents) else skipped + len(documents)
-        if project is not None:
-            documents = [self._with_fields(each, project(each)) for each in documents]
-        return QueryResult(documents, has_more, total, self, filter)
-
-    def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
-        return checked_filter(filter, self._engine.default)
 
     def _find_first(self, filter: Any, sort: Any) -> Document | None:
         if sort is None and type(filter) is dict and len(filter) == 1:
@@ -74,7 +48,9 @@ class Queries(QueryBase):
             if type(id) is str and id.isascii() and 0 < len(id) <= 1024:  # surely an id
                 found: Document | None = self.get(id)
                 return found
-        documents = self._answer(self._plain_filter(filter), sort, sort_of(sort), 0, 1)[0]
+        documents = self._answer(
+            checked_filter(filter, self._engine.default), sort, sort_of(sort), 0, 1
+        )[0]
         return documents[0] if documents else None
 
     def _answer(
@@ -134,27 +110,10 @@ class Queries(QueryBase):
         plan = Plan("id", ordered=ordered, covered=way.exact and not way.rest, why=way.why)
         return documents, looked, looked, plan
 
-    def explain(
-        self,
-        filter: Filters = None,
-        sort: str | Sequence[Any] | None = None,
-        limit: int | None = None,
-        offset: int = 0,
+    def _explain(
+        self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> dict[str, Any]:
-        """Run the query and tell how: the plan, its bounds, and what it read.
-
-        plan: "index", "union", "intersection", "scan", or "id" for a filter that names ids. index:
-        names. bounds: per index, a list of the ranges of keys, in hexadecimal. order: "index" when
-        documents come sorted, "sort" when they had to be, None when no order was asked for. merged:
-        the number of ranges that were read side by side for the order's sake, 0 if none.
-        covered: the bounds say all that the filter says.
-        keys_examined, documents_examined, returned: counted while it ran. estimate: entries the
-        planner expected. why: in words. candidates: the plans that were weighed.
-        """
-        filter = self._plain_filter(filter)
-        order = sort_of(sort)
-        most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
-        documents, keys, examined, plan = self._answer(filter, sort, order, skipped, most)
+        documents, keys, examined, plan = self._answer(filter, sort, order, skip, limit)
         ordering = None if not order else "index" if plan.ordered else "sort"
         return {
             "collection": self.name,
@@ -176,26 +135,13 @@ class Queries(QueryBase):
             "candidates": plan.candidates,
         }
 
-    def count(self, filter: Filters = None, *, consistency: Level = None) -> int:
-        """How many documents there are or, with a filter, how many match."""
-        filter = self._plain_filter(filter)
-        if consistency is not None:
-            self._check_level(consistency, False)
-        if not filter:
-            return len(self)
-        known: int | None = self._count_cached(filter)
-        if known is not None:
-            return known
-        counted: int = monitored_query(self, "count", self._count, filter)
-        return counted
-
     def _count(self, filter: Mapping[str, Any]) -> int:
         known: int | None = self._count_cached(filter, True)
         if known is not None:
             return known
         compiled = self._filter(filter)
         if names_id(filter):
-            return len(self._all(filter))
+            return len(self._answer(filter, None, (), 0, None)[0])
         conditions = conditions_of(filter)
         while True:
             try:
@@ -221,10 +167,7 @@ class Queries(QueryBase):
         plan = self._planner().plan(filter, conditions_of(filter), (), None)
         return plan.kind == "scan" or plan.estimate * INDEX_SHARE > len(self)
 
-    def _all(self, filter: Mapping[str, Any], limit: int | None = None) -> list[Document]:
-        return self._answer(filter, None, (), 0, limit)[0]
-
-    def _tell_slow(
+    def _report_slow(
         self, call: str, seconds: float, what: Any, sort: Any = None, *others: Any
     ) -> None:
         """Called by the core after a query that took long."""
@@ -232,7 +175,7 @@ class Queries(QueryBase):
 
     def _plan_of(self, filter: Any, sort: Any) -> Plan:
         """The plan of a query, which is not run."""
-        filter = self._plain_filter(filter)
+        filter = checked_filter(filter, self._engine.default)
         if names_id(filter):
             return Plan("id")
         return self._planner().plan(filter, conditions_of(filter), sort_of(sort), None)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import QueryError
+from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default, plain
 
 Sort = tuple[tuple[str, int], ...]
@@ -41,6 +41,27 @@ def checked_count(name: str, count: Any) -> int | None:
     if count < 0:
         raise QueryError(f"{name}: {count} is below 0")
     return min(count, sys.maxsize)
+
+
+def id_range(prefix: Any, start: Any, end: Any) -> tuple[bytes, bytes | None]:
+    """The ids with a prefix from `start` up to but excluding `end`, as (low, high) in UTF-8. A high
+    of None is unbounded."""
+    low, high = _bound("prefix", prefix), None
+    if low:
+        high = low[:-1] + bytes([low[-1] + 1])  # UTF-8 has no byte 255
+    low = max(low, _bound("start", start))
+    if end is not None:
+        last = _bound("end", end)
+        high = last if high is None else min(high, last)
+    return low, high
+
+
+def _bound(what: str, text: Any) -> bytes:
+    if text is None:
+        return b""
+    if not isinstance(text, str):
+        raise SchemaError(f"{what} must be a str, not {type(text).__name__}")
+    return text.encode("utf-8", "surrogatepass")
 
 
 def sort_of(sort: Any) -> Sort:

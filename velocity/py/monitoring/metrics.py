@@ -15,7 +15,6 @@ from velocity.py.runtime.extras import missing_extra
 
 if TYPE_CHECKING:
     from velocity.py.config.cluster import Member
-    from velocity.py.monitoring.status import Monitoring
 
 # Metric name -> (key in stats(), help). Memory has one sample per component.
 GAUGES = {
@@ -51,7 +50,8 @@ class Metrics:
     It does not keep the database open, and yields nothing once the database is closed.
     """
 
-    def __init__(self, db: Monitoring) -> None:
+    def __init__(self, db: Any) -> None:
+        """db: a VelocityDB, which is defined in a higher layer."""
         try:
             from prometheus_client import core
         except ImportError:

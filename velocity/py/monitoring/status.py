@@ -1,11 +1,11 @@
-"""Monitoring: the methods of a database that tell how it is."""
+"""Monitoring: the statistics and health checks of a database that is open in this process."""
 
 from __future__ import annotations
 
 import operator
 import os
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any
 
@@ -20,54 +20,53 @@ from velocity.py.monitoring.alarms import (
     lag_alarm,
     log_changes,
 )
-from velocity.py.monitoring.metrics import Metrics
 from velocity.py.records.results import Health, Level, Stats, level_of
 
 
 class Monitoring:
-    """What VelocityDB has of them."""
+    """The monitoring calls of VelocityDB, for an engine."""
 
-    config: Config
-    _engine: Engine
-    _opened: float
-    _servers: list[Any]  # what lets other processes use it
-    _told: dict[str, Level]  # of alarms, what the log has last
-    _certificates: set[str]  # files of what serves the database
-    _clock: ClockWatch
+    def __init__(self, engine: Engine, config: Config) -> None:
+        self._engine, self._config = engine, config
+        self._opened = time.monotonic()
+        self.servers: list[Any] = []  # that serve the database
+        self._certificates: set[str] = set()  # the files that they use
+        self._logged: dict[str, Level] = {}  # the state of each alert in the log output
+        self._clock = ClockWatch()
 
-    def _all_engines(self) -> Iterable[Any]:
-        """A node of a cluster has several."""
+    def engines(self) -> Sequence[Engine]:
+        """A cluster node has several."""
         return (self._engine,)
 
+    def monitor_certificate(self, path: str | os.PathLike[str]) -> None:
+        self._certificates.add(os.path.abspath(path))
+
     def stats(self) -> Stats:
-        """Counters: documents, memory, disk, cache, log."""
         return self._stats({**self._engine.stats(), "lag": follower_lag(self._engine)})
 
     def _stats(self, counters: Mapping[str, Any]) -> Stats:
-        """With what an engine does not know."""
-        clients = sum(server.clients for server in self._servers)
+        """Add the counters that an engine does not have."""
+        clients = sum(server.clients for server in self.servers)
         return Stats.of({**counters, "clients": clients}, time.monotonic() - self._opened)
 
     def health(self) -> Health:
-        """Whether all is well; each check's name and what it found. Alarms that are new go to the
-        log, too."""
         checks = self._checks()
         alarms = self._alarms(checks)
         for check, alarm in alarms.items():
             before = checks.setdefault(check, "ok")
             if alarm is not None and level_of(before) is Level.OK:
                 checks[check] = alarm
-        log_changes(self._told, {check: checks[check] for check in alarms})
+        log_changes(self._logged, {check: checks[check] for check in alarms})
         return Health.of(checks)
 
     def _checks(self) -> dict[str, str]:
-        """What the core says."""
+        """The results of the core's checks."""
         return self._engine.health()
 
     def _alarms(self, checks: Mapping[str, str]) -> dict[str, str | None]:
         now = datetime.now(timezone.utc)
         alarms = {"clock": clock_alarm(checks["clock"], now) or self._clock.alarm()}
-        directory = getattr(self._engine.root, "data_dir", None) or self.config.data_dir
+        directory = getattr(self._engine.root, "data_dir", None) or self._config.data_dir
         if directory is not None:
             alarms["disk"] = disk_alarm(os.fspath(directory))
         if "following" in checks:
@@ -77,19 +76,9 @@ class Monitoring:
         return alarms
 
     def calls(self) -> dict[str, dict[str, Any]]:
-        """How often the database was called, by kind of call, and how long that took.
-
-        Counting begins with the first call of this method or of metrics(). "count" has all calls.
-        "seconds" and "times" cover those that were timed: their sum, and how many took at most 256
-        ns, 512 ns and so on, doubling. "sync" has the syncs of the log.
-        """
-        return calls_of(self._all_engines())
+        return calls_of(self.engines())
 
     def slow_queries(self) -> list[dict[str, Any]]:
-        """The last queries that took at least `slow_query` seconds, the newest first."""
-        found = [each for engine in self._all_engines() for each in engine.root.slow]
+        roots: list[Any] = [engine.root for engine in self.engines()]
+        found = [each for root in roots for each in root.slow]
         return sorted(found, key=operator.itemgetter("time"), reverse=True)[:SLOW_KEPT]
-
-    def metrics(self) -> Metrics:
-        """What the database counts, as a collector for a registry of prometheus-client."""
-        return Metrics(self)

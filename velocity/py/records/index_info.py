@@ -1,10 +1,24 @@
-"""What is known of one index."""
+"""The definition of an index, and its statistics."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
+
+
+class IndexDefinition(NamedTuple):
+    """The checked arguments of create_index. Each field is a path and a direction, 1 or -1."""
+
+    name: str
+    fields: list[tuple[str, int]]
+    unique: bool
+    where: Mapping[str, Any] | None
+
+
+def signed_fields(fields: list[tuple[str, int]]) -> tuple[str, ...]:
+    """The fields of a definition as IndexInfo has them."""
+    return tuple(path if direction > 0 else f"-{path}" for path, direction in fields)
 
 
 @dataclass(frozen=True)

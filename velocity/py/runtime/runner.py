@@ -33,16 +33,10 @@ class Runner:
         """other: one whose executor is used, too."""
         detect_fork()
         self._executor: _Executor = other._executor if other else _Executor()
-        self.engine: Any = None
         self.reads_may_wait = True
         self.writes_may_wait = True
         self._ended = False  # only the event loop's thread changes it
         _runners.add(self)
-
-    def serve(self, engine: Any) -> None:
-        """The calls are those of this engine, which knows whether they may wait."""
-        self.engine = engine
-        self.reads_may_wait, self.writes_may_wait = engine.reads_may_wait, engine.writes_may_wait
 
     loop = staticmethod(asyncio.get_running_loop)  # for modules that do without importing asyncio
 
@@ -76,8 +70,10 @@ _inherited_pools: list[ThreadPoolExecutor] = []
 
 @after_fork
 def _restart_runners() -> None:
-    for runner in list(_runners):
+    runners = list(_runners)
+    for executor in {runner._executor for runner in runners}:
         # Freeing a pool would wake its threads, whose stacks a fork without hooks reuses.
-        _inherited_pools.append(runner._executor.pool)
-        runner._executor.restart()
+        _inherited_pools.append(executor.pool)
+        executor.restart()
+    for runner in runners:
         runner.reads_may_wait = True  # a fork reaches the database through a socket, if at all

@@ -1,19 +1,20 @@
-"""Executes calls that came over the wire on an open database.
+"""Executes the calls that arrive over the wire or in the Raft log.
 
-Only what wire/methods.py and server/session.py list can be called, and arguments are data: nothing
-a client sends names an attribute or a module.
+Only methods with a wire name in the method table can be called, and arguments are data: nothing
+that a client sends names an attribute or a module.
 """
 
 from __future__ import annotations
 
 import logging
-from typing import Any
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from velocity._core.engine import FastPathHandler
 from velocity._core.errors import QueryError, VelocityError
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.methods import COLLECTION_CALLS, DATABASE_CALLS
-from velocity.py.server.session import EXTRA, Session, handle_of
+from velocity.py.api.methods import WIRE_METHODS, Method, Target
+from velocity.py.server.session import HANDLERS, Session, handle_of
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import ERROR, RESULT
 from velocity.py.wire.values import decoded, encoded
@@ -21,10 +22,47 @@ from velocity.py.wire.values import decoded, encoded
 logger = logging.getLogger("velocity")
 
 
-def answer(db: VelocityDB, payload: bytes, session: Session) -> tuple[int, bytes]:
-    """Execute one CALL: the kind of the reply, and its payload. Any thread. It never raises."""
+class WireCall(NamedTuple):
+    """A decoded call. collection: its name and number, or None for a call of the database."""
+
+    method: Method
+    collection: Any
+    args: list[Any]
+    kwargs: dict[str, Any]
+
+
+Execute = Callable[[VelocityDB, WireCall, Session], Any]
+
+
+def parse(message: dict[str, Any]) -> WireCall:
+    """Raises QueryError for a malformed call, or one that this release does not have."""
+    name, collection = message.get("method"), message.get("collection")
+    args, kwargs = message.get("args") or [], message.get("kwargs") or {}
+    if not isinstance(name, str) or not isinstance(args, list) or not isinstance(kwargs, dict):
+        raise QueryError("a call wants a method, a list of arguments, and a dict of named ones")
+    method = WIRE_METHODS.get(name)
+    if method is None or (method.target is Target.DATABASE) != (collection is None):
+        raise QueryError(
+            f"this server knows no call {name[:80]!r}: it may be older than the client"
+        )
+    return WireCall(method, collection, args, kwargs)
+
+
+def execute(db: VelocityDB, call: WireCall, session: Session) -> Any:
+    """Return the result of a call."""
+    method, collection, args, kwargs = call
+    handle = db if collection is None else handle_of(db, *collection)
+    if handler := HANDLERS.get(method.name):
+        return handler(handle, session, *args, **kwargs)
+    return method.invoke(handle, *args, **kwargs)
+
+
+def answer(
+    db: VelocityDB, payload: bytes, session: Session, execute: Execute = execute
+) -> tuple[int, bytes]:
+    """Execute a CALL frame, on any thread. Return the reply's kind and payload; never raise."""
     try:
-        return reply_of(execute(db, decoded(payload), session))
+        return reply_of(execute(db, parse(decoded(payload)), session))
     except Exception as error:
         if not isinstance(error, (VelocityError, ValueError, TypeError, LookupError)):
             logger.exception("a call failed in an unexpected way")
@@ -32,40 +70,15 @@ def answer(db: VelocityDB, payload: bytes, session: Session) -> tuple[int, bytes
 
 
 def reply_of(result: Any, failed: bool = False) -> tuple[int, bytes]:
-    """The kind of the reply to a CALL, and its payload. failed: it has raised the result."""
+    """The kind and the payload of the reply to a CALL. failed: the result is an exception."""
     if failed:
         return ERROR, encoded(error_data(result))
     return RESULT, encoded({"value": result})
 
 
 def answer_documents(answers: FastPathHandler, kind: int, payload: bytes) -> tuple[int, bytes]:
-    """Execute a READ or an APPLY, with errors as the database raises them."""
+    """Execute a READ or an APPLY frame, with the errors that the database raises."""
     try:
         return kind, answers.answer(kind, payload)
     except Exception as error:
         return ERROR, encoded(error_data(error))
-
-
-def execute(db: VelocityDB, call: dict[str, Any], session: Session) -> Any:
-    """What a call gives, or raises."""
-    method, collection = call.get("method"), call.get("collection")
-    args, kwargs = call.get("args") or [], call.get("kwargs") or {}
-    if not isinstance(method, str) or not isinstance(args, list) or not isinstance(kwargs, dict):
-        raise QueryError("a call wants a method, a list of arguments, and a dict of named ones")
-    elsewhere = getattr(db, "execute_replicated", None)  # of a cluster's node
-    if elsewhere is not None and (found := elsewhere(call, session)) is not NotImplemented:
-        return found
-    refuse_unknown(method, collection)
-    owner: Any = db if collection is None else handle_of(db, *collection)
-    if method in EXTRA:
-        return EXTRA[method](owner, session, *args, **kwargs)
-    known = DATABASE_CALLS if collection is None else COLLECTION_CALLS
-    return known[method](owner, *args, **kwargs)
-
-
-def refuse_unknown(method: str, collection: object) -> None:
-    """Raises QueryError for a call that this release does not have."""
-    if method not in EXTRA and method not in (COLLECTION_CALLS if collection else DATABASE_CALLS):
-        raise QueryError(
-            f"this server knows no call {method[:80]!r}: it may be older than the client"
-        )

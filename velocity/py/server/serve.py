@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from velocity._core.engine import Engine
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.config.tls import TLSConfig, tls_setting
 from velocity.py.wire.addresses import Address, address_of
 
 if TYPE_CHECKING:
-    from velocity.py.server.server import Server
+    from velocity.py.server.serving import Server
 
 
 def serve(
@@ -26,9 +26,9 @@ def serve(
     HOST:PORT, both sides show certificates; beyond this machine it is needed, unless insecure=True
     is said. Raises ConfigError, and StorageError when an address is taken.
     """
-    from velocity.py.server.server import Server  # it needs much that others do without
+    from velocity.py.server.serving import Server  # it needs much that others do without
 
-    if not isinstance(db, VelocityDB) or not isinstance(db._engine, Engine):
+    if not isinstance(db, VelocityDB) or not isinstance(db._backend, EmbeddedBackend):
         raise ConfigError("serve: wants a database that is open in this process")
     if db.config.cluster is not None:
         raise ConfigError(f"serve: a node serves at {db.config.cluster.listen}, and there only")

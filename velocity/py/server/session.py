@@ -1,22 +1,27 @@
-"""Calls of clients that have no method of their own, since something is kept between them: scans,
-transactions, watches. Only a watch is kept here, for as long as its connection lasts."""
+"""The state of a client's connection, and the calls whose wire form differs from the public method.
+
+Scans and transactions keep their state in the client. Only a watch and a backup are kept here, for
+as long as the connection lasts.
+"""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator
 from dataclasses import fields
 from itertools import takewhile
 from typing import Any
 
-from velocity._core.engine import QueryResult, Scan, remove_expired, validated_fields
+from velocity._core.engine import QueryResult, remove_expired
 from velocity._core.errors import NotFoundError, UnavailableError
+from velocity.py.api.backend import Op
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.embedded.collection import Collection
-from velocity.py.embedded.dry_run import refuse_unstorable
+from velocity.py.api.transaction import common_scope
+from velocity.py.backends.direct import DirectCollection, direct
+from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.embedded.watch import Watch
-from velocity.py.language.arguments import checked_count
+from velocity.py.language.arguments import id_range
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.server.backups import INTERRUPTED, BackupStream
 from velocity.py.server.watch_retention import retain_changes
@@ -38,7 +43,7 @@ class Session:
 
     def __init__(self) -> None:
         self.watch: Watch | None = None
-        self.watched: Collection | None = None
+        self.watched: DirectCollection | None = None
         self.place: Place | None = None  # up to where the client has its changes
         self.backup: BackupStream | None = None
         self.closed = False
@@ -54,26 +59,19 @@ class Session:
             self.backup.close()
 
 
-def _number_of(collection: Any) -> int:
-    """By which clients tell it from others that have had its name. Nodes of a cluster have engines
-    with numbers of their own, and one for all of them."""
-    number: int = getattr(collection, "_common_number", None) or collection._number
-    return number
-
-
 def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
-    """The collection that a client's handle is of, which is no other one of the same name."""
+    """The collection of a client's handle, and not a later one of the same name."""
     try:
-        handle = db.collection(name)
+        handle = db._handle(name)
     except NotFoundError:
         handle = None
-    if handle is None or _number_of(handle) != number:
+    if handle is None or handle._wire_number != number:
         raise NotFoundError(f"collection {name!r} was dropped")
     return handle
 
 
 def _config(db: VelocityDB, session: Session) -> dict[str, Any]:
-    """The settings that are data. None says nothing, and an older client may not know the name."""
+    """The settings that are data. None is left out: an older client may not know the name."""
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
     return {
         name: value for name, value in settings.items() if value is not None and not callable(value)
@@ -82,55 +80,44 @@ def _config(db: VelocityDB, session: Session) -> dict[str, Any]:
 
 def _collection(db: VelocityDB, session: Session, name: str) -> int:
     """The collection's number. Raises NotFoundError when there is none."""
-    return _number_of(db.collection(name))
+    return db._handle(name)._wire_number
 
 
 def _create_collection(db: VelocityDB, session: Session, *args: Any, **kwargs: Any) -> int:
-    return _number_of(db.create_collection(*args, **kwargs))
+    return db._handle(db.create_collection(*args, **kwargs).name)._wire_number
 
 
-def _apply(db: VelocityDB, session: Session, ops: list[list[Any]]) -> list[int]:
+def _commit(db: VelocityDB, session: Session, ops: list[list[Any]]) -> list[int]:
     """A transaction's conditions and writes, as one batch."""
-    return db._engine.apply(
-        (kind, handle_of(db, *collection), id, fields, ttl, stamp)
-        for kind, collection, id, fields, ttl, stamp in ops
-    )
+    scope = None
+
+    def resolved() -> Iterator[Op]:
+        nonlocal scope
+        for kind, collection, id, values, ttl, stamp in ops:
+            handle = handle_of(db, *collection)
+            scope = common_scope(scope, handle)
+            yield kind, handle, id, values, ttl, stamp
+
+    return db._backend.apply(resolved())
 
 
-def _fitted(
+def _validate(
     collection: Collection, session: Session, kind: str, id: str, fields: Any, ttl: Any
 ) -> Any:
-    """The fields as a transaction's write would store them."""
-    own = validated_fields(collection, id, fields, kind != "rewrite")
-    if ttl is not None:
-        refuse_unstorable(collection._engine, (kind, collection, id, own, ttl, None))
-    return own
+    return collection._backend.validate((kind, collection, id, fields, ttl, None))
 
 
-def _bounds(collection: Collection, session: Session, *ends: str | None) -> Any:
-    """What a range of ids begins and ends with."""
-    return collection._bounds(*ends)
+def _scan_bounds(collection: Collection, session: Session, *ends: str | None) -> Any:
+    """Sent only by clients of release 0.1.0."""
+    return id_range(*ends)
 
 
-def _begin_scan(
-    collection: Collection,
-    session: Session,
-    prefix: str | None = None,
-    start: str | None = None,
-    end: str | None = None,
-    reverse: bool = False,
-    limit: int | None = None,
-    *,
-    consistency: Any = None,
-) -> list[Any]:
-    """What to ask pages for."""
-    most = checked_count("limit", limit)
-    if consistency is not None:
-        collection._check_level(consistency, False)
-    return [*collection._bounds(prefix, start, end), bool(reverse), most]
+def _scan(collection: Collection, session: Session, *args: Any, **kwargs: Any) -> list[Any]:
+    """The arguments with which to fetch pages."""
+    return list(collection._scan_arguments(*args, **kwargs))
 
 
-def _page(
+def _scan_page(
     collection: Collection,
     session: Session,
     low: bytes,
@@ -147,12 +134,14 @@ def _page(
         begun, left = left > 0, left - sys.getsizeof(item)
         return begun
 
-    page = list(takewhile(fits, Scan(collection, low, high, reverse, limit, ids)))
+    page = list(
+        takewhile(fits, collection._backend.scan(collection, low, high, reverse, limit, ids))
+    )
     more = len(page) == limit or left <= 0
     return page if ids else QueryResult(page, False, 0), more
 
 
-def _changes(
+def _watch(
     collection: Collection,
     session: Session,
     filter: Any,
@@ -167,7 +156,8 @@ def _changes(
         if type(since) is tuple:
             sequence, position = since
             after = sequence if position is None else ChangeEvent("update", "", None, 0, *since)
-        session.watch, session.watched = ServedWatch(collection, filter, after), collection
+        local = direct(collection)
+        session.watch, session.watched = ServedWatch(local, filter, after), local
     watch = session.watch
     start = watch._reader.sequence
     first = watch.next(min(float(seconds), WAIT_MOST))
@@ -181,33 +171,43 @@ def _changes(
     return events, read, session.place
 
 
-def _begin_backup(db: VelocityDB, session: Session, before: dict[str, Any] | None) -> None:
-    """Begin to write a backup, which `_backup` gives piece by piece."""
+def _backup(db: VelocityDB, session: Session, before: dict[str, Any] | None) -> None:
+    """Begin to write a backup, which the client reads in chunks."""
+    source = embedded_backend(db).admin.backup_source(before)
     if session.backup is not None:
         session.backup.close()
-    session.backup = BackupStream(nullcontext(db._engine), before)
+    session.backup = BackupStream(source, before)
 
 
-def _backup(db: VelocityDB, session: Session) -> tuple[bytes, int, dict[str, Any] | None]:
+def _read_backup(db: VelocityDB, session: Session) -> tuple[bytes, int, dict[str, Any] | None]:
     if session.backup is None:
         raise UnavailableError(INTERRUPTED, "not-applied")
     return session.backup.read()
 
 
 def _expire(db: VelocityDB, session: Session) -> None:
-    """What a cluster's log says when documents have expired."""
-    remove_expired(db._engine)
+    """The Raft log entry that removes expired documents."""
+    remove_expired(engine_of(db))
 
 
 def _cluster(db: VelocityDB, session: Session, what: str, *args: Any) -> Any:
-    """What db.cluster asks of the node."""
+    """A call of db.cluster."""
     return db.cluster._ask(what, *args)
 
 
-EXTRA: dict[str, Callable[..., Any]] = {
-    call.__name__: call
-    for call in (
-        _apply, _backup, _begin_backup, _begin_scan, _bounds, _changes, _cluster, _collection,
-        _config, _create_collection, _expire, _fitted, _page,
-    )
-}  # fmt: skip
+# By the method's name in the table. Any other call runs the public method.
+HANDLERS: dict[str, Callable[..., Any]] = {
+    "backup": _backup,
+    "cluster": _cluster,
+    "collection": _collection,
+    "commit": _commit,
+    "config": _config,
+    "create_collection": _create_collection,
+    "expire": _expire,
+    "read_backup": _read_backup,
+    "scan": _scan,
+    "scan_bounds": _scan_bounds,
+    "scan_page": _scan_page,
+    "validate": _validate,
+    "watch": _watch,
+}

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import os
 import socket
 import threading
 import time
@@ -16,11 +15,12 @@ from typing import Protocol
 
 from velocity._core.engine import FastPathHandler
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.embedded import engine_of
 from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.runtime.threads import BackgroundThread
 from velocity.py.server.connection import ClientConnection
-from velocity.py.server.dispatch import answer, answer_documents
+from velocity.py.server.dispatch import Execute, answer, answer_documents, execute
 from velocity.py.server.session import Session
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.errors import error_data
@@ -75,17 +75,19 @@ class ThreadServer:
         patience: float = PATIENCE,
         peers: Callable[[Channel, bytes], None] | None = None,
         batcher: RequestBatcher | None = None,
+        execute: Execute = execute,
     ) -> None:
         """listener: listens already; it is closed with the server. peers: takes connections of
-        other nodes of a cluster, with their first message."""
-        self._db = db
-        self._answers = FastPathHandler(db._engine)
+        other nodes of a cluster, with their first message. execute: runs a client's call."""
+        self._db, self._execute = db, execute
+        self._answers = FastPathHandler(engine_of(db))
         self._peers, self._batcher = peers, batcher
         self._listener = listener
         listener.settimeout(ACCEPT_WAIT)
         self._tls = None if tls is None else tls.for_server()
         if tls is not None:
-            db._certificates |= {os.path.abspath(tls.cert), os.path.abspath(tls.ca)}
+            db._backend.admin.monitor_certificate(tls.cert)
+            db._backend.admin.monitor_certificate(tls.ca)
         self._patience = patience
         self._connections: dict[socket.socket, threading.Thread] = {}
         self._shared: set[ClientConnection] = set()
@@ -223,5 +225,7 @@ class ThreadServer:
                 batcher.flush()
             if batched:
                 return
-        reply = (ERROR, STOP_NOTICE) if closed else answer(self._db, payload, session)
+        reply = (
+            (ERROR, STOP_NOTICE) if closed else answer(self._db, payload, session, self._execute)
+        )
         channel.send(request, *reply)

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from velocity._core.engine import ChangeReader
+from velocity._core.engine import ChangeReader, CollectionBase
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Wait
-from velocity.py.embedded.collection import Collection
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 
 RETENTION = 10.0  # seconds
@@ -20,7 +19,7 @@ _retained: dict[Any, Wait] = {}  # by engine; ends the retention early
 _lock = native_lock()  # guards _retained
 
 
-def retain_changes(collection: Collection) -> None:
+def retain_changes(collection: CollectionBase) -> None:
     """Retain the changes of a collection's database for the next RETENTION seconds."""
     engine: Any = collection._engine.root
     if engine.data_dir is not None:
@@ -32,7 +31,7 @@ def retain_changes(collection: Collection) -> None:
     replaced = Wait()
     with _lock:
         before, _retained[engine] = _retained.get(engine), replaced
-    BackgroundThread("velocity-linger", _retain, engine, reader, replaced)
+    BackgroundThread("velocity-retain_changes", _retain, engine, reader, replaced)
     if before is not None:
         before.end()
 

@@ -7,6 +7,7 @@ import weakref
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.embedded import engine_of
 from velocity.py.wire.frames import PROTOCOL
 from velocity.py.wire.handshake import WELCOME_HEAD
 from velocity.py.wire.values import encoded
@@ -16,7 +17,7 @@ _instances: weakref.WeakKeyDictionary[Any, bytes] = weakref.WeakKeyDictionary() 
 
 def instance_of(db: VelocityDB) -> bytes:
     """The random name of a database for as long as it is open."""
-    return _instances.setdefault(db._engine.root, os.urandom(16))
+    return _instances.setdefault(engine_of(db).root, os.urandom(16))
 
 
 def welcome(db: VelocityDB, **more: Any) -> bytes:
@@ -24,7 +25,7 @@ def welcome(db: VelocityDB, **more: Any) -> bytes:
     about = {
         "instance": instance_of(db),
         "pid": os.getpid(),
-        "calls_only": hasattr(db, "execute_replicated"),  # its core lacks replicated documents
+        "calls_only": db.config.cluster is not None,  # its core lacks replicated documents
         "storage_mode": db.config.storage_mode.value,
         "final_notice": True,  # an ERROR with id 0 comes after the replies to all begun requests
         **more,

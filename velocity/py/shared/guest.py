@@ -1,6 +1,7 @@
-"""SharedDatabase: a database that another process owns, until that one ends.
+"""SharedBackend: a database that another process owns.
 
-The process that misses the owner first takes its place, and is served by itself from then on.
+If the owner exits, the first process to notice becomes the owner, and is its own client from then
+on.
 """
 
 from __future__ import annotations
@@ -19,10 +20,9 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.api.database import VelocityDB
 from velocity.py.client.connection import BROKEN, SILENCE, Connection
-from velocity.py.client.database import RemoteDatabase
 from velocity.py.client.pool import Pool
+from velocity.py.client.remote import RemoteBackend
 from velocity.py.config.settings import Config
 from velocity.py.shared.outcomes import MarkFile, current_marks
 from velocity.py.shared.owner import Service, own, socket_of
@@ -70,8 +70,9 @@ class SharedPool(Pool):
     def _open(self, address: Address, timeout: float) -> Connection:
         connection = super()._open(address, timeout)
         # Opened for each connection: an engine that is served again has a new file.
-        about, marks = connection.about, current_marks(self.directory)
-        if "turn" in about and marks is not None and marks.instance == connection.instance:
+        about = connection.about
+        marks = current_marks(self.directory) if "turn" in about else None
+        if marks is not None and marks.instance == connection.instance:
             slot = about["place"], about["turn"]
             connection.had_no_effect = partial(self._had_no_effect, marks, *slot)
         return connection
@@ -116,22 +117,16 @@ class SharedPool(Pool):
         return False
 
 
-class SharedDatabase(RemoteDatabase):
-    """A handle of a directory that several processes share."""
+class SharedBackend(RemoteBackend):
+    """A client of the process that owns a shared directory."""
 
-    _kind: type[VelocityDB] = VelocityDB  # what it is to the program
-    _pool: SharedPool
-    _way = "its path"
+    def __init__(self, config: Config, pool: SharedPool) -> None:
+        super().__init__(pool, config.default)
+        self._config = config
 
-    def __init__(self, config: Config, pool: SharedPool | None = None) -> None:
-        RemoteDatabase.__init__(self, pool or SharedPool(anchored(config)), config.default)
-        self._settings = config
-
-    def __repr__(self) -> str:
-        state = "closed" if self.closed else "shared"
-        return f"<velocity.VelocityDB {self._settings.data_dir!r}, {state}>"
+    def __str__(self) -> str:
+        return f"{self._config.data_dir!r}, {'closed' if self.closed else 'shared'}"
 
     @property
-    def config(self) -> Config:  # type: ignore[override]
-        """The settings that this handle was opened with."""
-        return self._settings
+    def config(self) -> Config:
+        return self._config

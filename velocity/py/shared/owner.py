@@ -14,6 +14,7 @@ from typing import Any
 from velocity._core.engine import after_fork, detect_fork, recovered_sequence
 from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.embedded import EmbeddedBackend, engine_of
 from velocity.py.config.settings import Config
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 from velocity.py.server.welcome import instance_of
@@ -36,14 +37,14 @@ class Service:
     """The server of a directory, for as long as somebody in this process uses the database."""
 
     def __init__(self, db: VelocityDB) -> None:
-        from velocity.py.server.server import Server  # it needs much that others do without
+        from velocity.py.server.serving import Server  # it needs much that others do without
 
         self.pid = os.getpid()
         self.users = 0  # 0 again: it ends
         self.ended = Wait()
         self._db = db  # a handle of its own
         directory = str(db.config.data_dir)
-        marks = create_marks(directory, instance_of(db), recovered_sequence(db._engine))
+        marks = create_marks(directory, instance_of(db), recovered_sequence(engine_of(db)))
         self._server = Server(db, [socket_of(directory)], marks=marks)
 
     def leave_with(self, user: object) -> Callable[[], None]:
@@ -75,7 +76,7 @@ class Service:
         try:
             self._server.close()
             with _lock:
-                _services.pop(self._db._engine.root, None)
+                _services.pop(engine_of(self._db).root, None)
             self._db.close()
         finally:
             self.ended.end()
@@ -86,9 +87,8 @@ def own(config: Config) -> Service:
     DatabaseLockedError when another process owns it. config.data_dir is absolute."""
     detect_fork()
     while True:
-        db = object.__new__(VelocityDB)
-        db._open(config)
-        engine = db._engine.root
+        db = VelocityDB(backend=EmbeddedBackend(config))
+        engine = engine_of(db).root
         with _lock:
             service = _services.get(engine)
             if service is None:

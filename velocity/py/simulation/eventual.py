@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from velocity._core.engine import Engine, set_fixed_time
+from velocity._core.engine import set_fixed_time
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import merge_arguments
@@ -82,11 +82,11 @@ class EventualStateMachine:
         self.outbox = Outbox(self.merger, lambda: self.now() / 1e9)
 
     def image(self) -> Image:
-        engine = self.db._engine
+        engine = self.db.engine
         rows = [
             (each._stamp, name, each.id, tuple(write_row(each, 0, "")[3:]))
             for name in engine.list_collections()
-            for each in self.db.collection(name).scan()
+            for each in self.db.documents(name).scan()
         ]
         return Image(sorted(rows, key=lambda row: row[:3]), len(self.local_writes))
 
@@ -94,7 +94,7 @@ class EventualStateMachine:
 
     def write(self, id: str, value: Any) -> None:
         """Write a document, or delete it if `value` is None."""
-        documents = self.db.collection(NAME)
+        documents = self.db.documents(NAME)
         if value is None:
             documents.delete(id)
         else:
@@ -106,7 +106,7 @@ class EventualStateMachine:
 
     def values(self) -> dict[str, tuple[int, Any]]:
         """Return the version and value of each document."""
-        return {each.id: (each.version, each["value"]) for each in self.db.collection(NAME).scan()}
+        return {each.id: (each.version, each["value"]) for each in self.db.documents(NAME).scan()}
 
     # --- storage ---
 
@@ -189,7 +189,7 @@ def database(name: str, image: Image) -> EventualDatabase:
         set_fixed_time(stamp)
         fields = {"places": {}} if id == WATERMARK else fields  # sequences restart
         about: Any = version, created, expiry
-        Engine.apply(db._engine, [("merge", db.collection(collection), id, fields, about, None)])
+        db.engine.apply([("merge", db.documents(collection), id, fields, about, None)])
     return db
 
 

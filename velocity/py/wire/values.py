@@ -31,7 +31,14 @@ from velocity.py.records.enums import Consistency, StorageMode
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.query import Query
-from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
+from velocity.py.records.results import (
+    CASRequest,
+    Compare,
+    Health,
+    Stats,
+    TransactResult,
+    record_of,
+)
 from velocity.py.records.search_hit import SearchHit
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.schema.definition import FieldType, Schema
@@ -45,21 +52,10 @@ PIECE = 8 << 20  # bytes: what is longer than a document goes in pieces
 
 EncodeCall = Callable[[tuple[Any, ...], dict[str, Any]], bytes]
 
-_RECORDS = {
-    kind.__name__: kind
-    for kind in (
-        BatchOperation,
-        CASRequest,
-        ChangeEvent,
-        Compare,
-        Health,
-        IndexInfo,
-        Query,
-        SearchHit,
-        Stats,
-        TransactResult,
-    )
-}
+# An unknown field is an error in an argument, whose meaning it could change, but not in a result.
+_ARGUMENTS = BatchOperation, CASRequest, Compare, Query
+_RESULTS = ChangeEvent, Health, IndexInfo, SearchHit, Stats, TransactResult
+_RECORDS: dict[str, Any] = {kind.__name__: kind for kind in (*_ARGUMENTS, *_RESULTS)}
 _CHOICES = {kind.__name__: kind for kind in (Consistency, FieldType, StorageMode)}
 
 
@@ -227,6 +223,11 @@ def _make_document(id: str, own: Any, version: int, times: list[int], read: Any)
     return _copied(id, own, version, times, copied(own) if read is None else read)
 
 
+def _make_record(name: str, named: dict[str, Any]) -> Any:
+    kind = _RECORDS[name]
+    return kind(**named) if kind in _ARGUMENTS else record_of(kind, named)
+
+
 def _make_result(has_more: bool, total: int | None, *documents: Any) -> QueryResult:
     found = documents[0] if len(documents) == 1 else unpack_documents(*documents)
     return QueryResult(found, has_more, total)
@@ -264,6 +265,6 @@ _MADE: dict[str, Callable[..., Any]] = {
     "time": datetime.fromisoformat,
     "value": lambda value: value,
     "choice": lambda name, value: _CHOICES[name](value),
-    "record": lambda name, named: _RECORDS[name](**named),
+    "record": _make_record,
     "foreign": _make_foreign,
 }

@@ -109,16 +109,17 @@ cdef class CollectionBase:
 
     @property
     def name(self):
-        """The collection's name."""
         return text_of(self.c.name)
 
     @property
     def level(self):
-        """Consistency level: 0 local, 1 eventual, 2 quorum, 3 strong."""
         return self.c.level
 
     @property
-    def _dropped(self):
+    def _stale(self):
+        """Whether the collection was dropped, or another handle takes this one's calls."""
+        if has_moved(self):
+            return True
         if self._engine._limits & LOCAL_OWNER:
             follow_local_owner(self._engine._root)
         return bool(collection_dropped(self.c))
@@ -130,19 +131,14 @@ cdef class CollectionBase:
 
     @property
     def change_count(self):
-        """Rises with every change to this collection."""
         return self._moved.change_count if has_moved(self) else collection_changes(self.c)
 
-    def _check_level(self, consistency, bint write):
-        """Called when an operation names a consistency level; overridden above."""
+    @property
+    def _intercepts(self):
+        return has_moved(self)
 
-    def _apply_operators(self, id, operators, ttl, array_filters):
-        """Called by `update` when the fields are operators or a pipeline; overridden above."""
-        raise SchemaError("update operators are not available here")
-
-    def _swap_request(self, request, consistency):
-        """Called when compare_and_swap is given no id but one request; overridden above."""
-        raise SchemaError("requests are not available here")
+    def _successor(self):
+        """In a forked child, the handle that takes this one's calls, if there is one."""
 
     @property
     def _ready(self):
@@ -262,8 +258,6 @@ cdef class CollectionBase:
             buffer_free(&record)
 
     def get(self, id, default=None, *, consistency=None):
-        """The document with this id, or default. Raises SchemaError for an id that cannot be
-        one."""
         if consistency is not None:
             self._check_level(consistency, False)
         return self._read(id, default)
@@ -299,7 +293,6 @@ cdef class CollectionBase:
         return self._read_slow(id, None, engine_hash(self.e, bytes, id_size)) is not None
 
     def get_many(self, ids, *, consistency=None):
-        """The documents with these ids, in order; None where there is none."""
         cdef list wanted, documents = []
         cdef size_t at
         cdef int64_t start
@@ -390,26 +383,6 @@ cdef class CollectionBase:
             # After a failed sync nothing can be removed: look at each document.
             return self._count_filter({})
         return collection_count(self.c)
-
-    def _bounds(self, prefix, start, end):
-        """The range of ids with the prefix from start to before end, as bytes: (low, high); high
-        None: no end."""
-        self._check()
-        cdef bytes low = self._bound("prefix", prefix), high = None
-        if low:
-            high = low[:len(low) - 1] + bytes([low[len(low) - 1] + 1])  # UTF-8 has no byte 255
-        low = max(low, self._bound("start", start))
-        if end is not None:
-            last = self._bound("end", end)
-            high = last if high is None else min(high, last)
-        return low, high
-
-    cdef bytes _bound(self, object what, object text):
-        if text is None:
-            return b""
-        if not isinstance(text, str):
-            raise SchemaError(f"{what} must be a str, not {type(text).__name__}")
-        return text.encode("utf-8", "surrogatepass")
 
     def _ids(self, bytes low=b"", bytes high=None):
         """All ids of live documents of a range, sorted now: without the tree of ids."""
@@ -570,36 +543,21 @@ cdef class CollectionBase:
         return self._write(id, WRITE_PUT, require, 0, fields, ttl, consistency)
 
     def insert(self, id, fields=None, *, ttl=None, consistency=None):
-        """Insert a new document; returns its version, 1.
-
-        Also insert(Document(id, fields)). ttl: seconds until it expires, None: never.
-        Raises DuplicateKeyError when the id is taken, SchemaError for what may not be stored.
-        """
         if has_moved(self):
             return self._moved.insert(id, fields, ttl=ttl, consistency=consistency)
         return self._put(id, REQUIRE_ABSENT, fields, ttl, consistency)
 
     def put(self, id, fields=None, *, ttl=None, consistency=None):
-        """Insert or replace; returns the version. Also put(Document(id, fields)). ttl: seconds
-        until it expires, None: never."""
         if has_moved(self):
             return self._moved.put(id, fields, ttl=ttl, consistency=consistency)
         return self._put(id, REQUIRE_NONE, fields, ttl, consistency)
 
     def replace(self, id, fields=None, *, ttl=None, consistency=None):
-        """Replace all fields; returns the version. Also replace(Document(id, fields)). Raises
-        NotFoundError when absent."""
         if has_moved(self):
             return self._moved.replace(id, fields, ttl=ttl, consistency=consistency)
         return self._put(id, REQUIRE_PRESENT, fields, ttl, consistency)
 
     def update(self, id, fields, *, ttl=None, array_filters=None, consistency=None):
-        """Merge these fields, or apply update operators or a pipeline; returns the version. Raises
-        NotFoundError when absent.
-
-        The document keeps its expiry unless ttl is given. array_filters: which elements of lists
-        $[name] means in the operators' paths.
-        """
         if has_moved(self):
             return self._moved.update(id, fields, ttl=ttl, array_filters=array_filters,
                                       consistency=consistency)
@@ -614,7 +572,6 @@ cdef class CollectionBase:
                            consistency)
 
     def delete(self, id, *, consistency=None):
-        """Delete; returns whether it was there."""
         if has_moved(self):
             return self._moved.delete(id, consistency=consistency)
         return self._write(id, WRITE_DELETE, REQUIRE_NONE, 0, None, None, consistency)
@@ -632,13 +589,11 @@ cdef class CollectionBase:
             raise NotFoundError(f"collection {self.name!r} has no document {id!r}")
 
     def insert_many(self, pairs, *, ttl=None, consistency=None):
-        """Insert (id, fields) pairs or Documents, all or none; returns how many."""
         if has_moved(self):
             return self._moved.insert_many(pairs, ttl=ttl, consistency=consistency)
         return self._many(pairs, "insert", REQUIRE_ABSENT, ttl, consistency)
 
     def put_many(self, pairs, *, ttl=None, consistency=None):
-        """Insert or replace (id, fields) pairs or Documents, all or none; returns how many."""
         if has_moved(self):
             return self._moved.put_many(pairs, ttl=ttl, consistency=consistency)
         return self._many(pairs, "put", REQUIRE_NONE, ttl, consistency)
@@ -668,7 +623,6 @@ cdef class CollectionBase:
         return batch.run()
 
     def delete_many(self, ids, *, consistency=None):
-        """Delete, all in one batch; returns how many were there."""
         cdef _Batch batch
         if has_moved(self):
             return self._moved.delete_many(ids, consistency=consistency)
@@ -683,14 +637,6 @@ cdef class CollectionBase:
 
     def compare_and_swap(self, id, expected=None, value=None, expected_version=None, replace=False,
                          ttl=None, consistency=None):
-        """Change a document only if it is as expected, atomically. Returns a CASResult; a mismatch
-        is no exception.
-
-        expected: fields that must be equal (a missing field equals None); expected_version: the
-        version it must have; neither, or version 0: the document must not exist. On success `value`
-        is merged in, or replaces all fields with replace=True. ttl: seconds until it expires; None
-        keeps the expiry of a merged document. All of these may come as one CASRequest.
-        """
         cdef vel_write w
         cdef vel_outcome outcome
         cdef vel_error error

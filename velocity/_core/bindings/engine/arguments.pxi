@@ -49,7 +49,7 @@ cdef int64_t expiry_of(object ttl, int64_t now) except -1:
     return now + <int64_t>(seconds * 1e9) + 1
 
 
-cdef tuple as_pair(object pair):
+cpdef tuple as_pair(object pair):
     """An item of put_many as (id, fields)."""
     if isinstance(pair, Document):
         return (<Document>pair).id, pair

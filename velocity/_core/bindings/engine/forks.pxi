@@ -48,7 +48,16 @@ cdef inline bint has_moved(CollectionBase collection) except -1:
     """Whether a handle was inherited from an owner that shares, so that calls go to `_moved`."""
     if not engine_is_inherited(collection.e):
         return False
+    return follow_fork(collection)
+
+
+cdef bint follow_fork(CollectionBase collection) except -1:
     handle_fork()
+    if collection._moved is None:
+        successor = collection._successor()
+        with cython.critical_section(collection):
+            if collection._moved is None:
+                collection._moved = successor
     return collection._moved is not None
 
 

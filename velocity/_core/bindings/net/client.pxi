@@ -68,7 +68,7 @@ cdef class FastPathClient:
     and its RemoteNames.
     """
 
-    cdef public object db
+    cdef public object backend
     cdef public tuple known
 
     def ask(self, str verb not None, tuple args not None, dict kwargs not None):
@@ -77,7 +77,7 @@ cdef class FastPathClient:
         cdef object result = AGAIN
         cdef Mailbox box
         handle_fork()
-        pool = self.db._pool
+        pool = self.backend.pool
         # An iterator can be read once, and `call` may have to read it again.
         if known is None or not args or type(args[0]) not in (str, list) or pool.closed:
             return self.call(verb, args, kwargs)
@@ -102,7 +102,7 @@ cdef class FastPathClient:
         cdef object result = AGAIN
         cdef ConnectionState state = connection.state
         if call.kind == FRAME_APPLY:
-            self.db._writes.count += 1
+            self.backend.writes.count += 1
         while result is AGAIN and len(call.payload) <= <Py_ssize_t>MAIL_REQUEST_MAX:
             if box is None:
                 result = exchange(connection, call)

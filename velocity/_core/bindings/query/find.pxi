@@ -119,6 +119,18 @@ cdef class QueryBase(QueryExecutor):
         finally:
             bound_query_close(&a)
 
+    def count(self, filter=None, *, consistency=None):
+        if has_moved(self):
+            return self._moved.count(filter, consistency=consistency)
+        if filter is not None:
+            filter = self._plain_filter(filter)
+        if consistency is not None:
+            self._check_level(consistency, False)
+        if not filter:
+            return len(self)
+        known = self._count_cached(filter)
+        return known if known is not None else monitored_query(self, "count", self._count, filter)
+
     def _count_cached(self, filter, bint monitored=False):
         """How many documents match, by a kept plan; None: there is none, or calls are counted and
         this one is not yet."""
@@ -152,7 +164,6 @@ cdef class QueryBase(QueryExecutor):
             bound_query_close(&a)
 
     def find_one(self, filter=None, sort=None, *, fields=None, consistency=None):
-        """The first document that matches, or None. Arguments are those of find."""
         if fields is not None:
             return next(iter(self.find(filter, sort, 1, 0, fields, consistency=consistency)), None)
         if has_moved(self):
@@ -183,13 +194,6 @@ cdef class QueryBase(QueryExecutor):
         return documents[0] if documents else None
 
     def find(self, filter=None, sort=None, limit=None, offset=0, fields=None, *, consistency=None):
-        """The documents that match, in the order of `sort` ("age", "-age", or a list of them).
-
-        Without a sort the order is the index's, or none. offset: documents to pass over. fields:
-        paths to keep in the documents. Each document is of one moment; one that a writer changes
-        while the query runs is found as it was or as it is, or missed if it moves in the order.
-        Raises QueryError for what is no filter, sort or limit.
-        """
         if has_moved(self):
             return self._moved.find(filter, sort, limit, offset, fields, consistency=consistency)
         if consistency is not None:
@@ -223,15 +227,6 @@ cdef class QueryBase(QueryExecutor):
 
     def find_one_and_update(self, filter, update, sort=None, upsert=False, return_new=True, *,
                             fields=None, ttl=None, array_filters=None, consistency=None):
-        """Find the first document that matches, update it as `update` does, and return it; None
-        when there is none. All is one step: no two callers get the same document in the same state.
-
-        upsert: insert one, of the filter's equalities and the update, where none matches.
-        return_new: the document after the update, else as it was before (None after an insert).
-        ttl: seconds until it expires; None: an expiry stays. array_filters: which elements of lists
-        $[name] means in the update. fields: what to return of the document, as for find, but
-        without expressions and `$`.
-        """
         if fields is not None:
             part = self._returned_part(fields)
             return part(self.find_one_and_update(filter, update, sort, upsert, return_new, ttl=ttl,

@@ -8,6 +8,7 @@ from dataclasses import asdict
 from typing import Any
 
 from velocity._core.engine import directory_owner
+from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.verify import verify
 from velocity.py.cli.common.database import check_exists, open_database
 from velocity.py.cli.common.json_text import print_result
@@ -27,7 +28,7 @@ def add_commands(commands: Any) -> None:
 def run_status(options: argparse.Namespace) -> int:
     with open_database(options, reads=True) as db:
         health, stats = db.health(), db.stats()
-        _, holder = directory_owner(db._engine) if options.connect is None else (None, "")
+        _, holder = directory_owner(engine_of(db)) if options.connect is None else (None, "")
     facts = {
         "ok": health.ok,
         "checks": health.checks,

@@ -6,6 +6,8 @@ import argparse
 import os
 
 from velocity._core.errors import DatabaseLockedError, NotFoundError
+from velocity.py.api.collection import Collection
+from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.options import (
@@ -14,9 +16,7 @@ from velocity.py.cli.common.options import (
     tls_of,
 )
 from velocity.py.cli.common.settings import Settings, warn
-from velocity.py.client.connect import connect
 from velocity.py.client.connection import connected_to
-from velocity.py.embedded.collection import Collection
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import address_of
 

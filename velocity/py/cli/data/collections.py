@@ -6,12 +6,12 @@ import argparse
 import sys
 from typing import Any
 
+from velocity.py.api.collection import Collection
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.options import add_command, add_database, add_json
 from velocity.py.cli.common.table import on_terminal, print_table
-from velocity.py.embedded.collection import Collection
 
 
 def add_commands(commands: Any) -> None:

@@ -19,6 +19,7 @@ from typing import IO, Any
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
+from velocity.py.api.collection import Collection
 from velocity.py.cli.common.console import say
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, to_plain
@@ -29,7 +30,6 @@ from velocity.py.cli.formats.json_values import msgpack
 from velocity.py.cli.formats.sqlite import quoted
 from velocity.py.cli.formats.streams import missing_library
 from velocity.py.cli.formats.yaml_files import write_list
-from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.columns import array_of
 
 SINGLE_COLLECTION = ("csv", "tsv", "parquet", "arrow", "bson", "yaml")  # one collection per file

@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 from typing import IO, Any
 
 from velocity._core.document import Document
+from velocity.py.api.collection import Collection
 from velocity.py.cli.common.console import Progress, open_stream
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
@@ -25,7 +26,6 @@ from velocity.py.cli.formats.extensions import format_of
 from velocity.py.cli.formats.json_values import msgpack
 from velocity.py.cli.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.cli.transfer.schema_lines import schema_line
-from velocity.py.embedded.collection import Collection
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.files import retry_interrupted, sync_file
 

@@ -312,7 +312,7 @@ class _Importer:
         if self._options.insert_only:
             batch = self._summary.new(batch, there)
             there = {}
-        db._engine.apply(
+        db._backend.apply(
             ("restore", handles[each.collection], each.id, each.fields, each.expiry, None)
             for each in batch
         )

@@ -65,7 +65,7 @@ class PageServer:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             try:
                 context.load_cert_chain(*certificate)
-                db._certificates.add(certificate[0])
+                db._backend.admin.monitor_certificate(certificate[0])
             except OSError as error:
                 raise ConfigError(f"{certificate[0]}: {error.strerror or error}") from None
         try:

@@ -12,12 +12,12 @@ from typing import Any
 
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Call, steady_clock
-from velocity.py.client.fast_path import WRITES
+from velocity.py.backends.direct import DirectCollection, direct
+from velocity.py.client.fast_arguments import WRITES
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
-from velocity.py.embedded.collection import Collection
 from velocity.py.server.connection import ClientConnection
 from velocity.py.server.session import handle_of
 from velocity.py.wire.values import decoded
@@ -40,7 +40,9 @@ class RequestBatcher:
     ) -> None:
         self._needs_extra_acks = needs_extra_acks
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
-        self._handles: dict[str, Collection] = {}  # the replica's handles of replicated collections
+        self._handles: dict[
+            str, DirectCollection
+        ] = {}  # the replica's handles of replicated collections
 
     def begin(self, payload: bytes, connection: ClientConnection, request: int) -> bool:
         if len(payload) > CALL_MAX or is_merge(payload):
@@ -65,20 +67,20 @@ class RequestBatcher:
     def flush(self) -> None:
         self._node.drive_if_pending()
 
-    def _find(self, name: str, number: int) -> Collection | None:
+    def _find(self, name: str, number: int) -> DirectCollection | None:
         """Return the replica's handle, or None if the collection is not written through the log.
 
         Raises NotFoundError if it was dropped.
         """
-        db, collection = self._node.replica.db, self._handles.get(name)
+        replica, collection = self._node.replica, self._handles.get(name)
         if (
             collection is None
-            or collection._engine is not db._engine
+            or collection._engine is not replica.engine
             or collection._number != number
         ):
             if not self._is_replicated(name):
                 return None
-            self._handles[name] = collection = handle_of(db, name, number)
+            self._handles[name] = collection = direct(handle_of(replica.db, name, number))
         return collection
 
     def _begin_read(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from velocity._core.errors import ConfigError, QueryError, UnavailableError
 from velocity._core.waiting import steady_clock as clock
-from velocity.py.client.connect import connect
+from velocity.py.api.connect import connect
 from velocity.py.cluster.node.node import Node
 from velocity.py.config.cluster import ClusterConfig
 

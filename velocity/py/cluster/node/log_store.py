@@ -115,4 +115,4 @@ class EngineLogStore:
 
     def sync(self) -> None:
         ops, self._pending, self._size = self._pending, [], 0
-        self._db._engine.apply(ops)
+        self._db._backend.apply(ops)

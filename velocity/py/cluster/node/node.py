@@ -14,6 +14,7 @@ from typing import Any
 from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
 from velocity._core.waiting import Call, Wait
 from velocity._core.waiting import steady_clock as clock
+from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.node.peers import Peers
 from velocity.py.cluster.node.proposals import RETRY_INTERVAL, ProposalQueue
@@ -36,7 +37,7 @@ TIMEOUT_CHECK_INTERVAL = 0.05  # seconds between two checks for expired calls
 RETAINED_ENTRIES = 10_000  # kept after log compaction, for lagging followers
 RETAINED_BYTES = 64 << 20  # limit on their size, since they are also in memory
 CALL_MAX = ENTRY_MAX - (64 << 10)  # bytes
-EXPIRE = encoded({"method": "_expire", "args": []})
+EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 
 
 class NodeFailedError(UnavailableError, DatabaseClosedError):

@@ -8,9 +8,8 @@ from __future__ import annotations
 import secrets
 from typing import Any
 
-from velocity._core.engine import Engine
-from velocity.py.cluster.state.replica import MERGE
-from velocity.py.embedded.collection import Collection
+from velocity.py.api.methods import MERGE
+from velocity.py.backends.direct import DirectCollection
 from velocity.py.wire.values import decoded_down_to, encoded
 
 CHUNK_SIZE = 1 << 20  # bytes; small enough that one entry does not delay others for long
@@ -39,7 +38,7 @@ def split_call(call: bytes, node: str) -> list[bytes]:
 class ChunkStore:
     """The chunks that a node has received, stored in the internal collection `meta`."""
 
-    def __init__(self, meta: Collection) -> None:
+    def __init__(self, meta: DirectCollection) -> None:
         self._meta = meta
 
     def add(
@@ -59,9 +58,9 @@ class ChunkStore:
         """Remove the chunks from `node`, after its call is merged or the node is removed."""
         stored = self._meta.scan(prefix=f"{PREFIX}{node}/")
         ops = [("delete", self._meta, each.id, None, None, None) for each in stored]
-        Engine.apply(self._meta._engine, ops)
+        self._meta._engine.apply(ops)
 
-    def copy_from(self, source: Collection) -> None:
+    def copy_from(self, source: DirectCollection) -> None:
         """Copy the chunks from another node's snapshot."""
         for chunk in source.scan(prefix=PREFIX):
             self._meta.put(chunk.id, chunk.fields)

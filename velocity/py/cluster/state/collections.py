@@ -1,14 +1,14 @@
-"""Handles of a node's collections: those in its replica, and its local ones."""
+"""The handle of a collection in a node's replica."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from operator import attrgetter
 from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConsistencyError
-from velocity.py.embedded.collection import Collection
+from velocity.py.backends.direct import DirectCollection
 from velocity.py.embedded.planner.plan import Plan
 from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import judges_documents
@@ -16,13 +16,13 @@ from velocity.py.language.id_field import ID, names_id
 from velocity.py.values.clock import is_applying
 
 
-def _replicated_output() -> ConsistencyError:
+def replicated_output() -> ConsistencyError:
     return ConsistencyError(
         "$out and $merge cannot write to a replicated collection. Store the result with put_many"
     )
 
 
-class ReplicaCollection(Collection):
+class ReplicaCollection(DirectCollection):
     """A collection that only the log changes.
 
     The order of an index among equal keys, that of a scan, and the choice of a plan differ between
@@ -32,7 +32,7 @@ class ReplicaCollection(Collection):
     __slots__ = ()
 
     def _check_output(self, name: str) -> None:
-        raise _replicated_output()
+        raise replicated_output()
 
     def _answer(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
@@ -53,14 +53,3 @@ class ReplicaCollection(Collection):
         if all(path != ID for path, _ in order):
             order = (*order, (ID, 1))
         return super()._answer(filter, order, order, skip, limit)
-
-
-class LocalCollection(Collection):
-    """A collection of one node only."""
-
-    __slots__ = ("_is_replicated",)
-    _is_replicated: Callable[[str], object]  # of a name; set by the node's database
-
-    def _check_output(self, name: str) -> None:
-        if self._is_replicated(name):
-            raise _replicated_output()

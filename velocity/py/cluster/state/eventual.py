@@ -1,47 +1,48 @@
 """The eventual collections of one node: an engine of their own, whose writes need no other node.
 
-Which of two writes is newer is told by their clocks, the stamps of the engines that they were made
-in. An engine's next stamp is above all clocks that it has met. So a document that was written here
-needs nothing beside it. For one that came from elsewhere, and for one that is gone, a *note* lies
-in a collection beside it. It says the clock and the node, and holds as long as nothing newer was
-written here, which its own stamp tells.
+The last write wins, by clocks that are the stamps of the engines in which the writes were made. An
+engine's next stamp is above every clock that it has seen, so a document that was written here needs
+no other record. One that came from another node, or was deleted, has a clock record in a companion
+collection, with the clock and the node. That record is valid until a newer local write, which the
+stamps of the two show.
 """
 
 from __future__ import annotations
 
-import functools
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import Engine, set_schema
+from velocity._core.engine import set_schema
 from velocity._core.errors import ConsistencyError, NotFoundError, SchemaError
+from velocity.py.api.backend import Op
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.transaction import Transaction
+from velocity.py.api.methods import Call, Target
+from velocity.py.backends.direct import DirectCollection, direct
+from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.cluster.raft.members import CLOCKS_PREFIX, EVENTUAL_META
 from velocity.py.config.settings import Config
 from velocity.py.embedded import indexes
-from velocity.py.embedded.collection import Collection
 from velocity.py.embedded.evolve import stored_schema
 from velocity.py.embedded.metadata import Metadata, change_metadata, read_metadata, unpack
 from velocity.py.records.enums import Consistency
-from velocity.py.records.operation import BatchOperation
-from velocity.py.records.results import Compare, TransactResult
-from velocity.py.schema.definition import Schema, schema_of
+from velocity.py.records.index_info import IndexDefinition, signed_fields
+from velocity.py.schema.definition import Schema
 
 logger = logging.getLogger("velocity")
 
-NUMBERS = "numbers"  # the document with those of the collections
+NUMBERS = "numbers"  # the document with the numbers of the collections
 
 Layout = dict[str, tuple[int, bytes]]  # by name: the number on all nodes, the metadata
-Clock = tuple[int, str]  # a stamp, and the node that gave it
+Clock = tuple[int, str]  # a stamp, and the node that issued it
 NEVER: Clock = (0, "")
 
 
 def clock_of(document: Document | None, record: Document | None, name: str) -> Clock:
-    """When a document was written or removed last. name: of this node."""
+    """The clock of the last write or deletion of a document. name: of this node."""
     if record is not None and (document is None or record._stamp > document._stamp):
         return record.get("clock", record._stamp), record["node"]
     return NEVER if document is None else (document._stamp, name)
@@ -54,107 +55,107 @@ class EventualConfig(Config):
         return {**super().engine_settings(), "monotonic_stamps": True}
 
 
-class TombstoneEngine(Engine):
-    """Who deletes a document leaves a note in the same batch."""
+class EventualCollection(DirectCollection):
+    """A collection that all nodes have, and that each writes independently."""
 
-    name: str  # of this node
-    clock_records: dict[str, Collection]  # by the names of the collections that they are about
-    numbers: dict[str, int]  # of those collections, the same on all nodes
+    __slots__ = ()
+    _backend: EventualBackend
+
+    # Deletions and atomic calls must go through the backend, and the core's methods would not.
+    _intercepts = True
+    delete = Collection.delete
+    delete_many = Collection.delete_many
+    __delitem__ = Collection.__delitem__
+    compare_and_swap = Collection.compare_and_swap
+    find_one_and_update = Collection.find_one_and_update
+    _claim_nowait = Collection._claim_nowait
+
+    @property
+    def _wire_number(self) -> int:
+        return self._backend.numbers[self.name]
+
+    def _transaction_scope(self) -> str:
+        self._backend.require_alone("transaction", self.name)
+        return "eventual"
+
+    def _check_output(self, name: str) -> None:
+        if name not in self._backend.numbers:  # only the log creates collections on all nodes
+            raise ConsistencyError(
+                f"the output of eventual collection {self.name!r} must be an existing eventual "
+                f"collection, got {name!r}"
+            )
+
+
+class EventualBackend(EmbeddedBackend):
+    """The part of NodeBackend for eventual collections. Each deletion leaves a tombstone, and
+    schemas and indexes are changed through the Raft log."""
+
     alone = False  # whether there is no other node
-    shadow: Callable[[str], Collection]  # the handle by which the log changes a collection
+    shadow: Callable[[str], Collection]  # the empty replicated collection that has the definition
 
-    def apply(self, ops: Iterable[Any]) -> list[int]:
-        """As Engine.apply, which takes one operation after the other: a batch may break off."""
-        about, gone, count = {"node": self.name}, [], 0
+    def __init__(self, config: Config, node: str) -> None:
+        super().__init__(config, EventualCollection)
+        self._tombstone = {"node": node}
+        self.numbers: dict[str, int] = {}  # of the collections, the same on all nodes
+        self.clock_records: dict[str, DirectCollection] = {}  # by the name of the collection
 
-        def noted() -> Iterator[Any]:
-            nonlocal count
-            for op in ops:
-                count += 1
-                # A collection without clock records was dropped.
-                if op[0].startswith("delete") and op[1].name in self.clock_records:
-                    gone.append(("put", self.clock_records[op[1].name], op[2], about, None, None))
-                yield op
-            yield from gone
-
-        return super().apply(noted())[:count]
-
-    def refuse_with_others(self, what: str, collection: str) -> None:
+    def require_alone(self, what: str, collection: str) -> None:
         if not self.alone:
             raise ConsistencyError(
                 f"{what}: collection {collection!r} is eventual: other nodes write it at the same "
                 "time, so no step can read and write it at once; use a quorum or strong one"
             )
 
+    def intercept(self, call: Call) -> Any:
+        if call.method.atomic:
+            on_collection = call.method.target is Target.COLLECTION
+            name = call.handle.name if on_collection else next(iter(self.numbers), "")
+            self.require_alone(call.method.name, name)
+        return call.run()
 
-class EventualCollection(Collection):
-    """A collection that all nodes have, and each writes by itself."""
+    def apply(self, ops: Iterable[Op]) -> list[int]:
+        """Takes the operations one at a time, as the engine does, since an error names the last."""
+        tombstones: list[Op] = []
 
-    __slots__ = ()
-    _engine: TombstoneEngine
+        def with_tombstones() -> Iterator[Op]:
+            for op in ops:
+                if op[0].startswith("delete"):
+                    records = self.clock_records.get(op[1].name)
+                    if records is not None:  # else the collection is internal, or was dropped
+                        tombstones.append(("put", records, op[2], self._tombstone, None, None))
+                yield op
+            yield from tombstones
 
-    @property
-    def _common_number(self) -> int:
-        return self._engine.numbers[self.name]
+        results = super().apply(with_tombstones())
+        return results[: len(results) - len(tombstones)]
 
-    def _check_output(self, name: str) -> None:
-        if name not in self._engine.numbers:  # only the log creates collections on all nodes
-            raise ConsistencyError(
-                f"the output of eventual collection {self.name!r} must be an existing eventual "
-                f"collection, got {name!r}"
-            )
-
-    def delete(self, id: str, *, consistency: Any = None) -> bool:
-        return self._delete([id], consistency) > 0
-
-    def delete_many(self, ids: Iterable[str], *, consistency: Any = None) -> int:
-        if isinstance(ids, str) or not isinstance(ids, Iterable):
-            return super().delete_many(ids)  # which says what is wrong with them
-        return self._delete(ids, consistency)
-
-    def _delete(self, ids: Iterable[str], consistency: Any) -> int:
-        if consistency is not None:
-            self._check_level(consistency, True)
-        return sum(self._engine.apply(("delete", self, id, None, None, None) for id in ids))
-
-    def __delitem__(self, id: str) -> None:
-        if not self.delete(id):
-            raise NotFoundError(f"collection {self.name!r} has no document {id!r}")
-
-    # --- what all nodes have alike: the log changes it ---
-
-    def create_index(
-        self,
-        fields: indexes.Fields,
-        unique: bool = False,
-        where: Mapping[str, Any] | None = None,
-        name: str | None = None,
-    ) -> str:
-        """As Collection.create_index. The documents of this node are judged."""
-        if unique:
-            raise not_unique(self.name, str(fields))
-        here, before = Collection(self._engine, self.name), {each.name for each in self.indexes}
-        name = here.create_index(fields, False, where, name)
+    def create_index(self, collection: Collection, index: IndexDefinition) -> None:
+        """The index is built here first, so that this node's documents are validated."""
+        fields = signed_fields(index.fields)
+        if index.unique:
+            raise not_unique(collection.name, ", ".join(fields))
+        existed = any(each.name == index.name for each in self.indexes(collection))
+        super().create_index(collection, index)
         try:
-            return self._engine.shadow(self.name).create_index(fields, False, where, name)
+            self.shadow(collection.name).create_index(fields, False, index.where, index.name)
         except BaseException:
-            if name not in before:
+            if not existed:
                 with suppress(NotFoundError):  # the log has brought another list of indexes
-                    here.drop_index(name)
+                    super().drop_index(collection, index.name)
             raise
 
-    def drop_index(self, name: str) -> None:
-        self._engine.shadow(self.name).drop_index(name)
+    def drop_index(self, collection: Collection, name: str) -> None:
+        self.shadow(collection.name).drop_index(name)
 
-    def evolve(self, new_schema: Schema | Mapping[str, Any] | None) -> None:
-        """As Collection.evolve. The documents of this node are judged, and get the defaults."""
-        schema = refuse_unique(self.name, new_schema)
-        here, before = Collection(self._engine, self.name), self.schema
-        here.evolve(schema)
+    def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        """This node's documents are validated, and get the defaults."""
+        refuse_unique(collection.name, schema)
+        before = self.schema(collection)
+        super().evolve(collection, schema)
         try:
-            self._engine.shadow(self.name).evolve(schema)
+            self.shadow(collection.name).evolve(schema)
         except BaseException:
-            here.evolve(before)
+            super().evolve(collection, before)
             raise
 
 
@@ -165,121 +166,72 @@ def not_unique(collection: str, what: str) -> ConsistencyError:
     )
 
 
-def refuse_unique(collection: str, schema: Schema | Mapping[str, Any] | None) -> Schema | None:
-    """The schema of an eventual collection. Raises ConsistencyError for unique fields."""
-    if schema is None:
-        return None
-    schema = schema_of(schema)
-    for field in schema:
+def refuse_unique(collection: str, schema: Schema | None) -> None:
+    """Raise ConsistencyError if the schema of an eventual collection has a unique field."""
+    for field in schema or ():
         if field.unique:
             raise not_unique(collection, field.name)
-    return schema
-
-
-def _refused(method: Any) -> Any:
-    """A method that reads and writes in one step, which only a node without others can do."""
-
-    @functools.wraps(method)
-    def call(self: EventualCollection, *args: Any, **kwargs: Any) -> Any:
-        self._engine.refuse_with_others(method.__name__, self.name)
-        return method(self, *args, **kwargs)
-
-    return call
-
-
-for _name in (
-    "compare_and_swap",
-    "find_one_and_delete",
-    "find_one_and_update",
-    "pop",
-    "popitem",
-    "_claim_nowait",
-):
-    setattr(EventualCollection, _name, _refused(getattr(Collection, _name)))
 
 
 class EventualDatabase(VelocityDB):
-    """The eventual collections of one node."""
-
-    _engine: TombstoneEngine
-    _collection_type = EventualCollection
+    """The eventual collections, with what the state machine needs to maintain them."""
 
     def __init__(self, config: Config, name: str) -> None:
-        super().__init__(config)
-        plain, self._engine = self._engine, TombstoneEngine(of=self._engine.root)
-        plain.close()
-        self._engine.default = config.default
-        self.own = super().create_collection(EVENTUAL_META, if_not_exists=True)
-        there = set(self._engine.list_collections())
+        self.backend = EventualBackend(config, name)
+        super().__init__(backend=self.backend)
+        self.engine = self.backend.engine
+        self.own = direct(self.create_collection(EVENTUAL_META, if_not_exists=True))
         stored: Mapping[str, int] = self.own.get(NUMBERS) or {}
-        numbers = {name: stored[name] for name in stored if name in there}
-        clock_records = {name: self._open_clock_records(number) for name, number in numbers.items()}
-        self._engine.name, self._engine.clock_records, self._engine.numbers = (
-            name,
-            clock_records,
-            numbers,
-        )
+        for collection, number in stored.items():
+            if collection in self:
+                self._register(collection, number)
 
-    def _open_clock_records(self, number: int) -> Collection:
-        self._engine.create_collection(f"{CLOCKS_PREFIX}{number}", Consistency.LOCAL.level)
-        return Collection(self._engine, f"{CLOCKS_PREFIX}{number}")
+    def _register(self, name: str, number: int) -> None:
+        records = f"{CLOCKS_PREFIX}{number}"
+        self.engine.create_collection(records, Consistency.LOCAL.level)
+        self.backend.clock_records[name] = self.documents(records)
+        self.backend.numbers[name] = number
 
-    def clock_records(self, name: str) -> Collection:
-        """The notes about a collection."""
-        return self._engine.clock_records[name]
+    def documents(self, name: str) -> DirectCollection:
+        """The handle of a collection, for calls of the core."""
+        return direct(self[name])
 
-    def know(self, **about: Any) -> None:
-        """Tell the engine what it needs to know of the cluster: alone, shadow."""
-        vars(self._engine).update(about)
-
-    def transaction(self) -> Transaction:
-        self._engine.refuse_with_others("transaction", next(iter(self._engine.numbers), ""))
-        return super().transaction()
-
-    def transact(
-        self,
-        compare: Iterable[Compare | Mapping[str, Any]] = (),
-        then: Iterable[BatchOperation] = (),
-        otherwise: Iterable[BatchOperation] = (),
-    ) -> TransactResult:
-        self._engine.refuse_with_others("transact", next(iter(self._engine.numbers), ""))
-        return super().transact(compare, then, otherwise)
-
-    # --- which collections there are ---
+    def clock_records(self, name: str) -> DirectCollection:
+        """The companion collection with a collection's clock records."""
+        return self.backend.clock_records[name]
 
     @property
     def numbers(self) -> dict[str, int]:
-        """Of the collections, by their names; the same on all nodes."""
-        return dict(self._engine.numbers)
+        """The numbers of the collections by name, the same on all nodes."""
+        return dict(self.backend.numbers)
 
     def layout(self) -> Layout:
         """The collections as `arrange` takes them."""
         return {
-            name: (number, self._engine.metadata(self.collection(name)))
-            for name, number in self._engine.numbers.items()
+            name: (number, self.engine.metadata(self.documents(name)))
+            for name, number in self.backend.numbers.items()
         }
 
     def arrange(self, layout: Layout) -> None:
-        """Have these collections, with their schemas and indexes, and no others."""
-        numbers = self._engine.numbers
+        """Create, drop and redefine collections until they match the layout."""
+        numbers = self.backend.numbers
         before = dict(numbers)
         for name, number in before.items():
             if layout.get(name, (0, b""))[0] != number:
                 self.drop_collection(name)
-                self._engine.drop_collection(self._engine.clock_records.pop(name).name)
+                self.drop_collection(self.backend.clock_records.pop(name).name)
                 del numbers[name]
         for name, (number, metadata) in layout.items():
             if name not in numbers:
-                self._engine.drop_collection(name)  # of one that a crash has left
-                self._engine.create_collection(name, Consistency.EVENTUAL.level, metadata)
-                self._engine.clock_records[name] = self._open_clock_records(number)
-                numbers[name] = number
-            self._describe(self.collection(name), unpack(metadata))
+                self.engine.drop_collection(name)  # a crash may have left one
+                self.engine.create_collection(name, Consistency.EVENTUAL.level, metadata)
+                self._register(name, number)
+            self._define(self.documents(name), unpack(metadata))
         if numbers != before:
             self.own.put(NUMBERS, numbers)
 
-    def _describe(self, collection: Collection, wanted: Metadata) -> None:
-        """Have a schema and indexes, whatever documents are there."""
+    def _define(self, collection: DirectCollection, wanted: Metadata) -> None:
+        """Set the schema and the indexes, even if documents violate them."""
         there = read_metadata(collection)
         if there.get("schema") != wanted.get("schema"):
             schema = stored_schema(wanted)
@@ -290,20 +242,19 @@ class EventualDatabase(VelocityDB):
             if defined.get(index["name"]) != index:
                 indexes.drop(collection, index["name"])
         for index in defined.values():
-            fields = [path if order > 0 else f"-{path}" for path, order in index["fields"]]
             try:
-                indexes.create(collection, fields, False, index["where"], index["name"])
-            except SchemaError as error:  # who created it had no such document
+                indexes.create(collection, indexes.definition_of(index)._replace(unique=False))
+            except SchemaError as error:  # the node that created it had no such document
                 logger.warning("this node goes without an index: %s", error)
 
     @contextmanager
-    def reindexed(self, collection: Collection) -> Iterator[None]:
-        """Have no indexes meanwhile, and afterwards those that take all documents."""
+    def reindexed(self, collection: DirectCollection) -> Iterator[None]:
+        """Drop the indexes for the block, then rebuild those that accept all documents."""
         wanted = read_metadata(collection)
         for index in wanted.get("indexes", ()):
             indexes.drop(collection, index["name"])
         yield
-        self._describe(collection, wanted)
+        self._define(collection, wanted)
 
 
 def _replace(metadata: Metadata, name: str, value: Any) -> None:

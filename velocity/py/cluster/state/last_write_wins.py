@@ -16,10 +16,10 @@ from typing import Any, NamedTuple
 from velocity._core.document import Document
 from velocity._core.engine import LastWriteWinsBatch, set_fixed_time
 from velocity._core.errors import ConflictError, SchemaError
+from velocity.py.backends.direct import DirectCollection
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import ChunkStore
 from velocity.py.cluster.state.eventual import EventualDatabase, clock_of
-from velocity.py.embedded.collection import Collection
 from velocity.py.wire.values import spelled, unspelled
 
 APPLIED = "at"  # the document with the applied index and the watermarks
@@ -97,7 +97,7 @@ class Merger:
         self._merge_encoded(name, [spelled([*write]) for write in writes])
 
     def _merge_encoded(self, name: str, writes: list[bytes]) -> None:
-        collection, clock_records = self.db.collection(name), self.db.clock_records(name)
+        collection, clock_records = self.db.documents(name), self.db.clock_records(name)
         self.watermark_needed = True
         while True:
             try:
@@ -134,7 +134,7 @@ class Merger:
                 self._drop(clock_records, batch)
         self._collected_to = limit
 
-    def _drop(self, collection: Collection, documents: Sequence[Document]) -> None:
+    def _drop(self, collection: DirectCollection, documents: Sequence[Document]) -> None:
         """Delete the documents that are unchanged, without writing tombstones."""
         ops = [("delete", collection, each.id, None, None, each._stamp) for each in documents]
         try:
@@ -148,7 +148,7 @@ class Merger:
         """Merge another node's snapshot, preserving the local writes that it has not received."""
         self.db.arrange(source.db.layout())
         for name in self.db.numbers:
-            theirs = source.db.collection(name)
+            theirs = source.db.documents(name)
             writes = source.writes(name)
             while batch := list(islice(writes, BATCH_SIZE)):
                 self.merge_rows(name, batch)
@@ -161,7 +161,7 @@ class Merger:
 
     def writes(self, name: str) -> Iterator[Write]:
         """Yield the last write of every document and tombstone in a collection."""
-        collection, clock_records = self.db.collection(name), self.db.clock_records(name)
+        collection, clock_records = self.db.documents(name), self.db.clock_records(name)
         documents, records = collection.scan(), clock_records.scan()
         while batch := list(islice(documents, BATCH_SIZE)):
             for document, record in zip(batch, clock_records.get_many(each.id for each in batch)):
@@ -172,13 +172,15 @@ class Merger:
                 clock, node = clock_of(None, tombstone, self.name)
                 yield Write(tombstone.id, clock, node)
 
-    def _drop_deleted(self, name: str, theirs: Collection, watermarks: Mapping[str, int]) -> None:
+    def _drop_deleted(
+        self, name: str, theirs: DirectCollection, watermarks: Mapping[str, int]
+    ) -> None:
         """Delete the documents that are missing from a snapshot because they were deleted.
 
         A document beyond the snapshot's watermark for its origin is kept, because it has not
         reached that node yet. It was written here, or came with a snapshot from its origin.
         """
-        collection, clock_records = self.db.collection(name), self.db.clock_records(name)
+        collection, clock_records = self.db.documents(name), self.db.clock_records(name)
         documents = collection.scan()
         while batch := list(islice(documents, BATCH_SIZE)):
             ids = [each.id for each in batch]

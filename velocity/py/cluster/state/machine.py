@@ -17,6 +17,8 @@ from itertools import islice
 from typing import Any
 
 from velocity._core.engine import Engine
+from velocity.py.api.methods import MERGE
+from velocity.py.backends.direct import direct
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
@@ -25,7 +27,7 @@ from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, Layout
 from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_row
 from velocity.py.cluster.state.outbox import Payload
-from velocity.py.cluster.state.replica import APPLIED, MERGE, Replica, Reply, is_merge
+from velocity.py.cluster.state.replica import APPLIED, Replica, Reply, is_merge
 from velocity.py.cluster.state.snapshots import Snapshot, SnapshotSink
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted
@@ -68,7 +70,7 @@ class DocumentStateMachine:
             self.eventual.arrange(self._layout())
         if not self.merger.applied[0]:
             self._import_existing()
-        self.eventual.know(alone=len(self.members.all) == 1)
+        self.eventual.backend.alone = len(self.members.all) == 1
 
     def _open(self, directory: str, name: str) -> EventualDatabase:
         return EventualDatabase(EventualConfig(directory, **self._settings), name)
@@ -101,7 +103,7 @@ class DocumentStateMachine:
     @property
     def engines(self) -> tuple[Engine, Engine]:
         """The engines of the replicated collections."""
-        return self.replica.db._engine, self.eventual._engine
+        return self.replica.engine, self.eventual.engine
 
     def pack_local_writes(self, pack: Callable[[], Payload | None]) -> bytes | None:
         """Return the next local eventual writes as a merge call, or None if there are none.
@@ -152,7 +154,7 @@ class DocumentStateMachine:
             self._merge(index, term, calls, members)
         if index > self.replica.applied[0]:
             self.replica.apply(index, term, batch, members)
-            self.eventual.know(alone=len(members.all) == 1)
+            self.eventual.backend.alone = len(members.all) == 1
 
     def _merge(self, index: int, term: int, calls: Sequence[bytes], members: Members) -> None:
         merges = [self._arguments(call) for call in calls if is_merge(call)]
@@ -192,7 +194,7 @@ class DocumentStateMachine:
         db = self.replica.db
         handles = [db.collection(name) for name in db.list_collections()]
         return {
-            each.name: (each._number, db._engine.metadata(each))
+            each.name: (each._number, self.replica.engine.metadata(direct(each)))
             for each in handles
             if each.consistency is Consistency.EVENTUAL
         }

@@ -15,7 +15,7 @@ from itertools import islice
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader, Engine, coalesce_changes, pack_writes
+from velocity._core.engine import ChangeReader, coalesce_changes, pack_writes
 from velocity._core.errors import ConflictError, HistoryLostError
 from velocity.py.cluster.state.eventual import clock_of
 from velocity.py.cluster.state.last_write_wins import Merger, Write, WriteRow, write_row
@@ -146,7 +146,7 @@ class Outbox:
         clock_records = ChangeReader(
             self._db.clock_records(name), position, filter=_DELETED_HERE, passed=merged
         )
-        return [ChangeReader(self._db.collection(name), position, passed=merged), clock_records]
+        return [ChangeReader(self._db.documents(name), position, passed=merged), clock_records]
 
     def _open(self, name: str, number: int) -> None:
         position = self._positions.get(str(number), self._start_sequence)
@@ -204,7 +204,7 @@ class Outbox:
 
     def _local_writes(self, name: str, found: dict[str, Document]) -> dict[str, Document]:
         """Return the documents in `found` that were written locally and not superseded since."""
-        collection, clock_records = self._db.collection(name), self._db.clock_records(name)
+        collection, clock_records = self._db.documents(name), self._db.clock_records(name)
         node, sent = self._merger.name, self._merger.watermarks.get(self._merger.name, 0)
         local = {}
         for (id, document), record in zip(found.items(), clock_records.get_many(found)):
@@ -229,7 +229,7 @@ class Outbox:
         for expected in (document._stamp, 0):  # unchanged, or already expired
             check = "check", collection, document.id, None, None, expected
             try:
-                Engine.apply(clock_records._engine, [check, record])
+                clock_records._engine.apply([check, record])
                 return
             except ConflictError:
                 continue

@@ -22,7 +22,9 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.methods import COLLECTION_CALLS
+from velocity.py.api.methods import MERGE
+from velocity.py.backends.direct import direct
+from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.entries import CallBatch, unpack
@@ -32,15 +34,13 @@ from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
-from velocity.py.server.dispatch import execute, refuse_unknown
+from velocity.py.server.dispatch import execute, parse
 from velocity.py.server.session import Session
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
 
 APPLIED = "at"  # the document in REPLICA_META with the applied index
 MEMBERS = "members"  # the document with the configuration as of that index
-MERGE = "_merge"  # the method of calls that carry eventual writes
-CATALOG_CALLS = {"_create_collection", "create_index", "drop_collection", "drop_index", "evolve"}
 BY_ID = {"compare_and_swap", "delete", "insert", "put", "replace", "update"}
 SESSIONS_MAX = 1000  # the number of most recent sessions that are remembered
 
@@ -78,10 +78,6 @@ class ReplicaConfig(Config):
 
     def engine_settings(self) -> dict[str, Any]:
         return {**super().engine_settings(), "deterministic": True, "sync_writes": False}
-
-
-class ReplicaDatabase(VelocityDB):
-    _collection_type = ReplicaCollection
 
 
 def is_merge(call: bytes) -> bool:
@@ -124,10 +120,13 @@ class Replica:
             # `install` was interrupted between its two renames.
             retry_interrupted(os.rename, f"{self._directory}.old", self._directory)
         with fixed_time(1):  # recovery may complete work that a crash interrupted
-            self.db = ReplicaDatabase(ReplicaConfig(self._directory, **self._settings))
-            self._meta = self.db.create_collection(REPLICA_META, if_not_exists=True)
+            backend = EmbeddedBackend(
+                ReplicaConfig(self._directory, **self._settings), ReplicaCollection
+            )
+            self.db, self.engine = VelocityDB(backend=backend), backend.engine
+            self._meta = direct(self.db.create_collection(REPLICA_META, if_not_exists=True))
         self._marker = Marker(self._meta, APPLIED)
-        methods = {name: COLLECTION_CALLS[name] for name in BY_ID}
+        methods = {name: getattr(ReplicaCollection, name) for name in BY_ID}
         self._fast_apply = BatchApplier(
             self._marker, methods, self.db._handles, _decode_call, _failed
         )
@@ -176,7 +175,7 @@ class Replica:
         if batch is not None and is_new:
             writes += self._record_batch(batch)
         with fixed_time(self._clock):
-            self.db._engine.apply(writes)
+            self.engine.apply(writes)
         if batch is not None and is_new:
             self._on_applied(batch, replies)
 
@@ -226,14 +225,14 @@ class Replica:
         if call["method"] == MERGE:
             return None
         try:
-            refuse_unknown(call["method"], call.get("collection"))
+            parsed = parse(call)
         except QueryError:  # a node with a newer release has accepted and applied the call
             raise CorruptionError(
                 f"a newer release wrote {call['method']!r} into the log: upgrade this node"
             ) from None
-        self.catalog_changed = self.catalog_changed or call["method"] in CATALOG_CALLS
+        self.catalog_changed = self.catalog_changed or parsed.method.changes_catalog
         try:
-            return execute(self.db, call, self._session)
+            return execute(self.db, parsed, self._session)
         except Exception as error:
             return _failed(error)
 
@@ -270,7 +269,7 @@ class Replica:
         self.db.flush()
 
     def has_expired(self) -> bool:
-        return has_expired(self.db._engine)
+        return has_expired(self.engine)
 
     def install(self, backup: str) -> None:
         """Replace the state with that of a backup, atomically with respect to crashes."""

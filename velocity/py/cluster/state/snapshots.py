@@ -12,6 +12,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.direct import direct
+from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.create import open_backup
 from velocity.py.runtime.files import retry_interrupted
 
@@ -26,7 +28,7 @@ def _read_applied(path: str, meta: str, document: str) -> tuple[int, int]:
     with open_backup(path) as reader, VelocityDB() as memory:
         found = memory.create_collection(meta)
         numbers = [number for number, name, *_ in reader.collections() if name == meta]
-        reader.load(memory._engine, {numbers[0]: found})
+        reader.load(engine_of(memory), {numbers[0]: direct(found)})
         at = found[document]
         return at["index"], at["term"]
 

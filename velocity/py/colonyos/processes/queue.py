@@ -9,10 +9,10 @@ from.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Protocol
+from typing import Any
 
 from velocity._core.document import object_of
-from velocity._core.engine import PreparedClaim
+from velocity._core.engine import PreparedClaim, QueryBase
 from velocity._core.errors import DuplicateKeyError
 from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.processes.candidates import (
@@ -21,6 +21,7 @@ from velocity.py.colonyos.processes.candidates import (
     RESOURCE_MAX,
     candidates,
 )
+from velocity.py.colonyos.processes.claims import Claim, QueryClaim
 from velocity.py.colonyos.processes.documents import NewProcess, new_process
 from velocity.py.colonyos.processes.finders import checked_limit, processes_of
 from velocity.py.colonyos.processes.lazy import process_of
@@ -31,7 +32,6 @@ from velocity.py.colonyos.processes.transitions import (
 )
 from velocity.py.colonyos.storage.store import (
     Data,
-    NodeOfCluster,
     Store,
     check_text,
     insert_once,
@@ -44,13 +44,6 @@ from velocity.py.records.operation import BatchOperation
 
 CLAIMS_MAX = 1024  # prepared claims in the cache
 SIZES_MAX = (*[RESOURCE_MAX] * 3, *[COUNT_MAX] * 3)  # the defaults of select_and_assign
-
-
-class Claim(Protocol):
-    """A prepared find-and-update: the core's PreparedClaim, or a ClusterClaim."""
-
-    def take(self, values: tuple[Any, ...]) -> Any:
-        """Return the claimed document, None if there is none, or False if it fails `only`."""
 
 
 class ProcessQueue(Store):
@@ -219,7 +212,6 @@ class ProcessQueue(Store):
         where = candidates(colony_name, executor_type, (None, executor_name), location, *sizes)
         general = candidates(colony_name, executor_type, (None,), location, *sizes)
         claim = self._prepare_claim(
-            self._data.processes,
             where,
             QUEUE_ORDER,
             claim_constants(executor_id),
@@ -234,12 +226,10 @@ class ProcessQueue(Store):
         return claim
 
     def _prepare_claim(self, *values: Any, **settings: Any) -> Claim:
-        if not isinstance(self._db, NodeOfCluster):
-            return PreparedClaim(*values, **settings)
-        # Imported here, because it loads the cluster package.
-        from velocity.py.colonyos.storage.clustered import ClusterClaim
-
-        return ClusterClaim(*values, **settings)
+        processes = self._db._handle("processes")
+        if isinstance(processes, QueryBase) and not self._on_node:
+            return PreparedClaim(processes, *values, **settings)
+        return QueryClaim(processes, *values, **settings)
 
 
 def _candidates(data: Data, where: Mapping[str, Any], count: int) -> list[Process]:

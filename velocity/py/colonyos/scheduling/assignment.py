@@ -19,8 +19,9 @@ from velocity.py.colonyos.processes.candidates import (
     RESOURCE_MAX,
     candidates,
 )
+from velocity.py.colonyos.processes.claims import Claim
 from velocity.py.colonyos.processes.lazy import process_of
-from velocity.py.colonyos.processes.queue import CLAIMS_MAX, Claim, ProcessQueue
+from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
 from velocity.py.colonyos.processes.transitions import claimed
 from velocity.py.colonyos.scheduling.pauses import is_paused
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of

@@ -7,8 +7,8 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
+from velocity.py.api.collection import Collection
 from velocity.py.colonyos.storage.store import check_text, check_texts, document_by_id
-from velocity.py.embedded.collection import Collection
 
 Texts = Mapping[str, str]
 

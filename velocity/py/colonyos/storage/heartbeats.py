@@ -60,18 +60,18 @@ class Heartbeat:
 
 def heartbeat_of(data: Data, executor: Document) -> Heartbeat:
     """Return the executor's heartbeat, creating it if necessary."""
-    heartbeat = data.heard.get(executor.id)
+    heartbeat = data.heartbeats.get(executor.id)
     if heartbeat is None or not _is_same_executor(heartbeat, executor):
-        if len(data.heard) >= HEARTBEATS_MAX:
-            data.heard.clear()
-        heartbeat = data.heard[executor.id] = Heartbeat(executor)
+        if len(data.heartbeats) >= HEARTBEATS_MAX:
+            data.heartbeats.clear()
+        heartbeat = data.heartbeats[executor.id] = Heartbeat(executor)
     return heartbeat
 
 
 def last_heartbeat(data: Data, executor: Document) -> datetime:
     """Return the time of the executor's last request."""
     last: datetime = executor["lastheardfromtime"]
-    heartbeat = data.heard.get(executor.id)
+    heartbeat = data.heartbeats.get(executor.id)
     if heartbeat is None or not _is_same_executor(heartbeat, executor):
         return last
     return max(last, heartbeat.time())

@@ -11,8 +11,8 @@ import weakref
 from collections import deque
 
 from velocity._core.engine import after_fork, detect_fork
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.embedded.collection import Collection
 from velocity.py.runtime.threads import released_on_fork
 
 BLOCK = 1_000_000

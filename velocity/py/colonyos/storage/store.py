@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from time import time_ns
 from types import TracebackType
-from typing import Any, Protocol, TypeVar, runtime_checkable
+from typing import Any, TypeVar
 
 from velocity._core.codec import decode_time
 from velocity._core.document import Document
@@ -26,15 +26,16 @@ from velocity._core.errors import (
     SchemaError,
     UniqueError,
 )
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import Transaction
+from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.collections import LAYOUTS, Layout
-from velocity.py.colonyos.storage.heartbeats import Heartbeat as Heard
+from velocity.py.colonyos.storage.heartbeats import Heartbeat
 from velocity.py.colonyos.storage.sequence import sequence_of
 from velocity.py.config.settings import Config
-from velocity.py.embedded.collection import Collection
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.threads import released_on_fork
 from velocity.py.runtime.uninterrupted import uninterrupted
@@ -73,16 +74,7 @@ class Data:
         for name in LAYOUTS:
             setattr(self, name, db.collection(name))
         self.sequence = sequence_of(db, self.security)
-        self.heard: dict[str, Heard] = {}  # by the id of an executor's document
-
-
-@runtime_checkable
-class NodeOfCluster(Protocol):
-    """A database whose collections other nodes have, too."""
-
-    @property
-    def spanning(self) -> Any:
-        """What transactions over several levels take as their database."""
+        self.heartbeats: dict[str, Heartbeat] = {}  # by the id of an executor's document
 
 
 class Step(Transaction):
@@ -147,6 +139,8 @@ class Store:
         self._open: Data | None = None
         self._owned = not isinstance(config, VelocityDB)
         self._db = config if isinstance(config, VelocityDB) else VelocityDB(config)
+        backend = self._db._backend
+        self._on_node = isinstance(backend, EmbeddedBackend) and backend.config.cluster is not None
         try:
             self._make_collections()
             self._open = Data(self._db)
@@ -226,13 +220,11 @@ class Store:
 
     def _begin(self) -> Step:
         db = self._data.db
-        if not isinstance(db, NodeOfCluster):
+        if not self._on_node:
             return Step(db)
-        from velocity.py.colonyos.storage.clustered import (
-            ClusterStep,  # it needs what others do without
-        )
+        from velocity.py.colonyos.storage.clustered import ClusterStep  # slow to import
 
-        return ClusterStep(db.spanning)
+        return ClusterStep(db)
 
 
 def now() -> datetime:

@@ -12,6 +12,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError, VelocityError
+from velocity.py.api.collection import Collection
 from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes import transitions
@@ -39,7 +40,6 @@ from velocity.py.colonyos.types.spec import Conditions, FunctionSpec, WorkflowSp
 from velocity.py.colonyos.workflows.function_statistics import count_call
 from velocity.py.colonyos.workflows.graph_transitions import resolve_graph
 from velocity.py.colonyos.workflows.graphs import graph_document, graph_of, put_graph_in_state
-from velocity.py.embedded.collection import Collection
 
 
 class Workflows(Store):

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader
+from velocity._core.engine import ChangeReader, CollectionBase, QueryBase, Scan
 from velocity._core.errors import (
     ConfigError,
     HistoryLostError,
@@ -31,9 +31,6 @@ from velocity.py.records.search_hit import SearchHit
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.threads import native_lock
 
-if TYPE_CHECKING:
-    from velocity.py.embedded.collection import Collection
-
 HEAP = 32 << 20  # bytes that the index writer buffers before it writes a segment
 TOKEN_MAX = 255  # bytes; longer words are not indexed
 PAGE = 64  # hits fetched in the first round
@@ -46,7 +43,7 @@ Fields = str | Iterable[str] | Mapping[str, float]
 class SearchIndex:
     """The index of one collection's full-text fields."""
 
-    def __init__(self, collection: Collection, fields: list[str], data_dir: str | None) -> None:
+    def __init__(self, collection: QueryBase, fields: list[str], data_dir: str | None) -> None:
         self._tantivy = _tantivy()
         self._collection = collection
         self.fields = fields
@@ -193,7 +190,8 @@ class SearchIndex:
         """Rebuild the index from all documents."""
         self._index = self._writer = self._reader = self._linked = None
         if self._files:
-            alive = {each._number for each in self._collection._siblings()}
+            engine = self._collection._engine
+            alive = {CollectionBase(engine, name)._number for name in engine.list_collections()}
             self._files.remove_others(alive)
             try:
                 self._files.clear()
@@ -203,7 +201,7 @@ class SearchIndex:
         self._start(str(self._files.path) if self._files else None)
         self._reader = reader
         try:
-            for number, document in enumerate(self._collection.scan()):
+            for number, document in enumerate(Scan(self._collection, b"", None)):
                 self._put(document.id, document)
                 # Read the feed before it discards concurrent changes.
                 if number % FEED_INTERVAL == FEED_INTERVAL - 1:
@@ -272,7 +270,7 @@ class SearchIndex:
         return highlights
 
 
-def search(collection: Collection, text: str, fields: Fields | None, limit: Any) -> list[SearchHit]:
+def search(collection: QueryBase, text: str, fields: Fields | None, limit: Any) -> list[SearchHit]:
     """Implement Collection.search."""
     limit = plain(limit)
     if isinstance(limit, bool) or not isinstance(limit, int) or limit < 0:
@@ -285,7 +283,7 @@ def search(collection: Collection, text: str, fields: Fields | None, limit: Any)
     return _index_of(collection).search(text, fields, limit)
 
 
-def _index_of(collection: Collection) -> SearchIndex:
+def _index_of(collection: QueryBase) -> SearchIndex:
     declared = _fulltext_fields(collection)
     if not declared:
         raise QueryError(
@@ -298,13 +296,13 @@ def _index_of(collection: Collection) -> SearchIndex:
         if index is None or index.fields != declared:
             if index is not None:
                 index.close()
-            own = type(collection)(engine, collection.name)
+            own = QueryBase(engine, collection.name)
             index = SearchIndex(own, declared, engine.data_dir and engine.directory)
             engine.searches[collection._number] = index
         return index
 
 
-def _fulltext_fields(collection: Collection) -> list[str]:
+def _fulltext_fields(collection: QueryBase) -> list[str]:
     schema = read_metadata(collection).get("schema") or {}
     return [name for name, field in schema.get("fields", {}).items() if field.get("fulltext")]
 

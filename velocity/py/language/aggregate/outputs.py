@@ -79,7 +79,7 @@ def _out(context: Context, spec: Any) -> Stage:
         if collection is None:
             collection = database.create(name, wanted)
         gone = [id for id in collection if id not in wanted]
-        collection._engine.apply(
+        collection._backend.apply(
             [("delete", collection, id, None, None, None) for id in gone]
             + [("put", collection, id, fields, None, None) for id, fields in wanted.items()]
         )
@@ -164,7 +164,7 @@ class Merge:
             if collection is None:
                 collection = database.create(self._name, written)
             try:
-                collection._engine.apply(
+                collection._backend.apply(
                     _operation(collection, id, fields, stored.get(id))
                     for id, fields in written.items()
                 )

@@ -12,7 +12,7 @@ from velocity.py.values.equality import copied
 from velocity.py.values.ordering import order_key
 
 if TYPE_CHECKING:
-    from velocity.py.embedded.collection import Collection
+    from velocity.py.api.collection import Collection
 
 
 def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | None) -> list[Any]:
@@ -43,7 +43,7 @@ def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> It
 
 def _each(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterator[Any]:
     parts = field.split(".")
-    for document in collection._all(filter):
+    for document in collection._backend.find(collection, filter):
         for leaf in leaves({**document.fields, ID: document.id}, parts):
             if leaf is not MISSING:
                 yield leaf

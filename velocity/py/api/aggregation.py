@@ -24,7 +24,7 @@ from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
-    from velocity.py.embedded.collection import Collection
+    from velocity.py.api.collection import Collection
 
 # Stages that share nothing between documents.
 _GIVE_WHAT_CAME = (Match, SortStage, TopSort, Skip, Limit)
@@ -38,7 +38,7 @@ class _Collections:
 
     def existing(self, name: str) -> Collection | None:
         try:
-            return self._source._other(name)
+            return self._source._sibling(name)
         except NotFoundError:
             return None
 
@@ -67,21 +67,21 @@ class _Collections:
 
     def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
         try:
-            return _as_fields(self._source._other(name).find(filter))
+            return _as_fields(self._source._sibling(name).find(filter))
         except NotFoundError:
             return []
 
     def create(self, name: str, documents: Mapping[str, Fields]) -> Collection:
         refuse_unstorable_documents(name, documents)
-        self._source._make(name)
-        return self._source._other(name)
+        self._source._backend.create_collection(name, None, self._source.consistency)
+        return self._source._sibling(name)
 
 
 def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     """The results of a pipeline."""
     context = Context(Compiler(""), _Collections(collection))
     try:
-        stages = compile_stages(context, plain(pipeline, collection._engine.default))
+        stages = compile_stages(context, plain(pipeline, collection._backend.default))
     except RecursionError:
         raise QueryError("the pipeline is nested too deep") from None
     found, rest = begin(collection, stages)
@@ -109,7 +109,7 @@ def begin(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fields]
     order, skip, limit = _taken(rest)
     if not filter and not order and not skip and limit is None:
         return _as_fields(collection.values()), rest
-    found = collection._answer(filter, order or None, order, skip, limit)[0]
+    found = collection._backend.find(collection, filter, order or None, skip, limit)
     return _as_fields(found), rest
 
 

@@ -16,6 +16,7 @@ from velocity._core.engine import FastPathHandler, Request, SocketServer
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.embedded import embedded_backend
 from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.shutdown import stop_at_exit
 from velocity.py.runtime.threads import BackgroundThread, native_lock
@@ -59,7 +60,8 @@ class Server:
         marks: memoryview | None = None,
     ) -> None:
         """marks: where the core notes what it has begun and written for each connection."""
-        self._db = db
+        self._db, backend = db, embedded_backend(db)
+        self._registry = backend.admin.servers  # closing the database closes these
         self._marked = marks is not None
         self._pid = os.getpid()
         self._listeners: list[Listener] = []
@@ -67,7 +69,7 @@ class Server:
         self._threads: dict[Wait, BackgroundThread] = {}
         self._sessions: dict[int, Session] = {}  # by connection
         self._lock = native_lock()  # guards the threads
-        self._answers = FastPathHandler(db._engine)
+        self._answers = FastPathHandler(backend.engine)
         sockets = []
         try:
             for address in addresses:
@@ -84,7 +86,7 @@ class Server:
             raise
         self._start(self._answer_short)
         self._start(self._answer_calls, None)
-        db._servers.append(self)
+        self._registry.append(self)
         stop_at_exit(self)
 
     def _close_listeners(self) -> None:
@@ -121,9 +123,9 @@ class Server:
     def close(self) -> None:
         """Answer the requests that have begun, if that takes seconds, and end all connections. The
         database stays open. Idempotent."""
-        if self._pid != os.getpid() or self not in self._db._servers:
+        if self._pid != os.getpid() or self not in self._registry:
             return  # a fork has none of it
-        self._db._servers.remove(self)
+        self._registry.remove(self)
         self._close_listeners()
         self._core.stop()
         for session in list(self._sessions.values()):

@@ -1,0 +1,67 @@
+"""Reads and writes of many documents by id, on the primitives of a Backend."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.arguments import each
+from velocity._core.document import Document
+from velocity._core.engine import as_pair
+from velocity._core.errors import SchemaError, UnavailableError
+from velocity._core.foreign import Fields, TimeToLive
+from velocity.py.api.backend import Op
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
+
+DELETE_CHUNK = 256  # documents per batch of clear
+PUT_CHUNK = 1000  # rows per batch of put_arrow
+
+
+def id_and_fields(id: Any, fields: Fields | None) -> tuple[str, Fields | None]:
+    """The arguments of a write, which may be one Document. The backend rejects an invalid id."""
+    return (id.id, id.fields) if fields is None and isinstance(id, Document) else (id, fields)
+
+
+def id_list(ids: Iterable[str], verb: str) -> list[str]:
+    return list(each(ids, verb, "ids"))
+
+
+def write_all(
+    collection: Collection, kind: str, pairs: Iterable[Any], ttl: TimeToLive | None
+) -> int:
+    """insert_many and put_many. An error about an item names its position."""
+    items = each(pairs, kind, "pairs")
+    position: int | None = None  # of the item that is being checked
+
+    def ops() -> Iterator[Op]:
+        nonlocal position
+        for position, pair in enumerate(items):  # noqa: B007
+            yield kind, collection, *as_pair(pair), ttl, None
+            position = None
+
+    try:
+        return len(collection._backend.apply(ops()))
+    except SchemaError as error:
+        if position is not None:
+            error.args = (f"item {position}: {error}",)
+        raise
+
+
+def delete_all(collection: Collection, ids: list[str]) -> None:
+    for at in range(0, len(ids), DELETE_CHUNK):
+        collection.delete_many(ids[at : at + DELETE_CHUNK])
+
+
+def put_in_chunks(collection: Collection, documents: Iterator[Document]) -> None:
+    begun = False
+    while chunk := [(each.id, each.fields) for each in islice(documents, PUT_CHUNK)]:
+        try:
+            collection.put_many(chunk)
+        except UnavailableError as error:
+            if begun:
+                raise UnavailableError(f"{error}. Some rows were stored", "unknown") from None
+            raise
+        begun = True

@@ -1,0 +1,210 @@
+"""Writes that depend on what they read: update operators, claims and writes by filter.
+
+Each reads documents, computes the change, and writes it on the condition that their stamps are
+unchanged. After a conflict it starts again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.document import Document
+from velocity._core.engine import simple_update_fields
+from velocity._core.errors import ConflictError, DuplicateKeyError, UniqueError
+from velocity._core.foreign import TimeToLive, plain
+from velocity.py.api.backend import Op
+from velocity.py.language.arguments import checked_count, checked_update
+from velocity.py.language.updates import Change, read_update
+from velocity.py.language.upsert import new_document
+from velocity.py.runtime.threads import native_lock
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
+
+ROUNDS_MAX = 100  # attempts at a batch of all matches, before concurrent writers win
+EXACT_MAX = 3  # attempts that read again when a document has gone, before it is skipped
+STRICT_MAX = 10  # attempts at an upsert that allows no other write between search and insert
+
+_upserting = native_lock()
+
+Filter = Mapping[str, Any]
+Write = tuple[str, Mapping[str, Any] | None]  # the kind of an operation, and its fields
+
+
+class CompiledUpdate:
+    """An update that is parsed on first use: the core computes simple ones without that."""
+
+    __slots__ = ("_change", "_collection", "_given")
+
+    def __init__(
+        self, collection: Collection, update: Any, filter: Filter | None, array_filters: Any
+    ) -> None:
+        self._collection = collection
+        self._given = update, filter, array_filters
+        self._change: Change | None = None
+
+    def change(self) -> Change:
+        """Raises QueryError if the update is invalid."""
+        if self._change is None:
+            update, filter, array_filters = self._given
+            default = self._collection._backend.default
+            if isinstance(update, (list, tuple)):
+                self._change = read_update(plain(update, default), filter, array_filters)
+            else:
+                update = checked_update(update, default)
+                self._change = read_update(update, filter, plain(array_filters, default))
+        return self._change
+
+    def write_of(self, document: Document) -> tuple[str, Mapping[str, Any]]:
+        """An "update" with the fields to merge, or a "rewrite" with all new fields."""
+        update, _, array_filters = self._given
+        merged = simple_update_fields(document, update) if array_filters is None else None
+        if merged is not None:
+            return "update", merged
+        return "rewrite", self.change().apply(document.fields, document.id)
+
+    def apply(self, document: Document, ttl: TimeToLive | None) -> Document | None:
+        """Return the updated document, or None if it has changed since it was read."""
+        kind, fields = self.write_of(document)
+        return self._collection._rewrite(document, fields, ttl, kind == "update")
+
+
+def apply_operators(
+    collection: Collection, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
+) -> int:
+    """Collection.update with operators or a pipeline."""
+    update = CompiledUpdate(collection, operators, None, array_filters)
+    while (document := collection.get(id)) is not None:
+        written = update.apply(document, ttl)
+        if written is not None:
+            return written.version
+    update.change()  # an invalid update is reported first
+    raise collection._not_found(id)
+
+
+def claim(
+    collection: Collection,
+    filter: Filter | None,
+    changes: Any,
+    sort: Any,
+    upsert: bool,
+    return_new: bool,
+    ttl: TimeToLive | None = None,
+    array_filters: Sequence[Mapping[str, Any]] | None = None,
+) -> Document | None:
+    """Collection.find_one_and_update."""
+    filter = collection._plain_filter(filter)
+    update = CompiledUpdate(collection, changes, filter, array_filters)
+    new: Document | None = None
+    attempts = 0
+    while True:
+        document = collection.find_one(filter, sort)
+        if document is not None:
+            written = update.apply(document, ttl)
+            if written is not None:
+                return written if return_new else document
+            continue
+        change = update.change()
+        if not upsert:
+            return None
+        if new is None:
+            new = new_document(filter, change)
+        insert = "insert", collection, new.id, new.fields, ttl, None
+        if _insert_unless_found(collection, filter, insert, attempts < STRICT_MAX):
+            return as_written(insert, 1) if return_new else None
+        attempts += 1
+
+
+def update_where(
+    collection: Collection, filter: Filter, update: CompiledUpdate, limit: int | None, upsert: bool
+) -> int:
+    def write(filter: Filter) -> int:
+        return _write_matches(collection, filter, update.write_of, limit)
+
+    while not (count := collection._timed("update", write, filter)) and upsert and limit != 0:
+        new = new_document(filter, update.change())
+        insert = "insert", collection, new.id, new.fields, None, None
+        if _insert_unless_found(collection, filter, insert, False):
+            return 1
+    return count
+
+
+def delete_where(collection: Collection, filter: Filter, limit: int | None) -> int:
+    def write(filter: Filter) -> int:
+        return _write_matches(collection, filter, lambda _: ("delete", None), limit)
+
+    return collection._timed("delete", write, filter)
+
+
+def delete_if_unchanged(collection: Collection, document: Document) -> bool:
+    try:
+        collection._backend.apply(
+            [("delete", collection, document.id, None, None, document._stamp)]
+        )
+    except ConflictError:
+        return False
+    return True
+
+
+def as_written(op: Op, version: int) -> Document:
+    """The document that a write has stored, even if it has been changed or deleted since."""
+    _, collection, id, *_ = op
+    assert id is not None
+    document = collection.get(id)
+    if document is not None and document.version == version:
+        return document
+    return Document(id, collection._backend.validate(op))._as_version(version)
+
+
+def _write_matches(
+    collection: Collection, filter: Filter, write: Callable[[Document], Write], limit: int | None
+) -> int:
+    """Write each matching document in one batch, and retry if one has changed.
+
+    Documents that are gone by then are skipped. When the limit has left out other matches, the
+    first attempts retry instead, so that those take their places.
+    """
+    most, backend = checked_count("limit", limit), collection._backend
+
+    def operation(document: Document, suffix: str) -> Op:
+        kind, fields = write(document)
+        return kind + suffix, collection, document.id, fields, None, document._stamp
+
+    for attempt in range(ROUNDS_MAX):
+        found = backend.find(collection, filter, limit=most)
+        truncated = 0 < len(found) == most
+        suffix = "" if truncated and attempt < EXACT_MAX else "_if_present"
+        try:
+            # A generator, so that other threads can run between two documents.
+            results = backend.apply(operation(each, suffix) for each in found)
+        except ConflictError:
+            continue
+        if (count := len(results) - results.count(0)) or not truncated:
+            return count
+    raise ConflictError(
+        f"collection {collection.name!r}: in each of {ROUNDS_MAX} attempts another writer changed "
+        "a document that matches; nothing was changed: write fewer at once, or try again"
+    )
+
+
+def _insert_unless_found(collection: Collection, filter: Filter, insert: Op, strict: bool) -> bool:
+    """Search once more, and insert if nothing matches. Upserts of one process run one at a time, so
+    that later ones find what the first has inserted.
+
+    strict: insert only if the collection has not changed since the search. Otherwise concurrent
+    writes are ordered after the upsert, so that constant writers cannot starve it.
+    """
+    with _upserting:
+        unchanged = "unchanged", collection, None, None, None, collection.change_count
+        if collection.find_one(filter) is not None:
+            return False
+        try:
+            collection._backend.apply([unchanged, insert] if strict else [insert])
+        except ConflictError:
+            return False
+        except (DuplicateKeyError, UniqueError):
+            if collection.find_one(filter) is None:
+                raise
+            return False  # a match was inserted in the meantime
+    return True

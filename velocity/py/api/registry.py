@@ -1,0 +1,111 @@
+"""Finds the backend for a Config or a URL.
+
+Backends are built on this package, so they are named here and imported on first use.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from dataclasses import dataclass
+from importlib import import_module
+from typing import Any
+
+from velocity._core.errors import ConfigError
+from velocity._core.foreign import Default
+from velocity.py.api.backend import Backend
+from velocity.py.config.settings import Config
+from velocity.py.config.tls import TLSConfig
+
+ENTRY_POINTS = "velocity.backends"  # the group in which other packages register URL schemes
+
+_EMBEDDED = "velocity.py.backends.embedded:EmbeddedBackend"
+_SHARED = "velocity.py.shared.opening:open_shared"
+_NODE = "velocity.py.cluster.backend:NodeBackend"
+_OFFLINE_NODE = "velocity.py.cluster.offline:OfflineBackend"
+_REMOTE = "velocity.py.client.remote:open_remote"
+
+
+@dataclass(frozen=True)
+class ConnectOptions:
+    """The keyword arguments of velocity.connect that concern the backend."""
+
+    tls: TLSConfig | None = None
+    timeout: float = 5.0
+    default: Default | None = None
+    insecure: bool = False
+
+
+Factory = Callable[[str, ConnectOptions], Backend]
+
+
+def backend_for_config(config: Config) -> Backend:
+    """Open the database that the settings describe."""
+    if config.cluster is not None:
+        name = _NODE
+    elif config.data_dir and os.path.exists(os.path.join(config.data_dir, "replicated/MANIFEST")):
+        name = _OFFLINE_NODE
+    else:
+        name = _SHARED if config.share else _EMBEDDED
+    backend: Backend = _load(name)(config)
+    return backend
+
+
+def backend_for_addresses(addresses: list[str], options: ConnectOptions) -> Backend:
+    """Connect to the first of these servers that responds."""
+    backend: Backend = _load(_REMOTE)(addresses, options)
+    return backend
+
+
+def _velocity_url(url: str, options: ConnectOptions) -> Backend:
+    """velocity://HOST:PORT[,HOST:PORT...]"""
+    return backend_for_addresses(url.partition("://")[2].removesuffix("/").split(","), options)
+
+
+_factories: dict[str, Factory] = {"velocity": _velocity_url}
+
+
+def register_backend(scheme: str, factory: Factory) -> None:
+    """Have velocity.connect("scheme://...") call factory(url, options).
+
+    An installed package uses an entry point in the group "velocity.backends" instead. Raises
+    ConfigError if another factory is registered for the scheme.
+    """
+    if _factories.setdefault(scheme.lower(), factory) is not factory:
+        raise ConfigError(f"the URL scheme {scheme!r} is already registered")
+
+
+def backend_for_url(url: str, options: ConnectOptions) -> Backend:
+    """Open the backend that is registered for the URL's scheme."""
+    scheme = url.partition("://")[0].lower()
+    return (_factories.get(scheme) or _installed(scheme))(url, options)
+
+
+def _installed(scheme: str) -> Factory:
+    """Errors name only the scheme: the rest of a URL may contain a password."""
+    from importlib.metadata import entry_points  # slow to import
+
+    points = entry_points(group=ENTRY_POINTS)
+    found = {point.value: point for point in points if point.name.lower() == scheme}
+    if not found:
+        known = ", ".join(sorted({*_factories, *points.names}))
+        raise ConfigError(
+            f"unknown URL scheme {scheme!r}: expected one of {known}. Install the package that "
+            "provides its backend"
+        )
+    if len(found) > 1:
+        raise ConfigError(
+            f"several packages provide the URL scheme {scheme!r}: {', '.join(sorted(found))}. "
+            "Choose one with velocity.backend.register_backend"
+        )
+    [point] = found.values()
+    try:
+        factory: Factory = point.load()
+    except (ImportError, AttributeError) as error:
+        raise ConfigError(f"cannot load the {scheme!r} backend {point.value}: {error}") from error
+    return factory
+
+
+def _load(name: str) -> Any:
+    module, _, attribute = name.partition(":")
+    return getattr(import_module(module), attribute)

@@ -1,0 +1,1 @@
+"""Implementations of Backend that run in this process."""

@@ -1,0 +1,60 @@
+"""DirectCollection: the handle of an embedded collection.
+
+The core's methods come first in its method resolution order, so `get`, `put`, `find` and the other
+frequent calls run in C without a Python frame. Everything else is inherited from Collection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+from velocity._core.document import Document
+from velocity._core.engine import ColumnsBase, monitored_query
+from velocity._core.foreign import Fields, TimeToLive
+from velocity.py.api.collection import Collection, Filter, Level, SearchFields
+from velocity.py.embedded.queries import Queries
+from velocity.py.embedded.search.index import search
+from velocity.py.language.id_field import names_id
+from velocity.py.language.projections import Project
+from velocity.py.records.search_hit import SearchHit
+from velocity.py.values.ids import new_id
+
+T = TypeVar("T")
+
+
+class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` is not a dict's
+    """A collection of an engine in this process."""
+
+    __slots__ = ("_backend",)
+
+    def add(
+        self, fields: Fields, *, ttl: TimeToLive | None = None, consistency: Level = None
+    ) -> str:
+        id = new_id()  # as in Collection, without the interception, which `insert` does in C
+        self.insert(id, fields, ttl=ttl, consistency=consistency)
+        return id
+
+    def _project(self, document: Document, project: Project) -> Document:
+        return self._with_fields(document, project(document))
+
+    def _timed(self, name: str, run: Callable[[Any], T], query: Any) -> T:
+        result: T = monitored_query(self, name, run, query)
+        return result
+
+    def _search(self, text: str, fields: SearchFields, limit: int) -> list[SearchHit]:
+        return search(self, text, fields, limit)
+
+    def _columnar(self, filter: Filter) -> tuple[ColumnsBase, Filter]:
+        if isinstance(filter, Mapping) and names_id(filter):  # encoded documents have no "_id"
+            return super()._columnar(filter)
+        return self, filter
+
+    def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
+        return load(self)
+
+
+def direct(collection: Collection) -> DirectCollection:
+    """Narrow the type of a handle that an embedded backend has made."""
+    assert isinstance(collection, DirectCollection)
+    return collection

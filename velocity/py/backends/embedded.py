@@ -1,0 +1,209 @@
+"""EmbeddedBackend: a database that is open in this process."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.engine import Engine, Scan, count_calls, directory_owner, validated_fields
+from velocity._core.errors import ConfigError
+from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.backends.direct import DirectCollection, direct
+from velocity.py.backup.create import BackupReport, Summary, backup
+from velocity.py.config.settings import NAME_LEASE, Config
+from velocity.py.embedded import evolve, indexes
+from velocity.py.embedded.dry_run import refuse_unstorable
+from velocity.py.embedded.follower import refresh
+from velocity.py.embedded.metadata import pack, read_metadata
+from velocity.py.embedded.opening import close_handle, open_handle
+from velocity.py.embedded.search.index import drop_index as drop_search_index
+from velocity.py.embedded.watch import Watch
+from velocity.py.language.arguments import sort_of
+from velocity.py.monitoring.status import Monitoring
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.enums import Consistency
+from velocity.py.records.index_info import IndexDefinition, IndexInfo
+from velocity.py.runtime.shutdown import end_daemons_quietly
+from velocity.py.schema.definition import Schema
+
+
+class EmbeddedAdmin(Monitoring, Admin):
+    """Monitoring and maintenance of the engines of one database."""
+
+    def flush(self) -> None:
+        for engine in self.engines():
+            engine.flush()
+
+    def compact(self) -> int:
+        return sum(engine.compact() for engine in self.engines())
+
+    def refresh(self, timeout: float) -> None:
+        for engine in self.engines():
+            refresh(engine, timeout)
+
+    def backup(
+        self,
+        file: str | os.PathLike[str],
+        since: str | os.PathLike[str] | None,
+        progress: Callable[[int], object] | None,
+    ) -> BackupReport:
+        return backup(self._engine, file, since, progress)
+
+    def backup_source(self, before: Summary | None) -> AbstractContextManager[Engine]:
+        """The engine whose backup a client reads."""
+        return nullcontext(self._engine)
+
+    def owner(self) -> int | None:
+        return directory_owner(self._engine)[0]
+
+
+class EmbeddedBackend(Backend):
+    """One handle of an engine. It does not refer to its collections, so the engine closes as soon
+    as the program has dropped the database and all of them."""
+
+    admin: EmbeddedAdmin
+
+    def __init__(
+        self, config: Config, collection_type: type[DirectCollection] = DirectCollection
+    ) -> None:
+        self.engine = open_handle(config)
+        self.engine.default = self.default = config.default
+        self._config, self._collection_type = config, collection_type
+        if config.slow_query is not None:
+            count_calls(self.engine, config.slow_query)
+        self.admin = EmbeddedAdmin(self.engine, config)
+        self.capabilities = Capabilities(
+            writable=not config.read_only,
+            reads_may_wait=self.engine.reads_may_wait,
+            writes_may_wait=self.engine.writes_may_wait,
+        )
+
+    def __str__(self) -> str:
+        state = "closed" if self.closed else self._config.storage_mode.value
+        return f"{self._config.data_dir or 'memory'!r}, {state}"
+
+    @property
+    def config(self) -> Config:
+        return self._config
+
+    @property
+    def closed(self) -> bool:
+        return self.engine.closed
+
+    def close(self) -> None:
+        for server in list(self.admin.servers):
+            server.close()
+        end_daemons_quietly()
+        close_handle(self.engine)
+
+    # --- the catalog ---
+
+    def list_collections(self) -> list[str]:
+        return self.engine.list_collections()
+
+    def collection(self, name: str) -> Collection:
+        return self.local_collection(name)
+
+    def local_collection(self, name: str) -> DirectCollection:
+        """A new handle of a collection in this engine."""
+        handle = self._collection_type(self.engine, name)
+        handle._backend = self
+        evolve.make_ready(handle)
+        return handle
+
+    def create_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        level = level or self._config.default_consistency
+        return self.engine.create_collection(name, level.level, pack(evolve.first_metadata(schema)))
+
+    def drop_collection(self, name: str) -> None:
+        number = self.local_collection(name)._number
+        dropped = self.engine.drop_collection(name)
+        drop_search_index(self.engine, number)
+        if self.admin.servers or self._config.share:
+            time.sleep(NAME_LEASE)  # clients may use their cached handles for that long
+        if not dropped:
+            self.local_collection(name)  # a concurrent call dropped it first: raises
+
+    def schema(self, collection: Collection) -> Schema | None:
+        return evolve.stored_schema(read_metadata(direct(collection)))
+
+    def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        evolve.evolve(direct(collection), schema)
+
+    def indexes(self, collection: Collection) -> list[IndexInfo]:
+        return indexes.infos(direct(collection))
+
+    def create_index(self, collection: Collection, index: IndexDefinition) -> None:
+        indexes.create(direct(collection), index)
+
+    def drop_index(self, collection: Collection, name: str) -> None:
+        evolve.check_not_of_schema(collection.name, self.schema(collection), name)
+        indexes.drop(direct(collection), name)
+
+    # --- documents ---
+
+    def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
+        return direct(collection).get_many(ids)
+
+    def scan(
+        self,
+        collection: Collection,
+        low: bytes,
+        high: bytes | None,
+        reverse: bool = False,
+        limit: int | None = None,
+        ids: bool = False,
+    ) -> DocumentScan:
+        return Scan(direct(collection), low, high, reverse, limit, ids)
+
+    def find(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any],
+        sort: Any = None,
+        skip: int = 0,
+        limit: int | None = None,
+    ) -> list[Document]:
+        return direct(collection)._answer(filter, sort, sort_of(sort), skip, limit)[0]
+
+    def validate(self, op: Op) -> Mapping[str, Any]:
+        kind, collection, id, fields, ttl, _ = op
+        stored = validated_fields(direct(collection), id, fields, kind != "rewrite")
+        if ttl is not None:
+            refuse_unstorable(self.engine, (kind, collection, id, stored, ttl, None))
+        return stored
+
+    def apply(self, ops: Iterable[Op]) -> list[int]:
+        return self.engine.apply(ops)
+
+    def change_count(self, collection: Collection) -> int:
+        return direct(collection).change_count
+
+    def watch(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any] | None,
+        since: int | ChangeEvent | None,
+    ) -> Watch:
+        return Watch(direct(collection), filter, since)
+
+
+def embedded_backend(db: VelocityDB) -> EmbeddedBackend:
+    """Raises ConfigError unless the database is open in this process."""
+    backend = db._backend if isinstance(db, VelocityDB) else None
+    if not isinstance(backend, EmbeddedBackend):
+        raise ConfigError("this call requires a database that is open in this process")
+    return backend
+
+
+def engine_of(db: VelocityDB) -> Engine:
+    """The engine of a database that is open in this process."""
+    return embedded_backend(db).engine

@@ -1,0 +1,197 @@
+"""RemoteBackend: a database that another process serves."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from velocity._core.errors import ConfigError, NotFoundError
+from velocity._core.foreign import Default
+from velocity.py.api.backend import Admin, Capabilities
+from velocity.py.api.cluster import Cluster
+from velocity.py.api.collection import Collection
+from velocity.py.api.methods import Method
+from velocity.py.api.registry import ConnectOptions
+from velocity.py.backup.create import BackupReport
+from velocity.py.client.backup import backup
+from velocity.py.client.fast_path import Documents, result_of
+from velocity.py.client.multiplexer import Multiplexer
+from velocity.py.client.pool import DedicatedConnection, Pool
+from velocity.py.client.rpc import RpcBackend, RpcCollection
+from velocity.py.client.watch import RemoteWatch
+from velocity.py.config.settings import NAME_LEASE, Config
+from velocity.py.embedded.watch import Watch
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.results import Health, Stats, record_of
+from velocity.py.wire.addresses import address_of
+from velocity.py.wire.arguments import shielded_call
+from velocity.py.wire.frames import CALL, MESSAGE_MAX
+from velocity.py.wire.values import encoded
+
+
+class RemoteBackend(RpcBackend):
+    """Sends calls over a pool of connections."""
+
+    capabilities = Capabilities()  # a server rejects what its own database does not support
+
+    def __init__(self, pool: Pool, default: Default | None = None) -> None:
+        super().__init__()
+        self.pool, self.default = pool, default
+        self.multiplexer = Multiplexer(pool)
+        self.admin = RemoteAdmin(self)
+
+    def __str__(self) -> str:
+        where = ", ".join(address.text for address in self.pool.addresses)
+        return f"{where!r}, {'closed' if self.closed else 'served'}"
+
+    def __reduce__(self) -> Any:
+        raise TypeError(
+            "a database belongs to the process that opened it and cannot be pickled. Send its path "
+            "or address, and open it there"
+        )
+
+    @property
+    def config(self) -> Config:
+        return record_of(Config, self.call("config"))
+
+    @property
+    def closed(self) -> bool:
+        return self.pool.closed
+
+    def close(self) -> None:
+        self.pool.close()
+        self.multiplexer.close()
+
+    def send(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        line: DedicatedConnection | None = None,
+    ) -> Any:
+        """line: has the connection on which the server keeps a watch or a backup open."""
+        payload = self.message(method, collection, args, kwargs)
+        reads = method.only_reads([*args, *kwargs.values()])
+        try:
+            reply = self.pool.exchange(CALL, payload, reads, line)
+        finally:
+            self.writes.count += not reads
+        return result_of(reply)
+
+    def message(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        most: int = MESSAGE_MAX,
+    ) -> bytes:
+        """The payload of a CALL frame."""
+        call: dict[str, Any] = {"method": method.wire}
+        if collection is not None:
+            call["collection"] = [collection.name, collection._number]
+        if self.default is not None:
+            args, kwargs = shielded_call(args, kwargs)
+        if kwargs:
+            call["kwargs"] = dict(kwargs)
+        call["args"] = list(args)  # last, since a value that is nested too deep ends the message
+        return encoded(call, self.default, most)
+
+    def collection(self, name: str) -> Collection:
+        asked = time.monotonic()
+        handle = RemoteCollection(self, name, self.call("collection", None, name))
+        handle._lease_end = asked + NAME_LEASE
+        return handle
+
+    def watch(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any] | None,
+        since: int | ChangeEvent | None,
+    ) -> Watch:
+        return RemoteWatch(self, collection, filter, since)
+
+
+class RemoteCollection(RpcCollection):
+    """A collection on a server."""
+
+    _documents: Documents
+    _lease_end = 0.0  # until then the name is known to belong to this collection
+
+    def __init__(self, backend: RemoteBackend, name: str, number: int) -> None:
+        super().__init__(backend, name, number)
+        self._documents = Documents(backend, self)
+
+    @property
+    def _stale(self) -> bool:
+        """Once the lease has expired, ask the server, and renew it."""
+        now = time.monotonic()
+        if now < self._lease_end and not self._backend.closed:
+            return False
+        try:
+            number = self._documents.current_number()
+        except NotFoundError:
+            return True
+        if number == self._number:
+            self._lease_end = now + NAME_LEASE
+        return number != self._number
+
+
+class RemoteAdmin(Admin):
+    """Runs each call on the server."""
+
+    def __init__(self, backend: RemoteBackend) -> None:
+        self._backend = backend
+
+    def stats(self) -> Stats:
+        stats: Stats = self._backend.call("stats")
+        return stats
+
+    def health(self) -> Health:
+        health: Health = self._backend.call("health")
+        return health
+
+    def calls(self) -> dict[str, dict[str, Any]]:
+        return dict(self._backend.call("calls"))
+
+    def slow_queries(self) -> list[dict[str, Any]]:
+        return list(self._backend.call("slow_queries"))
+
+    def flush(self) -> None:
+        self._backend.call("flush")
+
+    def compact(self) -> int:
+        return int(self._backend.call("compact"))
+
+    def refresh(self, timeout: float) -> None:
+        self._backend.call("refresh", None, timeout)
+
+    def backup(
+        self,
+        file: str | os.PathLike[str],
+        since: str | os.PathLike[str] | None,
+        progress: Callable[[int], object] | None,
+    ) -> BackupReport:
+        return backup(self._backend, file, since, progress)
+
+    def owner(self) -> int | None:
+        pid: int | None = self._backend.call("owner")
+        return pid
+
+    def cluster(self) -> Cluster:
+        return Cluster(lambda *args: self._backend.call("cluster", None, *args))
+
+
+def open_remote(addresses: Sequence[str], options: ConnectOptions) -> RemoteBackend:
+    """Connect to the first of these servers that responds."""
+    if not addresses:
+        raise ConfigError("connect: wants an address, such as 127.0.0.1:7101 or unix:PATH")
+    known = [address_of(each).anchored() for each in addresses]
+    for address in known:
+        address.require_tls(options.tls, options.insecure)
+    pool = Pool(known, options.timeout, options.tls)
+    pool.keep(pool.take())
+    return RemoteBackend(pool, options.default)

@@ -1,0 +1,204 @@
+"""The backend and the collection handle of a database whose calls run elsewhere: on a server
+(remote.py), or through the Raft log (cluster/replicated.py)."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Protocol
+
+from velocity._core.document import Document
+from velocity._core.engine import QueryResult
+from velocity._core.errors import DatabaseClosedError, DuplicateKeyError
+from velocity.py.api.backend import Backend, DocumentScan, Op
+from velocity.py.api.collection import REQUIRED, Collection, Filter, Level
+from velocity.py.api.handles import CollectionHandle
+from velocity.py.api.methods import METHODS, Call, Method, Target
+from velocity.py.client.fast_arguments import UNCHANGED, fast_arguments
+from velocity.py.client.scan import RemoteScan, SharedWriteCount, WriteCount
+from velocity.py.records.enums import Consistency
+from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
+from velocity.py.records.staleness import stale
+from velocity.py.schema.definition import Schema
+
+if TYPE_CHECKING:
+    from velocity.py.runtime.runner import Runner
+
+
+class RpcBackend(Backend):
+    """Implements each primitive as a call of the wire protocol."""
+
+    def __init__(self) -> None:
+        self.writes: WriteCount | SharedWriteCount = WriteCount()
+
+    @abstractmethod
+    def send(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+    ) -> Any:
+        """Run a call where the data is, and return its result."""
+
+    def call(
+        self, name: str, collection: Collection | None = None, /, *args: Any, **kwargs: Any
+    ) -> Any:
+        """The same, by the method's name in the table."""
+        return self.send(METHODS[name], collection, args, kwargs)
+
+    def intercept(self, call: Call) -> Any:
+        if not call.method.push_down:
+            return call.run()
+        collection = call.handle if call.method.target is Target.COLLECTION else None
+        return self.send(call.method, collection, call.args, call.kwargs)
+
+    def prepare_for_tasks(self) -> None:
+        self.writes = SharedWriteCount()
+
+    def list_collections(self) -> list[str]:
+        names: list[str] = self.call("list_collections")
+        return names
+
+    def create_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        try:
+            self.call("create_collection", None, name, schema, consistency=level)
+        except DuplicateKeyError:
+            return False
+        return True
+
+    def drop_collection(self, name: str) -> None:
+        self.call("drop_collection", None, name)
+
+    def schema(self, collection: Collection) -> Schema | None:
+        schema: Schema | None = self.call("schema", collection)
+        return schema
+
+    def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        self.call("evolve", collection, schema)
+
+    def indexes(self, collection: Collection) -> list[IndexInfo]:
+        indexes: list[IndexInfo] = self.call("indexes", collection)
+        return indexes
+
+    def create_index(self, collection: Collection, index: IndexDefinition) -> None:
+        fields = list(signed_fields(index.fields))
+        self.call("create_index", collection, fields, index.unique, index.where, index.name)
+
+    def drop_index(self, collection: Collection, name: str) -> None:
+        self.call("drop_index", collection, name)
+
+    def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
+        documents: list[Document | None] = self.call("get_many", collection, ids)
+        return documents
+
+    def scan(
+        self,
+        collection: Collection,
+        low: bytes,
+        high: bytes | None,
+        reverse: bool = False,
+        limit: int | None = None,
+        ids: bool = False,
+    ) -> DocumentScan:
+        return RemoteScan(self, collection, low, high, reverse, limit, ids)
+
+    def find(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any],
+        sort: Any = None,
+        skip: int = 0,
+        limit: int | None = None,
+    ) -> list[Document]:
+        found: QueryResult = self.call("find", collection, filter, sort, limit, skip)
+        return found.documents
+
+    def validate(self, op: Op) -> Mapping[str, Any]:
+        kind, collection, id, fields, ttl, _ = op
+        stored: Mapping[str, Any] = self.call("validate", collection, kind, id, fields, ttl)
+        return stored
+
+    def apply(self, ops: Iterable[Op]) -> list[int]:
+        if self.closed:
+            raise DatabaseClosedError("the database is closed: open it again")
+        named = [[kind, [each.name, each._number], *rest] for kind, each, *rest in ops]
+        versions: list[int] = self.call("commit", None, named) if named else []
+        return versions
+
+    def change_count(self, collection: Collection) -> int:
+        count: int = self.call("change_count", collection)
+        return count
+
+
+class DocumentCalls(Protocol):
+    """The fast path of a collection's reads and writes by id (fast_arguments.py)."""
+
+    IN_TASKS: frozenset[str]  # the methods that `ask_in_task` takes
+
+    def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        """Return the result of the collection's method of this name."""
+
+    async def ask_in_task(
+        self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Any:
+        """The same, without blocking a thread where that is possible."""
+
+
+class RpcCollection(CollectionHandle):
+    """Overrides the methods whose arguments or results cannot be sent as they are."""
+
+    _backend: RpcBackend
+    _documents: DocumentCalls
+    _level: int | None = None  # constant, and read on first use
+
+    @property
+    def level(self) -> int:
+        if self._level is None:
+            self._level = int(self._backend.call("level", self))
+        return self._level
+
+    def _intercept(
+        self,
+        method: Method,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+    ) -> Any:
+        if not kwargs and method.name in UNCHANGED:
+            return self._documents.ask(method.name, args, kwargs)
+        if (fast := fast_arguments(method.name, args, kwargs)) is not None:
+            return self._documents.ask(method.name, *fast)
+        return super()._intercept(method, function, args, kwargs)
+
+    def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:
+        if consistency is None:
+            return self._documents.ask("get", (id, default), {})
+        found = self._backend.call("get", self, id, consistency=consistency)
+        return default if found is None else found
+
+    def pop(self, id: str, default: Any = REQUIRED) -> Any:
+        document = self._backend.call("pop", self, id, None)
+        if document is None and default is REQUIRED:
+            raise self._not_found(id)
+        return default if document is None else document
+
+    def _scan_arguments(self, *args: Any, **kwargs: Any) -> Any:
+        return self._backend.call("scan", self, *args, **kwargs)  # which checks the collection
+
+    def find(
+        self,
+        filter: Filter = None,
+        sort: Any = None,
+        limit: int | None = None,
+        offset: int = 0,
+        fields: Iterable[str] | None = None,
+        *,
+        consistency: Level = None,
+    ) -> QueryResult:
+        found = super().find(filter, sort, limit, offset, fields, consistency=consistency)
+        if found.has_more:  # `total` is counted on first use, by another call
+            found = stale(found.staleness, QueryResult(found.documents, True, None, self, filter))
+        return found

@@ -1,0 +1,280 @@
+"""NodeBackend: the database of a cluster node.
+
+It has three parts. Local collections are in its own engine, quorum and strong ones in
+ReplicatedBackend, and eventual ones in EventualBackend. Each handle belongs to one part, so only
+calls that name collections are routed here.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from typing import Any
+
+from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError
+from velocity.py.api.backend import Backend, Capabilities, Op
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import Call
+from velocity.py.backends.direct import DirectCollection
+from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.cluster.backup import remove_temporary
+from velocity.py.cluster.bootstrap import bootstrap
+from velocity.py.cluster.monitoring import NodeAdmin
+from velocity.py.cluster.node.batching import RequestBatcher
+from velocity.py.cluster.node.join import check_same_cluster, join
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.sender import Sender
+from velocity.py.cluster.node.transport import serve_peer
+from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.replicated import ReplicatedBackend, collections_of
+from velocity.py.cluster.state.collections import replicated_output
+from velocity.py.cluster.state.eventual import refuse_unique
+from velocity.py.config.cluster import ClusterConfig
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import Consistency
+from velocity.py.runtime.threads import in_greenlet
+from velocity.py.schema.definition import Schema
+from velocity.py.server.dispatch import WireCall, execute
+from velocity.py.server.session import Session
+from velocity.py.server.sockets import Listener
+from velocity.py.server.threads import ThreadServer
+from velocity.py.wire.addresses import address_of
+from velocity.py.wire.frames import Channel
+
+REPLICA_SETTINGS = (
+    "storage_mode", "cache_size", "max_memory", "default", "sync_writes", "flush_interval",
+)  # fmt: skip
+
+
+class LocalCollection(DirectCollection):
+    """A collection of one node only."""
+
+    __slots__ = ()
+    _backend: NodeBackend
+
+    @property
+    def _stale(self) -> bool:
+        """Another node may have created a replicated collection of this name, which hides it."""
+        return super()._stale or self._backend.part_of(self.name) is not None
+
+    def _transaction_scope(self) -> str:
+        return "local"
+
+    def _sibling(self, name: str) -> Collection:
+        return self._backend.local_collection(name)
+
+    def _check_output(self, name: str) -> None:
+        if self._backend.part_of(name) is not None:
+            raise replicated_output()
+
+
+class NodeBackend(EmbeddedBackend):
+    """The backend of VelocityDB(Config(cluster=...))."""
+
+    server: ThreadServer | None = None
+
+    def __init__(self, config: Config) -> None:
+        cluster, directory = _checked(config)
+        super().__init__(config, LocalCollection)
+        try:
+            remove_temporary(directory)
+            bootstrap(self.engine, config, cluster)
+            settings = {name: getattr(config, name) for name in REPLICA_SETTINGS}
+            listener = Listener(address_of(cluster.listen))
+            try:
+                self.node = Node(cluster, directory, config.replication_factor, settings)
+            except BaseException:
+                listener.socket.close()
+                raise
+        except BaseException:
+            super().close()
+            raise
+        self.admin = NodeAdmin(self.engine, config, self.node, directory)
+        level = config.default_consistency
+        self.capabilities = Capabilities(
+            atomic=level is not Consistency.EVENTUAL,
+            unique_indexes=level is not Consistency.EVENTUAL,
+            queries_in_transactions=level is Consistency.LOCAL,
+        )
+        self._replicated = VelocityDB(backend=(replicated := ReplicatedBackend(self.node, config)))
+        self.replicated, self.eventual = replicated, self.node.state.eventual
+        self.eventual.backend.shadow = self._replicated._handle
+        self.sender = Sender(self.node)
+        try:
+            self._start(cluster, listener)
+        except BaseException:
+            self.close()
+            raise
+
+    def _start(self, cluster: ClusterConfig, listener: Listener) -> None:
+        """Serve clients and other nodes, and join the cluster."""
+        node, timeout = self.node, self._config.timeout
+        batcher = RequestBatcher(
+            node,
+            timeout,
+            lambda name: self.part_of(name) is self._replicated,
+            self.replicated.needs_extra_acks,
+        )
+        self.server = ThreadServer(
+            VelocityDB(backend=self),
+            listener.socket,
+            cluster.tls,
+            peers=self._serve_peer,
+            batcher=batcher,
+            execute=self._serve_call,
+        )
+        self.admin.servers.append(self.server)
+        node.on_failure = self.server.close  # its clients go to other nodes
+        if node.failure:  # just before
+            self.server.close()
+        if not node.joined:
+            join(node, cluster, timeout)
+        elif cluster.join is not None:
+            check_same_cluster(node, cluster, timeout)
+
+    def close(self) -> None:
+        if not self.closed:
+            if self.server is not None:
+                self.server.close()
+            self.sender.stop()
+            self.node.close()  # which ends calls that wait
+            self.sender.join()
+            self._replicated.close()
+        super().close()
+
+    def prepare_for_tasks(self) -> None:
+        self.replicated.prepare_for_tasks()
+
+    def _serve_peer(self, channel: Channel, hello: bytes) -> None:
+        serve_peer(channel, hello, self.node.accept_peer, self.node.receive)
+
+    def _serve_call(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
+        if call.collection is not None:
+            part = self.part_of(call.collection[0])
+        elif call.method.name == "commit":
+            part = self._common_part(op[1][0] for op in call.args[0])
+        else:
+            part = None
+        if part is self._replicated:
+            return self.replicated.serve(call, session)
+        return execute(db, call, session)
+
+    # --- routing ---
+
+    def part_of(self, name: object) -> VelocityDB | None:
+        """The part with a collection that all nodes have, as far as this node knows. None for a
+        local, missing or invalid name."""
+        if not isinstance(name, str):
+            return None
+        if name in self.eventual.numbers:
+            return self.eventual
+        try:
+            known = None if name == REPLICA_META else self.node.replica.db[name]
+        except NotFoundError:
+            known = None
+        if known is None or known.level != Consistency.EVENTUAL.level:
+            return None if known is None else self._replicated
+        self.node.read_barrier(self._config.timeout)  # the log entry is being applied
+        return self.eventual if name in self.eventual.numbers else None
+
+    def _current_part_of(self, name: object) -> VelocityDB | None:
+        """The same, including a collection that another node has just created."""
+        part = self.part_of(name)
+        if part is None and isinstance(name, str) and not self._is_local(name):
+            self.node.read_barrier(self._config.timeout)
+            return self.part_of(name)
+        return part
+
+    def _is_local(self, name: object) -> bool:
+        return name in self.engine.list_collections()
+
+    def _common_part(self, names: Iterable[Any]) -> VelocityDB | None:
+        """The one part that has these collections. A missing one is reported by that part."""
+        names = list(dict.fromkeys(name for name in names if isinstance(name, str)))
+        parts = set(map(self._current_part_of, names))
+        if len(parts) > 1 and not any(map(self._is_local, names)):
+            parts.discard(None)
+        if len(parts) > 1:
+            raise _several_parts()
+        return next(iter(parts), None)
+
+    def collection(self, name: str) -> Collection:
+        part = self.part_of(name)
+        if part is None:
+            try:
+                return self.local_collection(name)
+            except NotFoundError:
+                if (part := self._current_part_of(name)) is None:
+                    raise
+        return part._handle(name)
+
+    def list_collections(self) -> list[str]:
+        self.node.read_barrier(self._config.timeout)
+        replicated = [name for name in self.node.replica.db if name != REPLICA_META]
+        return sorted([*super().list_collections(), *replicated])
+
+    def create_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        level = level or self._config.default_consistency
+        if level is Consistency.LOCAL:
+            return self.part_of(name) is None and super().create_collection(name, schema, level)
+        if level is Consistency.EVENTUAL:
+            refuse_unique(name, schema)
+        return not self._is_local(name) and self.replicated.create_collection(name, schema, level)
+
+    def drop_collection(self, name: str) -> None:
+        if self._current_part_of(name) is None:
+            super().drop_collection(name)
+        else:
+            self._replicated.drop_collection(name)
+
+    def apply(self, ops: Iterable[Op]) -> list[int]:
+        ops = list(ops)
+        backends: set[Backend] = {op[1]._backend for op in ops}
+        if len(backends) > 1:
+            raise _several_parts()
+        return super().apply(ops) if backends <= {self} else backends.pop().apply(ops)
+
+    def intercept(self, call: Call) -> Any:
+        if call.method.name not in ("batch", "transact"):
+            return call.run()
+        args = tuple(map(_listed, call.args))
+        kwargs = {name: _listed(each) for name, each in call.kwargs.items()}
+        part = self._common_part(collections_of(*args, *kwargs.values()))
+        if part is None:
+            return call.function(call.handle, *args, **kwargs)
+        return call.method.invoke(part, *args, **kwargs)
+
+
+def _checked(config: Config) -> tuple[ClusterConfig, str]:
+    """Return the cluster's settings, and the absolute directory: the program may call chdir."""
+    cluster = config.cluster
+    if not isinstance(cluster, ClusterConfig) or config.data_dir is None:
+        raise ConfigError("cluster: wants a ClusterConfig, and a data_dir for the log")
+    if in_greenlet():
+        raise ConfigError(
+            "a cluster node cannot run under gevent or eventlet. Start it with "
+            "`velocity serve`, and use velocity.connect here"
+        )
+    founders = len(cluster.names) if cluster.join is None else config.replication_factor
+    voters = min(config.replication_factor, founders)
+    if config.quorum_size is not None and config.quorum_size > voters:
+        raise ConfigError(
+            f"quorum_size: writes cannot wait for {config.quorum_size} nodes: the cluster "
+            f"begins with {voters}"
+        )
+    return cluster, os.path.abspath(config.data_dir)
+
+
+def _several_parts() -> ConsistencyError:
+    return ConsistencyError(
+        "a batch or transaction is of quorum and strong collections, of eventual ones, or of local "
+        "ones, not of several kinds"
+    )
+
+
+def _listed(given: Any) -> Any:
+    """An argument that is iterated more than once. Anything else is rejected by the method."""
+    return list(given) if isinstance(given, Iterable) else given
