@@ -185,7 +185,10 @@ def test_a_fork_leaves_the_multiplexed_connection_to_its_parent(tmp_path, in_for
             shared = db._backend.multiplexer._connect(time.monotonic() + DEADLINE)
             in_fork(db._backend.multiplexer.close)
             with db._backend.multiplexer._pooled_call:  # the next call must share the connection
-                assert db._backend.multiplexer.exchange(encoded({"method": "owner"}), True).kind == RESULT
+                assert (
+                    db._backend.multiplexer.exchange(encoded({"method": "owner"}), True).kind
+                    == RESULT
+                )
             assert db._backend.multiplexer._shared is shared and not shared.stopping
 
 

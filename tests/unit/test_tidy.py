@@ -123,6 +123,16 @@ def test_the_python_layer_uses_a_few_doors_of_the_core():
     assert_tidy((PACKAGE / "py").rglob("*.py"), complaints)
 
 
+def test_no_object_changes_its_class():
+    def complaints(path):
+        for node in ast.walk(tree(path)):
+            if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store):
+                if node.attr == "__class__":
+                    yield f"line {node.lineno} assigns __class__"
+
+    assert_tidy(PYTHON, complaints)
+
+
 def test_only_tools_print():
     def complaints(path):
         for node in ast.walk(tree(path)):

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import sys
+from contextlib import ExitStack
 
 import pytest
 
 import velocity
+from support.cluster.clusters import Cluster
 from support.processes.owner import Owner
 from velocity import BatchOperation, ConfigError, DuplicateKeyError
 from velocity.py.backends.direct import DirectCollection
@@ -102,3 +104,18 @@ def test_a_process_that_is_not_the_owner_makes_spans(spans, tmp_path):
         db.create_collection("users").put("a", {})
         db.flush()
     assert [span.name for span in spans()] == ["put users", "flush"]
+
+
+@pytest.mark.parametrize("level", ["local", "eventual", "quorum", "strong"])
+@pytest.mark.parametrize("client", [False, True], ids=["node", "client"])
+def test_every_collection_of_a_cluster_makes_spans(spans, tmp_path, level, client):
+    with Cluster(tmp_path, 1, tracing=not client) as cluster, ExitStack() as stack:
+        db = cluster.nodes["n1"]
+        if client:
+            db = stack.enter_context(velocity.connect(cluster.addresses["n1"], tracing=True))
+        users = db.create_collection("users", consistency=level)
+        users.put("a", {"n": 1})
+        assert users.find_one_and_update({}, {"$inc": {"n": 1}})["n"] == db.pop("users", "a")["n"]
+        db.batch([BatchOperation("put", "users", id="b", fields={})])
+    names = [span.name for span in spans()]
+    assert names == ["put users", "find_one_and_update users", "pop users", "batch"]

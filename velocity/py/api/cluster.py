@@ -9,7 +9,7 @@ from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity.py.config.cluster import Member
-from velocity.py.records.results import record_of
+from velocity.py.records.results import known_fields
 
 logger = logging.getLogger("velocity")
 
@@ -24,7 +24,7 @@ class Cluster:
 
     def members(self) -> list[Member]:
         """Return all nodes, as seen by the queried node."""
-        return [record_of(Member, each) for each in self._ask("members")]
+        return [Member(**known_fields(Member, each)) for each in self._ask("members")]
 
     def leader(self) -> str | None:
         """Return the name of the leader, or None if no leader is known."""

@@ -11,7 +11,7 @@ import inspect
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
-from typing import Any, Concatenate, ParamSpec, TypeVar, overload
+from typing import Any, Concatenate, NoReturn, ParamSpec, TypeVar, overload
 
 from velocity._core.engine import QueryResult
 from velocity._core.errors import (
@@ -79,8 +79,14 @@ class VelocityDB:
     _intercepts = True
 
     def __init__(
-        self, config: Config | None = None, *, backend: Backend | None = None, tracing: bool = False
+        self,
+        config: Config | None = None,
+        *extra: NoReturn,  # the released signature has *args, and rejects them too
+        backend: Backend | None = None,
+        tracing: bool = False,
     ) -> None:
+        if extra:
+            raise TypeError(f"VelocityDB takes one positional argument, got {1 + len(extra)}")
         if backend is not None and config is not None:
             raise ConfigError("pass either a config or a backend, not both")
         if config is None:

@@ -21,10 +21,11 @@ from velocity.py.client.multiplexer import Multiplexer
 from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.client.rpc import RpcBackend, RpcCollection
 from velocity.py.client.watch import RemoteWatch
+from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
-from velocity.py.records.results import Health, Stats, record_of
+from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
@@ -54,7 +55,10 @@ class RemoteBackend(RpcBackend):
 
     @property
     def config(self) -> Config:
-        return record_of(Config, self.call("config"))
+        settings = known_fields(Config, self.call("config"))
+        if "cluster" in settings:
+            settings["cluster"] = known_fields(ClusterConfig, settings["cluster"])
+        return Config(**settings)
 
     @property
     def closed(self) -> bool:

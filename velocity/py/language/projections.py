@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, cast
+from typing import Any
 
 from velocity._core.document import Document, _copied
 from velocity._core.errors import QueryError
@@ -48,8 +48,7 @@ def part_of(document: Document, project: Project | None) -> Document:
     """What a projection leaves of any document, stored or not, with its version and times."""
     if project is None:
         return document
-    id, _, version, times, _ = cast(Any, document.__reduce__())[1]
-    return _copied(id, project(document), version, times)
+    return _copied(document.id, project(document), document.version, document._times)
 
 
 def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:

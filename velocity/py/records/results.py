@@ -6,17 +6,15 @@ import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from enum import Enum
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.foreign import Fields, TimeToLive
 
-T = TypeVar("T")
 
-
-def record_of(kind: type[T], named: Mapping[str, Any]) -> T:
-    """A dataclass of the fields that a server has sent, without those that a later release adds."""
-    known = getattr(kind, "__dataclass_fields__", ())
-    return kind(**{name: value for name, value in dict(named).items() if name in known})
+def known_fields(kind: Any, named: Mapping[str, Any]) -> dict[str, Any]:
+    """The fields of a dataclass that a server has sent, without those that a later release adds."""
+    known = {each.name for each in fields(kind)}
+    return {name: value for name, value in dict(named).items() if name in known}
 
 
 @dataclass(frozen=True)

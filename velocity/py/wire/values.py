@@ -37,7 +37,7 @@ from velocity.py.records.results import (
     Health,
     Stats,
     TransactResult,
-    record_of,
+    known_fields,
 )
 from velocity.py.records.search_hit import SearchHit
 from velocity.py.records.staleness import Stale, stale
@@ -225,7 +225,7 @@ def _make_document(id: str, own: Any, version: int, times: list[int], read: Any)
 
 def _make_record(name: str, named: dict[str, Any]) -> Any:
     kind = _RECORDS[name]
-    return kind(**named) if kind in _ARGUMENTS else record_of(kind, named)
+    return kind(**(named if kind in _ARGUMENTS else known_fields(kind, named)))
 
 
 def _make_result(has_more: bool, total: int | None, *documents: Any) -> QueryResult:

@@ -1,0 +1,23 @@
+"""A client ignores the settings and member fields that a later release of the server adds."""
+
+from __future__ import annotations
+
+import velocity
+from support.cluster.clusters import Cluster
+from velocity.py.server.session import HANDLERS
+
+
+def test_unknown_settings_and_member_fields_are_ignored(tmp_path, monkeypatch):
+    config, cluster = HANDLERS["config"], HANDLERS["cluster"]
+
+    def later_config(*call):
+        settings = config(*call)
+        return settings | {"later": 1, "cluster": vars(settings["cluster"]) | {"later": 2}}
+
+    monkeypatch.setitem(HANDLERS, "config", later_config)
+    monkeypatch.setitem(
+        HANDLERS, "cluster", lambda *call: [each | {"later": 3} for each in cluster(*call)]
+    )
+    with Cluster(tmp_path, 1) as nodes, velocity.connect(nodes.addresses["n1"]) as client:
+        assert client.config == nodes.nodes["n1"].config
+        assert [member.node_id for member in client.cluster.members()] == ["n1"]

@@ -1,0 +1,160 @@
+"""The method table agrees with the handles, and with what released clients send and accept."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import subprocess
+import sys
+
+import pytest
+
+import velocity
+from support.waiting import DEADLINE
+from velocity import BatchOperation, Collection, QueryError, VelocityDB
+from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Target
+from velocity.py.backends.direct import DirectCollection
+from velocity.py.server.dispatch import parse
+from velocity.py.server.session import HANDLERS
+from velocity.py.wire.values import decoded, encoded
+
+HANDLES = {Target.DATABASE: VelocityDB, Target.COLLECTION: Collection}
+
+# The calls of release 0.1.0. Its clients send them, and its Raft logs contain them.
+RELEASED_CALLS = {
+    Target.COLLECTION: """
+        __contains__ __delitem__ __getitem__ __len__ __setitem__ add aggregate change_count clear
+        compare_and_swap consistency count create_index delete delete_many delete_where distinct
+        drop_index evolve explain find find_one find_one_and_delete find_one_and_update get get_many
+        indexes insert insert_many level pop popitem put put_arrow put_many replace schema search
+        setdefault update update_where _begin_scan _bounds _changes _fitted _page""",
+    Target.DATABASE: """
+        batch calls compact drop_collection flush health list_collections owner query refresh
+        slow_queries stats transact _apply _backup _begin_backup _cluster _collection _config
+        _create_collection _expire""",
+}
+
+# Its clients reject any other field. A new counter belongs in Stats.extra, and a new setting must
+# be None unless it is used.
+RELEASED_FIELDS = {
+    "ChangeEvent": "kind id document version sequence position",
+    "ClusterConfig": "node_id listen peers join metadata tls insecure",
+    "Health": "ok checks",
+    "IndexInfo": "name fields unique where multikey entries memory",
+    "Member": "node_id address state role metadata trouble",
+    "SearchHit": "document score highlights",
+    "Stats": """
+        collections documents memory_usage disk_usage uptime cache_hits cache_misses cache_hit_ratio
+        garbage_ratio live_bytes garbage_bytes segments sequence durable_sequence expired
+        compactions extra lag""",
+    "TransactResult": "succeeded results",
+}
+RELEASED_SETTINGS = """
+    data_dir storage_mode default_consistency cache_size max_memory sync_writes flush_interval
+    replication_factor quorum_size cluster create lock_timeout read_only share timeout default evict
+    tracing slow_query"""
+
+
+def public(kind):
+    return {name for name in dir(kind) if not name.startswith("_")}
+
+
+def listed(target):
+    return {name for name, each in METHODS.items() if each.target is target and not each.internal}
+
+
+def test_the_table_lists_exactly_the_public_methods():
+    special = {name for name in METHODS if name.startswith("__")}
+    assert listed(Target.COLLECTION) == public(Collection) | special
+    assert listed(Target.DATABASE) == public(VelocityDB) - public(Collection)
+    assert public(DirectCollection) == public(Collection)
+
+
+@pytest.mark.parametrize("name", METHODS)
+def test_a_row_describes_its_method(name):
+    method = METHODS[name]
+    if method.internal:
+        assert name in HANDLERS
+        return
+    attribute = inspect.getattr_static(HANDLES[method.target], name)
+    assert isinstance(attribute, property) == method.is_property
+    assert name.startswith("__") or inspect.getdoc(getattr(HANDLES[method.target], name))
+    assert method.wire is not None or not method.push_down
+    # These two reach the backend through other methods.
+    refused = method.access is Access.WRITE and name not in ("memoize", "__setitem__")
+    if (refused or method.push_down or method.traced or method.atomic) and "item__" not in name:
+        assert hasattr(attribute, "__wrapped__"), "the method must be marked @intercepted"
+
+
+@pytest.mark.parametrize("target", Target)
+def test_the_protocol_has_exactly_the_released_calls(target):
+    """A new wire name is a change of the protocol, which is made here on purpose."""
+    served = {wire for wire, method in WIRE_METHODS.items() if method.target is target}
+    assert served == set(RELEASED_CALLS[target].split())
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        {"method": "close"},
+        {"method": "commit"},
+        {"method": "_merge"},
+        {"method": "__init__"},
+        {"method": "put"},
+        {"method": "column", "collection": ["c", 1]},
+        {"method": "flush", "collection": ["c", 1]},
+    ],
+    ids=lambda call: call["method"],
+)
+def test_no_other_call_is_accepted(call):
+    with pytest.raises(QueryError, match="knows no call"):
+        parse(call)
+
+
+@pytest.mark.parametrize("name", RELEASED_FIELDS)
+def test_results_have_only_the_released_fields(name):
+    fields = {each.name for each in dataclasses.fields(getattr(velocity, name))}
+    assert fields == set(RELEASED_FIELDS[name].split())
+
+
+def test_only_released_settings_are_sent():
+    with velocity.open() as db:
+        assert set(HANDLERS["config"](db, None)) <= set(RELEASED_SETTINGS.split())
+
+
+def with_another_field(record):
+    """The message of a later release, in which the last field of a record has another name."""
+    last = dataclasses.fields(record)[-1].name.encode()
+    message = encoded({"value": record})
+    assert message.count(last) == 1
+    return message.replace(last, b"z" * len(last))
+
+
+def test_a_client_ignores_an_unknown_field_of_a_result():
+    stats = decoded(with_another_field(velocity.Stats(documents=3, lag=1.5)))["value"]
+    assert stats == velocity.Stats(documents=3)
+
+
+def test_a_server_rejects_an_unknown_field_of_an_argument():
+    with pytest.raises(ValueError, match="malformed"):
+        decoded(with_another_field(BatchOperation("delete", "c", "a")))
+
+
+def test_frequent_calls_of_an_embedded_collection_run_in_the_core():
+    hot = "get put insert replace update delete compare_and_swap count find find_one_and_update"
+    for name in hot.split():
+        assert getattr(DirectCollection, name).__objclass__.__module__ == "velocity._core.engine"
+
+
+def test_sharing_and_tracing_change_no_other_handle(tmp_path):
+    pytest.importorskip("opentelemetry.trace")
+    program = """
+import sys, velocity
+users = velocity.open().create_collection("users")
+def methods():
+    return [dict(vars(kind)) for kind in (*type(users).__mro__, velocity.VelocityDB)]
+before = methods()
+velocity.open(sys.argv[1], share=True, tracing=True).create_collection("shared")
+assert methods() == before
+"""
+    subprocess.run([sys.executable, "-c", program, tmp_path], check=True, timeout=DEADLINE)
