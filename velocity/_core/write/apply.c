@@ -1,5 +1,5 @@
-/* apply.c: the one funnel of all writes: plan, reserve, append to the log (the commit point),
- * publish. Everything that can fail comes before the frame is sealed; after it nothing can. */
+/* apply.c: the write path: plan, reserve, append to the write-ahead log (the commit point),
+ * publish. Every step that can fail comes before the frame is sealed. */
 #include "write/apply.h"
 
 #include "db/block.h"
@@ -16,45 +16,46 @@
 #include "write/slots.h"
 #include "write/undo.h"
 
-#define CACHED_MAX 256u  /* operations: of more, what was planned has left the processor's caches */
-#define AHEAD 8u         /* operations of these are being fetched */
+#define CACHED_MAX 256u  /* operations; the plans of a larger batch exceed the CPU caches */
+#define PREFETCH_DISTANCE 8u  /* operations; used only for such batches */
 
 /* --- reserving -------------------------------------------------------------------------------- */
 
-/* The functions of a batch take its `count` as an argument and are inlined, so that the compiler
- * makes two versions of them: for any number of operations, and without loops for a single one.
- * Those that are not inlined get no pointer to the batch, which so stays in registers. */
+/* The functions on a batch take its `count` as an argument and are inlined, so that the compiler
+ * generates two versions: a general one, and one without loops for a single operation. Functions
+ * that are not inlined get no pointer to the batch, so that it can stay in registers. */
 typedef struct {
     vel_engine *e;
     vel_write *writes;
     write_plan *plans;
     uint64_t frame_size;   /* bytes, header included; 0: nothing to log */
     uint32_t op_count;
-    bool indexed;          /* indexes change */
+    bool indexed;          /* the batch changes an index */
 } batch;
 
-/* Whether a collection is among those whose names are to be logged: there are few. */
+/* Whether `defines` already has an entry for the collection. The list is short. */
 static bool is_defined(const vel_buffer *defines, const vel_collection *c) {
     for (size_t at = 0; at < defines->size; at += 12 + load_u32(defines->data + at + 4))
         if (load_u32(defines->data + at) == c->index) return true;
     return false;
 }
 
-/* Collections whose new names this batch must log, each once; `size` gets the bytes of their DEFINE
- * operations. */
+/* Append to `defines` one entry for each collection whose new field names this batch must log, and
+ * add the size of its DEFINE operation to the frame. */
 VEL_INLINE vel_status size_defines(batch *b, size_t count, vel_buffer *defines) {
     for (size_t i = 0; i < count; i++) {
         vel_collection *c = b->writes[i].collection;
-        /* One that was dropped has no names. Deletes need none, and are let through at the memory
-         * limit: they are the way out of it. */
+        /* A dropped collection has no name dictionary. Deletes need no names, and must succeed at
+         * the memory limit because they free memory. */
         if (!b->plans[i].writes || b->plans[i].deletes) continue;
         uint32_t names = names_count(c->names);
         if (vel_likely(names == c->names_logged) || is_defined(defines, c)) continue;
         vel_status status = catalog_charge_names(b->e, c);
-        if (status && !plan_has_new_names(b->e, &b->plans[i], c)) continue;  /* others' */
+        if (status && !plan_has_new_names(b->e, &b->plans[i], c)) continue;  /* from other writes */
         if (status) return status;
         if (!b->e->directory) { c->names_logged = names; continue; }
-        /* collection id, then the payload's size, then the payload: read back by write_defines. */
+        /* An entry has the collection's index, the payload size, the name count and the payload.
+         * write_defines reads it back. */
         size_t at = defines->size;
         if ((status = buffer_reserve(defines, 12))) return status;
         defines->size += 12;
@@ -72,13 +73,13 @@ VEL_INLINE vel_status size_defines(batch *b, size_t count, vel_buffer *defines) 
 VEL_INLINE vel_status alloc_block(vel_engine *e, uint64_t size, vel_ref *out) {
     vel_status status = slab_alloc(&e->slab, size, out);
     if (vel_unlikely(status)) {
-        epoch_collect(&e->limbo, &e->slab);  /* replaced records may make room */
+        epoch_collect(&e->limbo, &e->slab);  /* reclaiming retired records may free enough */
         status = slab_alloc(&e->slab, size, out);
     }
     return status;
 }
 
-/* Bytes of the block for a record: one that a bounded cache could hardly hold stays on disk. */
+/* Block size for a record. A record that is too large for a bounded cache stays cold. */
 static uint64_t block_size(const vel_engine *e, uint32_t size) {
     if (e->options.bounded && e->directory && size > e->cache.budget / 8) return sizeof(uint64_t);
     return e->record_offset + (uint64_t)size;
@@ -96,7 +97,7 @@ VEL_INLINE vel_status reserve_slots(batch *b, size_t count) {
     return table_reserve(&b->writes[last].collection->table, &b->writes[last].hash, 1);
 }
 
-/* Give back what the first `done` operations have reserved. */
+/* Release the batch's reservations. Only the first `done` operations have allocated a block. */
 static void release(vel_engine *e, const vel_write *writes, const write_plan *plans, size_t count,
                     size_t done) {
     for (size_t i = 0; i < done; i++)
@@ -114,7 +115,7 @@ static vel_status reserve_expiries(vel_engine *e, size_t count) {
     return status;
 }
 
-/* Make sure that nothing after this can fail but the log: blocks, slots, expiry, undo. */
+/* Reserve blocks, slots, expiry and undo entries, so that only the log can fail afterwards. */
 VEL_INLINE vel_status reserve(batch *b, size_t count) {
     vel_engine *e = b->e;
     size_t expiries = 0, writes = 0;
@@ -143,9 +144,10 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
         }
         uint32_t next = i + 1 < count ? b->plans[i + 1].record.size : 0;
         if (next) slab_prefetch(&e->slab, block_size(e, next));
-        /* Blocks that left a cache together mostly lie in a row. */
+        /* Blocks that were evicted together are usually contiguous. */
         uintptr_t at = (uintptr_t)slab_at(&e->slab, p->ref);
-        if (count > CACHED_MAX) __builtin_prefetch((void *)(at + AHEAD * (at - before)), 1);
+        if (count > CACHED_MAX)
+            __builtin_prefetch((void *)(at + PREFETCH_DISTANCE * (at - before)), 1);
         before = at;
     }
     return VEL_OK;
@@ -171,8 +173,8 @@ static frame_writer write_defines(vel_engine *e, const vel_buffer *defines, fram
     return w;
 }
 
-/* Write an operation to the log, and its block. It is made where the caches are sure to hold it
- * and then copied: a checksum would have to wait for lines of the log and of a new block. */
+/* Write an operation to the log and to its block. It is built on the stack, which is in the CPU
+ * cache, and then copied: a checksum computed in place would stall on cache misses. */
 VEL_INLINE void write_operation(vel_engine *e, const vel_write *write, write_plan *p,
                                 frame_writer *w) {
     uint8_t stack[512];
@@ -180,7 +182,7 @@ VEL_INLINE void write_operation(vel_engine *e, const vel_write *write, write_pla
     const vel_record *r = &p->record;
     uint32_t size = op_size(r->size);
     uint8_t *rest = size - 8 <= sizeof stack ? stack : w->to + 8;
-    store_u64(rest + size - 16, 0);  /* the padding, before: to mask it would wait for the copy */
+    store_u64(rest + size - 16, 0);  /* zero the padding first: masking it later would stall */
     record_write(r, rest + 8);
     uint64_t head = op_seal_rest(rest, p->deletes ? OP_DELETE : OP_PUT, write->collection->id,
                                  r->size, s->salt);
@@ -208,7 +210,7 @@ VEL_INLINE void write_block(vel_engine *e, const write_plan *p) {
     record_write(&p->record, block + e->record_offset);
 }
 
-/* Fill the blocks, and the frame when there is a log: log_end counts it in. */
+/* Fill the blocks and, if there is a log, the frame. The caller commits the frame with log_end. */
 VEL_INLINE void write_records(batch *b, size_t count, uint8_t *frame, const vel_buffer *defines) {
     vel_engine *e = b->e;
     vel_segment *s = e->log.active;
@@ -236,8 +238,8 @@ VEL_INLINE void write_records(batch *b, size_t count, uint8_t *frame, const vel_
     frame_seal_end(frame, (uint32_t)b->frame_size, w.checksum);
 }
 
-/* Forget a frame that the file did not get, and what was reserved. */
-static void take_back(batch *b, size_t count, const vel_buffer *defines) {
+/* Roll back a frame whose mapped write failed, and release the reservations. */
+static void roll_back(batch *b, size_t count, const vel_buffer *defines) {
     vel_engine *e = b->e;
     vel_segment *s = e->log.active;
     for (size_t at = 0; at < defines->size; at += 12 + load_u32(defines->data + at + 4)) {
@@ -268,8 +270,8 @@ VEL_INLINE void publish(batch *b, size_t count) {
         write_plan *p = &b->plans[i];
         vel_collection *c = b->writes[i].collection;
         vel_published old = p->old;
-        if (count > CACHED_MAX && i + AHEAD < count)
-            prefetch_published(e, &b->writes[i + AHEAD], p + AHEAD);
+        if (count > CACHED_MAX && i + PREFETCH_DISTANCE < count)
+            prefetch_published(e, &b->writes[i + PREFETCH_DISTANCE], p + PREFETCH_DISTANCE);
         if (p->previous) {
             const write_plan *before = &b->plans[p->previous - 1];
             old = (vel_published){before->ref, before->record.size, before->record.expiry};
@@ -299,14 +301,14 @@ VEL_INLINE void publish(batch *b, size_t count) {
     if (count > 1) epoch_retire_group(&e->limbo, &e->slab, &replaced);
 }
 
-/* Whether a batch is a way out of a full disk. */
+/* Whether the batch only deletes. Such a batch helps to free a full disk. */
 VEL_INLINE bool only_deletes(const batch *b, size_t count) {
     bool only = true;
     for (size_t i = 0; i < count && only; i++) only = !b->plans[i].writes || b->plans[i].deletes;
     return only;
 }
 
-/* Memory-only, while somebody reads changes. */
+/* Add the batch to the change ring: in memory-only mode, while the feed has a reader. */
 static void fill_ring(const batch *b, size_t count) {
     vel_engine *e = b->e;
     for (size_t i = 0; i < count; i++) {
@@ -339,7 +341,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     if (!status) {
         write_records(&b, count, frame, &defines);
         if (frame && (status = log_check_stored(&e->log, error)))
-            take_back(&b, count, &defines);
+            roll_back(&b, count, &defines);
     }
     if (!status) {
         if (frame) log_end(&e->log, b.frame_size);
@@ -370,7 +372,7 @@ again:
     if (!status) {
         int64_t next_expiry = engine_next_expiry(e);
         if (choose) status = choose(context, writes, error);
-        /* The same code twice: for the one operation of most batches without its loops. */
+        /* Inlined twice: most batches have one operation, and that version has no loops. */
         if (!status && count == 1)
             status = apply_locked(e, writes, plans, 1, now, flags, outcome, error);
         else if (!status)
@@ -378,7 +380,7 @@ again:
         commit_end(e, outcome, next_expiry);
         if (vel_unlikely(status == VEL_E_MEMORY_LIMIT)) {
             if (flags & APPLY_NONBLOCK) {
-                status = VEL_BUSY;  /* to give anything back takes a wait */
+                status = VEL_BUSY;  /* reclaiming memory blocks */
             } else if (!collected || column_cache_trim(e, INT64_MAX)) {
                 if (!collected) engine_collect(e);
                 collected = true;
@@ -401,7 +403,7 @@ vel_status apply_batch(vel_engine *e, vel_write *w, size_t count, vel_choose cho
     return apply_chosen(e, w, count, choose, context, now, flags, outcome, error);
 }
 
-/* In the way that the engine's kind asks for. */
+/* Dispatch on the kind of engine. */
 static vel_status apply_any(vel_engine *e, vel_write *w, size_t count, vel_choose choose,
                             void *context, int64_t now, int flags, vel_outcome *outcome,
                             vel_error *error) {

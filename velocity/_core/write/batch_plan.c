@@ -1,5 +1,5 @@
-/* batch_plan.c: decide what a batch does, before anything is changed: find the documents, check the
- * conditions, lay out the new records. Later operations of a batch see earlier ones through
+/* batch_plan.c: plans a batch before anything is changed: finds the documents, checks the
+ * preconditions and lays out the new records. Later operations of a batch see earlier ones through
  * `previous`. */
 #include "write/batch_plan.h"
 
@@ -9,11 +9,11 @@
 #include "keydir/read.h"
 #include "write/ids.h"
 
-#define PREFETCH_GROUP 4u  /* operations whose slots, and then records, are fetched together */
-#define FEW_SLOTS 256u
-#define LINEAR_MAX 8  /* batches up to this size look for earlier operations by walking back */
+#define PREFETCH_GROUP 4u  /* operations whose slots, then records, are prefetched together */
+#define STACK_SLOTS 256u
+#define LINEAR_MAX 8  /* batches up to this size find earlier operations by linear search */
 
-/* engine_find, inlined where every write comes by. */
+/* engine_find, inlined because every write calls it. */
 VEL_INLINE vel_status find(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
                            size_t id_size, bool nonblock, vel_found *out, vel_error *error) {
     table_probe probe;
@@ -52,21 +52,21 @@ vel_status engine_find(vel_engine *e, vel_collection *c, uint64_t hash, const ui
 
 /* --- earlier operations of the batch on the same id ------------------------------------------- */
 
-/* A place has the top half of a hash, and the index + 1 of an operation. */
+/* A hash table. A slot has the top 32 bits of a hash, and the index + 1 of an operation. */
 typedef struct { uint64_t *slots; uint32_t mask; } batch_index;
 
-/* few: FEW_SLOTS of the caller's, which usual batches need no more than. */
-VEL_INLINE vel_status index_open(batch_index *x, size_t count, uint64_t *few) {
+/* stack_slots: STACK_SLOTS slots on the caller's stack, enough for typical batches. */
+VEL_INLINE vel_status index_open(batch_index *x, size_t count, uint64_t *stack_slots) {
     *x = (batch_index){0};
     if (count <= LINEAR_MAX) return VEL_OK;
     size_t capacity = 16;
     while (capacity < 2 * count) capacity *= 2;
     x->mask = (uint32_t)(capacity - 1);
-    if (capacity > FEW_SLOTS) {
+    if (capacity > STACK_SLOTS) {
         x->slots = calloc(capacity, sizeof *x->slots);
         return x->slots ? VEL_OK : VEL_E_NOMEM;
     }
-    x->slots = memset(few, 0, capacity * sizeof *few);
+    x->slots = memset(stack_slots, 0, capacity * sizeof *stack_slots);
     return VEL_OK;
 }
 
@@ -78,14 +78,16 @@ VEL_INLINE void index_prefetch(const batch_index *x, const vel_write *w) {
     __builtin_prefetch(&x->slots[index_home(x, w)], 1);
 }
 
-/* What the operations before one have to do with it. */
+/* How the earlier operations of the batch relate to an operation. */
 typedef struct {
     uint32_t previous;  /* index + 1 of the last one on the same document; 0: none */
-    bool collision;          /* one is on another document of the same hash */
+    bool collision;     /* one is on another document with the same hash */
 } earlier;
 
-/* Note what operation j is to a later one. Returns whether it is on the same document. */
-VEL_INLINE bool index_meet(const vel_write *writes, size_t j, const vel_write *w, earlier *found) {
+/* Compare operation j with a later one and update *found. Returns whether the document is the
+ * same. */
+VEL_INLINE bool index_compare(const vel_write *writes, size_t j, const vel_write *w,
+                              earlier *found) {
     const vel_write *other = &writes[j];
     if (other->hash != w->hash || other->collection != w->collection || !other->id_size)
         return false;
@@ -95,19 +97,19 @@ VEL_INLINE bool index_meet(const vel_write *writes, size_t j, const vel_write *w
     return same;
 }
 
-/* Look at the operations before i, and remember i. */
+/* Look up the earlier operations that relate to operation i, and add i to the index. */
 static earlier index_add(batch_index *x, const vel_write *writes, size_t i) {
     const vel_write *w = &writes[i];
     earlier found = {0};
     if (!x->slots) {
-        for (size_t j = 0; j < i; j++) index_meet(writes, j, w, &found);
+        for (size_t j = 0; j < i; j++) index_compare(writes, j, w, &found);
         return found;
     }
     uint64_t *own = NULL;
     uint32_t at = index_home(x, w);
     for (; x->slots[at]; at = (at + 1) & x->mask) {
         uint64_t *slot = &x->slots[at];
-        if (*slot >> 32 == w->hash >> 32 && index_meet(writes, (uint32_t)*slot - 1, w, &found))
+        if (*slot >> 32 == w->hash >> 32 && index_compare(writes, (uint32_t)*slot - 1, w, &found))
             own = slot;
     }
     *(own ? own : &x->slots[at]) = w->hash >> 32 << 32 | (i + 1);
@@ -116,9 +118,9 @@ static earlier index_add(batch_index *x, const vel_write *writes, size_t i) {
 
 /* --- one operation ---------------------------------------------------------------------------- */
 
-/* Fields to be written: the caller's, or in scratch when the schema stores them otherwise. */
+/* The fields to write: the caller's, or a copy in scratch if the schema converts them. */
 typedef struct {
-    size_t at;                 /* offset + 1 in scratch, 0: the caller's */
+    size_t at;                 /* offset + 1 in scratch; 0: use `body` */
     const uint8_t *body;
     uint32_t size;
 } given_fields;
@@ -127,17 +129,17 @@ typedef struct {
     vel_engine *e;
     vel_write *writes;
     write_plan *plans;
-    int64_t now, stamp;     /* stamp: the last given out in this batch */
-    int64_t step;           /* to the next one */
+    int64_t now, stamp;     /* stamp: the last commit timestamp assigned in this batch */
+    int64_t step;           /* added for each new timestamp */
     bool nonblock;
     vel_outcome *outcome;
     vel_error *error;
     batch_index index;
-    bool collision;              /* of the operation at hand, as in `earlier` */
-    given_fields merged;    /* by the operation at hand; size 0: it is no merge */
+    bool collision;         /* of the current operation, as in `earlier` */
+    given_fields merged;    /* fields that the current operation merges; size 0: not a merge */
 } planner;
 
-/* Nothing decided, no document: what plan_put fills is left as it is. */
+/* Initialize a plan to "no document, no write". Skips the members that plan_put sets. */
 VEL_INLINE void plan_begin(write_plan *p) {
     p->record.size = 0;
     p->record.flags = 0;
@@ -166,7 +168,7 @@ VEL_INLINE vel_status load_current(planner *b, const vel_write *w, write_plan *p
     if (status || !found.ref) return status;
     const uint8_t *record = found.record ? found.record : b->e->scratch.data + found.scratch_at;
     record_read(record, &p->record);
-    p->record.id = w->id;  /* the same bytes, where nothing moves them */
+    p->record.id = w->id;  /* the same bytes, at a stable address */
     if (!found.record) p->body_at = found.scratch_at + (size_t)(p->record.body - record) + 1;
     p->present = !p->record.expiry || p->record.expiry > b->now;
     p->old = (vel_published){found.ref, p->record.size, p->record.expiry};
@@ -196,7 +198,7 @@ static const uint8_t *given_body(const planner *b, const given_fields *given) {
 /* Merge fields into p's body, in scratch. */
 static vel_status plan_merge(planner *b, const given_fields *w, write_plan *p) {
     vel_buffer *scratch = &b->e->scratch;
-    /* Room first: the base may lie in scratch itself, which must not move under the merge. */
+    /* Reserve first: the old body may itself be in scratch, which must not move during a merge. */
     vel_status status = buffer_reserve(scratch, (size_t)p->record.body_size + w->size + 64);
     if (status) return status;
     size_t at = scratch->size;
@@ -214,8 +216,8 @@ static vel_status plan_merge(planner *b, const given_fields *w, write_plan *p) {
     return VEL_OK;
 }
 
-/* Judge fields by the collection's schema; they become what is stored. */
-static vel_status fit_fields(planner *b, const vel_write *w, int mode, given_fields *fields) {
+/* Validate fields against the collection's schema, and convert them to their stored form. */
+static vel_status validate_fields(planner *b, const vel_write *w, int mode, given_fields *fields) {
     const vel_schema *schema = w->collection->rules->schema;
     size_t at = b->e->scratch.size;
     if (!schema) return VEL_OK;
@@ -227,9 +229,9 @@ static vel_status fit_fields(planner *b, const vel_write *w, int mode, given_fie
     return VEL_OK;
 }
 
-/* The present document's own fields as its schema stores them; *at 0: they are so. */
-static vel_status fit_present(planner *b, const vel_write *w, const write_plan *p,
-                              given_fields *fields) {
+/* Convert the existing document's fields to their stored form. fields->at 0: no change needed. */
+static vel_status validate_existing(planner *b, const vel_write *w, const write_plan *p,
+                                    given_fields *fields) {
     const vel_schema *schema = w->collection->rules ? w->collection->rules->schema : NULL;
     vel_buffer filled = {0};
     *fields = (given_fields){0};
@@ -253,11 +255,12 @@ VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
     bool merges = w->kind == WRITE_MERGE && p->present;
     vel_status status = VEL_OK;
     if (w->kind == WRITE_FILL) {
-        if (!p->present || (status = fit_present(b, w, p, &fields)) || !fields.at) return status;
+        if (!p->present || (status = validate_existing(b, w, p, &fields)) || !fields.at)
+            return status;
     } else if (vel_unlikely(rules != NULL)) {
         int mode = merges ? SCHEMA_PARTIAL
                    : w->flags & WRITE_NO_DEFAULTS ? SCHEMA_FULL : SCHEMA_FILL;
-        if ((status = fit_fields(b, w, mode, &fields))) return status;
+        if ((status = validate_fields(b, w, mode, &fields))) return status;
     }
     if (merges) {
         if ((status = plan_merge(b, &fields, p))) return status;
@@ -272,7 +275,7 @@ VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
                                    b->error)))
         return status;
     r->modified = b->stamp += b->step;
-    /* Not after it: it may be from a clock that was ahead. */
+    /* The creation time may come from a clock that was ahead: clamp it. */
     if (!p->present || r->created > r->modified) r->created = r->modified;
     r->version = p->present ? r->version + 1 : 1;
     if (!(p->present && (w->flags & WRITE_KEEP_EXPIRY) && !w->expiry)) r->expiry = w->expiry;
@@ -285,7 +288,7 @@ VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
     return VEL_OK;
 }
 
-/* No schema judges what another database, or this one, has accepted before. */
+/* Skips schema validation: this database or another one has accepted the record before. */
 static void plan_record(planner *b, vel_write *w, write_plan *p) {
     vel_record *r = &p->record;
     record_read(w->body, r);
@@ -306,7 +309,7 @@ static void plan_delete(planner *b, vel_write *w, write_plan *p) {
     if (!in_table) return;
     vel_record *r = &p->record;
     r->modified = r->created = b->stamp += b->step;
-    if (w->existed) r->expiry = 0;  /* that of an expired document tells the change feed why */
+    if (w->existed) r->expiry = 0;  /* an expired document keeps it, as the reason for the feed */
     r->id = w->id;
     r->id_size = (uint16_t)w->id_size;
     r->body_size = 0;
@@ -318,7 +321,7 @@ static void plan_delete(planner *b, vel_write *w, write_plan *p) {
 }
 
 /* Copy the document as planned into the outcome. */
-static vel_status give_current(planner *b, const write_plan *p) {
+static vel_status copy_current(planner *b, const write_plan *p) {
     vel_buffer *out = &b->outcome->current;
     out->size = 0;
     if (!p->present) return VEL_OK;
@@ -331,13 +334,13 @@ static vel_status give_current(planner *b, const write_plan *p) {
     return VEL_OK;
 }
 
-/* The document as it lies, or is to lie, in the table. */
+/* The body that is, or will be, in the hash table. */
 static index_body stored_body(const planner *b, const write_plan *p) {
     if (!p->record.size || (p->record.flags & RECORD_TOMBSTONE)) return (index_body){0};
     return (index_body){plan_body(b->e, p), p->record.body_size};
 }
 
-/* Note what the operation changes in indexes. `before`: the plan as it was loaded. */
+/* Plan the operation's index changes. `before`: the plan as load_current left it. */
 static vel_status plan_indexes(planner *b, size_t i, const write_plan *before) {
     const vel_write *w = &b->writes[i];
     const write_plan *p = &b->plans[i];
@@ -387,21 +390,21 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
         unmet = unmet_condition(b, w, p);
     }
     if (unmet) {
-        bool gone = w->require == REQUIRE_PRESENT_OR_SKIP && unmet == UNMET_SAME && !p->present;
-        if (gone || (w->flags & WRITE_AUTOMATIC)) return VEL_OK;
+        bool skip = w->require == REQUIRE_PRESENT_OR_SKIP && unmet == UNMET_SAME && !p->present;
+        if (skip || (w->flags & WRITE_AUTOMATIC)) return VEL_OK;
         b->outcome->unmet = unmet;
-        if ((flags & APPLY_WANT_CURRENT) && (status = give_current(b, p))) return status;
+        if ((flags & APPLY_WANT_CURRENT) && (status = copy_current(b, p))) return status;
         return VEL_MISMATCH;
     }
     if (vel_likely(!w->collection->indexes)) status = plan_change(b, w, p);
     else status = plan_indexed_change(b, i, w, p);
-    if (!status && i == 0 && (flags & APPLY_WANT_CURRENT)) status = give_current(b, p);
+    if (!status && i == 0 && (flags & APPLY_WANT_CURRENT)) status = copy_current(b, p);
     return status;
 }
 
-/* Start fetching what the operations from .. from + PREFETCH_GROUP will look at: their slots, or
- * what those name. A group in one short loop, so that the processor looks several pages up at
- * once; a small one, for of many requests in a row it drops some. */
+/* Prefetch the slots, or the records they point to, for PREFETCH_GROUP operations starting at
+ * `from`. A tight loop lets the CPU overlap the page table walks. The group is small because the
+ * CPU drops some prefetches of a long series. */
 static void prefetch_slots(const vel_engine *e, const vel_write *writes, size_t from,
                            size_t count) {
     size_t end = from + PREFETCH_GROUP < count ? from + PREFETCH_GROUP : count;
@@ -425,8 +428,7 @@ static void prefetch_records(const vel_engine *e, const vel_write *writes, size_
         if (ref && c->indexes) __builtin_prefetch(slab_at(&e->slab, ref) + 64);
     }
 }
-/* Two groups ahead the slots, and one ahead the records, which have then come when it is their
- * turn. */
+/* Prefetch slots two groups ahead and records one group ahead, so that they arrive in time. */
 static void prefetch_ahead(const vel_engine *e, const vel_write *writes, size_t i, size_t count) {
     if (i % PREFETCH_GROUP) return;
     if (i == 0) {
@@ -439,8 +441,8 @@ static void prefetch_ahead(const vel_engine *e, const vel_write *writes, size_t 
 }
 
 VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
-    uint64_t few[FEW_SLOTS];
-    vel_status status = index_open(&b->index, count, few);
+    uint64_t stack_slots[STACK_SLOTS];
+    vel_status status = index_open(&b->index, count, stack_slots);
     for (size_t i = 0; !status && i < count; i++) {
         plan_begin(&b->plans[i]);
         if (count > 1 && b->writes[i].kind != WRITE_UNCHANGED) {
@@ -449,20 +451,20 @@ VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
             b->collision = found.collision;
         }
         b->outcome->failed = i;
-        if (b->index.mask >= FEW_SLOTS && i + 2 * PREFETCH_GROUP < count)
+        if (b->index.mask >= STACK_SLOTS && i + 2 * PREFETCH_GROUP < count)
             index_prefetch(&b->index, &b->writes[i + 2 * PREFETCH_GROUP]);
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         status = plan_one(b, i, flags);
         if (count > 1 && flags & APPLY_SEQUENTIAL) b->stamp = ++b->now;
     }
-    if (b->index.mask >= FEW_SLOTS) free(b->index.slots);
+    if (b->index.mask >= STACK_SLOTS) free(b->index.slots);
     return status;
 }
 
 vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_t count,
                       int64_t now, int flags, vel_outcome *outcome, vel_error *error) {
     engine_requires_lock(e);
-    /* The times of a replicated log are taken as they are, for all documents of a batch. */
+    /* A deterministic engine uses the replicated log's time unchanged for the whole batch. */
     bool deterministic = e->options.deterministic;
     int64_t before = deterministic ? now : stamp_before(e, &e->stamps, now);
     planner b =

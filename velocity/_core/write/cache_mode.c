@@ -7,22 +7,22 @@
 #include "write/defragment.h"
 #include "write/deterministic.h"
 
-#define TOGETHER ((uint64_t)4 << 10)  /* bytes: small documents go by the group */
+#define EVICT_BYTES_MIN ((uint64_t)4 << 10)  /* small documents are evicted in groups */
 
 typedef struct {
     vel_engine *e;
     bool main;                /* see cache_victims */
-    uint64_t wanted, bytes;   /* of blocks: to delete, and chosen */
+    uint64_t target, bytes;   /* bytes of blocks: to evict, and selected so far */
     uint8_t ids[CACHE_BATCH * ID_SIZE_MAX];  /* copies: the records may be freed before the end */
-} dropper;
+} evictor;
 
-/* Which documents go; operations that are left over do nothing. */
+/* vel_choose: fill the batch with deletes of victims, padded with no-op checks. */
 static vel_status choose_victims(void *context, vel_write *writes, vel_error *error) {
-    dropper *d = context;
+    evictor *d = context;
     vel_engine *e = d->e;
     cache_victim victims[CACHE_BATCH];
-    if (!d->bytes) defragment(e, d->wanted);
-    uint32_t count = cache_victims(e, d->main, d->wanted - d->bytes, victims);
+    if (!d->bytes) defragment(e, d->target);
+    uint32_t count = cache_victims(e, d->main, d->target - d->bytes, victims);
     uint8_t *id = d->ids;
     if (!count) return VEL_NOT_FOUND;
     for (uint32_t i = 0; i < CACHE_BATCH; i++) {
@@ -42,18 +42,18 @@ static vel_status choose_victims(void *context, vel_write *writes, vel_error *er
     return VEL_OK;
 }
 
-/* Delete documents of at least so many bytes, or all. VEL_NOT_FOUND: there was none; as
- * engine_apply. */
-static vel_status drop(vel_engine *e, bool main, uint64_t bytes, int64_t now, int flags,
-                       vel_error *error) {
+/* Evict at least `bytes` of documents, or all of them. Returns VEL_NOT_FOUND if there was none,
+ * otherwise as engine_apply. */
+static vel_status evict_bytes(vel_engine *e, bool main, uint64_t bytes, int64_t now, int flags,
+                              vel_error *error) {
     vel_write writes[CACHE_BATCH];
-    dropper d;
+    evictor d;
     d.e = e;
     d.main = main;
-    d.wanted = bytes < TOGETHER ? TOGETHER : bytes;
+    d.target = bytes < EVICT_BYTES_MIN ? EVICT_BYTES_MIN : bytes;
     d.bytes = 0;
     vel_status status = VEL_OK;
-    while (!status && d.bytes < d.wanted) {
+    while (!status && d.bytes < d.target) {
         vel_outcome outcome = {0};
         writes[0].id = NULL;
         status = apply_batch(e, writes, CACHE_BATCH, choose_victims, &d, now,
@@ -62,31 +62,32 @@ static vel_status drop(vel_engine *e, bool main, uint64_t bytes, int64_t now, in
     return status == VEL_NOT_FOUND && d.bytes ? VEL_OK : status;
 }
 
-/* Bytes that may be in use. Memory is taken for each size of block on its own, and is given back
- * late: the more of the budget it has taken, the less may be in use, down to three quarters. So it
- * stays within the budget while the sizes of documents are about the same. */
-static uint64_t headroom(const vel_engine *e) {
-    uint64_t budget = e->cache.budget, aim = budget - budget / 16;
-    uint64_t taken = atomic_get_relaxed(&e->slab.memory) + atomic_get_relaxed(&e->slab.charged);
-    return taken > aim ? aim - 3 * (taken - aim) : aim;
+/* The number of bytes that may be in use. The slab allocates memory per size class and releases it
+ * late, so the limit falls as the allocation nears the budget, down to three quarters of it. This
+ * keeps memory within the budget as long as document sizes stay about the same. */
+static uint64_t usage_limit(const vel_engine *e) {
+    uint64_t budget = e->cache.budget, limit = budget - budget / 16;
+    uint64_t allocated = atomic_get_relaxed(&e->slab.memory) + atomic_get_relaxed(&e->slab.charged);
+    return allocated > limit ? limit - 3 * (allocated - limit) : limit;
 }
 
 vel_status apply_evicting(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                           void *context, int64_t now, int flags, vel_outcome *outcome,
                           vel_error *error) {
-    uint64_t more = 0;
-    for (size_t i = 0; i < count; i++) more += writes[i].body_size + writes[i].id_size;
-    if (more > e->cache.budget / 2) return VEL_E_MEMORY_LIMIT;
+    uint64_t needed = 0;
+    for (size_t i = 0; i < count; i++) needed += writes[i].body_size + writes[i].id_size;
+    if (needed > e->cache.budget / 2) return VEL_E_MEMORY_LIMIT;
     uint64_t used = atomic_get_relaxed(&e->slab.used) + atomic_get_relaxed(&e->slab.charged);
-    vel_status status = used + more > headroom(e) ? drop(e, false, more, now, flags, error)
-                                                  : VEL_OK;
+    vel_status status =
+        used + needed > usage_limit(e) ? evict_bytes(e, false, needed, now, flags, error) : VEL_OK;
     if (status && status != VEL_NOT_FOUND) return status;
-    /* Blocks of other sizes are in the way: a few old ones of the main queue may keep much. */
+    /* Other size classes may hold the memory, and a few old blocks of the main queue can keep much
+     * of it allocated. So evict from the two queues alternately. */
     bool main = false;
     do {
         status = apply_batch(e, writes, count, choose, context, now, flags, outcome, error);
         main = !main;
-    } while (status == VEL_E_MEMORY_LIMIT && !drop(e, main, more, now, flags, error));
+    } while (status == VEL_E_MEMORY_LIMIT && !evict_bytes(e, main, needed, now, flags, error));
     return status;
 }
 
@@ -94,7 +95,7 @@ bool reclaim_memory(vel_engine *e) {
     vel_error error;
     if (engine_enter(e)) return false;
     bool freed = column_cache_trim(e, INT64_MAX) ||
-                 (engine_is_cache(e) && !drop(e, false, e->cache.budget / 16, 0, 0, &error));
+                 (engine_is_cache(e) && !evict_bytes(e, false, e->cache.budget / 16, 0, 0, &error));
     if (freed) engine_collect(e);
     engine_leave(e);
     return freed;

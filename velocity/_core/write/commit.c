@@ -6,10 +6,10 @@
 #include "keydir/evict.h"
 #include "keydir/read.h"
 
-#define SCRATCH_KEPT ((size_t)16 << 10)  /* bytes: more than this is given back after a batch */
-#define LIMBO_KEPT ((uint64_t)64 << 10)  /* bytes: more than this is not left for the next write */
+#define SCRATCH_MAX ((size_t)16 << 10)  /* bytes: a larger buffer is freed after a batch */
+#define LIMBO_MAX ((uint64_t)64 << 10)  /* bytes: a larger limbo list is reclaimed at once */
 
-/* Whether a batch only checks what was read: that needs no log. */
+/* Whether a batch only validates reads, and so needs no log. */
 static bool only_checks(const vel_write *writes, size_t count) {
     bool only = true;
     for (size_t i = 0; i < count && only; i++)
@@ -21,11 +21,11 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
                         vel_error *error) {
     vel_status status = engine_usable(e);
     if (status) return status;
-    /* The keeper has not kept pace with the writers, and memory is bounded. */
+    /* Write stall: the checkpointer has fallen behind the writers, and memory is bounded. */
     bool full = atomic_get_relaxed(&e->keyspaces.write_buffer.bytes) > e->keyspaces.buffer_limit;
     if (!(flags & APPLY_NONBLOCK)) {
-        bool warms = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
-        if (warms) engine_preload(e, writes, count);
+        bool preload = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
+        if (preload) engine_preload(e, writes, count);
         pthread_mutex_lock(&e->commit_lock);
         if (vel_unlikely(full)) e->keyspaces.relieve_stall(e);
     } else if (vel_unlikely(full) || pthread_mutex_trylock(&e->commit_lock)) {
@@ -42,23 +42,23 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
 }
 
 void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) {
-    if (vel_unlikely(e->scratch.capacity > SCRATCH_KEPT)) buffer_free(&e->scratch);
+    if (vel_unlikely(e->scratch.capacity > SCRATCH_MAX)) buffer_free(&e->scratch);
     if (vel_unlikely(e->index_batch->count)) index_batch_clear(e->index_batch);
     if (vel_unlikely(e->index_seq % 2)) engine_bump_index_seq(e);
     evict_if_needed(e);
-    /* Without a log the flusher has only memory to give back. */
+    /* Without a log, the flusher's only work is to release memory. */
     bool first = e->flusher_idle && (outcome->seq || e->slab.trims);
     bool wake = first || engine_next_expiry(e) < next_expiry;
-    if (first) e->flusher_idle = false;  /* it is told once, not by every write until it runs */
-    if (vel_unlikely(e->limbo.bytes > LIMBO_KEPT)) epoch_collect(&e->limbo, &e->slab);
+    if (first) e->flusher_idle = false;  /* wake it once, not on every write until it runs */
+    if (vel_unlikely(e->limbo.bytes > LIMBO_MAX)) epoch_collect(&e->limbo, &e->slab);
     e->limbo.attached = false;
     bool watched = e->changes && !e->options.sync_writes;
-    bool prepare = background_request_region(e) | log_needs_prealloc(&e->log);
-    bool keep = keyspaces_should_flush(&e->keyspaces) && !e->keyspaces.checkpointer_notified;
-    if (vel_unlikely(keep)) e->keyspaces.checkpointer_notified = true;
+    bool preallocate = background_request_region(e) | log_needs_prealloc(&e->log);
+    bool checkpoint = keyspaces_should_flush(&e->keyspaces) && !e->keyspaces.checkpointer_notified;
+    if (vel_unlikely(checkpoint)) e->keyspaces.checkpointer_notified = true;
     pthread_mutex_unlock(&e->commit_lock);
     if (vel_unlikely(wake)) background_wake_flusher(e);
-    if (vel_unlikely(prepare)) background_wake_preallocator(e);
-    if (vel_unlikely(keep)) background_wake_checkpointer(e);
+    if (vel_unlikely(preallocate)) background_wake_preallocator(e);
+    if (vel_unlikely(checkpoint)) background_wake_checkpointer(e);
     if (vel_unlikely(watched)) changes_wake(e);
 }

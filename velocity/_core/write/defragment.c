@@ -4,28 +4,28 @@
 #include "db/block.h"
 #include "index/index.h"
 
-#define IDLE_SHARE 32u  /* of the budget */
+#define IDLE_SHARE 32u  /* as a fraction of the budget: 1/32 */
 
 typedef struct {
     vel_engine *e;
-    vel_ref *left;            /* blocks that were moved; none is freed before all are */
+    vel_ref *moved;            /* the old blocks; none is retired until all have been moved */
     size_t count, capacity;
-} packer;
+} defragmenter;
 
-/* block_mover. Readers may set a bit in the first word of a record's block meanwhile. */
+/* block_mover. Readers may concurrently set a bit in the first word of a record's block. */
 static vel_ref move(void *context, vel_ref ref) {
-    packer *p = context;
+    defragmenter *p = context;
     vel_slab *s = &p->e->slab;
     vel_ref to =
-        array_reserve(p->left, p->count, p->capacity, 1, 256) ? 0 : slab_relocation_target(s, ref);
+        array_reserve(p->moved, p->count, p->capacity, 1, 256) ? 0 : slab_relocation_target(s, ref);
     if (!to) return ref;
     store_u64(slab_at(s, to), block_header(slab_at(s, ref)));
     memcpy(slab_at(s, to) + 8, slab_at(s, ref) + 8, slab_block_size(s, ref) - 8);
-    p->left[p->count++] = ref;
+    p->moved[p->count++] = ref;
     return to;
 }
 
-static void move_collection(packer *p, vel_collection *c, uint64_t *slots) {
+static void move_collection(defragmenter *p, vel_collection *c, uint64_t *slots) {
     uint64_t cursor = 0;
     for (bool done = false; !done;) {
         size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
@@ -45,16 +45,16 @@ static void move_collection(packer *p, vel_collection *c, uint64_t *slots) {
 }
 
 static void move_all(vel_engine *e) {
-    packer p = {.e = e};
+    defragmenter p = {.e = e};
     uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
-    epoch_group left;
-    left.count = 0;
+    epoch_group moved;
+    moved.count = 0;
     for (uint32_t i = 0; slots && i < e->alive_count; i++)
         if (!e->alive[i]->dropped) move_collection(&p, e->alive[i], slots);
     cache_move(e, move, &p);
-    for (size_t i = 0; i < p.count; i++) epoch_group_add(&left, &e->limbo, &e->slab, p.left[i]);
-    epoch_retire_group(&e->limbo, &e->slab, &left);
-    free(p.left);
+    for (size_t i = 0; i < p.count; i++) epoch_group_add(&moved, &e->limbo, &e->slab, p.moved[i]);
+    epoch_retire_group(&e->limbo, &e->slab, &moved);
+    free(p.moved);
     free(slots);
 }
 

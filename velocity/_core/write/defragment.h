@@ -1,8 +1,8 @@
-/* defragment.h: wins back the memory between the blocks of a bounded engine.
+/* defragment.h: recovers the memory lost to slab fragmentation in a bounded engine.
  *
- * The slab takes memory for each size of block on its own. When documents change their sizes, a few
- * old ones would keep all that their size once had. So blocks move to the front of their classes,
- * and the slab gives back what lies behind.
+ * The slab allocates memory per size class. When document sizes shift, a few old blocks can keep
+ * all the memory that their class once needed. So blocks are moved to the front of their class, and
+ * the slab releases the rest.
  *
  * Threads: commit_lock, while no batch is being applied.
  */
@@ -11,8 +11,8 @@
 
 #include "db/engine.h"
 
-/* Repack if a part of the budget has fallen idle since the last time. turnover: bytes that have
- * come and gone since the last call. They pay for another try where the last one gained little. */
+/* Defragment if 1/IDLE_SHARE of the budget has become idle since the last time. turnover: bytes
+ * allocated and freed since the last call. Enough turnover allows a retry after a poor result. */
 void defragment(vel_engine *e, uint64_t turnover);
 
 #endif

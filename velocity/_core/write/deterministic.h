@@ -1,8 +1,8 @@
-/* deterministic.h: the writes of an engine that only a replicated log changes.
+/* deterministic.h: the write path of an engine that is changed only by a replicated log.
  *
- * While e->marker is set, each batch has it as its last operation. So after a crash the database
- * knows exactly which entries of the log it holds. Only a thread whose clock is held may write, for
- * it applies the log.
+ * While e->marker (the applied-position marker) is set, it is appended to every batch. So after a
+ * crash the database records exactly which log entries it contains. Only the thread that applies
+ * the log may write; it is recognized by its fixed time (clock_set_fixed).
  */
 #ifndef VEL_DETERMINISTIC_H
 #define VEL_DETERMINISTIC_H
@@ -13,7 +13,7 @@
 vel_status apply_deterministic(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                                void *context, int64_t now, int flags, vel_outcome *outcome,
                                vel_error *error);
-/* Apply a batch to any engine. choose names the first operation's document, or is NULL. */
+/* Apply a batch to any engine. `choose` selects the first operation's document, or is NULL. */
 vel_status apply_batch(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                        void *context, int64_t now, int flags, vel_outcome *outcome,
                        vel_error *error) VEL_ONE_COPY;

@@ -10,7 +10,7 @@ bool disk_full_retry(vel_engine *e, int flags, uint64_t *seen, const vel_error *
     bool failed = e->compaction_delay && clock_monotonic_ns() < e->compaction_next;
     pthread_mutex_unlock(&e->commit_lock);
     if (failed || !background_wait_space(e, seen)) return false;
-    /* The next try may find the log grown by the preparer, and then would leave the text. */
+    /* If the preallocator has already grown the log, the retry would not clear the message. */
     pthread_mutex_lock(&e->commit_lock);
     e->log.full_text[0] = 0;
     pthread_mutex_unlock(&e->commit_lock);

@@ -1,6 +1,6 @@
-/* disk_full.h: a second try for batches that met a full disk.
+/* disk_full.h: retries batches that failed on a full disk.
  *
- * Threads: any, without a lock of the engine.
+ * Threads: any, with no engine lock held.
  */
 #ifndef VEL_DISK_FULL_H
 #define VEL_DISK_FULL_H

@@ -6,10 +6,10 @@
 #include "keydir/read.h"
 #include "scan/log_order_scan.h"
 
-#define BUILD_SLICE 64                     /* ids put in at a time: some tens of microseconds */
-#define BUILD_PINNED ((size_t)512 << 10)   /* documents read while pinned: a tenth of a second */
+#define BUILD_SLICE 64                     /* ids inserted per lock hold: tens of microseconds */
+#define BUILD_PINNED ((size_t)512 << 10)   /* documents read per epoch pin: about 100 ms */
 
-/* A scan that has read ahead looks again. */
+/* Makes a scan that has read ahead read the ids again. */
 static void count_added(vel_collection *c) {
     atomic_set_release(&c->ids_added, c->ids_added + 1);
 }
@@ -33,7 +33,7 @@ vel_status ids_open(vel_engine *e, vel_collection *c) {
 
 /* --- writers ---------------------------------------------------------------------------------- */
 
-/* Replaced records may make room. */
+/* btree_reserve, retried after reclaiming retired records. */
 static vel_status tree_reserve(vel_engine *e, vel_collection *c, size_t inserts) {
     vel_status status = btree_reserve(&c->ids, inserts);
     if (vel_likely(!status)) return VEL_OK;
@@ -41,13 +41,13 @@ static vel_status tree_reserve(vel_engine *e, vel_collection *c, size_t inserts)
     return btree_reserve(&c->ids, inserts);
 }
 
-/* Whether an operation brings an id that the table does not have before the batch. */
+/* Whether an operation adds an id that the hash table did not have before the batch. */
 static bool adds_id(const vel_write *w, const write_plan *p) {
     return p->writes && !p->deletes && !p->old.ref && ids_has_tree(w->collection);
 }
 
-static vel_status put_in(vel_engine *e, const vel_write *writes, const write_plan *plans,
-                         size_t count) {
+static vel_status insert_new_ids(vel_engine *e, const vel_write *writes, const write_plan *plans,
+                                 size_t count) {
     for (size_t i = 0; i < count; i++) {
         const vel_write *w = &writes[i];
         if (!adds_id(w, &plans[i])) continue;
@@ -64,13 +64,13 @@ static vel_status put_in(vel_engine *e, const vel_write *writes, const write_pla
 
 vel_status ids_reserve_all(vel_engine *e, const vel_write *writes, const write_plan *plans,
                            size_t count) {
-    vel_status status = put_in(e, writes, plans, count);
-    /* An id that a batch deletes and brings again is taken out and put in when it is published. */
-    size_t again = 0;
-    for (size_t i = 0; i < count; i++) again += plans[i].writes && plans[i].previous;
-    for (size_t i = 0; !status && again && i < count; i++) {
+    vel_status status = insert_new_ids(e, writes, plans, count);
+    /* An id that a batch deletes and puts again is removed and reinserted at publication. */
+    size_t repeated = 0;
+    for (size_t i = 0; i < count; i++) repeated += plans[i].writes && plans[i].previous;
+    for (size_t i = 0; !status && repeated && i < count; i++) {
         if (!plans[i].writes || !plans[i].previous || !ids_has_tree(writes[i].collection)) continue;
-        if ((status = tree_reserve(e, writes[i].collection, again)))
+        if ((status = tree_reserve(e, writes[i].collection, repeated)))
             ids_release_all(writes, plans, count);
     }
     return status;
@@ -93,12 +93,12 @@ void ids_change(vel_collection *c, const vel_write *w, bool deletes) {
 typedef struct {
     vel_engine *e;
     vel_collection *c;
-    vel_buffer strings;  /* ids, as radix_sort_strings takes them, each behind its u64 location */
+    vel_buffer strings;  /* ids in radix_sort_strings format, each after its u64 log address */
     vel_buffer items;    /* radix_item */
 } builder;
 
 /* log_scan_visit */
-static vel_status note_id(void *context, const uint8_t *record, uint64_t header) {
+static vel_status collect_id(void *context, const uint8_t *record, uint64_t header) {
     builder *b = context;
     uint32_t size = record_id_size(record);
     vel_status status = buffer_reserve(&b->strings, 12 + (size_t)size + STRING_SLACK);
@@ -115,10 +115,10 @@ static vel_status note_id(void *context, const uint8_t *record, uint64_t header)
     return VEL_OK;
 }
 
-/* Whether the document of a noted id has not been deleted since. Looks at the disk only when it was
- * changed and went there meanwhile. Requires commit_lock. */
-static vel_status still_there(const builder *b, const uint8_t *string, bool *there,
-                              vel_error *error) {
+/* Whether the document of a collected id still exists. Reads the log only if the document has since
+ * been rewritten and become cold. Requires commit_lock. */
+static vel_status still_exists(const builder *b, const uint8_t *string, bool *exists,
+                               vel_error *error) {
     engine_requires_lock(b->e);
     vel_engine *e = b->e;
     const uint8_t *id = string + 4;
@@ -128,7 +128,7 @@ static vel_status still_there(const builder *b, const uint8_t *string, bool *the
     uint32_t position;
     vel_ref ref;
     bool unknown = false;
-    *there = true;
+    *exists = true;
     table_probe_begin(&b->c->table, hash, &probe);
     while ((ref = table_probe_next(&probe, &position))) {
         const uint8_t *block = slab_at(&e->slab, ref);
@@ -136,34 +136,34 @@ static vel_status still_there(const builder *b, const uint8_t *string, bool *the
         if (block_is_cold(e, block)) unknown = true;
         else if (record_has_id(block_record(e, block), id, size)) return VEL_OK;
     }
-    *there = false;
+    *exists = false;
     if (!unknown) return VEL_OK;
     vel_found found;
     e->scratch.size = 0;
     vel_status status = engine_find(e, b->c, hash, id, size, false, &found, error);
-    *there = !status && found.ref;
+    *exists = !status && found.ref;
     return status;
 }
 
-/* Requires commit_lock. VEL_END: the tree was forgotten meanwhile. */
-static vel_status put_slice(const builder *b, const radix_item *items, size_t count,
-                            vel_error *error) {
+/* Requires commit_lock. VEL_END: the tree was discarded concurrently. */
+static vel_status insert_slice(const builder *b, const radix_item *items, size_t count,
+                               vel_error *error) {
     engine_requires_lock(b->e);
     vel_status status = engine_readable(b->e, b->c);
     if (!status && !ids_has_tree(b->c)) status = VEL_END;
     for (size_t i = 0; i < count && !status; i++) {
         const uint8_t *string = b->strings.data + items[i].value;
-        bool there;
-        status = still_there(b, string, &there, error);
-        if (status || !there) continue;
+        bool exists;
+        status = still_exists(b, string, &exists, error);
+        if (status || !exists) continue;
         status = tree_reserve(b->e, b->c, 1);
         if (!status) btree_insert(&b->c->ids, string + 4, load_u32(string));
     }
     return status;
 }
 
-/* In ascending order, in which the tree takes them several times as quickly. */
-static vel_status put_sorted(builder *b, vel_error *error) {
+/* Insert in ascending order, which is several times faster. */
+static vel_status insert_sorted(builder *b, vel_error *error) {
     size_t count = b->items.size / sizeof(radix_item);
     vel_status status = buffer_reserve(&b->items, b->items.size);
     if (status) return status;
@@ -172,8 +172,8 @@ static vel_status put_sorted(builder *b, vel_error *error) {
     for (size_t from = 0; !status && from < count; from += BUILD_SLICE) {
         if (atomic_get_relaxed(&b->e->closing)) return VEL_E_CLOSED;
         pthread_mutex_lock(&b->e->commit_lock);
-        status = put_slice(b, items + from,
-                           count - from < BUILD_SLICE ? count - from : BUILD_SLICE, error);
+        status = insert_slice(b, items + from,
+                              count - from < BUILD_SLICE ? count - from : BUILD_SLICE, error);
         pthread_mutex_unlock(&b->e->commit_lock);
     }
     return status;
@@ -184,8 +184,8 @@ static vel_status fill(builder *b, vel_error *error) {
     vel_status status = log_scan_open(&log_scan, b->e, b->c, false, error);
     while (!status && !log_scan.done) {
         b->strings.size = b->items.size = 0;
-        status = log_scan_next(&log_scan, BUILD_PINNED, note_id, b);
-        if (!status) status = put_sorted(b, error);
+        status = log_scan_next(&log_scan, BUILD_PINNED, collect_id, b);
+        if (!status) status = insert_sorted(b, error);
     }
     log_scan_close(&log_scan);
     return status;
@@ -211,8 +211,8 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_error *error) {
     return status;
 }
 
-/* Build the tree unless it is there. Without the GIL. */
-static vel_status complete(vel_engine *e, vel_collection *c, vel_error *error) {
+/* Build the tree unless it is complete. Without the GIL. */
+static vel_status ensure_built(vel_engine *e, vel_collection *c, vel_error *error) {
     vel_status status = VEL_END;
     pthread_mutex_lock(&c->ids_lock);
     while (status == VEL_END) {
@@ -235,7 +235,7 @@ static bool beyond(const vel_range *r, const btree_cursor *at) {
     return at->reverse ? order < 0 : order >= 0;
 }
 
-/* VEL_END: what comes next is on disk, and *at has stopped before it. */
+/* VEL_END: the cursor *at has stopped before an unloaded range. */
 static vel_status copy_slice(const vel_collection *c, const vel_range *r, bool reverse,
                              size_t limit, vel_id *ids, size_t *count, vel_buffer *arena,
                              btree_cursor *at) {
@@ -266,13 +266,13 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
         if (!status && !c->ids_complete) status = VEL_BUSY;
         if (!status && !attached) evict_if_needed(e);
         btree_cursor at;
-        /* VEL_BUSY also where the tree has been forgotten, since its run is damaged. */
+        /* Also ends with VEL_BUSY if the tree was discarded because a run is corrupt. */
         while (!status &&
                (status = copy_slice(c, range, reverse, limit, ids, count, arena, &at)) == VEL_END)
             status = keyspaces_fault_in_next(e, &c->ids, NULL, &at, attached, error);
         pthread_mutex_unlock(&e->commit_lock);
         if (attached || status != VEL_BUSY) return status;
-        vel_status built = complete(e, c, error);
+        vel_status built = ensure_built(e, c, error);
         if (built) return built;
     }
     return status;

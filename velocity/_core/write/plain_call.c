@@ -21,7 +21,7 @@ static bool next_is(vel_fields *it, const char *name, vel_field *f) {
     return fields_next(it, f) == VEL_OK && !f->number && is_text(f->name, f->name_size, name);
 }
 
-/* The items of a field that is a list of a string and one more value. */
+/* Parse a field whose value is a list of two items, the first of them a string. */
 static bool read_pair(const vel_field *f, const uint8_t **first, const uint8_t **second) {
     uint32_t count;
     value_parts list = parts_read(f->value);

@@ -1,5 +1,4 @@
-/* reap.c: removing expired documents, in batches through the funnel like any other delete, and
- * freeing what nobody reads any more. */
+/* reap.c: removes expired documents in batches, through engine_apply like any other delete. */
 #include "write/reap.h"
 
 #include "db/catalog.h"
@@ -17,10 +16,10 @@ typedef struct {
     size_t count;
 } reaper;
 
-/* Whether the document is noted for an entry before: several of one hash may expire at once.
- * Entries come in the order of their expiry. */
-static bool is_noted(const reaper *r, const vel_collection *c, const expiry_entry *entry,
-                     const uint8_t *record) {
+/* Whether an earlier entry has already added this document: several documents with the same hash
+ * can expire at the same time. Entries arrive in order of expiry. */
+static bool is_in_batch(const reaper *r, const vel_collection *c, const expiry_entry *entry,
+                        const uint8_t *record) {
     for (size_t i = r->count; i-- > 0 && r->writes[i].expected_stamp == entry->expiry;)
         if (r->writes[i].hash == entry->hash && r->writes[i].collection == c &&
             record_has_id(record, r->ids.data + r->id_at[i], r->writes[i].id_size))
@@ -28,7 +27,7 @@ static bool is_noted(const reaper *r, const vel_collection *c, const expiry_entr
     return false;
 }
 
-/* Find the document that an entry is about: its record still has that expiry. Copies its id. */
+/* Find the document of an expiry entry and, if it still has that expiry, add a delete for it. */
 static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper *r,
                                vel_error *error) {
     table_probe probe;
@@ -38,9 +37,9 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
     vel_status status = VEL_NOT_FOUND;
     pthread_mutex_lock(&e->commit_lock);
     vel_collection *c = catalog_by_id(e, entry->collection);
-    vel_status brought = c ? partitions_fault_in(e, c, entry->hash, false, error) : VEL_OK;
-    if (brought) {
-        status = brought;
+    vel_status fault_status = c ? partitions_fault_in(e, c, entry->hash, false, error) : VEL_OK;
+    if (fault_status) {
+        status = fault_status;
     } else if (c) {
         table_probe_begin(&c->table, entry->hash, &probe);
         while (status == VEL_NOT_FOUND && (ref = table_probe_next(&probe, &position))) {
@@ -52,7 +51,7 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
             /* Another document's slot may have the same tag, and the same expiry too. */
             if (record_expiry(record) != entry->expiry ||
                 engine_hash(e, record_id(record), id_size) != entry->hash ||
-                is_noted(r, c, entry, record))
+                is_in_batch(r, c, entry, record))
                 continue;
             if ((status = buffer_reserve(&r->ids, id_size))) break;
             memcpy(r->ids.data + r->ids.size, record_id(record), id_size);
@@ -69,7 +68,7 @@ static vel_status find_expired(vel_engine *e, const expiry_entry *entry, reaper 
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
-/* After an error, *count entries were taken all the same: those that are in memory. */
+/* Pop the due entries. Even after an error, *count entries were popped: the resident ones. */
 static vel_status take_due(vel_engine *e, int64_t now, expiry_entry *due, size_t *count,
                            bool *more, vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
@@ -88,14 +87,14 @@ static vel_status reap_batch(vel_engine *e, int64_t now, bool *more, vel_error *
     error_begin(error);
     if (!r) return VEL_E_NOMEM;
     atomic_set_seq(&e->reaping, 1);
-    vel_status status = VEL_OK, unread = take_due(e, now, due, &count, more, error);
-    bool again[REAP_BATCH] = {false};
+    vel_status status = VEL_OK, read_status = take_due(e, now, due, &count, more, error);
+    bool retry[REAP_BATCH] = {false};
     for (size_t i = 0; i < count; i++) {
-        /* One that cannot be read must not keep the others: it is tried again later. */
+        /* An unreadable document must not block the others: it is retried later. */
         vel_status found = find_expired(e, &due[i], r, error);
         if (!found) continue;
-        unread = found;
-        again[i] = true;
+        read_status = found;
+        retry[i] = true;
     }
     for (size_t i = 0; i < r->count; i++) r->writes[i].id = r->ids.data + r->id_at[i];
     vel_outcome outcome = {0};
@@ -104,20 +103,21 @@ static vel_status reap_batch(vel_engine *e, int64_t now, bool *more, vel_error *
     pthread_mutex_lock(&e->commit_lock);
     bool reserved = !expiry_reserve(&e->expiry, count);
     for (size_t i = 0; reserved && i < count; i++)
-        if (status || again[i])
+        if (status || retry[i])
             expiry_push(&e->expiry, due[i].expiry, due[i].collection, due[i].hash);
     if (!status) e->expired_count += r->count;
-    snprintf(e->expiry_text, sizeof e->expiry_text, "%.250s", status || unread ? error->what : "");
+    snprintf(e->expiry_text, sizeof e->expiry_text, "%.250s",
+             status || read_status ? error->what : "");
     pthread_mutex_unlock(&e->commit_lock);
     buffer_free(&r->ids);
     free(r);
     atomic_set_seq(&e->reaping, 0);
-    return status ? status : unread;
+    return status ? status : read_status;
 }
 
 vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error) {
     *more = false;
-    if (e->options.deterministic && !clock_is_fixed()) return VEL_OK;  /* an entry says when */
+    if (e->options.deterministic && !clock_is_fixed()) return VEL_OK;  /* only via the log */
     if (!engine_is_due(e, now) || atomic_get_relaxed(&e->log.failed)) return VEL_OK;
     if (vel_unlikely(atomic_get_acquire(&e->keyspaces.waiting))) {
         pthread_mutex_lock(&e->commit_lock);

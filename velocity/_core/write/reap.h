@@ -7,8 +7,8 @@
 
 #include "db/engine.h"
 
-/* Remove expired documents that are due at `now`. *more: others are due too (it works in chunks).
- * Takes reap_lock and commit_lock. Without the GIL. */
+/* Remove one batch of the documents that are due at `now`. *more: further documents are due. Takes
+ * reap_lock and commit_lock. Without the GIL. */
 vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error);
 
 #endif

@@ -1,11 +1,11 @@
-/* request_mark.h: records how far a client's request got, for the case that the server is killed.
+/* request_mark.h: records the progress of a client's request, in case the server is killed.
  *
- * A mark lies in a mapped file that the client can read (docs/formats.md, "SHARED"). A write notes
- * the sequence of its frame there before the frame is complete. After a kill, recovery finds the
- * last sequence of the log: the write was applied if its sequence is not above that.
+ * A request mark is in a mapped file that the client can read (docs/formats.md, "SHARED"). A write
+ * stores the sequence number of its frame there before the frame is complete. After a kill,
+ * recovery finds the log's last sequence number: the write was applied if its own is not greater.
  *
- * Threads: a mark belongs to one connection, and describes its latest request. All fields are
- * atomic, and are stored in an order that leaves the mark true wherever the process is killed.
+ * Threads: a mark belongs to one connection and describes its latest request. All fields are
+ * atomic, and are stored in an order that keeps the mark valid if the process dies at any point.
  */
 #ifndef VEL_REQUEST_MARK_H
 #define VEL_REQUEST_MARK_H
@@ -15,17 +15,17 @@
 typedef struct {
     uint64_t taken;    /* requests begun in this slot; older clients count instead of using ids */
     uint64_t seq;      /* of the first frame that the request wrote; 0: none yet */
-    uint32_t generation;     /* which of the slot's connections the mark belongs to */
+    uint32_t generation;  /* which of the slot's connections the mark belongs to */
     uint32_t request;  /* id of the request; 0: none yet */
-    uint32_t catalog;  /* 1: it began to change the catalog, which has no sequence */
-    uint32_t rest[9];  /* a cache line of its own */
+    uint32_t catalog;  /* 1: it began a catalog change, which has no sequence number */
+    uint32_t rest[9];  /* padding to a full cache line */
 } vel_mark;
 
-/* Atomic: threads that are executing a marked request. It keeps the access to thread-local storage,
- * a function call in a shared library, off the path of embedded writes. */
+/* Atomic: the number of threads that are executing a marked request. It keeps the access to
+ * thread-local storage, a function call in a shared library, off the path of embedded writes. */
 extern uint32_t marked_threads;
 
-/* These three do nothing for NULL. */
+/* The next three functions do nothing if `m` is NULL. */
 
 /* The slot has a new connection. */
 void mark_connect(vel_mark *m, uint32_t generation);
@@ -41,7 +41,7 @@ void mark_frame(uint64_t seq);
 VEL_INLINE void mark_write(uint64_t seq) {
     if (vel_unlikely(atomic_get_relaxed(&marked_threads))) mark_frame(seq);
 }
-/* Call it before a change of the catalog is stored. */
+/* Call it before a catalog change is stored. */
 void mark_catalog(void);
 
 #endif

@@ -1,4 +1,4 @@
-/* slots.h: room in the tables for the new documents of a batch.
+/* slots.h: reserves hash table slots for the new documents of a batch.
  *
  * Threads: commit_lock, for all of it.
  */

@@ -1,4 +1,4 @@
-/* synced.c: waiting until writes are on disk. See apply.h. */
+/* synced.c: waits until writes are durable. See apply.h. */
 #include "write/apply.h"
 
 #include "db/wake.h"
@@ -9,8 +9,8 @@ vel_status engine_wait_synced(vel_engine *e, uint64_t seq, vel_error *error) {
     if (!e->options.sync_writes || !seq) return VEL_OK;
     vel_status status = log_sync(&e->log, &e->commit_lock, seq, error);
     if (status < 0) {
-        /* The failure may be somebody else's, who did not have the turn: what is being synced
-         * meanwhile is acknowledged when that succeeds. */
+        /* The failure may come from a thread that was not the sync leader. Wait for the sync in
+         * progress: if it succeeds, the writes that it covers are acknowledged. */
         sync_queue_enter(&e->log.syncs, UINT64_MAX, &e->log.durable_seq, &e->log.failed);
         if (atomic_get_acquire(&e->log.durable_seq) >= seq) {
             status = VEL_OK;

@@ -18,8 +18,8 @@ static void undo_one(vel_engine *e, const vel_undo *u) {
         vel_assert(with.ref);
     }
     if (old.ref) {
-        /* A slot is there when a put is undone; a delete's may have to be made, and only that can
-         * fail: then the document stays away until reopened, when the log brings it back. */
+        /* Rolling back a put reuses its slot; a delete may need a new one. If a reservation fails,
+         * the write stays visible until the next open recovers the document from the log. */
         if (!with.ref && (table_reserve(&c->table, &u->hash, 1) || expiry_reserve(&e->expiry, 1)))
             return;
         if (with.ref && old.expiry && expiry_reserve(&e->expiry, 1)) return;
@@ -36,8 +36,8 @@ void engine_undo(vel_engine *e) {
     engine_requires_lock(e);
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
     engine_undo_trim(e);
-    if (e->undo_count && engine_uses_memtables(e)) e->keyspaces.read = true;  /* it may change
-                                                                               * gaps */
+    /* The rollback may write to unloaded ranges. */
+    if (e->undo_count && engine_uses_memtables(e)) e->keyspaces.read = true;
     engine_bump_index_seq(e);
     while (e->undo_count && e->undo[e->undo_count - 1].seq > durable) {
         vel_undo *u = &e->undo[--e->undo_count];

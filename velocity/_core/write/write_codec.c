@@ -6,7 +6,7 @@
 #include "value/value_parts.h"
 #include "value/value_write.h"
 
-#define VALUE_MAX 9u   /* bytes of a count, an int, or the head of a string */
+#define VALUE_MAX 9u   /* maximum bytes of a count, an int or a string header */
 #define WRITE_VALUES 7u
 
 static bool list_begin(uint32_t count, size_t more, vel_buffer *out) {
@@ -37,7 +37,7 @@ bool write_codec_add(const uint8_t *record, const vel_names *names, const vel_bu
     return body_to_inline(r.body, r.body_size, names, out) && container_end(true, begin, out);
 }
 
-/* Take the value at *at apart, and go behind it. False: there is none of that kind. */
+/* Parse the value at *at and advance past it. Returns false if there is no value of that kind. */
 VEL_INLINE bool next_is(value_kind kind, const uint8_t **at, const uint8_t *end, value_parts *out) {
     const uint8_t *next = value_skip(*at, end);
     if (!next || (*out = parts_read(*at)).kind != kind) return false;
