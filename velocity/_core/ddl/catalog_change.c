@@ -47,7 +47,7 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
     memset(m, 0, sizeof *m);
     memcpy(m->uuid, e->uuid, sizeof m->uuid);
     m->hash_seed = e->hash_seed;
-    /* A prepared segment is found by listing, too, once it was begun. */
+    /* Recovery finds a segment whose preallocation has begun by listing the directory. */
     m->next_segment_id = e->log.prealloc_id ? e->log.prealloc_id : e->log.next_id;
     m->next_collection_id = e->next_collection_id;
     m->clean = clean;
@@ -71,13 +71,13 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
         const vel_segment *s = e->log.list[i];
         if (!s->sealed && s->base_seq <= m->sealed_seq) m->sealed_seq = s->base_seq - 1;
         if (!s->on_disk) {
-            /* Power loss may take it: it is found by listing, as all that come after it. */
+            /* A power loss may remove it. Recovery finds it and later ones in the directory. */
             if (s->id < m->next_segment_id) m->next_segment_id = s->id;
             continue;
         }
         if (s != e->log.replacement) describe_segment(s, s->cleaned_stamp, m);
     }
-    /* A clock that goes back makes void the cleaned stamps of the log's list, but not these. */
+    /* A timestamp rewind resets cleaned_stamp only in the log's list, so store 0 for these. */
     for (const vel_segment *s = deferred; s; s = s->next_obsolete) describe_segment(s, 0, m);
     if (deferred) qsort(m->segments, m->segment_count, sizeof *m->segments, compare_addresses);
     return VEL_OK;
@@ -87,7 +87,7 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
 static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *error) {
     vel_manifest m;
     if (e->options.read_only) return log_refuse(&e->log, error);
-    /* Opening makes the first one. */
+    /* Opening the engine creates the first manifest. */
     vel_status status = e->threads_started ? manifest_check_exists(e->directory, error) : VEL_OK;
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
@@ -102,8 +102,8 @@ static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *er
     return status;
 }
 
-/* Health tells of the last failure until a success. */
-static vel_status note(vel_engine *e, vel_status status, const vel_error *error) {
+/* The health check reports the last failure until a store succeeds. */
+static vel_status record_result(vel_engine *e, vel_status status, const vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
     snprintf(e->catalog_text, sizeof e->catalog_text, "%.250s", status ? error->what : "");
     pthread_mutex_unlock(&e->commit_lock);
@@ -114,7 +114,7 @@ static vel_status note(vel_engine *e, vel_status status, const vel_error *error)
 vel_status catalog_store(void *engine, vel_error *error) {
     vel_engine *e = engine;
     pthread_mutex_lock(&e->manifest_lock);
-    vel_status status = note(e, store(e, false, NULL, error), error);
+    vel_status status = record_result(e, store(e, false, NULL, error), error);
     pthread_mutex_unlock(&e->manifest_lock);
     return status;
 }
@@ -134,25 +134,25 @@ void catalog_rewind_stamps(vel_engine *e) {
 vel_status catalog_sync_and_store(vel_engine *e, bool clean, vel_error *error) {
     vel_status status = log_sync_all(&e->log, &e->commit_lock, error);
     pthread_mutex_lock(&e->manifest_lock);
-    if (!status) status = note(e, store(e, clean, NULL, error), error);
+    if (!status) status = record_result(e, store(e, clean, NULL, error), error);
     pthread_mutex_unlock(&e->manifest_lock);
     return status;
 }
 
-/* What is to become of a collection: on the list or off it, or with other metadata. */
+/* A change to one collection: add it to the manifest, remove it, or replace its metadata. */
 typedef struct {
     vel_collection *c;
-    bool describes;            /* the metadata is changed, not the list */
+    bool sets_metadata;        /* otherwise the change sets `listed` */
     bool listed;
     uint8_t *metadata;         /* malloc'ed */
     uint32_t metadata_size;
 } catalog_change;
 
-/* Make the change; x is then what takes it back. */
-static void change_make(vel_engine *e, catalog_change *x) {
+/* Apply the change in memory, and replace *x by its inverse. */
+static void change_swap(vel_engine *e, catalog_change *x) {
     catalog_change old = *x;
     pthread_mutex_lock(&e->commit_lock);
-    if (x->describes) {
+    if (x->sets_metadata) {
         old.metadata = x->c->metadata;
         old.metadata_size = x->c->metadata_size;
         x->c->metadata = x->metadata;
@@ -185,24 +185,24 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
     return status == VEL_NOT_FOUND ? store(e, false, in_place, error) : status;
 }
 
-/* Make a change on disk, too; earlier writes are made durable first, which also orders the change
- * for read-only processes (follow/transition.h). On failure all is as before. x is then what is no
- * longer used. */
+/* Apply a change in memory and on disk. Earlier writes are made durable first, which also orders
+ * the change for read-only followers (follow/transition.h). On failure nothing is changed. On
+ * return *x holds the state that is not in use, for the caller to free. */
 static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *error) {
     mark_catalog();
     bool in_place = false;
     vel_status status = e->directory ? log_sync_all(&e->log, &e->commit_lock, error) : VEL_OK;
     if (status) return status;
     pthread_mutex_lock(&e->manifest_lock);
-    change_make(e, x);
+    change_swap(e, x);
     if (e->directory && (status = store_collection(e, x->c, &in_place, error))) {
-        vel_error again;
-        change_make(e, x);
-        /* The new manifest may be in place, only its durability unknown. Put the old state back:
-         * where that is not known to be durable either, nothing more may be promised. */
-        if (in_place && store(e, false, NULL, &again)) log_fail(&e->log, error);
+        vel_error revert_error;
+        change_swap(e, x);
+        /* The new manifest may be in place, with unknown durability. Write the old state back. If
+         * that fails too, the state on disk is unknown: enter the failed state. */
+        if (in_place && store(e, false, NULL, &revert_error)) log_fail(&e->log, error);
     }
-    if (e->directory) status = note(e, status, error);
+    if (e->directory) status = record_result(e, status, error);
     pthread_mutex_unlock(&e->manifest_lock);
     return status;
 }
@@ -223,7 +223,7 @@ static vel_status metadata_check(size_t size, vel_error *error) {
 
 vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t *data, size_t size,
                                 vel_error *error) {
-    catalog_change x = {.c = c, .describes = true};
+    catalog_change x = {.c = c, .sets_metadata = true};
     vel_status status = metadata_check(size, error);
     if (!status) status = engine_enter(e);
     if (status) return status;
@@ -237,8 +237,8 @@ vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t 
 
 /* --- create and drop -------------------------------------------------------------------------- */
 
-/* Take catalog_lock, which compaction gives up where it is wanted. */
-static void take_turn(vel_engine *e) {
+/* Take catalog_lock. Compaction yields the lock while catalog_waiters is not zero. */
+static void lock_catalog(vel_engine *e) {
     atomic_add_relaxed(&e->catalog_waiters, 1);
     pthread_mutex_lock(&e->catalog_lock);
     atomic_add_relaxed(&e->catalog_waiters, -1);
@@ -251,7 +251,7 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     if (!status) status = engine_enter(e);
     if (status) return status;
     vel_collection *c = NULL;
-    take_turn(e);
+    lock_catalog(e);
     pthread_mutex_lock(&e->commit_lock);
     if ((*out = catalog_by_name(e, name, name_size))) {
         status = VEL_MISMATCH;
@@ -272,7 +272,7 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     pthread_mutex_lock(&e->commit_lock);
     if (c && !status) {
         atomic_set_release(&c->dropped, 0);
-    } else if (c) {  /* nobody has seen it, and it is the last of all */
+    } else if (c) {  /* no other thread has seen it, and it is last in both lists */
         e->alive_count--;
         e->collection_count--;
         table_close(&c->table);
@@ -289,7 +289,7 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     return status;
 }
 
-static void forget_block(vel_engine *e, vel_collection *c, vel_ref ref) {
+static void free_block(vel_engine *e, vel_collection *c, vel_ref ref) {
     uint8_t *block = slab_at(&e->slab, ref);
     bool cold = block_is_cold(e, block), expires = false;
     if (e->directory) {
@@ -306,8 +306,8 @@ static void forget_block(vel_engine *e, vel_collection *c, vel_ref ref) {
     slab_free(&e->slab, ref);
 }
 
-/* Give back the blocks and the table of a dropped collection, a leaf at a time so that writers are
- * not held up. */
+/* Free the blocks and the hash table of a dropped collection, one leaf at a time so that writers
+ * are not stalled. */
 static void collection_clear(vel_engine *e, vel_collection *c) {
     uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
     uint64_t cursor = 0;
@@ -316,15 +316,16 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
     column_cache_free(e, c);
     while (!done) {
         pthread_mutex_lock(&e->commit_lock);
-        /* Those that are away count in their segments, too. */
+        /* Documents that are not resident also count as live in their segments. */
         uint64_t end = cursor >> 32;
         if (partitions_fault_in_next(e, c, &end, NULL)) partitions_set_resident(c);
         size_t count = partitions_walk(c, &cursor, end, slots, &done);
-        /* The table would grow with them. A walk within one tag needs its leaf as it is. */
+        /* Remove visited slots, or the table would grow with each fault-in. But a walk that has
+         * stopped within a tag needs its leaf unchanged. */
         bool removes = c->partitions && c->partitions->left && !(uint32_t)cursor;
         for (size_t i = 0; i < count; i++) {
             if (removes) table_remove(&c->table, slots[i], table_slot_ref(slots[i]));
-            forget_block(e, c, table_slot_ref(slots[i]));
+            free_block(e, c, table_slot_ref(slots[i]));
         }
         pthread_mutex_unlock(&e->commit_lock);
     }
@@ -351,14 +352,14 @@ void catalog_mark_dropped(vel_engine *e, vel_collection *c) {
 void catalog_clear(vel_engine *e, vel_collection *c) {
     changes_wake(e);
     collection_clear(e, c);
-    background_wake_flusher(e);  /* the runs and their list are behind now */
+    background_wake_flusher(e);  /* the runs and the run manifest are stale now */
 }
 
 vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_collection **out,
                         vel_error *error) {
     vel_status status = engine_enter(e);
     if (status) return status;
-    take_turn(e);
+    lock_catalog(e);
     pthread_mutex_lock(&e->commit_lock);
     vel_collection *c = *out = catalog_by_name(e, name, name_size);
     if (c) atomic_add_relaxed(&c->handles, 1);
@@ -375,7 +376,7 @@ vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_c
     }
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
-    if (!status) background_wake_flusher(e);  /* it gives memory back */
+    if (!status) background_wake_flusher(e);  /* to release memory */
     if (!status && e->directory) background_wake_compactor(e);
     return status;
 }

@@ -8,10 +8,10 @@
 #include "value/schema.h"
 #include "write/batch_plan.h"
 
-#define REPORTED_MAX 5   /* documents named in a refusal */
-#define FOUND_MAX 64     /* documents that end a look at all */
-#define FILL_AT_ONCE 64
-#define ROUNDS_MAX 16    /* looks at all documents while writers keep changing them */
+#define REPORTED_MAX 5   /* documents listed in a report */
+#define FOUND_MAX 64     /* invalid documents after which a scan stops */
+#define FILL_BATCH 64
+#define ROUNDS_MAX 16    /* full scans while writers keep changing documents */
 
 vel_status evolve_begin(vel_engine *e, vel_collection *c, vel_schema *next) {
     vel_status status = VEL_OK;
@@ -44,27 +44,27 @@ void evolve_end(vel_engine *e, vel_collection *c, bool take) {
     schema_free(old);
 }
 
-/* --- looking for documents that break it ------------------------------------------------------ */
+/* --- validating documents --------------------------------------------------------------------- */
 
 typedef struct {
     const vel_schema *next;
     vel_index *const *indexes;
     size_t index_count;
-    vel_buffer fitted;       /* a body as it is to be stored */
+    vel_buffer stored;       /* a body in its stored form */
     index_keys keys;
-    vel_buffer ids;          /* as vel_rules.suspects */
+    vel_buffer ids;          /* in the format of vel_rules.suspects */
     size_t count;
     vel_error *error;
 } search;
 
-/* VEL_E_SCHEMA: a body does not fit `next`, or an index would refuse what is to be stored of it. */
+/* VEL_E_SCHEMA: the body violates `next`, or an index would reject its stored form. */
 static vel_status validate(search *s, const vel_record *r, vel_error *error) {
-    s->fitted.size = 0;
-    vel_status status = schema_fit(s->next, r->body, r->body_size, SCHEMA_FILL, &s->fitted, error);
+    s->stored.size = 0;
+    vel_status status = schema_fit(s->next, r->body, r->body_size, SCHEMA_FILL, &s->stored, error);
     if (status != VEL_MISMATCH) return status;
     status = VEL_OK;
     for (size_t i = 0; i < s->index_count && !status; i++)
-        status = index_keys_of(s->indexes[i], s->fitted.data, s->fitted.size, &s->keys, error);
+        status = index_keys_of(s->indexes[i], s->stored.data, s->stored.size, &s->keys, error);
     return status == VEL_E_UNINDEXABLE ? VEL_E_SCHEMA : status;
 }
 
@@ -78,7 +78,7 @@ static vel_status put_text(vel_buffer *out, const void *bytes, size_t size) {
     return VEL_OK;
 }
 
-static vel_status look_at(void *context, vel_engine *e, const uint8_t *record) {
+static vel_status visit_check(void *context, vel_engine *e, const uint8_t *record) {
     search *s = context;
     vel_record r;
     record_read(record, &r);
@@ -98,23 +98,23 @@ static bool is_reported(const vel_buffer *report, const uint8_t *id, size_t size
     return false;
 }
 
-/* Add a document to the report if it breaks `next` now. Requires commit_lock. */
+/* Add a document to the report if it still violates `next`. Requires commit_lock. */
 static vel_status report_one(vel_engine *e, vel_collection *c, search *s, const uint8_t *id,
                              size_t size, vel_buffer *report, size_t *reported) {
     engine_requires_lock(e);
     vel_found found;
     vel_record r;
-    vel_error wrong;
+    vel_error violation;
     e->scratch.size = 0;
     vel_status status = engine_find(e, c, engine_hash(e, id, size), id, size, false, &found,
                                     s->error);
     if (status || !found.ref) return status;
     record_read(found.record ? found.record : e->scratch.data + found.scratch_at, &r);
     if (engine_is_expired(r.expiry)) return VEL_OK;
-    status = validate(s, &r, &wrong);
+    status = validate(s, &r, &violation);
     if (status != VEL_E_SCHEMA || is_reported(report, id, size)) return VEL_OK;
     status = put_text(report, id, size);
-    if (!status) status = put_text(report, wrong.what, strlen(wrong.what));
+    if (!status) status = put_text(report, violation.what, strlen(violation.what));
     ++*reported;
     return status;
 }
@@ -130,9 +130,9 @@ static vel_status report_all(vel_engine *e, vel_collection *c, search *s, const 
     return status;
 }
 
-/* One look at all documents, then, while nothing is written, at those found and noted. *sure: none
- * breaks `next`. */
-static vel_status check_once(vel_engine *e, vel_collection *c, search *s, bool *sure,
+/* Scan all documents, then recheck the invalid ones and the suspects with writers locked out.
+ * *all_valid: no document violates `next`. */
+static vel_status check_once(vel_engine *e, vel_collection *c, search *s, bool *all_valid,
                              vel_buffer *report) {
     vel_rules *r = c->rules;
     size_t reported = 0;
@@ -143,7 +143,7 @@ static vel_status check_once(vel_engine *e, vel_collection *c, search *s, bool *
     pthread_mutex_unlock(&e->commit_lock);
     vel_walk walk = {.done = !r->next};
     vel_status status = VEL_OK;
-    while (!status && !walk.done) status = engine_visit_next(e, c, &walk, look_at, s, s->error);
+    while (!status && !walk.done) status = engine_visit_next(e, c, &walk, visit_check, s, s->error);
     bool all = status != VEL_END;
     if (status == VEL_END) status = VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
@@ -151,8 +151,8 @@ static vel_status check_once(vel_engine *e, vel_collection *c, search *s, bool *
     if (!status && collection_dropped(c)) status = VEL_NOT_FOUND;
     if (!status) status = report_all(e, c, s, &s->ids, report, &reported);
     if (!status) status = report_all(e, c, s, &r->suspects, report, &reported);
-    *sure = !status && !reported && all && r->suspects_complete;
-    if (*sure) r->both = true;
+    *all_valid = !status && !reported && all && r->suspects_complete;
+    if (*all_valid) r->both = true;
     pthread_mutex_unlock(&e->commit_lock);
     return status || !reported ? status : VEL_MISMATCH;
 }
@@ -161,32 +161,32 @@ vel_status evolve_check(vel_engine *e, vel_collection *c, vel_index *const *inde
                         vel_buffer *report, vel_error *error) {
     search s = {.next = c->rules->next, .indexes = indexes, .index_count = count, .error = error};
     vel_status status = VEL_OK;
-    bool sure = false;
+    bool all_valid = false;
     index_keys_open(&s.keys);
-    for (int round = 0; round < ROUNDS_MAX && !status && !sure; round++)
-        status = check_once(e, c, &s, &sure, report);
+    for (int round = 0; round < ROUNDS_MAX && !status && !all_valid; round++)
+        status = check_once(e, c, &s, &all_valid, report);
     index_keys_free(&s.keys);
-    buffer_free(&s.fitted);
+    buffer_free(&s.stored);
     buffer_free(&s.ids);
-    if (status || sure) return status;
+    if (status || all_valid) return status;
     return vel_fail(error, VEL_E_SCHEMA, 0, NULL, 0,
                     "documents that do not fit the new schema are written faster than they can be "
                     "looked at; try again");
 }
 
-/* --- storing documents as it wants them ------------------------------------------------------- */
+/* --- rewriting documents in their stored form ------------------------------------------------- */
 
 typedef struct {
     vel_collection *c;
     const vel_schema *schema;
-    vel_buffer ids;          /* of one chunk of the walk: u16 size, bytes */
+    vel_buffer ids;          /* of one slice of the walk: u16 size, bytes */
     size_t count;
     uint64_t filled;
     vel_error *error;
-} filling;
+} filler;
 
-static vel_status want_fill(void *context, vel_engine *e, const uint8_t *record) {
-    filling *x = context;
+static vel_status visit_fill(void *context, vel_engine *e, const uint8_t *record) {
+    filler *x = context;
     vel_record r;
     record_read(record, &r);
     vel_status status = schema_fit(x->schema, r.body, r.body_size, SCHEMA_FILL, NULL, x->error);
@@ -195,7 +195,7 @@ static vel_status want_fill(void *context, vel_engine *e, const uint8_t *record)
     return put_text(&x->ids, r.id, r.id_size);
 }
 
-static vel_status fill_chunk(vel_engine *e, filling *x) {
+static vel_status fill_chunk(vel_engine *e, filler *x) {
     if (!x->count) return VEL_OK;
     vel_write *writes = malloc(x->count * sizeof *writes);
     if (!writes) return VEL_E_NOMEM;
@@ -209,9 +209,9 @@ static vel_status fill_chunk(vel_engine *e, filling *x) {
     }
     vel_outcome outcome = {0};
     vel_status status = VEL_OK;
-    /* A few at a time, so that other writers are not held up. */
-    for (size_t i = 0; i < x->count && !status; i += FILL_AT_ONCE) {
-        size_t count = x->count - i < FILL_AT_ONCE ? x->count - i : FILL_AT_ONCE;
+    /* Small batches, so that other writers are not stalled. */
+    for (size_t i = 0; i < x->count && !status; i += FILL_BATCH) {
+        size_t count = x->count - i < FILL_BATCH ? x->count - i : FILL_BATCH;
         status = engine_apply(e, writes + i, count, clock_wall_ns(), 0, &outcome, x->error);
         if (!status) status = engine_wait_synced(e, outcome.seq, x->error);
         for (size_t j = i; j < i + count && !status; j++) x->filled += writes[j].version != 0;
@@ -222,11 +222,11 @@ static vel_status fill_chunk(vel_engine *e, filling *x) {
 }
 
 vel_status evolve_fill(vel_engine *e, vel_collection *c, uint64_t *count, vel_error *error) {
-    filling x = {.c = c, .schema = c->rules ? c->rules->schema : NULL, .error = error};
+    filler x = {.c = c, .schema = c->rules ? c->rules->schema : NULL, .error = error};
     vel_walk walk = {.done = !x.schema};
     vel_status status = VEL_OK;
     while (!status && !walk.done) {
-        status = engine_visit_next(e, c, &walk, want_fill, &x, error);
+        status = engine_visit_next(e, c, &walk, visit_fill, &x, error);
         if (!status) status = fill_chunk(e, &x);
     }
     buffer_free(&x.ids);
