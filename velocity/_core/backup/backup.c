@@ -10,17 +10,17 @@
 
 #include <unistd.h>
 
-#define ID_RANDOM 8u                     /* bytes of a backup's id before its session */
-#define MEMORY_SLICE 4096u               /* documents between two looks at the feed, in memory */
-#define DISK_SLICE ((size_t)1 << 20)     /* and on disk, where more at a time are read in order */
-#define REST_FOR_CHANGE_NS 10000         /* so a few writes hardly slow a backup down */
-#define REST_TIMES_MAX 3                 /* as long as the work before it */
-#define NAP_NS 2000000                   /* between two looks at the feed in a rest */
+#define ID_RANDOM 8u                     /* random bytes in a backup id, before the session id */
+#define MEMORY_SLICE 4096u               /* documents between two reads of the feed */
+#define DISK_SLICE ((size_t)1 << 20)     /* in bounded modes: larger, for sequential reads */
+#define PAUSE_PER_CHANGE_NS 10000        /* so that a few writes hardly slow a backup */
+#define PAUSE_FACTOR_MAX 3               /* longest pause, relative to the preceding work */
+#define PAUSE_POLL_NS 2000000            /* between two reads of the feed during a pause */
 
 /* --- collections ------------------------------------------------------------------------------ */
 
-/* Where a collection is in b->sources, or belongs. */
-static size_t source_place(const vel_backup *b, uint32_t id) {
+/* The index of a collection in b->sources, or its insertion point. */
+static size_t source_index(const vel_backup *b, uint32_t id) {
     size_t low = 0, high = b->source_count;
     while (low < high) {
         size_t middle = (low + high) / 2;
@@ -35,18 +35,18 @@ static int compare_ids(const void *a, const void *b) {
     return (x > y) - (x < y);
 }
 
-/* Whether the earlier backup has a collection. One that it lacks may still be older than that:
- * a drop has no sequence, and a copy of the directory can undo it. */
+/* Whether the base backup has a collection. A collection that it lacks may still be older than the
+ * backup: a drop has no sequence number, and restoring a copy of the directory can undo it. */
 static bool base_has(const vel_backup *b, uint32_t id) {
     const backup_base *base = b->base;
     return base && (!base->collections || bsearch(&id, base->collections, base->collection_count,
                                                   sizeof id, compare_ids));
 }
 
-/* Hold a collection. Requires commit_lock. */
+/* Add a source, with a reference to its collection. Requires commit_lock. */
 static vel_status source_add(vel_backup *b, vel_collection *c, uint64_t scanned) {
     engine_requires_lock(b->e);
-    size_t at = source_place(b, c->id);
+    size_t at = source_index(b, c->id);
     if (array_reserve(b->sources, b->source_count, b->source_capacity, 1, 16)) return VEL_E_NOMEM;
     memmove(b->sources + at + 1, b->sources + at, (b->source_count - at) * sizeof *b->sources);
     collection_hold(c);
@@ -55,9 +55,9 @@ static vel_status source_add(vel_backup *b, vel_collection *c, uint64_t scanned)
     return VEL_OK;
 }
 
-/* The collection of a change; *out NULL: it was dropped. */
+/* Find or add the source for a change. *out is NULL if the collection was dropped. */
 static vel_status source_find(vel_backup *b, uint32_t id, backup_source **out) {
-    size_t at = source_place(b, id);
+    size_t at = source_index(b, id);
     vel_status status = VEL_OK;
     *out = NULL;
     if (at == b->source_count || b->sources[at].c->id != id) {
@@ -72,10 +72,10 @@ static vel_status source_find(vel_backup *b, uint32_t id, backup_source **out) {
     return VEL_OK;
 }
 
-/* Write the names that a collection has got since the last time: its records may use them. */
+/* Write the field names that a collection has gained since the last call: records may use them. */
 static vel_status write_names(backup_out *o, uint32_t collection) {
     vel_backup *b = (vel_backup *)o;
-    backup_source *s = &b->sources[source_place(b, collection)];
+    backup_source *s = &b->sources[source_index(b, collection)];
     vel_buffer names = {0};
     uint32_t count = names_count(s->c->names);
     if (count == s->names) return VEL_OK;
@@ -86,27 +86,27 @@ static vel_status write_names(backup_out *o, uint32_t collection) {
     return status;
 }
 
-/* --- what changes meanwhile ------------------------------------------------------------------- */
+/* --- concurrent changes ----------------------------------------------------------------------- */
 
-/* Whether the sweep is still to come to a document. It will find this change, or a later one. */
-static bool lies_ahead(const vel_backup *b, const backup_source *source, const uint8_t *record) {
+/* Whether the scan has yet to reach a document. It will then see this change, or a later one. */
+static bool is_unscanned(const vel_backup *b, const backup_source *source, const uint8_t *record) {
     return table_tag(engine_hash(b->e, record_id(record), record_id_size(record))) >
            source->scanned;
 }
 
-/* Take in what has changed, at least up to this batch. */
-static vel_status follow(vel_backup *b, uint64_t seq) {
+/* Copy changes from the feed into the backup, at least up to batch `seq`. */
+static vel_status copy_changes(vel_backup *b, uint64_t seq) {
     vel_status status = VEL_OK;
     for (size_t count = 1; !status && count && atomic_get_relaxed(&b->changes.seq) < seq;) {
         status = changes_read(&b->changes, &b->items, &count, b->out.error);
-        b->followed += count;
+        b->change_count += count;
         const uint8_t *at = b->items.data;
         for (size_t i = 0; i < count && !status; i++) {
             const change_item *item = (const void *)at;
             backup_source *source = NULL;
             if (item->seq > b->last) break;
             status = source_find(b, item->collection, &source);
-            if (source && !status && !lies_ahead(b, source, at + sizeof *item))
+            if (source && !status && !is_unscanned(b, source, at + sizeof *item))
                 status = backup_out_record(&b->out, item->collection, at + sizeof *item);
             at += sizeof *item + vel_align8(item->size);
         }
@@ -116,35 +116,36 @@ static vel_status follow(vel_backup *b, uint64_t seq) {
 
 /* --- all documents ---------------------------------------------------------------------------- */
 
-typedef struct { vel_backup *b; uint32_t collection; uint64_t before; } scanning;
+typedef struct { vel_backup *b; uint32_t collection; uint64_t before; } scan_context;
 
 static vel_status visit(void *context, const uint8_t *record, uint64_t header) {
-    const scanning *s = context;
+    const scan_context *s = context;
     if ((header & BLOCK_ADDRESS) < s->before)
         return backup_out_unchanged(&s->b->out, s->collection, record);
     return backup_out_record(&s->b->out, s->collection, record);
 }
 
-/* Leave the processor to writers, the longer the more they write, and keep up with them meanwhile.
- * begun: when a slice began, which took the processor for `worked` ns. What it has waited for the
- * disk or a client counts as rest. */
-static vel_status rest(vel_backup *b, int64_t begun, int64_t worked) {
-    int64_t earned = (int64_t)b->followed * REST_FOR_CHANGE_NS, most = REST_TIMES_MAX * worked;
-    int64_t left, end = begun + worked + (earned < most ? earned : most);
+/* Yield the CPU to writers, in proportion to their write rate, and keep reading the feed. The slice
+ * started at `begun` and used `worked` ns of CPU time. Time that it spent waiting for the disk or a
+ * client counts toward the pause. */
+static vel_status throttle(vel_backup *b, int64_t begun, int64_t worked) {
+    int64_t pause = (int64_t)b->change_count * PAUSE_PER_CHANGE_NS;
+    int64_t pause_max = PAUSE_FACTOR_MAX * worked;
+    int64_t left, end = begun + worked + (pause < pause_max ? pause : pause_max);
     vel_status status = VEL_OK;
-    b->followed = 0;
-    while (!status && (left = end - clock_monotonic_ns()) > NAP_NS / 10) {
-        usleep((useconds_t)((left < NAP_NS ? left : NAP_NS) / 1000));
-        status = follow(b, atomic_get_acquire(&b->e->log.seq));
+    b->change_count = 0;
+    while (!status && (left = end - clock_monotonic_ns()) > PAUSE_POLL_NS / 10) {
+        usleep((useconds_t)((left < PAUSE_POLL_NS ? left : PAUSE_POLL_NS) / 1000));
+        status = copy_changes(b, atomic_get_acquire(&b->e->log.seq));
     }
     return status;
 }
 
-/* Write all documents of the source at this place. */
+/* Write all documents of b->sources[at]. */
 static vel_status log_scan(vel_backup *b, size_t at) {
     vel_log_scan s;
     vel_collection *c = b->sources[at].c;
-    scanning to = {b, c->id, base_has(b, c->id) ? b->before : 0};
+    scan_context to = {b, c->id, base_has(b, c->id) ? b->before : 0};
     size_t slice = b->e->options.bounded ? DISK_SLICE : MEMORY_SLICE;
     vel_status status = log_scan_open(&s, b->e, c, false, b->out.error);
     while (!status && !s.done && !collection_dropped(c)) {
@@ -153,18 +154,18 @@ static vel_status log_scan(vel_backup *b, size_t at) {
         int64_t worked = clock_thread_ns() - before;
         b->sources[at].scanned = log_scan_reached(&s);
         if (status == VEL_NOT_FOUND && collection_dropped(c)) status = VEL_OK;
-        if (!status) status = follow(b, atomic_get_acquire(&b->e->log.seq));
-        if (!status && !s.done) status = rest(b, begun, worked);
+        if (!status) status = copy_changes(b, atomic_get_acquire(&b->e->log.seq));
+        if (!status && !s.done) status = throttle(b, begun, worked);
         if (!status && atomic_get_relaxed(&b->e->closing)) status = VEL_E_CLOSED;
     }
     log_scan_close(&s);
     return status;
 }
 
-/* --- the end ---------------------------------------------------------------------------------- */
+/* --- finishing -------------------------------------------------------------------------------- */
 
-/* The collections as they are after the last batch so far, one behind the other in *out, each with
- * its size and id before it. Requires commit_lock. */
+/* Fix the last batch of the backup, and serialize the collections as of that batch into *out, each
+ * preceded by its size and id. Requires commit_lock. */
 static vel_status copy_catalog(vel_backup *b, vel_buffer *out) {
     engine_requires_lock(b->e);
     vel_engine *e = b->e;
@@ -197,8 +198,8 @@ static vel_status write_catalog(vel_backup *b, const vel_buffer *catalog) {
     return status;
 }
 
-/* Choose the last batch, and write all up to it. A database that an earlier failure of the disk has
- * stopped does not change, and cannot be synced. */
+/* Choose the last batch and write everything up to it. An engine that was already in the failed
+ * state does not change and cannot be synced. */
 static vel_status finish(vel_backup *b) {
     vel_engine *e = b->e;
     vel_buffer catalog = {0};
@@ -206,13 +207,14 @@ static vel_status finish(vel_backup *b) {
     vel_status status = copy_catalog(b, &catalog);
     pthread_mutex_unlock(&e->commit_lock);
     if (!status && !b->failed) status = engine_flush(e, b->out.error);
-    if (!status) status = follow(b, b->last);
+    if (!status) status = copy_changes(b, b->last);
     if (!status) status = backup_out_records(&b->out);
     if (!status) status = write_catalog(b, &catalog);
     buffer_free(&catalog);
     if (status) return status;
-    /* With sync_writes, a failed sync has undone the batches that are not on disk. Otherwise they
-     * are in the backup; if they get lost, the next session begins before this sequence. */
+    /* With sync_writes, a failed sync has rolled back the batches that are not durable. Otherwise
+     * they are in the backup; if they are lost, the next session begins before this sequence
+     * number. */
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
     bool undone = e->options.sync_writes && durable < b->last;
     b->out.end.sequence = undone ? durable : b->last;
@@ -220,9 +222,9 @@ static vel_status finish(vel_backup *b) {
     return backup_out_end(&b->out);
 }
 
-/* --- the whole -------------------------------------------------------------------------------- */
+/* --- entry points ----------------------------------------------------------------------------- */
 
-/* Give the backup its id, and find out whether b->base is part of this database's history. */
+/* Assign the backup's id, and determine whether b->base is part of this database's history. */
 static vel_status identify(vel_backup *b, bool *continues, vel_error *error) {
     const vel_directory *directory = b->e->directory;
     uint64_t seq = atomic_get_acquire(&b->e->log.seq), session = SESSION_FIRST;
@@ -237,7 +239,7 @@ static vel_status identify(vel_backup *b, bool *continues, vel_error *error) {
     return sessions_contain(directory, &base, continues, error);
 }
 
-/* Choose how much to write, and start to read the changes. */
+/* Choose the extent of the backup, and open the change feed. */
 static vel_status choose_extent(vel_backup *b, bool continues) {
     vel_engine *e = b->e;
     backup_header *h = &b->out.header;
@@ -275,12 +277,12 @@ vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, ve
         vel_report(REPORT_WARNING, e->directory->path, "the backup passed as since is not in the "
                    "recorded history of this directory, so a full backup is written");
     if (!status) status = choose_extent(b, continues);
-    b->watches = !status;
+    b->feed_open = !status;
     engine_leave(e);
     return status;
 }
 
-/* Hold the collections that exist. The documents of those with swept == 0 are to be visited. */
+/* Add all existing collections as sources. Those with scanned == 0 need a scan. */
 static vel_status add_sources(vel_backup *b) {
     vel_engine *e = b->e;
     vel_status status = VEL_OK;
@@ -307,9 +309,9 @@ vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress
     vel_status status = engine_enter(e);
     if (status) return status;
     status = add_sources(b);
-    size_t count = b->source_count;  /* those that come later are in the feed */
+    size_t count = b->source_count;  /* collections created later are covered by the feed */
     if (!status) status = backup_out_begin(o);
-    if (!status) status = follow(b, atomic_get_acquire(&e->log.seq));
+    if (!status) status = copy_changes(b, atomic_get_acquire(&e->log.seq));
     for (size_t i = 0; i < count && !status; i++)
         if (!b->sources[i].scanned) status = log_scan(b, i);
     if (!status) status = finish(b);
@@ -318,7 +320,7 @@ vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress
 }
 
 void backup_close(vel_backup *b) {
-    if (b->watches) changes_close(&b->changes);
+    if (b->feed_open) changes_close(&b->changes);
     buffer_free(&b->items);
     backup_out_close(&b->out);
     for (size_t i = 0; i < b->source_count; i++) collection_release(b->sources[i].c);

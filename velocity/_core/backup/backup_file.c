@@ -113,30 +113,30 @@ static vel_status check_collection(const backup_block *b, const char **why) {
 
 vel_status backup_block_read(const uint8_t *from, size_t size, uint64_t seed, backup_block *out,
                              const char **why) {
-    size_t wanted;
+    size_t expected;
     if (size < BACKUP_BLOCK_HEADER) return bad(why, "the file ends inside a block");
-    vel_status status = backup_block_measure(from, &wanted, why);
+    vel_status status = backup_block_measure(from, &expected, why);
     if (status) return status;
-    if (size < wanted) return bad(why, "the file ends inside a block");
-    if (load_u64(from + wanted - 8) != xxh3_64(from, wanted - 8, seed))
+    if (size < expected) return bad(why, "the file ends inside a block");
+    if (load_u64(from + expected - 8) != xxh3_64(from, expected - 8, seed))
         return bad(why, "a block is damaged");
     *out = (backup_block){from + BACKUP_BLOCK_HEADER, load_u32(from), load_u32(from + 8),
                           load_u32(from + 12), from[4]};
-    if (load_u32(from + 4) != out->kind || !all_zero(out->payload + out->size, from + wanted - 8))
+    if (load_u32(from + 4) != out->kind || !all_zero(out->payload + out->size, from + expected - 8))
         return bad(why, "a block has values that this version does not know");
     bool counts = out->kind == BACKUP_RECORDS || out->kind == BACKUP_UNCHANGED;
     if ((!counts && out->count) || (out->kind == BACKUP_UNCHANGED && out->size / 8 != out->count))
         return bad(why, "a block has another number of records");
     switch (out->kind) {
     case BACKUP_NAMES:
-        status = define_check(out->payload, out->size, &wanted, why);
-        return status || wanted == out->size ? status : bad(why, "names are followed by others");
+        status = define_check(out->payload, out->size, &expected, why);
+        return status || expected == out->size ? status : bad(why, "names are followed by others");
     case BACKUP_RECORDS: return VEL_OK;
     case BACKUP_UNCHANGED:
         return out->size % 8 ? bad(why, "a hash is cut off") : VEL_OK;
     case BACKUP_COLLECTION: return check_collection(out, why);
     case BACKUP_END:
-        if (wanted == BACKUP_END_SIZE && !out->collection) return VEL_OK;
+        if (expected == BACKUP_END_SIZE && !out->collection) return VEL_OK;
         return bad(why, "the last block has an impossible size");
     default: return bad(why, "a block is of a kind that this version does not know");
     }

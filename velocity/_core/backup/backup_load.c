@@ -6,8 +6,8 @@
 #include "value/record.h"
 #include "write/apply.h"
 
-#define BATCH_WRITES 512u                /* documents that are written together, */
-#define BATCH_BYTES ((size_t)1 << 20)    /* unless they are large */
+#define BATCH_WRITES 512u                /* maximum documents per batch */
+#define BATCH_BYTES ((size_t)1 << 20)    /* a batch also ends once it has this size */
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
@@ -15,7 +15,7 @@ static vel_status corrupt(const backup_reader *r, uint64_t at, const char *why, 
     return vel_fail(error, VEL_E_CORRUPT, 0, r->path, at, "%s", why);
 }
 
-/* Have the bytes from `at` on in r->data. */
+/* Read `size` bytes at offset `at` into r->data. */
 static vel_status load(backup_reader *r, uint64_t at, size_t size, vel_error *error) {
     size_t got = 0;
     r->data.size = 0;
@@ -87,7 +87,7 @@ vel_status backup_read_check(const backup_reader *r, const backup_block *b, uint
 
 void backup_read_close(backup_reader *r) { buffer_free(&r->data); }
 
-/* --- taking in -------------------------------------------------------------------------------- */
+/* --- loading ---------------------------------------------------------------------------------- */
 
 /* The position of a collection among the targets, or `count`. */
 static size_t find_target(const backup_target *targets, size_t count, uint32_t id) {
@@ -100,7 +100,7 @@ static size_t find_target(const backup_target *targets, size_t count, uint32_t i
     return low < count && targets[low].id == id ? low : count;
 }
 
-/* Write the next records of a block in one batch; *at is set behind them. */
+/* Write the next records of a block in one batch, and advance *at past them. */
 static vel_status apply_some(vel_engine *e, vel_collection *c, const backup_block *b, uint32_t *at,
                              vel_error *error) {
     vel_write writes[BATCH_WRITES];
@@ -137,9 +137,9 @@ static vel_status apply_block(backup_reader *r, vel_engine *e, const backup_targ
     return status;
 }
 
-/* --- what is not there any more --------------------------------------------------------------- */
+/* --- deleted documents ------------------------------------------------------------------------ */
 
-/* A set of hashes: those of the documents of one collection that a difference names or holds. */
+/* The hashes of the documents of one collection that a BACKUP_DIFFERENCE lists or contains. */
 typedef struct { uint64_t *slots; size_t count, capacity; } hash_set;
 
 static bool set_has(const hash_set *s, uint64_t hash, size_t *at) {
@@ -151,13 +151,13 @@ static bool set_has(const hash_set *s, uint64_t hash, size_t *at) {
 static vel_status set_add(hash_set *s, uint64_t hash) {
     size_t at;
     if (2 * (s->count + 1) > s->capacity) {
-        hash_set more = {.capacity = s->capacity ? 2 * s->capacity : 16};
-        if (!(more.slots = calloc(more.capacity, sizeof *more.slots))) return VEL_E_NOMEM;
+        hash_set grown = {.capacity = s->capacity ? 2 * s->capacity : 16};
+        if (!(grown.slots = calloc(grown.capacity, sizeof *grown.slots))) return VEL_E_NOMEM;
         for (size_t i = 0; i < s->capacity; i++)
-            if (s->slots[i] && !set_has(&more, s->slots[i], &at)) more.slots[at] = s->slots[i];
-        more.count = s->count;
+            if (s->slots[i] && !set_has(&grown, s->slots[i], &at)) grown.slots[at] = s->slots[i];
+        grown.count = s->count;
         free(s->slots);
-        *s = more;
+        *s = grown;
     }
     if (set_has(s, hash, &at)) return VEL_OK;
     s->slots[at] = hash;
@@ -170,8 +170,8 @@ static uint64_t hash_of(uint32_t collection, const uint8_t *record) {
     return hash ? hash : 1;  /* 0 is an empty slot */
 }
 
-/* Note what a block names or holds. */
-static vel_status note_block(hash_set *s, const backup_block *b) {
+/* Add the documents that a block lists or contains to the set. */
+static vel_status add_block_hashes(hash_set *s, const backup_block *b) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; b->kind == BACKUP_UNCHANGED && i < b->count && !status; i++) {
         uint64_t hash = load_u64(b->payload + 8 * (size_t)i);
@@ -184,14 +184,14 @@ static vel_status note_block(hash_set *s, const backup_block *b) {
     return status;
 }
 
-typedef struct { const hash_set *set; uint32_t collection; vel_buffer gone; } missing;
+typedef struct { const hash_set *set; uint32_t collection; vel_buffer records; } missing;
 
-static vel_status note_missing(void *context, vel_engine *e, const uint8_t *record) {
+static vel_status collect_missing(void *context, vel_engine *e, const uint8_t *record) {
     missing *m = context;
     size_t at;
     (void)e;
     if (m->set->capacity && set_has(m->set, hash_of(m->collection, record), &at)) return VEL_OK;
-    return record_append(&m->gone, record);
+    return record_append(&m->records, record);
 }
 
 /* Delete the documents that are not in the set. */
@@ -202,10 +202,10 @@ static vel_status delete_missing(vel_engine *e, const backup_target *t, const ha
     vel_status status = VEL_OK;
     missing m = {.set = set, .collection = t->id};
     while (!walk.done && !status) {
-        m.gone.size = 0;
-        status = engine_visit_next(e, t->to, &walk, note_missing, &m, error);
-        for (size_t at = 0; at < m.gone.size && !status;) {
-            const uint8_t *record = m.gone.data + at, *id = record_id(record);
+        m.records.size = 0;
+        status = engine_visit_next(e, t->to, &walk, collect_missing, &m, error);
+        for (size_t at = 0; at < m.records.size && !status;) {
+            const uint8_t *record = m.records.data + at, *id = record_id(record);
             uint16_t size = record_id_size(record);
             vel_write w;
             write_begin(&w, t->to, engine_hash(e, id, size), id, size, WRITE_DELETE, REQUIRE_NONE);
@@ -213,34 +213,34 @@ static vel_status delete_missing(vel_engine *e, const backup_target *t, const ha
             at += vel_align8(record_size(record));
         }
     }
-    buffer_free(&m.gone);
+    buffer_free(&m.records);
     return status;
 }
 
-/* --- the whole -------------------------------------------------------------------------------- */
+/* --- entry point ------------------------------------------------------------------------------ */
 
 vel_status backup_load(backup_reader *r, vel_engine *e, const backup_target *targets, size_t count,
                        backup_progress progress, void *context, vel_error *error) {
     backup_block b;
     uint64_t records = 0;
-    bool differs = r->header.extent == BACKUP_DIFFERENCE;
+    bool is_difference = r->header.extent == BACKUP_DIFFERENCE;
     vel_status status = engine_enter(e);
     if (status) return status;
     error_begin(error);
-    hash_set *there = calloc(count + 1, sizeof *there);  /* one for each target */
-    if (!there) status = VEL_E_NOMEM;
+    hash_set *present = calloc(count + 1, sizeof *present);  /* one for each target */
+    if (!present) status = VEL_E_NOMEM;
     while (!status && !(status = backup_read_next(r, &b, error))) {
         size_t i = find_target(targets, count, b.collection);
         if (i < count) status = apply_block(r, e, &targets[i], &b, error);
-        if (i < count && differs && !status) status = note_block(&there[i], &b);
+        if (i < count && is_difference && !status) status = add_block_hashes(&present[i], &b);
         if (b.kind == BACKUP_RECORDS) records += b.count;
         if (!status) status = progress(context, records);
     }
     if (status == VEL_END) status = VEL_OK;
-    for (size_t i = 0; i < count && differs && !status; i++)
-        status = delete_missing(e, &targets[i], &there[i], error);
-    for (size_t i = 0; there && i < count; i++) free(there[i].slots);
-    free(there);
+    for (size_t i = 0; i < count && is_difference && !status; i++)
+        status = delete_missing(e, &targets[i], &present[i], error);
+    for (size_t i = 0; present && i < count; i++) free(present[i].slots);
+    free(present);
     engine_leave(e);
     return status;
 }

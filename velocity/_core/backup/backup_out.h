@@ -14,29 +14,29 @@ typedef struct backup_out {
     backup_progress progress;
     void *context;               /* of `progress` */
     backup_header header;
-    backup_end end;              /* counts what is written */
+    backup_end end;              /* running totals */
     uint64_t written;            /* bytes */
-    vel_buffer block;            /* being filled, with room for its header */
+    vel_buffer block;            /* being filled; starts with space for its header */
     uint32_t collection, count;  /* of the records in it */
-    vel_buffer unchanged;             /* hashes that wait to be written, of that collection */
+    vel_buffer unchanged;        /* buffered hashes of that collection */
     /* Called before records of a collection are written, or NULL. */
     vel_status (*before)(struct backup_out *o, uint32_t collection);
 } backup_out;
 
-/* Begin with the header. fd, path, error, progress, context, header are set. */
+/* Write the header. Requires: fd, path, error, progress, context and header are set. */
 vel_status backup_out_begin(backup_out *o);
-/* Add a record to those that are written together. */
+/* Add a record to the current block. */
 vel_status backup_out_record(backup_out *o, uint32_t collection, const uint8_t *record);
-/* Note a document that stays as an earlier backup has it. */
+/* List a document as unchanged since the base backup. */
 vel_status backup_out_unchanged(backup_out *o, uint32_t collection, const uint8_t *record);
-/* Write the records and hashes that were added. */
+/* Write the buffered records and hashes. */
 vel_status backup_out_records(backup_out *o);
-/* Write a block of another kind. Records that wait stay, and come after it. */
+/* Write a block of another kind. Buffered records stay buffered, and follow it in the file. */
 vel_status backup_out_block(backup_out *o, backup_kind kind, uint32_t collection,
                             const uint8_t *payload, size_t size);
 /* Write a collection, after all records. */
 vel_status backup_out_collection(backup_out *o, uint32_t id, const uint8_t *payload, size_t size);
-/* End the backup. */
+/* Write the trailer. */
 vel_status backup_out_end(backup_out *o);
 void backup_out_close(backup_out *o);
 

@@ -21,17 +21,17 @@ typedef struct {
     bool listed;                 /* the manifest can be read */
     salvage_file *files;         /* from the oldest to the newest */
     size_t file_count, file_capacity;
-    uint64_t durable_seq, seq;   /* known to be synced; of the last frame that was read */
+    uint64_t durable_seq, seq;   /* highest known to be synced; of the last frame read */
     salvage_collection *collections;
     size_t collection_count, collection_capacity;
     backup_out *out;
     salvage_lost lost;
     void *context;
-    char path[VEL_PATH_MAX];     /* of the segment at hand */
+    char path[VEL_PATH_MAX];     /* of the current segment */
     vel_buffer data;
 } salvager;
 
-static void lose(salvager *s, uint64_t from, uint64_t to) {
+static void report_loss(salvager *s, uint64_t from, uint64_t to) {
     s->lost(s->context, s->path, from, to, NULL, NULL, 0);
 }
 
@@ -56,8 +56,8 @@ static bool decode_manifest(const uint8_t *data, size_t size, void *out) {
     return !manifest_decode(data, size, out, &where, &why);
 }
 
-/* Read one whose checksum is wrong. Unless a single bit corrects it, its parts are used where they
- * are consistent. */
+/* Read a manifest whose checksum is wrong. Unless flipping one bit corrects it, ignore the checksum
+ * and use the contents if they are consistent. */
 static vel_status read_corrupt_manifest(salvager *s) {
     vel_buffer data = {0};
     uint64_t where;
@@ -78,7 +78,7 @@ static vel_status read_manifest(salvager *s) {
     if (status) return status;
     status = manifest_load(&s->directory, &s->m, s->out->error);
     if (status == VEL_E_CORRUPT || status == VEL_NOT_FOUND) {
-        lose(s, 0, 0);
+        report_loss(s, 0, 0);
         if (status == VEL_E_CORRUPT) status = read_corrupt_manifest(s);
     }
     s->listed = !status;
@@ -99,7 +99,7 @@ static bool decode_header(const uint8_t *data, size_t size, void *out) {
     return !segment_header_read(data, size, out, &why);
 }
 
-/* What is known of a segment, from its header or, where that is damaged, from the manifest. */
+/* Describe a segment from its header or, if that is corrupt, from the manifest. */
 static vel_status describe_file(salvager *s, uint64_t id, salvage_file *f) {
     uint8_t bytes[SEGMENT_HEADER_SIZE];
     const manifest_segment *m = find_listed(s, id);
@@ -145,8 +145,8 @@ static vel_status find_files(salvager *s) {
         if (!segment_name_read(entry->d_name, "seg", &id)) continue;
         status = describe_file(s, id, &f);
         if (status == VEL_NOT_FOUND || status == VEL_E_IO) {
-            /* Nothing can be checked without its salt. One that was being made has nothing. */
-            if (status == VEL_E_IO || find_listed(s, id)) lose(s, 0, 0);
+            /* Nothing can be verified without the salt. A headerless segment has no data. */
+            if (status == VEL_E_IO || find_listed(s, id)) report_loss(s, 0, 0);
             status = VEL_OK;
             continue;
         }
@@ -163,7 +163,7 @@ static vel_status find_files(salvager *s) {
 static void find_missing(salvager *s) {
     for (uint32_t i = 0; s->listed && i < s->m.segment_count; i++) {
         segment_name(s->path, sizeof s->path, &s->directory, s->m.segments[i].id, "seg");
-        if (!file_exists(&s->directory, s->path)) lose(s, 0, 0);
+        if (!file_exists(&s->directory, s->path)) report_loss(s, 0, 0);
     }
 }
 
@@ -178,7 +178,7 @@ static vel_status load_compressed(salvager *s, const salvage_file *f) {
     return status;
 }
 
-/* Have the segment in s->data. */
+/* Read the segment into s->data. */
 static vel_status load(salvager *s, const salvage_file *f) {
     s->data.size = 0;
     if (segment_kind_compressed(f->kind)) return load_compressed(s, f);
@@ -196,8 +196,8 @@ static const char *name_of(const salvager *s, uint32_t id, char *buffer, size_t 
     return buffer;
 }
 
-/* The collection of an operation. NULL: no memory. */
-static salvage_collection *note_collection(salvager *s, uint32_t id) {
+/* Find or add the collection of an operation. Returns NULL if out of memory. */
+static salvage_collection *find_collection(salvager *s, uint32_t id) {
     for (size_t i = 0; i < s->collection_count; i++)
         if (s->collections[i].id == id) return &s->collections[i];
     if (array_reserve(s->collections, s->collection_count, s->collection_capacity, 1, 16))
@@ -206,9 +206,10 @@ static salvage_collection *note_collection(salvager *s, uint32_t id) {
     return &s->collections[s->collection_count++];
 }
 
-/* Take a define in. Those of names that stand for lost ones come too late. */
-static vel_status keep_names(salvager *s, salvage_collection *c, const uint8_t *names,
-                             size_t names_size) {
+/* Copy a define to the backup. Skips it if its name numbers are not the next ones, as when
+ * placeholders have taken them. */
+static vel_status salvage_names(salvager *s, salvage_collection *c, const uint8_t *names,
+                                size_t names_size) {
     const char *why;
     size_t used;
     if (define_check(names, names_size, &used, &why) || load_u32(names) != c->names + 1)
@@ -218,8 +219,8 @@ static vel_status keep_names(salvager *s, salvage_collection *c, const uint8_t *
     return status ? status : backup_out_block(s->out, BACKUP_NAMES, c->id, names, used);
 }
 
-/* Compaction removes defines, for the manifest has all names. Where that is gone, others stand for
- * those that a document needs. */
+/* Compaction removes defines, because the manifest has all names. If the manifest is lost, define
+ * placeholders for the names that a document needs. */
 static vel_status make_names(salvager *s, salvage_collection *c, const vel_record *r) {
     size_t where;
     const char *why;
@@ -231,19 +232,19 @@ static vel_status make_names(salvager *s, salvage_collection *c, const vel_recor
         store_u32(define + 4, 1);
         define[8] = (uint8_t)snprintf((char *)define + 9, sizeof define - 9, "lost name %u",
                                       c->names + 1);
-        status = keep_names(s, c, define, 9 + (size_t)define[8]);
+        status = salvage_names(s, c, define, 9 + (size_t)define[8]);
     }
     return status;
 }
 
-static vel_status keep(salvager *s, const segment_op *op) {
+static vel_status salvage_op(salvager *s, const segment_op *op) {
     vel_record r;
     size_t where;
     const char *why;
     if (op->kind == OP_SKIP) return VEL_OK;
-    salvage_collection *c = note_collection(s, op->collection);
+    salvage_collection *c = find_collection(s, op->collection);
     if (!c) return VEL_E_NOMEM;
-    if (op->kind == OP_DEFINE) return keep_names(s, c, op->payload, op->payload_size);
+    if (op->kind == OP_DEFINE) return salvage_names(s, c, op->payload, op->payload_size);
     record_read(op->payload, &r);
     if (op->kind == OP_PUT && body_validate(r.body, r.body_size, c->names, &where, &why)) {
         if (body_validate(r.body, r.body_size, NAMES_MAX, &where, &why)) {
@@ -258,7 +259,7 @@ static vel_status keep(salvager *s, const segment_op *op) {
     return backup_out_record(s->out, op->collection, op->payload);
 }
 
-/* The operation that damaged bytes were, if it can be seen. */
+/* Whether a corrupt range is recognizable as one put; if so, get its id. */
 static bool corrupt_put(const uint8_t *op, uint64_t size, const uint8_t **id, size_t *id_size) {
     if (size < OP_SIZE_MIN || load_u32(op) != size || op[12] != OP_PUT) return false;
     const uint8_t *record = op + OP_HEADER_SIZE;
@@ -268,23 +269,22 @@ static bool corrupt_put(const uint8_t *op, uint64_t size, const uint8_t **id, si
            utf8_valid(*id, *id_size);
 }
 
-static void lose_bytes(salvager *s, uint64_t from, uint64_t to) {
+static void report_lost_bytes(salvager *s, uint64_t from, uint64_t to) {
     const uint8_t *op = s->data.data + from, *id;
     size_t id_size;
     char name[COLLECTION_NAME_MAX + 1];
     bool found = corrupt_put(op, to - from, &id, &id_size);
-    if (!found && to - from > FRAME_HEADER_SIZE) {  /* the first one of its frame */
+    if (!found && to - from > FRAME_HEADER_SIZE) {  /* try the first operation of a frame */
         op += FRAME_HEADER_SIZE;
         found = corrupt_put(op, to - from - FRAME_HEADER_SIZE, &id, &id_size);
     }
-    if (!found) lose(s, from, to);
+    if (!found) report_loss(s, from, to);
     else s->lost(s->context, s->path, from, to, name_of(s, load_u32(op + 8), name, sizeof name),
                  id, id_size);
 }
 
-/* Whether the log may end there: what was being written when the process or the power failed is not
- * lost. */
-static bool is_end(const salvager *s, const salvage_file *f) {
+/* Whether the log may end here. A write torn by a crash or a power failure is not a loss. */
+static bool is_torn_tail(const salvager *s, const salvage_file *f) {
     return f->log && !f->size && s->seq >= s->durable_seq;
 }
 
@@ -298,40 +298,41 @@ static vel_status walk(salvager *s, const salvage_file *f) {
         segment_op op;
         const char *why;
         if (!frame_read(data, size, at, f->salt, &frame, &why)) {
-            if (corruption) lose_bytes(s, corruption, at);
+            if (corruption) report_lost_bytes(s, corruption, at);
             corruption = 0;
             s->seq = frame.seq;
             if (frame.durable_seq > s->durable_seq) s->durable_seq = frame.durable_seq;
             uint64_t end = at + frame.length;
             for (at += FRAME_HEADER_SIZE; at < end && !status; at += op.size) {
                 op_view(data + at, &op);
-                status = keep(s, &op);
+                status = salvage_op(s, &op);
             }
         } else if (!op_read(data + at, data + size, f->salt, &op, &why)) {
-            /* Of a damaged frame. Its header holds no document. */
-            if (corruption && at - corruption != FRAME_HEADER_SIZE) lose_bytes(s, corruption, at);
+            /* An intact operation of a corrupt frame. A frame header holds no document. */
+            if (corruption && at - corruption != FRAME_HEADER_SIZE)
+                report_lost_bytes(s, corruption, at);
             corruption = 0;
-            status = keep(s, &op);
+            status = salvage_op(s, &op);
             at += op.size;
         } else {
             if (!corruption) corruption = at;
             at += 8;
         }
     }
-    if (!status && corruption && !is_end(s, f)) lose_bytes(s, corruption, size);
+    if (!status && corruption && !is_torn_tail(s, f)) report_lost_bytes(s, corruption, size);
     return status;
 }
 
-/* --- the whole -------------------------------------------------------------------------------- */
+/* --- the directory ---------------------------------------------------------------------------- */
 
-static vel_status note_listed(salvager *s) {
+static vel_status add_listed(salvager *s) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; s->listed && i < s->m.collection_count && !status; i++) {
         const manifest_collection *m = &s->m.collections[i];
-        salvage_collection *c = note_collection(s, m->id);
+        salvage_collection *c = find_collection(s, m->id);
         if (!c) return VEL_E_NOMEM;
         c->listed = true;
-        if (m->names_size) status = keep_names(s, c, m->names, m->names_size);
+        if (m->names_size) status = salvage_names(s, c, m->names, m->names_size);
     }
     return status;
 }
@@ -352,7 +353,7 @@ static vel_status write_collections(salvager *s) {
         status = write_collection(s, c->id, &(backup_collection){
             c->name, c->metadata, c->name_size, c->metadata_size, 0, c->level});
     }
-    /* Those that it does not list were dropped. */
+    /* If there is a manifest, the collections that it does not list were dropped. */
     for (size_t i = 0; !s->listed && i < s->collection_count && !status; i++) {
         const char *name = name_of(s, s->collections[i].id, buffer, sizeof buffer);
         status = write_collection(s, s->collections[i].id, &(backup_collection){
@@ -368,14 +369,14 @@ static vel_status salvage(salvager *s) {
         return vel_fail(s->out->error, VEL_E_INVALID, 0, s->directory.path, 0,
                         "there is no database");
     find_missing(s);
-    if (!status) status = note_listed(s);
+    if (!status) status = add_listed(s);
     for (size_t i = 0; i < s->file_count && !status; i++) {
         const salvage_file *f = &s->files[i];
         segment_name(s->path, sizeof s->path, &s->directory, f->id, "seg");
         status = load(s, f);
         if (!status) status = walk(s, f);
         if (status == VEL_E_CORRUPT) {
-            lose(s, 0, 0);
+            report_loss(s, 0, 0);
             status = VEL_OK;
         }
     }

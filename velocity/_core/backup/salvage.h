@@ -1,9 +1,9 @@
-/* salvage.h: reads what can be read of a damaged data directory, as a backup.
+/* salvage.h: writes the readable contents of a corrupt data directory as a backup.
  *
- * Every operation of the log has a checksum of its own, and begins at a multiple of 8. So behind
- * damage the search goes on for the next one that holds. A single flipped bit in a segment's header
- * or in the manifest is corrected. A manifest with more damage is used as far as it can be read;
- * without one, collections have numbers for names.
+ * Every operation in the log has its own checksum and begins at a multiple of 8, so after a corrupt
+ * region the scan resumes at the next valid operation. A single flipped bit in a segment header or
+ * in the manifest is corrected. A manifest with more corruption is used as far as it is readable;
+ * without a manifest, collections are named after their ids.
  *
  * Threads: works on its arguments. It reads whole files: without the GIL.
  */
@@ -12,8 +12,8 @@
 
 #include "backup/backup_out.h"
 
-/* Called for each loss: the bytes from..to of a file, or with `to` 0 all from there on. collection
- * and id: of a document that they held, or NULL. The texts last for the call. */
+/* Called for each loss: bytes from..to of a file, or all from `from` on if `to` is 0. collection
+ * and id: a document in that range, or NULL. The strings are valid only during the call. */
 typedef void (*salvage_lost)(void *context, const char *path, uint64_t from, uint64_t to,
                              const char *collection, const uint8_t *id, size_t id_size);
 

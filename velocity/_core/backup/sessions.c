@@ -8,7 +8,7 @@
 
 static const char MAGIC[8] = "VELSESS1";
 
-#define SESSIONS_MAX 4096u  /* older ones are forgotten */
+#define SESSIONS_MAX 4096u  /* older ones are discarded */
 #define CHECKSUM_SIZE 8u
 #define FILE_SIZE_MAX (sizeof MAGIC + SESSIONS_MAX * sizeof(session_position) + CHECKSUM_SIZE)
 #define SESSION_UNKNOWN SESSION_MARK  /* stands for one that the file does not list */

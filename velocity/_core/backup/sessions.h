@@ -1,9 +1,9 @@
 /* sessions.h: the file SESSIONS, which identifies the history that a data directory contains.
  *
- * Sequences and addresses repeat when a directory is replaced by an earlier copy of itself, or when
- * a power failure takes the end of the log. Histories only diverge when the database is opened, so
- * each time it is opened for writing begins a session with a random id. A session and a position in
- * the log together identify one state of the documents. docs/formats.md has the bytes.
+ * Sequence numbers and log addresses repeat when a directory is replaced by an earlier copy of
+ * itself, or when a power failure loses the end of the log. Histories diverge only when the
+ * database is opened, so each open for writing begins a session with a random id. A session and a
+ * log position together identify one state of the documents. docs/formats.md specifies the bytes.
  *
  * Threads: works on its arguments, and reads or writes the file: without the GIL.
  */
@@ -14,12 +14,12 @@
 
 /* The session that created the database, and all those of releases that recorded none. */
 #define SESSION_FIRST 0
-/* These bits are set in the id of every other session, which tells it from random bytes. */
+/* These bits are set in the id of every other session, to distinguish it from random bytes. */
 #define SESSION_MARK ((uint64_t)0xFFFF << 48)
 
 typedef struct {
     uint64_t id;
-    uint64_t seq, address;  /* a position in the log: its last sequence, and the next address */
+    uint64_t seq, address;  /* a log position: the last sequence number and the next address */
 } session_position;
 
 /* Record a new session that starts at this position. The caller syncs the directory before the
