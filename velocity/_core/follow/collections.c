@@ -12,7 +12,8 @@ static uint32_t last_id(const vel_engine *e) {
 }
 
 /* Requires commit_lock. */
-static vel_status take_metadata(vel_follower *f, vel_collection *c, const manifest_collection *m) {
+static vel_status update_metadata(vel_follower *f, vel_collection *c,
+                                  const manifest_collection *m) {
     uint8_t *metadata;
     uint32_t size;
     if (c->metadata_size == m->metadata_size &&
@@ -29,13 +30,14 @@ static vel_status take_metadata(vel_follower *f, vel_collection *c, const manife
 }
 
 /* Requires commit_lock. */
-static vel_status take_collection(vel_follower *f, const manifest_collection *m, vel_error *error) {
+static vel_status update_collection(vel_follower *f, const manifest_collection *m,
+                                    vel_error *error) {
     vel_engine *e = f->e;
     engine_requires_lock(e);
     vel_collection *c = catalog_by_id(e, m->id);
     vel_status status = VEL_OK;
     if (!c) {
-        if (m->id <= last_id(e)) return VEL_OK;  /* its drop failed, and was taken back */
+        if (m->id <= last_id(e)) return VEL_OK;  /* its drop failed and was rolled back */
         status = catalog_add(e, m->id, m->level, m->name, m->name_size, &c);
         if (status) return status;
         count_change(f);
@@ -45,10 +47,10 @@ static vel_status take_collection(vel_follower *f, const manifest_collection *m,
     if (status == VEL_E_CORRUPT)
         return vel_fail(error, status, 0, e->directory->path, 0,
                         "MANIFEST: the field names of collection %s do not follow on", c->name);
-    return status ? status : take_metadata(f, c, m);
+    return status ? status : update_metadata(f, c, m);
 }
 
-/* Both lists are in the order of ids. */
+/* The manifest's collections are sorted by id. */
 static bool is_listed(const vel_manifest *m, const vel_collection *c) {
     uint32_t low = 0, high = m->collection_count;
     while (low < high) {
@@ -74,8 +76,8 @@ vel_status collections_follow(vel_follower *f, const vel_manifest *m, vel_buffer
         count_change(f);
     }
     for (uint32_t i = 0; i < m->collection_count && !status; i++)
-        status = take_collection(f, &m->collections[i], error);
-    /* Frames of other collections below this id are skipped: those were dropped. */
+        status = update_collection(f, &m->collections[i], error);
+    /* Frames of unlisted collections below this id are skipped: those were dropped. */
     if (!status) e->next_collection_id = m->next_collection_id;
     return status;
 }

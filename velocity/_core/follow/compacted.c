@@ -7,11 +7,11 @@
 
 typedef struct {
     vel_log *log;
-    vel_segment **after;      /* the log's list to be */
-    vel_segment **gone;       /* of its list until now, those that are not in there */
-    vel_segment **came;       /* and those that are new */
-    uint32_t after_count, gone_count, came_count;
-} exchange;
+    vel_segment **after;      /* the log's new segment list */
+    vel_segment **removed;    /* in the old list, but not in the new one */
+    vel_segment **added;      /* in the new list, but not in the old one */
+    uint32_t after_count, removed_count, added_count;
+} segment_edit;
 
 static vel_segment *find_own(const vel_log *log, uint64_t id) {
     for (uint32_t i = 0; i < log->count; i++)
@@ -48,15 +48,15 @@ static vel_status open_listed(const vel_log *log, const manifest_segment *m, vel
     return VEL_OK;
 }
 
-/* Make the list: what the manifest has, and what is newer than it. */
-static vel_status make_list(exchange *x, const vel_manifest *m, vel_error *error) {
+/* Build the new list: the manifest's segments, then those that are newer than the manifest. */
+static vel_status make_list(segment_edit *x, const vel_manifest *m, vel_error *error) {
     vel_log *log = x->log;
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < m->segment_count && !status; i++) {
         const manifest_segment *listed = &m->segments[i];
         vel_segment *s = find_own(log, listed->id);
-        if (!s && listed->base_seq > log->seq) break;  /* it is still to be read */
-        if (!s && !(status = open_listed(log, listed, &s, error))) x->came[x->came_count++] = s;
+        if (!s && listed->base_seq > log->seq) break;  /* the tailer has yet to read it */
+        if (!s && !(status = open_listed(log, listed, &s, error))) x->added[x->added_count++] = s;
         if (!status) x->after[x->after_count++] = s;
     }
     for (uint32_t i = 0; i < log->count && !status; i++) {
@@ -65,68 +65,68 @@ static vel_status make_list(exchange *x, const vel_manifest *m, vel_error *error
         if (stays) x->after[x->after_count++] = s;
         for (uint32_t j = 0; j < m->segment_count && !stays; j++)
             stays = m->segments[j].id == s->id;
-        if (!stays) x->gone[x->gone_count++] = s;
+        if (!stays) x->removed[x->removed_count++] = s;
     }
     return status;
 }
 
-/* The documents of those that go are found in the segments that have their addresses. Requires
- * commit_lock. */
-static void pass_counts(const exchange *x) {
-    for (uint32_t i = 0; i < x->gone_count; i++) {
+/* Transfer the live counts of each removed segment to the segment that now covers its addresses.
+ * Requires commit_lock. */
+static void transfer_counts(const segment_edit *x) {
+    for (uint32_t i = 0; i < x->removed_count; i++) {
         vel_segment *to = NULL;
-        for (uint32_t j = 0; j < x->after_count && x->after[j]->first <= x->gone[i]->first; j++)
+        for (uint32_t j = 0; j < x->after_count && x->after[j]->first <= x->removed[i]->first; j++)
             to = x->after[j];
         if (!to) continue;
-        to->live_bytes += x->gone[i]->live_bytes;
-        to->live_count += x->gone[i]->live_count;
-        to->put_bytes += x->gone[i]->live_bytes;
-        if (x->gone[i]->max_stamp > to->max_stamp) to->max_stamp = x->gone[i]->max_stamp;
+        to->live_bytes += x->removed[i]->live_bytes;
+        to->live_count += x->removed[i]->live_count;
+        to->put_bytes += x->removed[i]->live_bytes;
+        if (x->removed[i]->max_stamp > to->max_stamp) to->max_stamp = x->removed[i]->max_stamp;
     }
 }
 
-/* Whether somebody still reads changes in a segment that goes. Requires commit_lock. */
-static bool is_read(vel_engine *e, const exchange *x) {
+/* Whether a feed reader still needs a segment that is to be removed. Requires commit_lock. */
+static bool has_feed_reader(vel_engine *e, const segment_edit *x) {
     engine_requires_lock(e);
     uint64_t held = changes_held(e);
-    for (uint32_t i = 0; i < x->gone_count; i++)
-        if (x->gone[i]->kind == SEGMENT_LOG && x->gone[i]->last_seq > held) return true;
+    for (uint32_t i = 0; i < x->removed_count; i++)
+        if (x->removed[i]->kind == SEGMENT_LOG && x->removed[i]->last_seq > held) return true;
     return false;
 }
 
-static vel_status put_in_place(vel_follower *f, exchange *x) {
+static vel_status install_edit(vel_follower *f, segment_edit *x) {
     vel_engine *e = f->e;
-    epoch_wait();  /* for readers of documents that were dead */
+    epoch_wait();  /* for readers of records that have since become dead */
     pthread_mutex_lock(&e->commit_lock);
-    vel_status status = is_read(e, x) ? VEL_BUSY : VEL_OK;
+    vel_status status = has_feed_reader(e, x) ? VEL_BUSY : VEL_OK;
     if (!status) status = log_set_segments(x->log, x->after, x->after_count);
-    if (!status) pass_counts(x);
+    if (!status) transfer_counts(x);
     vel_log_map *maps = log_take_old_maps(x->log);
     pthread_mutex_unlock(&e->commit_lock);
     epoch_wait();
     log_maps_free(maps);
-    for (uint32_t i = 0; i < x->came_count && !status; i++)
-        segment_share(x->came[i], &x->log->files);
-    for (uint32_t i = 0; i < x->gone_count && !status; i++)
-        if (x->gone[i] == f->current) f->current = NULL;  /* the next frame begins another */
-    vel_segment **unused = status ? x->came : x->gone;
-    for (uint32_t i = status ? x->came_count : x->gone_count; i-- > 0;) segment_free(unused[i]);
+    for (uint32_t i = 0; i < x->added_count && !status; i++)
+        segment_share(x->added[i], &x->log->files);
+    for (uint32_t i = 0; i < x->removed_count && !status; i++)
+        if (x->removed[i] == f->current) f->current = NULL;  /* the next frame begins another */
+    vel_segment **unused = status ? x->added : x->removed;
+    for (uint32_t i = status ? x->added_count : x->removed_count; i-- > 0;) segment_free(unused[i]);
     return status;
 }
 
 vel_status compacted_adopt(vel_follower *f, vel_error *error) {
-    exchange x = {.log = &f->e->log};
-    size_t most = (size_t)x.log->count + f->manifest.segment_count + 1;
-    vel_segment **all = malloc(3 * most * sizeof *all);
+    segment_edit x = {.log = &f->e->log};
+    size_t capacity = (size_t)x.log->count + f->manifest.segment_count + 1;
+    vel_segment **all = malloc(3 * capacity * sizeof *all);
     if (!all) return VEL_E_NOMEM;
     x.after = all;
-    x.gone = all + most;
-    x.came = all + 2 * most;
+    x.removed = all + capacity;
+    x.added = all + 2 * capacity;
     vel_status status = make_list(&x, &f->manifest, error);
-    if (!status && x.gone_count) {
-        status = put_in_place(f, &x);
+    if (!status && x.removed_count) {
+        status = install_edit(f, &x);
     } else {
-        while (x.came_count) segment_free(x.came[--x.came_count]);
+        while (x.added_count) segment_free(x.added[--x.added_count]);
     }
     free(all);
     return status;

@@ -1,17 +1,18 @@
-/* compacted.h: takes the segments that the owner's compaction has made, in the place of those that
- * it has replaced.
+/* compacted.h: replaces a read-only follower's obsolete segments with the outputs of the owner's
+ * compaction.
  *
- * Living records keep their locations, so that no document changes here. Old files are closed,
- * which gives their room on the disk back.
+ * Live records keep their log addresses, so no document changes here. Closing the obsolete files
+ * reclaims their disk space.
  */
 #ifndef VEL_COMPACTED_H
 #define VEL_COMPACTED_H
 
 #include "follow/follower.h"
 
-/* Requires the follower's lock, and that every frame is applied that was on disk when the manifest
- * was stored: compaction has left out what was dead by then. VEL_BUSY: somebody still reads changes
- * in them; VEL_E_*: some file is gone already, and a newer manifest will say more. */
+/* Requires the follower's lock, and that every frame that was durable when the manifest was stored
+ * has been applied: compaction has removed the records that were dead by then. VEL_BUSY: a feed
+ * reader still needs an obsolete segment. VEL_E_*: a file is already gone; a newer manifest will
+ * list its replacement. */
 vel_status compacted_adopt(vel_follower *f, vel_error *error);
 
 #endif

@@ -11,10 +11,10 @@
 
 #include <unistd.h>
 
-#define POLL_BUSY ((int64_t)1000000)       /* ns between two looks while there are writes */
-#define POLL_IDLE ((int64_t)20000000)      /* and at most */
-#define POLL_FAILED ((int64_t)200000000)   /* and after a failure, which may be costly to repeat */
-#define FILES_AGAIN ((int64_t)200000000)   /* ns until files that are in use are looked at again */
+#define POLL_BUSY ((int64_t)1000000)       /* ns between two polls while there are writes */
+#define POLL_IDLE ((int64_t)20000000)      /* the longest interval, when idle */
+#define POLL_FAILED ((int64_t)200000000)   /* after a failure, which may be costly to repeat */
+#define ADOPT_RETRY ((int64_t)200000000)   /* ns between attempts to replace obsolete segments */
 
 /* Apply the next frames, or the manifest if it has changed. Returns as transition, or VEL_END at
  * the end of the log. */
@@ -25,7 +25,7 @@ static vel_status step(vel_follower *f, uint64_t *target, vel_error *error) {
     vel_status status = tailer_poll(&f->tailer, error);
     if (!status) status = tailer_durable(&f->tailer, f->current, &durable, error);
     if (!status) status = frames_read(f, &c, durable, follower_limit(f, durable), error);
-    /* After the read: these frames may have been written after a catalog change. */
+    /* Check after the read: these frames may have been written after a catalog change. */
     if (transition_is_due(f)) return transition(f, target, error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
@@ -48,17 +48,18 @@ static vel_status catch_up(vel_follower *f, int64_t end, vel_error *error) {
     }
 }
 
-/* Let files go that compaction has replaced. One that is missing was replaced since: the manifest
- * that says so comes next. */
-static vel_status take_files(vel_follower *f, vel_error *error) {
+/* Replace the segments that compaction has made obsolete. A missing file is not an error: it has
+ * been compacted again, and the next manifest lists its replacement. */
+static vel_status adopt_segments(vel_follower *f, vel_error *error) {
     vel_status status = compacted_adopt(f, error);
-    if (status != VEL_BUSY) f->files_wait = false;
+    if (status != VEL_BUSY) f->adopt_pending = false;
     bool missing = status == VEL_E_IO && error->sys_errno == ENOENT;
     return status == VEL_BUSY || missing ? VEL_OK : status;
 }
 
-/* Log a failure once, and keep its text for health until a look succeeds. Requires: lock. */
-static void note_poll(vel_follower *f, vel_status status, const vel_error *error) {
+/* Log a failure once, and keep its text for the health check until a poll succeeds. Requires:
+ * lock. */
+static void record_result(vel_follower *f, vel_status status, const vel_error *error) {
     bool failed = status < 0 && status != VEL_E_CLOSED;
     const char *what = error->what[0] ? error->what : "out of memory";
     if (failed && !f->failure[0])
@@ -67,23 +68,23 @@ static void note_poll(vel_follower *f, vel_status status, const vel_error *error
 }
 
 /* Requires: lock. */
-static vel_status look(vel_follower *f, int64_t end, vel_error *error) {
+static vel_status poll_locked(vel_follower *f, int64_t end, vel_error *error) {
     vel_engine *e = f->e;
     vel_status status = engine_enter(e);
     if (status) return status;
     error_begin(error);
     status = catch_up(f, end, error);
-    if (!status && f->files_wait && clock_monotonic_ns() > f->files_after) {
-        f->files_after = clock_monotonic_ns() + FILES_AGAIN;
-        status = take_files(f, error);
+    if (!status && f->adopt_pending && clock_monotonic_ns() > f->adopt_at) {
+        f->adopt_at = clock_monotonic_ns() + ADOPT_RETRY;
+        status = adopt_segments(f, error);
     }
     if (!status && engine_next_expiry(e) <= clock_wall_ns()) {
         pthread_mutex_lock(&e->commit_lock);
         reap_follow(e, clock_wall_ns());
         pthread_mutex_unlock(&e->commit_lock);
     }
-    if (!status) atomic_set_release(&f->complete, clock_monotonic_ns());
-    note_poll(f, status, error);
+    if (!status) atomic_set_release(&f->caught_up_at, clock_monotonic_ns());
+    record_result(f, status, error);
     engine_leave(e);
     return status;
 }
@@ -94,7 +95,7 @@ vel_status follow_poll(vel_follower *f, int64_t ns, vel_error *error) {
         if (clock_monotonic_ns() > end) return VEL_BUSY;
         usleep(100);
     }
-    vel_status status = look(f, end, error);
+    vel_status status = poll_locked(f, end, error);
     pthread_mutex_unlock(&f->lock);
     return status;
 }
@@ -107,7 +108,7 @@ vel_status follow_run(vel_follower *f, int64_t ns) {
         uint64_t seq = atomic_get_relaxed(&e->log.seq);
         vel_status status = VEL_OK;
         if (!pthread_mutex_trylock(&f->lock)) {
-            status = look(f, end, &error);
+            status = poll_locked(f, end, &error);
             pthread_mutex_unlock(&f->lock);
         }
         if (f->reported != follow_catalog_changes(f)) {
@@ -116,7 +117,7 @@ vel_status follow_run(vel_follower *f, int64_t ns) {
         }
         if (status < 0 && status != VEL_E_CLOSED) usleep((useconds_t)(POLL_FAILED / 1000));
         if (clock_monotonic_ns() > end) {
-            buffers_trim();  /* opening has left some */
+            buffers_trim();  /* free the buffers left over from opening */
             return VEL_BUSY;
         }
         f->pause = seq != atomic_get_relaxed(&e->log.seq) ? 0 : 2 * f->pause;
@@ -132,7 +133,7 @@ uint64_t follow_catalog_changes(const vel_follower *f) {
 }
 
 int64_t follow_lag(const vel_follower *f) {
-    return clock_monotonic_ns() - atomic_get_acquire(&f->complete);
+    return clock_monotonic_ns() - atomic_get_acquire(&f->caught_up_at);
 }
 
 void follow_failure(vel_follower *f, char *out, size_t size) {

@@ -1,6 +1,6 @@
-/* follower.h: what the files of this layer share; follow.h says what it is for.
+/* follower.h: the state shared by the files of this layer. See follow.h for an overview.
  *
- * Threads: `lock`, unless a field says otherwise.
+ * Threads: `lock` guards all fields, unless stated otherwise.
  */
 #ifndef VEL_FOLLOWER_H
 #define VEL_FOLLOWER_H
@@ -14,31 +14,31 @@ struct vel_follower {
     follow_hold hold;         /* constant */
     pthread_mutex_t lock;
     vel_tailer tailer;
-    vel_segment *current;     /* where the next frame may come; the log's. NULL: not begun */
-    uint32_t done;            /* operations of that frame that are applied */
-    uint64_t torn_seq;        /* the frame at which opening has found a torn tail; 0: none */
-    vel_buffer window;        /* the frames that were read last */
-    vel_manifest manifest;    /* the one that was applied last */
+    vel_segment *current;     /* the segment being tailed, owned by the log; NULL: none yet */
+    uint32_t done;            /* operations of the next frame that are already applied */
+    uint64_t torn_seq;        /* the frame at which opening found a torn tail; 0: none */
+    vel_buffer window;        /* the most recently read frames */
+    vel_manifest manifest;    /* the most recently applied manifest */
     manifest_file manifest_file;  /* its file; closed: none was applied since opening */
-    bool diverged;            /* the directory has another history than the one applied; final */
-    bool syncs;               /* the owner's writes may be undone until they are on disk */
-    bool limited;             /* the last read has stopped before a frame that is not on disk */
-    int64_t syncs_checked_at;            /* when `syncs` was determined; ns */
-    uint64_t syncs_checked_id;        /* and the trail's known_id at that time */
-    bool files_wait;          /* the manifest may have other segments than the engine */
-    int64_t files_after;      /* when to look at them; ns */
+    bool diverged;            /* the directory's history differs from the applied one; sticky */
+    bool syncs;               /* the owner may roll back writes until they are durable */
+    bool limited;             /* the last read stopped before a frame that is not durable */
+    int64_t syncs_checked_at; /* when `syncs` was determined; ns */
+    uint64_t syncs_checked_id;  /* the tailer's known_id at that time */
+    bool adopt_pending;       /* the manifest's segments may differ from the engine's */
+    int64_t adopt_at;         /* when to try compacted_adopt next; ns */
     uint64_t catalog_changes; /* atomic: follow_catalog_changes */
-    uint64_t reported;        /* its value when follow_run returned last. Its thread's */
-    int64_t complete;         /* atomic: when all was applied last; ns */
-    int64_t pause;            /* of follow_run between two looks; ns. Its thread's */
-    char failure[VEL_WHAT_MAX]; /* why the last look did not apply all; "" when it did */
+    uint64_t reported;        /* its value when follow_run last returned; that thread only */
+    int64_t caught_up_at;     /* atomic: when the follower was last up to date; ns */
+    int64_t pause;            /* follow_run's interval between polls; ns; that thread only */
+    char failure[VEL_WHAT_MAX];  /* why the last poll did not apply everything, or "" */
 };
 
-/* Go on behind what the engine has. Requires: lock, or nobody else knows it. */
+/* Start tailing after the engine's last frame. Requires: lock, unless `f` is not shared yet. */
 void follower_begin(vel_follower *f);
-/* Note that this manifest is applied. Both arguments get the previous ones, to be freed. */
+/* Record this manifest as applied. Both arguments receive the previous ones, to be freed. */
 void follower_take_manifest(vel_follower *f, manifest_file *file, vel_manifest *m);
-/* The last frame that may be applied when the log is on disk up to `durable`. */
+/* The last frame that may be applied when the log is durable up to `durable`. */
 uint64_t follower_limit(vel_follower *f, uint64_t durable);
 /* Close the engine, and free it and the follower. */
 void follower_discard(vel_follower *f);

@@ -5,13 +5,13 @@
 #include "replay/replay.h"
 
 #define WINDOW_FIRST ((size_t)4 << 10)  /* bytes read when there may be nothing new */
-#define WINDOW ((size_t)64 << 10)       /* and when there is */
-/* A read is not atomic: it may see the length of a frame without all its other bytes, and even half
- * of that length. A frame is corrupt if this many reads fail. */
+#define WINDOW ((size_t)64 << 10)       /* bytes read after a read that found frames */
+/* A read is not atomic: it may see a frame's length without all its other bytes, or even a torn
+ * length. A frame is corrupt only if this many reads fail. */
 #define READS_MAX 3
 
-/* Move the cursor over the valid frames at the start of the window. Returns why the next frame is
- * not valid. */
+/* Advance the cursor over the valid frames at the start of the window. Returns why the next frame
+ * is not valid. */
 static const char *accept_frames(frame_cursor *c, const uint8_t *data, size_t size,
                                  uint64_t limit) {
     const char *why = "its sequence does not follow";
@@ -25,24 +25,25 @@ static const char *accept_frames(frame_cursor *c, const uint8_t *data, size_t si
     return why;
 }
 
-/* Read from the cursor's segment. Only a read that starts at a frame decides that it is missing or
- * corrupt: the end of a window says nothing about the log. VEL_BUSY: it is after the limit. */
+/* Read from the cursor's segment. Only a read that starts at a frame can show that the frame is
+ * missing or corrupt: the end of a window is not the end of the log. VEL_BUSY: the next frame is
+ * beyond the limit. */
 static vel_status read_window(vel_buffer *window, frame_cursor *c, uint64_t limit,
                               vel_error *error) {
-    size_t wanted = c->size ? WINDOW : WINDOW_FIRST, got;
+    size_t read_size = c->size ? WINDOW : WINDOW_FIRST, got;
     c->size = 0;
     if (window->capacity > 4 * WINDOW) buffer_free(window);
     for (int failures = 0;;) {
-        vel_status status = buffer_reserve(window, wanted);
-        if (!status) status = segment_read(c->segment, c->at, window->data, wanted, &got, error);
+        vel_status status = buffer_reserve(window, read_size);
+        if (!status) status = segment_read(c->segment, c->at, window->data, read_size, &got, error);
         if (status) return status;
         const char *why = accept_frames(c, window->data, got, limit);
         if (c->size) return VEL_OK;
         uint32_t length = got < sizeof length ? 0 : load_u32(window->data);
         if (!length) return VEL_END;
         if (c->seq >= limit) return VEL_BUSY;
-        if (got == wanted && length > wanted && length <= SEGMENT_SIZE_MAX)
-            wanted = length;
+        if (got == read_size && length > read_size && length <= SEGMENT_SIZE_MAX)
+            read_size = length;
         else if (++failures == READS_MAX)
             return vel_fail(error, VEL_E_CORRUPT, 0, c->segment->path, c->at, "damage: %s", why);
     }
@@ -66,7 +67,7 @@ vel_status frames_read(vel_follower *f, frame_cursor *c, uint64_t durable, uint6
     }
 }
 
-/* Move the next segment of the trail to the log. Requires commit_lock. */
+/* Move the tailer's next segment to the log. Requires commit_lock. */
 static vel_status enter_segment(vel_follower *f) {
     engine_requires_lock(f->e);
     vel_log *log = &f->e->log;

@@ -1,4 +1,4 @@
-/* frames.h: reads and checks the frames after those that a follower has applied, and applies them.
+/* frames.h: reads, validates and applies the frames that a read-only follower has not applied yet.
  *
  * Reading changes nothing in the engine, so a cursor can also check that frames are intact before
  * the first of them is applied.
@@ -12,8 +12,8 @@
 
 typedef struct {
     vel_segment *segment;     /* NULL: the next frame begins a segment */
-    uint32_t entered;         /* segments of the trail that it has entered */
-    uint64_t at, seq;         /* offset after the last frame that was read, and its sequence */
+    uint32_t entered;         /* how many of the tailer's segments it has entered */
+    uint64_t at, seq;         /* offset after the last frame read, and its sequence number */
     size_t size;              /* bytes of the frames in the follower's window; they end at `at` */
 } frame_cursor;
 
@@ -27,7 +27,7 @@ VEL_INLINE frame_cursor frames_begin(const vel_follower *f) {
  * Requires: tailer_poll was called after the frames up to `durable` had been synced. */
 vel_status frames_read(vel_follower *f, frame_cursor *c, uint64_t durable, uint64_t limit,
                        vel_error *error);
-/* Apply the frames that were read last. Requires commit_lock, and that all earlier ones are
+/* Apply the most recently read frames. Requires commit_lock, and that all earlier frames are
  * applied. */
 vel_status frames_apply(vel_follower *f, frame_cursor *c, vel_error *error);
 

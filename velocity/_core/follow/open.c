@@ -1,4 +1,4 @@
-/* open.c: opens and frees a follower. See follow.h. */
+/* open.c: opens and frees a read-only follower. See follow.h. */
 #include "follow/follower.h"
 
 #include "lifecycle/lifecycle.h"
@@ -6,14 +6,14 @@
 
 #include <unistd.h>
 
-#define SAME_FAILURES 3                     /* then it is damage, and not the owner's work */
-#define BETWEEN_TRIES 2000                  /* us */
-#define CACHE_USUAL ((uint64_t)100 << 20)   /* bytes: what the cache's own tables are made for */
-#define CACHE_WITHOUT_END ((uint64_t)1 << 60)
-#define SYNC_WAIT ((int64_t)5000000000)     /* ns that opening waits for the owner's disk */
-#define SYNC_ASKED ((int64_t)50000000)      /* ns between two looks at who owns the directory */
+#define SAME_FAILURES 3                     /* in a row: corruption, not a race with the owner */
+#define RETRY_DELAY 2000                    /* us */
+#define CACHE_DEFAULT ((uint64_t)100 << 20) /* bytes: used to size the cache's own tables */
+#define CACHE_UNLIMITED ((uint64_t)1 << 60)
+#define SYNC_WAIT ((int64_t)5000000000)     /* ns that opening waits for the owner's sync */
+#define OWNER_RECHECK ((int64_t)50000000)   /* ns between two checks of the directory's owner */
 
-/* Tells whether a directory had an owner at any time while it was being opened. */
+/* Detects whether a directory had an owner at any time while it was being opened. */
 typedef struct {
     vel_directory in;
     manifest_file manifest;
@@ -33,7 +33,7 @@ static void probe_begin(owner_probe *p, const char *path) {
     p->owned = is_owned(&p->in);
 }
 
-/* An owner that came and went in between has replaced the manifest. */
+/* An owner that opened and closed the directory in between has replaced the manifest. */
 static bool probe_end(owner_probe *p) {
     if (p->in.fd < 0) return false;
     bool obsolete = p->manifest.fd >= 0 && !manifest_is_current(&p->in, &p->manifest);
@@ -43,32 +43,32 @@ static bool probe_end(owner_probe *p) {
     return owned;
 }
 
-/* Open an engine that only reads. Beside an owner files come and go, and its last frame is being
- * written. So it retries after a failure, until the same failure repeats. Returns as engine_open
- * does. */
-static vel_status open_beside(const vel_options *options, vel_engine **out, vel_error *error) {
+/* Open a read-only engine. A running owner creates and removes files, and its last frame may be
+ * incomplete. So retry after a failure, until the same failure repeats. Returns as engine_open. */
+static vel_status open_retrying(const vel_options *options, vel_engine **out, vel_error *error) {
     vel_error last = {0};
     for (int same = 0;;) {
         owner_probe probe;
         probe_begin(&probe, options->data_dir);
         vel_status status = engine_open(options, out, error);
         bool owned = probe_end(&probe);
-        if (!status && owned) (*out)->torn_bytes = 0;  /* it was being written */
+        if (!status && owned) (*out)->torn_bytes = 0;  /* not torn, but still being written */
         if (!owned || (status != VEL_E_CORRUPT && status != VEL_E_IO)) return status;
         bool repeats = last.offset == error->offset && !strcmp(last.what, error->what) &&
                        !strcmp(last.path, error->path);
         same = repeats ? same + 1 : 1;
         if (same == SAME_FAILURES) return status;
         last = *error;
-        usleep(BETWEEN_TRIES);
+        usleep(RETRY_DELAY);
     }
 }
 
-/* A new owner begins a new segment. One that holds frames back may have exited. */
+/* Check the owner's mode again after a new segment, which a new owner begins, and periodically
+ * while frames are held back, because the owner may have exited. */
 uint64_t follower_limit(vel_follower *f, uint64_t durable) {
     int64_t now = clock_monotonic_ns();
     if (f->syncs_checked_id != f->tailer.known_id ||
-        (f->limited && now - f->syncs_checked_at > SYNC_ASKED)) {
+        (f->limited && now - f->syncs_checked_at > OWNER_RECHECK)) {
         f->syncs = lock_owner_syncs(f->e->directory);
         f->syncs_checked_at = now;
         f->syncs_checked_id = f->tailer.known_id;
@@ -76,7 +76,7 @@ uint64_t follower_limit(vel_follower *f, uint64_t durable) {
     return f->syncs ? durable : UINT64_MAX;
 }
 
-/* An owner notes there what it has recovered and synced; 0 if the manifest cannot be read. */
+/* An owner records in the manifest how far it has recovered and synced. 0 if it is unreadable. */
 static uint64_t durable_in_manifest(const vel_follower *f) {
     vel_manifest m;
     uint64_t durable = manifest_load(f->e->directory, &m, NULL) ? 0 : m.durable_seq;
@@ -84,7 +84,7 @@ static uint64_t durable_in_manifest(const vel_follower *f) {
     return durable;
 }
 
-/* What opening has read may be undone until the owner's disk has it. */
+/* Wait until the frames read at open are durable: until then the owner may roll them back. */
 static vel_status wait_synced(vel_follower *f, vel_error *error) {
     int64_t end = clock_monotonic_ns() + SYNC_WAIT;
     while (f->current && lock_owner_syncs(f->e->directory)) {
@@ -94,7 +94,7 @@ static vel_status wait_synced(vel_follower *f, vel_error *error) {
         if (status || durable >= f->e->log.seq || durable_in_manifest(f) >= f->e->log.seq)
             return status;
         if (clock_monotonic_ns() > end) return VEL_BUSY;
-        usleep(BETWEEN_TRIES);
+        usleep(RETRY_DELAY);
     }
     return VEL_OK;
 }
@@ -116,8 +116,8 @@ void follower_take_manifest(vel_follower *f, manifest_file *file, vel_manifest *
     f->manifest = *m;
     *file = old_file;
     *m = old;
-    f->files_wait = f->manifest.next_address != 0;  /* older versions give documents new places */
-    f->files_after = 0;
+    f->adopt_pending = f->manifest.next_address != 0;  /* older releases change log addresses */
+    f->adopt_at = 0;
 }
 
 void follower_discard(vel_follower *f) {
@@ -128,23 +128,23 @@ void follower_discard(vel_follower *f) {
 
 vel_status follow_open(const vel_options *options, follow_hold hold, vel_follower **out,
                        vel_error *error) {
-    vel_options wanted = *options;
+    vel_options effective = *options;
     vel_follower *f = calloc(1, sizeof *f);
     if (!f) return VEL_E_NOMEM;
-    wanted.read_only = wanted.existing = true;
-    wanted.sync_writes = false;
-    if (!wanted.cache_size) wanted.cache_size = CACHE_USUAL;
+    effective.read_only = effective.existing = true;
+    effective.sync_writes = false;
+    if (!effective.cache_size) effective.cache_size = CACHE_DEFAULT;
     f->tailer.headerless = f->manifest_file.fd = -1;
     f->hold = hold;
-    vel_status status = open_beside(&wanted, &f->e, error);
+    vel_status status = open_retrying(&effective, &f->e, error);
     if (status) {
         free(f);
         return status;
     }
-    if (!options->cache_size) f->e->cache.budget = CACHE_WITHOUT_END;
+    if (!options->cache_size) f->e->cache.budget = CACHE_UNLIMITED;
     pthread_mutex_init(&f->lock, NULL);
     follower_begin(f);
-    f->complete = clock_monotonic_ns();
+    f->caught_up_at = clock_monotonic_ns();
     if (f->e->torn_text[0]) f->torn_seq = f->e->log.seq + 1;
     status = wait_synced(f, error);
     if (status) follower_discard(f);

@@ -15,20 +15,20 @@
 
 typedef struct {
     vel_follower *f;
-    vel_engine *e, *aside;
-    vel_segment **after;      /* e's own, in the order of those aside */
-    bool *came;               /* whether each was not in e's list */
-    vel_segment **before;     /* e's list as it was; those that stay are NULL */
+    vel_engine *e, *fresh;
+    vel_segment **after;      /* e's new segments, in the fresh engine's order */
+    bool *is_new;             /* whether each was not in e's list */
+    vel_segment **before;     /* e's old list; segments that stay are set to NULL */
     uint32_t before_count;
-    uint64_t end;             /* behind all locations of e's documents */
+    uint64_t end;             /* above the log addresses of all of e's documents */
     vel_buffer operation;     /* being applied */
     vel_error *error;
 } resync_state;
 
 /* --- segments --------------------------------------------------------------------------------- */
 
-/* A segment of the engine aside, for the log that is in use. Its file is taken over, because the
- * name may be gone. */
+/* Copy a segment of the fresh engine for the log in use. The file descriptor is duplicated, because
+ * the file may already be unlinked. */
 static vel_status copy_segment(vel_log *log, vel_segment *from, vel_segment **out,
                                vel_error *error) {
     vel_segment *s = malloc(sizeof *s);
@@ -70,32 +70,32 @@ static vel_segment *find_before(resync_state *x, const vel_segment *s) {
     return NULL;
 }
 
-/* Have the segments that the engine aside has. Requires commit_lock. */
-static vel_status take_segments(resync_state *x) {
+/* Fill x->after with e's counterpart of each segment of the fresh engine. Requires commit_lock. */
+static vel_status copy_segments(resync_state *x) {
     engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
-    const vel_log *from = &x->aside->log;
+    const vel_log *from = &x->fresh->log;
     vel_status status = VEL_OK;
     x->before = malloc((log->count + 1) * sizeof *x->before);
     x->after = calloc(from->count + (size_t)1, sizeof *x->after);
-    x->came = calloc(from->count + (size_t)1, sizeof *x->came);
-    if (!x->before || !x->after || !x->came) return VEL_E_NOMEM;
+    x->is_new = calloc(from->count + (size_t)1, sizeof *x->is_new);
+    if (!x->before || !x->after || !x->is_new) return VEL_E_NOMEM;
     x->before_count = log->count;
     if (log->count) memcpy(x->before, log->list, log->count * sizeof *x->before);
     for (uint32_t i = 0; i < from->count && !status; i++) {
         x->after[i] = find_before(x, from->list[i]);
-        x->came[i] = !x->after[i];
-        if (x->came[i]) status = copy_segment(log, from->list[i], &x->after[i], x->error);
+        x->is_new[i] = !x->after[i];
+        if (x->is_new[i]) status = copy_segment(log, from->list[i], &x->after[i], x->error);
     }
     return status;
 }
 
-/* While documents change, those until now are found in the segments until now, and those that come
- * in the others: they are behind all that the log had. Requires commit_lock. */
-static vel_status find_both(resync_state *x) {
+/* Install a segment map for the time in which documents change: old addresses resolve to the old
+ * segments, and new addresses, which are above all old ones, to the new. Requires commit_lock. */
+static vel_status map_old_and_new(resync_state *x) {
     engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
-    uint32_t count = 0, after_count = x->aside->log.count;
+    uint32_t count = 0, after_count = x->fresh->log.count;
     uint64_t end = x->end;
     log_item *items = malloc((log->count + (size_t)after_count + 1) * sizeof *items);
     if (!items) return VEL_E_NOMEM;
@@ -103,7 +103,7 @@ static vel_status find_both(resync_state *x) {
         items[count] = (log_item){log->list[count]->first, log->list[count]};
     for (uint32_t i = 0; i < after_count; i++) {
         vel_segment *s = x->after[i];
-        if (!x->came[i] || (i + 1 < after_count && x->after[i + 1]->first <= end)) continue;
+        if (!x->is_new[i] || (i + 1 < after_count && x->after[i + 1]->first <= end)) continue;
         items[count++] = (log_item){s->first > end ? s->first : end, s};
     }
     vel_status status = log_map_items(log, items, count);
@@ -111,11 +111,11 @@ static vel_status find_both(resync_state *x) {
     return status;
 }
 
-/* Find everything in the segments that the engine aside has. Requires commit_lock, and epoch_wait
- * since the documents changed. */
-static vel_status list_segments(resync_state *x) {
+/* Make the fresh engine's segment list the only one. Requires commit_lock, and an epoch_wait since
+ * the documents changed. */
+static vel_status install_segments(resync_state *x) {
     engine_requires_lock(x->e);
-    const vel_log *from = &x->aside->log;
+    const vel_log *from = &x->fresh->log;
     for (uint32_t i = 0; i < from->count; i++) {
         const vel_segment *s = from->list[i];
         vel_segment *own = x->after[i];
@@ -130,19 +130,19 @@ static vel_status list_segments(resync_state *x) {
     return log_set_segments(&x->e->log, x->after, from->count);
 }
 
-/* After a failure: documents that have come stay, so those segments are needed until the log is
- * closed. Requires commit_lock. */
+/* After a failure, the documents that were already added remain, so their segments must stay open
+ * until the log is closed. Requires commit_lock. */
 static void keep_segments(resync_state *x) {
     engine_requires_lock(x->e);
     vel_log *log = &x->e->log;
-    for (uint32_t i = 0; x->came && i < x->aside->log.count; i++) {
-        if (!x->came[i] || !x->after[i]) continue;
+    for (uint32_t i = 0; x->is_new && i < x->fresh->log.count; i++) {
+        if (!x->is_new[i] || !x->after[i]) continue;
         x->after[i]->next_obsolete = log->obsolete;
         log->obsolete = x->after[i];
     }
 }
 
-/* Free the segments that are in the log no more. */
+/* Free the segments that are no longer in the log. */
 static void free_segments(resync_state *x) {
     pthread_mutex_lock(&x->e->commit_lock);
     vel_log_map *maps = log_take_old_maps(&x->e->log);
@@ -155,8 +155,8 @@ static void free_segments(resync_state *x) {
 
 /* --- documents -------------------------------------------------------------------------------- */
 
-/* The places of all documents in order, each with its block's header. */
-static vel_status list_places(vel_engine *e, vel_collection *c, vel_buffer *out) {
+/* List the log addresses of all documents in ascending order, each with its block header. */
+static vel_status list_addresses(vel_engine *e, vel_collection *c, vel_buffer *out) {
     uint64_t slots[TABLE_WALK_MIN], cursor = 0;
     bool done = false;
     vel_status status = partitions_fault_in_all(e, c, NULL);
@@ -178,8 +178,8 @@ static vel_status list_places(vel_engine *e, vel_collection *c, vel_buffer *out)
     return status;
 }
 
-/* Keep of both lists what the other has not. */
-static void leave_differences(vel_buffer *a, vel_buffer *b) {
+/* Remove from both sorted lists the items that they have in common. */
+static void keep_differences(vel_buffer *a, vel_buffer *b) {
     radix_item *x = (radix_item *)(void *)a->data, *y = (radix_item *)(void *)b->data;
     size_t x_count = a->size / sizeof *x, y_count = b->size / sizeof *y, i = 0, j = 0;
     a->size = b->size = 0;
@@ -198,7 +198,7 @@ static void leave_differences(vel_buffer *a, vel_buffer *b) {
     }
 }
 
-/* Read the put that a header names, from whichever engine it is of. */
+/* Read the put that a block header of engine `of` points to. */
 static vel_status load_put(resync_state *x, vel_engine *of, uint64_t header, segment_op *op) {
     size_t at;
     x->operation.size = 0;
@@ -214,14 +214,14 @@ static vel_status apply(resync_state *x, uint64_t address, const segment_op *op)
     return status;
 }
 
-static vel_status fault_in(resync_state *x, uint64_t header) {
+static vel_status put_document(resync_state *x, uint64_t header) {
     segment_op op;
-    vel_status status = load_put(x, x->aside, header, &op);
+    vel_status status = load_put(x, x->fresh, header, &op);
     return status ? status : apply(x, header & BLOCK_ADDRESS, &op);
 }
 
-/* Remove a document, unless another has taken its place. */
-static vel_status take_away(resync_state *x, const vel_collection *c, uint64_t header) {
+/* Remove a document, unless a newer version has replaced it. */
+static vel_status remove_document(resync_state *x, const vel_collection *c, uint64_t header) {
     segment_op op;
     vel_status status = load_put(x, x->e, header, &op);
     if (status) return status;
@@ -231,36 +231,36 @@ static vel_status take_away(resync_state *x, const vel_collection *c, uint64_t h
     return apply(x, 0, &op);
 }
 
-/* What is to change in a collection: items of documents that go, and of those that come. */
+/* The changes to one collection: radix_items of the records to remove and to add. */
 typedef struct {
     vel_collection *c;
-    vel_buffer gone, come;
+    vel_buffer removed, added;
 } difference;
 
 /* Requires commit_lock. */
 static vel_status find_difference(resync_state *x, vel_collection *c, difference *d) {
     engine_requires_lock(x->e);
-    vel_collection *with = catalog_by_id(x->aside, c->id);
+    vel_collection *with = catalog_by_id(x->fresh, c->id);
     d->c = c;
-    vel_status status = list_places(x->e, c, &d->gone);
-    size_t count = d->gone.size / sizeof(radix_item);
-    const radix_item *places = (const radix_item *)(const void *)d->gone.data;
-    if (count && places[count - 1].key >= x->end) x->end = places[count - 1].key + 1;
-    if (!status && with) status = list_places(x->aside, with, &d->come);
-    if (!status) leave_differences(&d->gone, &d->come);
+    vel_status status = list_addresses(x->e, c, &d->removed);
+    size_t count = d->removed.size / sizeof(radix_item);
+    const radix_item *addresses = (const radix_item *)(const void *)d->removed.data;
+    if (count && addresses[count - 1].key >= x->end) x->end = addresses[count - 1].key + 1;
+    if (!status && with) status = list_addresses(x->fresh, with, &d->added);
+    if (!status) keep_differences(&d->removed, &d->added);
     return status;
 }
 
 /* Requires commit_lock. */
-static vel_status make_difference(resync_state *x, const difference *d) {
+static vel_status apply_difference(resync_state *x, const difference *d) {
     engine_requires_lock(x->e);
-    const radix_item *items = (const radix_item *)(const void *)d->come.data;
+    const radix_item *items = (const radix_item *)(const void *)d->added.data;
     vel_status status = VEL_OK;
-    for (size_t i = 0; !status && i < d->come.size / sizeof *items; i++)
-        status = fault_in(x, items[i].value);
-    items = (const radix_item *)(const void *)d->gone.data;
-    for (size_t i = 0; !status && i < d->gone.size / sizeof *items; i++)
-        status = take_away(x, d->c, items[i].value);
+    for (size_t i = 0; !status && i < d->added.size / sizeof *items; i++)
+        status = put_document(x, items[i].value);
+    items = (const radix_item *)(const void *)d->removed.data;
+    for (size_t i = 0; !status && i < d->removed.size / sizeof *items; i++)
+        status = remove_document(x, d->c, items[i].value);
     return status;
 }
 
@@ -272,30 +272,30 @@ static vel_status change_documents(resync_state *x) {
     vel_status status = all ? VEL_OK : VEL_E_NOMEM;
     for (uint32_t i = 0; i < e->alive_count && !status; i++)
         status = find_difference(x, e->alive[i], &all[i]);
-    if (!status) status = find_both(x);
+    if (!status) status = map_old_and_new(x);
     int held = x->f->hold(-1);
-    for (uint32_t i = 0; i < e->alive_count && !status; i++) status = make_difference(x, &all[i]);
+    for (uint32_t i = 0; i < e->alive_count && !status; i++) status = apply_difference(x, &all[i]);
     (void)x->f->hold(held);
     for (uint32_t i = 0; all && i < e->alive_count; i++) {
-        buffer_free(&all[i].gone);
-        buffer_free(&all[i].come);
+        buffer_free(&all[i].removed);
+        buffer_free(&all[i].added);
     }
     free(all);
     return status;
 }
 
-/* --- all of it -------------------------------------------------------------------------------- */
+/* --- the resync ------------------------------------------------------------------------------- */
 
-/* The collections of the engine aside, with all their field names. Requires commit_lock. */
-static vel_status take_collections(resync_state *x, vel_buffer *dropped) {
+/* Copy the fresh engine's collections, with all their field names. Requires commit_lock. */
+static vel_status copy_collections(resync_state *x, vel_buffer *dropped) {
     engine_requires_lock(x->e);
-    vel_engine *aside = x->aside;
-    vel_manifest m = {.next_collection_id = aside->next_collection_id};
+    vel_engine *fresh = x->fresh;
+    vel_manifest m = {.next_collection_id = fresh->next_collection_id};
     vel_status status = VEL_OK;
-    m.collections = calloc(aside->alive_count + 1, sizeof *m.collections);
+    m.collections = calloc(fresh->alive_count + 1, sizeof *m.collections);
     if (!m.collections) return VEL_E_NOMEM;
-    for (uint32_t i = 0; i < aside->alive_count && !status; i++) {
-        const vel_collection *c = aside->alive[i];
+    for (uint32_t i = 0; i < fresh->alive_count && !status; i++) {
+        const vel_collection *c = fresh->alive[i];
         vel_buffer names = {0};
         status = names_write(c->names, 1, names_count(c->names), &names);
         m.collections[m.collection_count++] = (manifest_collection){
@@ -309,7 +309,7 @@ static vel_status take_collections(resync_state *x, vel_buffer *dropped) {
     return status;
 }
 
-/* The directory that is open, wherever it is by now. */
+/* A path to the open directory, even if it has been renamed (on Linux). */
 static void open_path(const vel_directory *in, char *out, size_t size) {
 #ifdef __linux__
     snprintf(out, size, "/proc/self/fd/%d", in->fd);
@@ -321,31 +321,31 @@ static void open_path(const vel_directory *in, char *out, size_t size) {
 static vel_status change_all(resync_state *x) {
     vel_engine *e = x->e;
     vel_buffer dropped = {0};
-    pthread_mutex_lock(&x->aside->commit_lock);
+    pthread_mutex_lock(&x->fresh->commit_lock);
     pthread_mutex_lock(&e->commit_lock);
-    vel_status status = take_collections(x, &dropped);
-    if (!status) status = take_segments(x);
+    vel_status status = copy_collections(x, &dropped);
+    if (!status) status = copy_segments(x);
     if (!status) status = change_documents(x);
     pthread_mutex_unlock(&e->commit_lock);
     collections_clear(e, &dropped);  /* while their segments are in the log */
     if (!status) epoch_wait();
     pthread_mutex_lock(&e->commit_lock);
-    if (!status && !(status = list_segments(x))) {
-        atomic_set_release(&e->log.seq, x->aside->log.seq);
-        atomic_set_release(&e->log.durable_seq, x->aside->log.seq);
-        e->stamps.last = x->aside->stamps.last;
+    if (!status && !(status = install_segments(x))) {
+        atomic_set_release(&e->log.seq, x->fresh->log.seq);
+        atomic_set_release(&e->log.durable_seq, x->fresh->log.seq);
+        e->stamps.last = x->fresh->stamps.last;
     }
     if (status) keep_segments(x);
     epoch_collect(&e->limbo, &e->slab);
     pthread_mutex_unlock(&e->commit_lock);
-    pthread_mutex_unlock(&x->aside->commit_lock);
+    pthread_mutex_unlock(&x->fresh->commit_lock);
     if (!status) free_segments(x);
     changes_wake(e);
     return status;
 }
 
-/* Open the directory a second time, in a state that existed. */
-static vel_status open_aside(const vel_follower *f, vel_follower **out, uint64_t *target,
+/* Open the directory a second time, in a consistent state. */
+static vel_status open_fresh(const vel_follower *f, vel_follower **out, uint64_t *target,
                              vel_error *error) {
     char path[VEL_PATH_MAX];
     vel_options options = f->e->options;
@@ -354,7 +354,8 @@ static vel_status open_aside(const vel_follower *f, vel_follower **out, uint64_t
     vel_status status = follow_open(&options, f->hold, out, error);
     if (status) return status;
     vel_engine *e = (*out)->e;
-    for (uint32_t i = 0; i < e->alive_count && !status; i++)  /* no indexes; this ends opening */
+    /* Creating the (empty) set of indexes completes the open. */
+    for (uint32_t i = 0; i < e->alive_count && !status; i++)
         status = index_create_all(e, e->alive[i], NULL, 0, error);
     if (!status) status = transition(*out, target, error);
     if (!status && !(*out)->manifest.next_address)
@@ -366,21 +367,21 @@ static vel_status open_aside(const vel_follower *f, vel_follower **out, uint64_t
 }
 
 vel_status resync(vel_follower *f, uint64_t *target, vel_error *error) {
-    vel_follower *aside;
-    vel_status status = open_aside(f, &aside, target, error);
+    vel_follower *fresh;
+    vel_status status = open_fresh(f, &fresh, target, error);
     if (status) return status > 0 ? VEL_BUSY : status;
-    resync_state x = {.f = f, .e = f->e, .aside = aside->e, .error = error};
+    resync_state x = {.f = f, .e = f->e, .fresh = fresh->e, .error = error};
     if (f->current) x.end = log_address(f->current, f->current->tail);
     status = change_all(&x);
     if (!status) {
         follower_begin(f);
-        follower_take_manifest(f, &aside->manifest_file, &aside->manifest);
-        f->torn_seq = aside->torn_seq;
+        follower_take_manifest(f, &fresh->manifest_file, &fresh->manifest);
+        f->torn_seq = fresh->torn_seq;
     }
-    follower_discard(aside);
+    follower_discard(fresh);
     buffer_free(&x.operation);
     free(x.after);
-    free(x.came);
+    free(x.is_new);
     free(x.before);
     return status;
 }

@@ -1,8 +1,8 @@
-/* resync.h: brings a follower to the present state when it cannot go on from the state that it has.
+/* resync.h: brings a read-only follower up to date when it cannot continue from its current state.
  *
- * It opens the directory a second time. Then it changes all that differs in the engine that is in
- * use, as one batch. So the handles, indexes and readers of that engine stay as they are. No
- * program can read meanwhile, because it would see documents of two states.
+ * It opens the directory a second time, as a fresh engine, and applies the differences to the
+ * engine in use as one batch. The handles, indexes and readers of that engine therefore stay valid.
+ * The application's reads are blocked meanwhile, because they would see a mix of two states.
  */
 #ifndef VEL_RESYNC_H
 #define VEL_RESYNC_H

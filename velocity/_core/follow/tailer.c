@@ -20,15 +20,15 @@ static void forget_headerless(vel_tailer *t) {
 
 void tailer_close(vel_tailer *t) {
     forget_headerless(t);
-    for (uint32_t i = 0; i < t->count; i++) segment_free(t->ahead[i]);
-    free(t->ahead);
-    t->ahead = NULL;
+    for (uint32_t i = 0; i < t->count; i++) segment_free(t->unread[i]);
+    free(t->unread);
+    t->unread = NULL;
     t->count = t->capacity = 0;
 }
 
 vel_segment *tailer_take(vel_tailer *t) {
-    vel_segment *s = t->ahead[0];
-    memmove(t->ahead, t->ahead + 1, --t->count * sizeof *t->ahead);
+    vel_segment *s = t->unread[0];
+    memmove(t->unread, t->unread + 1, --t->count * sizeof *t->unread);
     return s;
 }
 
@@ -41,7 +41,7 @@ static bool header_load(int fd, const char *path, segment_header *h) {
 }
 
 static vel_status add(vel_tailer *t, int fd, const segment_header *h) {
-    if (array_reserve(t->ahead, t->count, t->capacity, 1, 8)) return VEL_E_NOMEM;
+    if (array_reserve(t->unread, t->count, t->capacity, 1, 8)) return VEL_E_NOMEM;
     vel_segment *s = calloc(1, sizeof *s);
     if (!s) return VEL_E_NOMEM;
     s->fd = fd;
@@ -53,15 +53,15 @@ static vel_status add(vel_tailer *t, int fd, const segment_header *h) {
     s->base_seq = h->base_seq;
     s->last_seq = h->base_seq - 1;
     s->tail = s->synced = s->allocated = SEGMENT_HEADER_SIZE;
-    s->sealed = s->on_disk = true;  /* nothing is written here */
+    s->sealed = s->on_disk = true;  /* a follower never writes to it */
     segment_name(s->path, sizeof s->path, t->log->directory, s->id, "seg");
-    t->ahead[t->count++] = s;
+    t->unread[t->count++] = s;
     return VEL_OK;
 }
 
-/* Take up a file whose header has come. *fd is -1 when it has been taken. */
-static vel_status meet(vel_tailer *t, int *fd, const segment_header *h) {
-    if (h->kind != SEGMENT_LOG) return VEL_OK;  /* the id of an abandoned one may be used again */
+/* Handle a file whose header is complete. Sets *fd to -1 if the tailer takes ownership of it. */
+static vel_status accept_segment(vel_tailer *t, int *fd, const segment_header *h) {
+    if (h->kind != SEGMENT_LOG) return VEL_OK;  /* an abandoned output's id may be reused */
     bool left_over = h->id <= t->old_id && h->base_seq <= t->log->seq;
     if (!left_over) {
         if (add(t, *fd, h)) return VEL_E_NOMEM;
@@ -76,7 +76,7 @@ static vel_status poll_headerless(vel_tailer *t) {
     segment_header h;
     segment_name(path, sizeof path, t->log->directory, t->headerless_id, "seg");
     if (!header_load(t->headerless, path, &h)) return VEL_OK;
-    vel_status status = meet(t, &t->headerless, &h);
+    vel_status status = accept_segment(t, &t->headerless, &h);
     if (!status) forget_headerless(t);
     return status;
 }
@@ -118,10 +118,10 @@ vel_status tailer_poll(vel_tailer *t, vel_error *error) {
         uint64_t id = load_u64(ids.data + at);
         segment_name(path, sizeof path, t->log->directory, id, "seg");
         if (file_open(t->log->directory, path, O_RDONLY, &fd, error)) {
-            if (error->sys_errno == ENOENT) continue;  /* compaction was quicker */
+            if (error->sys_errno == ENOENT) continue;  /* compaction has already removed it */
             status = error->status;
         } else if (header_load(fd, path, &h)) {
-            status = meet(t, &fd, &h);
+            status = accept_segment(t, &fd, &h);
         } else {
             forget_headerless(t);
             t->headerless = fd;
@@ -131,17 +131,17 @@ vel_status tailer_poll(vel_tailer *t, vel_error *error) {
         file_close(fd);
     }
     buffer_free(&ids);
-    if (status) t->version = (file_version){0};  /* list it again */
+    if (status) t->version = (file_version){0};  /* list the directory again */
     return status;
 }
 
-/* A sync notes its sequence in the segment that was the newest when it began. Segments that were
- * begun during the sync have an older one. */
+/* A sync stores its watermark in the segment that was the newest when the sync began. Segments
+ * begun during the sync have an older watermark. */
 vel_status tailer_durable(const vel_tailer *t, vel_segment *current, uint64_t *out,
                           vel_error *error) {
     *out = 0;
     for (uint32_t i = t->count + 1; i-- > 0;) {
-        vel_segment *s = i ? t->ahead[i - 1] : current;
+        vel_segment *s = i ? t->unread[i - 1] : current;
         uint8_t bytes[SEGMENT_HEADER_SIZE];
         segment_header h;
         const char *why = "the file ends inside it";

@@ -1,8 +1,8 @@
-/* tailer.h: finds the segments that the owner of a directory begins after the one that the follower
- * reads.
+/* tailer.h: discovers the segments that the owner begins after the one that a read-only follower is
+ * reading.
  *
- * It opens them as soon as it sees them. So the follower can read them to their end, even if
- * compaction removes their files before their turn comes.
+ * It opens them as soon as they appear, so the follower can read them to the end even if compaction
+ * removes their files first.
  *
  * Threads: requires the follower's lock.
  */
@@ -14,28 +14,27 @@
 
 typedef struct {
     vel_log *log;
-    vel_segment **ahead;      /* begun and not yet read, oldest first; owned */
+    vel_segment **unread;     /* begun and not yet read, oldest first; owned */
     uint32_t count, capacity;
-    uint64_t known_id;        /* segments up to it are in the log, or of no interest */
-    uint64_t old_id;          /* some up to it may be left over from a compaction */
-    int headerless;               /* the newest file, while it has no header; -1: none */
+    uint64_t known_id;        /* segments up to this id are in the log, or irrelevant */
+    uint64_t old_id;          /* some up to this id may be left over from a compaction */
+    int headerless;           /* descriptor of the newest file, if headerless; -1: none */
     uint64_t headerless_id;
-    file_version version;           /* of the directory */
+    file_version version;     /* of the directory */
 } vel_tailer;
 
-/* Begin behind the last segment of the log. */
+/* Start after the last segment of the log. */
 void tailer_open(vel_tailer *t, vel_log *log);
 void tailer_close(vel_tailer *t);
-/* Find what was begun since. Returns VEL_OK or VEL_E_*. */
+/* Discover the segments begun since the last poll. Returns VEL_OK or VEL_E_*. */
 vel_status tailer_poll(vel_tailer *t, vel_error *error);
-/* A segment that comes later, 0: the next; NULL: it was not begun. Owned by the trail until it is
- * taken. */
+/* The i-th unread segment, from 0; NULL if there is none. The tailer owns it until tailer_take. */
 VEL_INLINE vel_segment *tailer_at(const vel_tailer *t, uint32_t i) {
-    return i < t->count ? t->ahead[i] : NULL;
+    return i < t->count ? t->unread[i] : NULL;
 }
 vel_segment *tailer_take(vel_tailer *t);
-/* The sequence up to which the log is on disk, according to the headers of `current` (may be NULL)
- * and the segments after it. Returns VEL_OK or VEL_E_*. */
+/* The log's durable sequence number, according to the watermarks in the headers of `current` (may
+ * be NULL) and the segments after it. Returns VEL_OK or VEL_E_*. */
 vel_status tailer_durable(const vel_tailer *t, vel_segment *current, uint64_t *out,
                           vel_error *error);
 

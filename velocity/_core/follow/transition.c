@@ -7,15 +7,15 @@
 
 #define SNAPSHOT_TRIES 8  /* before the manifest is opened again */
 
-/* A manifest, and the durable sequence at an instant when it was the current one. */
+/* A manifest, and the durable sequence number at an instant when that manifest was current. */
 typedef struct {
     manifest_file file;
     vel_manifest manifest;
     uint64_t seq;
 } snapshot;
 
-/* The first sync of a segment replaces the manifest. So while the file that is open is the current
- * one, the trail has all segments that were synced. */
+/* The first sync of a segment replaces the manifest. So while the open manifest is current, the
+ * tailer has every segment that was synced. */
 static vel_status find_instant(vel_follower *f, snapshot *s, vel_error *error) {
     const vel_directory *in = f->e->directory;
     vel_status status = manifest_open(in, &s->file, error);
@@ -31,7 +31,7 @@ static vel_status find_instant(vel_follower *f, snapshot *s, vel_error *error) {
 }
 
 /* Whether a manifest of the same database lacks frames that were applied: the files were replaced
- * by an older copy, whose log continues with the same sequences and segment ids. */
+ * by an older copy, whose log continues with the same sequence numbers and segment ids. */
 static bool is_other_history(const vel_follower *f, const vel_manifest *m) {
     const vel_segment *own = f->current;
     if (m->sealed_seq < f->manifest.sealed_seq) return true;
@@ -92,7 +92,7 @@ static vel_status apply_snapshot(vel_follower *f, const snapshot *s, vel_error *
 vel_status transition(vel_follower *f, uint64_t *target, vel_error *error) {
     snapshot s = {0};
     vel_status status = take_snapshot(f, &s, error);
-    /* The next owner cuts a torn tail off before it stores the manifest. */
+    /* A new owner truncates a torn tail before it stores the manifest. */
     if (!status && f->manifest_file.fd >= 0) f->torn_seq = 0;
     if (!status) status = check_frames(f, &s, target, error);
     if (!status) status = apply_snapshot(f, &s, error);
