@@ -12,18 +12,18 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define OPEN_MAX_OF_ONE 1024u               /* requests in lanes */
-#define OUT_MAX ((size_t)1 << 20)           /* bytes owed; then its next requests wait */
-#define HELD_MAX ((size_t)2 << 30)          /* bytes of requests of all connections */
-#define GREETING_NS ((int64_t)10000000000)  /* a new connection greets within this */
-#define SHUT_NS ((int64_t)2000000000)       /* time to read a refusal */
-#define KEPT_BYTES ((size_t)256 << 10)      /* of an empty buffer */
+#define OPEN_JOBS_MAX 1024u                 /* queued requests per connection */
+#define OUT_MAX ((size_t)1 << 20)           /* unsent bytes at which its requests are paused */
+#define HELD_MAX ((size_t)2 << 30)          /* bytes of requests, over all connections */
+#define HANDSHAKE_NS ((int64_t)10000000000) /* timeout for the handshake */
+#define SHUT_NS ((int64_t)2000000000)       /* time for the client to read a final error */
+#define IDLE_BUFFER_MAX ((size_t)256 << 10) /* a larger buffer is freed once it is empty */
 
 #ifndef MSG_NOSIGNAL
-#define MSG_NOSIGNAL 0  /* SO_NOSIGPIPE does it there (server.c) */
+#define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (server.c) */
 #endif
 
-/* --- the end ---------------------------------------------------------------------------------- */
+/* --- closing ---------------------------------------------------------------------------------- */
 
 void connection_end(vel_server *s, vel_connection *c) {
     poller_remove(s->poller, c->fd, key_of(s, c));
@@ -41,7 +41,7 @@ void connection_end(vel_server *s, vel_connection *c) {
         }
     }
     s->held -= c->held;
-    s->awaited_count -= c->awaited;
+    s->timer_count -= c->timer_armed;
     atomic_add_relaxed(&s->connection_count, -1);
     frame_reader_free(&c->reader);
     buffer_free(&c->in);
@@ -49,7 +49,7 @@ void connection_end(vel_server *s, vel_connection *c) {
     *c = (vel_connection){.fd = -1, .generation = c->generation + 1, .mail = c->mail};
 }
 
-/* Who is at the other end, for the log. */
+/* A description of the peer, for log messages. */
 static const char *peer_name(const vel_connection *c, char *out, size_t size) {
     struct sockaddr_storage address;
     socklen_t length = sizeof address;
@@ -92,9 +92,9 @@ static void refuse(vel_server *s, vel_connection *c, server_refusal how, uint32_
 
 /* --- sending ---------------------------------------------------------------------------------- */
 
-/* Send what is owed. False: the connection is broken. */
+/* Send the pending output. Returns false if the connection is broken. */
 static bool send_out(vel_connection *c) {
-    bool moved = false;
+    bool progressed = false;
     while (c->sent < c->out.size) {
         ssize_t sent = send(c->fd, c->out.data + c->sent, c->out.size - c->sent,
                             MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -102,12 +102,12 @@ static bool send_out(vel_connection *c) {
         if (sent < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) break;
         if (sent < 0) return false;
         c->sent += (size_t)sent;
-        moved = true;
+        progressed = true;
     }
-    if (moved && c->awaited) c->since = clock_monotonic_ns();
+    if (progressed && c->timer_armed) c->since = clock_monotonic_ns();
     if (c->sent == c->out.size) {
         c->sent = c->out.size = 0;
-        if (c->out.capacity > KEPT_BYTES) buffer_free(&c->out);
+        if (c->out.capacity > IDLE_BUFFER_MAX) buffer_free(&c->out);
     }
     return true;
 }
@@ -122,14 +122,14 @@ static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_
     job_queue_put(queue, job);
 }
 
-static void hand_over(vel_server *s, vel_connection *c, vel_job_queue *queue,
-                      const vel_message *m) {
+static void enqueue(vel_server *s, vel_connection *c, vel_job_queue *queue,
+                    const vel_message *m) {
     vel_job *job = job_new(m->request, m->kind, m->payload, m->size);
     if (!job) refuse(s, c, REFUSE_FULL, m->request, "there was no memory for its request");
     else put_job(s, c, queue, job);
 }
 
-/* Let the answer that begins at `at` wait for the disk. */
+/* Move the reply that begins at `at` to the `synced` queue, where it waits for the sync. */
 static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m, size_t at,
                           uint64_t seq) {
     vel_job *job = job_new(m->request, m->kind, m->payload, m->size);
@@ -147,48 +147,48 @@ static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m
     put_job(s, c, &s->synced, job);
 }
 
-/* Read or write documents here and now. What takes long is left to others, and what fails is
- * repeated where errors can be raised. */
-static void answer_now(vel_server *s, vel_connection *c, const vel_message *m) {
+/* Handle a fast path request on the server thread. A slow request goes to the `slow` queue. A
+ * failed one goes to the `calls` queue, where Python repeats it and raises the error. */
+static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m) {
     vel_engine *e = s->handler->engine;
-    handler_result notes;
+    handler_result result;
     vel_error error;
     size_t at;
     error_begin(&error);
     vel_status status = engine_enter(e);
     if (status) {
-        hand_over(s, c, &s->calls, m);
+        enqueue(s, c, &s->calls, m);
         return;
     }
     status = frame_begin(&c->out, &at);
     if (!status) {
         mark_enter(mark_of(s, (uint32_t)(c - s->slots)));
-        status = handle_request(s->handler, m->kind, m->payload, m->size, true, &c->out, &notes,
+        status = handle_request(s->handler, m->kind, m->payload, m->size, true, &c->out, &result,
                                 &error);
         mark_leave();
         if (status) c->out.size = at;
-        else if (notes.seq && e->options.sync_writes) {
-            wait_for_sync(s, c, m, at, notes.seq);
+        else if (result.seq && e->options.sync_writes) {
+            wait_for_sync(s, c, m, at, result.seq);
             return;
         }
     }
     engine_leave(e);
     if (!status) {
-        /* It cannot fail: messages are bounded where they are made. */
+        /* Cannot fail: the handler limits the size of a reply. */
         (void)frame_end(&c->out, at, m->request, m->kind);
     } else if (status == VEL_BUSY) {
-        hand_over(s, c, &s->slow, m);
+        enqueue(s, c, &s->slow, m);
     } else if (status == VEL_E_INVALID) {
-        refuse(s, c, REFUSE_WRONG, m->request, notes.why);
-    } else if (notes.applied) {
+        refuse(s, c, REFUSE_WRONG, m->request, result.why);
+    } else if (result.applied) {
         refuse(s, c, REFUSE_FULL, m->request, "there was no memory for its answer");
     } else {
         if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
-        hand_over(s, c, &s->calls, m);
+        enqueue(s, c, &s->calls, m);
     }
 }
 
-static void take_message(vel_server *s, vel_connection *c, const vel_message *m) {
+static void dispatch_message(vel_server *s, vel_connection *c, const vel_message *m) {
     atomic_add_relaxed(&s->requests, 1);
     if (s->stop_by) return;  /* connection_stop reports that it had no effect */
     if ((c->stage == STAGE_NEW) != (m->kind == FRAME_HELLO)) {
@@ -200,41 +200,42 @@ static void take_message(vel_server *s, vel_connection *c, const vel_message *m)
         mark_begin(mark_of(s, (uint32_t)(c - s->slots)), m->request);
     switch (m->kind) {
     case FRAME_HELLO:
-        c->stage = STAGE_GREETED;
-        hand_over(s, c, &s->control, m);
+        c->stage = STAGE_HANDSHAKE;
+        enqueue(s, c, &s->control, m);
         break;
     case FRAME_CANCEL:
-        hand_over(s, c, &s->control, m);
+        enqueue(s, c, &s->control, m);
         break;
     case FRAME_CALL:
-        hand_over(s, c, &s->calls, m);
+        enqueue(s, c, &s->calls, m);
         break;
     case FRAME_MAILBOX:
         mail_open(s, c, m->request);
         break;
     case FRAME_READ:
     case FRAME_APPLY:
-        answer_now(s, c, m);
+        handle_inline(s, c, m);
         break;
     default:
         refuse(s, c, REFUSE_WRONG, m->request, "it sent a message of unknown kind");
     }
 }
 
-static bool may_take(const vel_connection *c) {
-    return (c->stage == STAGE_NEW || c->stage == STAGE_OPEN) && c->open < OPEN_MAX_OF_ONE &&
+static bool accepts_requests(const vel_connection *c) {
+    return (c->stage == STAGE_NEW || c->stage == STAGE_OPEN) && c->open < OPEN_JOBS_MAX &&
            c->out.size - c->sent < OUT_MAX;
 }
 
-/* Take messages from the bytes; returns how many were used up. */
-static size_t take_messages(vel_server *s, vel_connection *c, const uint8_t *bytes, size_t size) {
+/* Process the messages in `bytes`. Returns the number of bytes consumed. */
+static size_t process_messages(vel_server *s, vel_connection *c, const uint8_t *bytes,
+                               size_t size) {
     const uint8_t *at = bytes, *end = bytes + size;
     vel_message m;
     const char *why;
-    while (may_take(c)) {
+    while (accepts_requests(c)) {
         vel_status status = frame_next(&c->reader, &at, end, &m, &why);
         if (status == VEL_END) break;
-        if (status == VEL_OK) take_message(s, c, &m);
+        if (status == VEL_OK) dispatch_message(s, c, &m);
         else if (why) refuse(s, c, REFUSE_WRONG, 0, why);
         else refuse(s, c, REFUSE_FULL, 0, "there was no memory for its request");
     }
@@ -246,52 +247,52 @@ static size_t take_messages(vel_server *s, vel_connection *c, const uint8_t *byt
     return (size_t)(at - bytes);
 }
 
-/* Take what had to wait. */
-static void take_waiting(vel_server *s, vel_connection *c) {
-    c->taken += take_messages(s, c, c->in.data + c->taken, c->in.size - c->taken);
+/* Process the input that was held back. */
+static void process_buffered(vel_server *s, vel_connection *c) {
+    c->taken += process_messages(s, c, c->in.data + c->taken, c->in.size - c->taken);
     if (c->taken == c->in.size) {
         buffer_free(&c->in);
         c->taken = 0;
     }
 }
 
-/* Receive once; what is left comes with the next event, after the others' turn. False: it has
- * ended. */
+/* Receive once, for fairness: remaining input raises another event. Returns false if the connection
+ * has ended. */
 static bool receive(vel_server *s, vel_connection *c) {
     ssize_t size;
     do size = recv(c->fd, s->buffer, RECEIVE_BYTES, MSG_DONTWAIT);
     while (size < 0 && errno == EINTR);
     if (size < 0) return errno == EAGAIN || errno == EWOULDBLOCK;
     if (!size) return false;
-    if (c->stage >= STAGE_ENDING) return true;  /* unread bytes would cut off our last answer */
-    if (c->awaited) c->since = clock_monotonic_ns();
-    size_t used = take_messages(s, c, s->buffer, (size_t)size);
+    if (c->stage >= STAGE_ENDING) return true;  /* discard: unread input would cut off the reply */
+    if (c->timer_armed) c->since = clock_monotonic_ns();
+    size_t used = process_messages(s, c, s->buffer, (size_t)size);
     if (used == (size_t)size || c->stage == STAGE_ENDING) return true;
     return !buffer_copy(&c->in, s->buffer + used, (size_t)size - used);
 }
 
-/* --- turns ------------------------------------------------------------------------------------ */
+/* --- event handling --------------------------------------------------------------------------- */
 
-/* Note whether something is expected of it, and watch for what it needs. */
-static void settle(vel_server *s, vel_connection *c) {
-    bool owed = c->out.size != 0;
-    bool awaited = owed || c->held || c->stage == STAGE_NEW || c->stage == STAGE_SHUT;
-    if (awaited && !c->awaited) c->since = clock_monotonic_ns();
-    s->awaited_count += awaited;
-    s->awaited_count -= c->awaited;
-    c->awaited = awaited;
-    bool reads = (!c->in.size && may_take(c)) || c->stage >= STAGE_ENDING;
-    uint32_t wanted = (reads ? POLLER_READ : 0) | (owed ? POLLER_WRITE : 0);
-    if (wanted == c->watched) return;
-    if (poller_watch(s->poller, c->fd, key_of(s, c), wanted, true)) c->watched = wanted;
+/* Start or stop the stall timer, and update the events that the poller watches for. */
+static void update_interest(vel_server *s, vel_connection *c) {
+    bool has_output = c->out.size != 0;
+    bool timer_armed = has_output || c->held || c->stage == STAGE_NEW || c->stage == STAGE_SHUT;
+    if (timer_armed && !c->timer_armed) c->since = clock_monotonic_ns();
+    s->timer_count += timer_armed;
+    s->timer_count -= c->timer_armed;
+    c->timer_armed = timer_armed;
+    bool reads = (!c->in.size && accepts_requests(c)) || c->stage >= STAGE_ENDING;
+    uint32_t interest = (reads ? POLLER_READ : 0) | (has_output ? POLLER_WRITE : 0);
+    if (interest == c->watched) return;
+    if (poller_watch(s->poller, c->fd, key_of(s, c), interest, true)) c->watched = interest;
     else connection_end(s, c);
 }
 
-/* After anything that may have changed it: send, go on with what waited, and settle. */
-static void go_on(vel_server *s, vel_connection *c) {
+/* After any change to a connection: send output, process buffered input and update the poller. */
+static void make_progress(vel_server *s, vel_connection *c) {
     bool alive = send_out(c);
-    while (alive && c->in.size && may_take(c)) {
-        take_waiting(s, c);
+    while (alive && c->in.size && accepts_requests(c)) {
+        process_buffered(s, c);
         alive = send_out(c);
     }
     if (c->stage == STAGE_ENDING && !c->out.size && !c->open) {
@@ -299,7 +300,7 @@ static void go_on(vel_server *s, vel_connection *c) {
         c->stage = STAGE_SHUT;
         c->since = clock_monotonic_ns();
     }
-    if (alive) settle(s, c);
+    if (alive) update_interest(s, c);
     else connection_end(s, c);
 }
 
@@ -307,14 +308,14 @@ void connection_begin(vel_server *s, vel_connection *c) {
     mark_connect(mark_of(s, (uint32_t)(c - s->slots)), c->generation);
     c->watched = POLLER_READ;
     atomic_add_relaxed(&s->connection_count, 1);
-    if (poller_watch(s->poller, c->fd, key_of(s, c), POLLER_READ, false)) settle(s, c);
+    if (poller_watch(s->poller, c->fd, key_of(s, c), POLLER_READ, false)) update_interest(s, c);
     else connection_end(s, c);
 }
 
 void connection_serve(vel_server *s, vel_connection *c, uint32_t what) {
     if ((what & POLLER_READ) && !receive(s, c)) connection_end(s, c);
     else if (what == POLLER_ENDED) connection_end(s, c);
-    else go_on(s, c);
+    else make_progress(s, c);
 }
 
 void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
@@ -326,10 +327,10 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
             frame_put(&c->out, job->request, job->kind, job->reply.data, job->reply.size);
         if (status) refuse(s, c, REFUSE_FULL, job->request, "its answer is too large");
     }
-    if (c->stage == STAGE_GREETED)
+    if (c->stage == STAGE_HANDSHAKE)
         c->stage = job->kind == FRAME_WELCOME ? STAGE_OPEN : STAGE_ENDING;
     job_free(job);
-    go_on(s, c);
+    make_progress(s, c);
 }
 
 void connection_stop(vel_server *s, vel_connection *c) {
@@ -342,10 +343,10 @@ void connection_stop(vel_server *s, vel_connection *c) {
 
 void connection_check_time(vel_server *s, vel_connection *c, int64_t now) {
     int64_t limit = s->stall_timeout;
-    if (c->stage == STAGE_NEW && limit > GREETING_NS) limit = GREETING_NS;
+    if (c->stage == STAGE_NEW && limit > HANDSHAKE_NS) limit = HANDSHAKE_NS;
     if (c->stage == STAGE_SHUT && limit > SHUT_NS) limit = SHUT_NS;
     char name[80];
-    if (!c->awaited || now - c->since < limit) return;
+    if (!c->timer_armed || now - c->since < limit) return;
     if (c->stage != STAGE_SHUT) {
         vel_report(REPORT_WARNING, peer_name(c, name, sizeof name),
                    "%s for %.0f seconds; the connection was ended",

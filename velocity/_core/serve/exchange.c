@@ -20,7 +20,7 @@ static bool wait_for(int fd, short what, int ms) {
     return poll(&p, 1, ms) > 0;
 }
 
-static bool has_answer(void *fd) { return wait_for(*(const int *)fd, POLLIN, 0); }
+static bool has_reply(void *fd) { return wait_for(*(const int *)fd, POLLIN, 0); }
 
 static bool send_all(int fd, struct iovec parts[2], int ms) {
     struct msghdr message = {.msg_iov = parts, .msg_iovlen = 2};
@@ -40,14 +40,14 @@ static bool send_all(int fd, struct iovec parts[2], int ms) {
 }
 
 int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *payload, size_t size,
-                       int ms, vel_spin *spin, uint8_t *answer, size_t capacity) {
+                       int ms, vel_spin *spin, uint8_t *reply, size_t capacity) {
     uint8_t head[FRAME_HEAD];
     struct iovec parts[2] = {{head, sizeof head}, {(void *)(uintptr_t)payload, size}};
     frame_write_head(head, size, request, kind, false);
-    /* A read may be sent again, so it need not know whether the server had ended before. */
+    /* A read can safely be resent, so it skips the check for a closed connection. */
     if ((kind != FRAME_READ && socket_has_input(fd)) || !send_all(fd, parts, ms)) return -1;
-    /* A signal ends the wait, so that the caller can look after it. */
-    if (!spin_until(spin, SPIN_SOCKET_NS, has_answer, &fd) && !wait_for(fd, POLLIN, ms)) return 0;
-    ssize_t received = recv(fd, answer, capacity, MSG_DONTWAIT);
-    return received > 0 ? received : 0;  /* the next to receive meets the end again */
+    /* A signal interrupts the wait, so that the caller can handle it. */
+    if (!spin_until(spin, SPIN_SOCKET_NS, has_reply, &fd) && !wait_for(fd, POLLIN, ms)) return 0;
+    ssize_t received = recv(fd, reply, capacity, MSG_DONTWAIT);
+    return received > 0 ? received : 0;  /* the next receive sees the end of file again */
 }

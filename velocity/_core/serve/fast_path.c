@@ -8,7 +8,7 @@
 #define REPLY_HEAD 24u
 #define FLAGS (WRITE_KEEP_EXPIRY | WRITE_IF_VERSION | WRITE_IF_MATCHES)
 
-/* Append names from known + 1 on, and store how many bytes that takes at `size_at`. */
+/* Append the names from known + 1 on, and store their size in bytes at offset `size_at`. */
 static vel_status write_names(vel_buffer *out, const vel_names *names, uint32_t known,
                               size_t size_at) {
     uint32_t count = names_count(names);
@@ -86,7 +86,7 @@ vel_status fast_path_read_head(const uint8_t *data, size_t size, fast_path_reque
     out->items = out->names + out->names_size;
     if (flags & ~(uint32_t)FAST_PATH_WANT_CURRENT) return refuse(why, "unknown flags");
     if (out->known > NAMES_MAX) return refuse(why, "more names than there can be");
-    /* The shortest item, an id of one byte, has three. */
+    /* The shortest item, a one-byte id, takes three bytes. */
     if (out->count > FAST_PATH_ITEMS_MAX || out->count > (size_t)(out->end - out->items) / 3)
         return refuse(why, "a wrong count of items");
     return VEL_OK;
@@ -134,37 +134,37 @@ vel_status fast_path_read_operation(const uint8_t **at, const uint8_t *end, vel_
 
 /* --- bodies ----------------------------------------------------------------------------------- */
 
-static bool names_right_in(const uint8_t *value, const uint8_t *end, const vel_names *names);
+static bool names_valid_in(const uint8_t *value, const uint8_t *end, const vel_names *names);
 
-/* Whether a name that is written out may be. */
+/* Whether a name is allowed to be inline instead of numbered. */
 static bool may_be_inline(const vel_field *f, const vel_names *names, bool outermost) {
     if (f->name_size && f->name[0] == '$') return !outermost;
     return f->name_size > NAME_SIZE_MAX ||
            (names_count(names) == NAMES_MAX && !names_find(names, f->name, f->name_size));
 }
 
-static bool names_right(const uint8_t *body, const uint8_t *end, const vel_names *names,
+static bool names_valid(const uint8_t *body, const uint8_t *end, const vel_names *names,
                         bool outermost) {
     vel_fields it;
     vel_field f;
     if (fields_begin(&it, body, (size_t)(end - body))) return false;
     while (!fields_next(&it, &f))
         if ((!f.number && !may_be_inline(&f, names, outermost)) ||
-            !names_right_in(f.value, f.next, names))
+            !names_valid_in(f.value, f.next, names))
             return false;
     return true;
 }
 
-/* Requires: a value that body_validate has seen, which bounds how deep this goes. */
-static bool names_right_in(const uint8_t *p, const uint8_t *end, const vel_names *names) {
+/* Requires: the value has passed body_validate, which bounds the recursion depth. */
+static bool names_valid_in(const uint8_t *p, const uint8_t *end, const vel_names *names) {
     if (vel_likely(*p < TAG_LIST8 || *p > TAG_OBJECT32)) return true;
     bool wide = *p == TAG_LIST32 || *p == TAG_OBJECT32;
     const uint8_t *inside = p + (wide ? 5 : 2);
-    if (*p == TAG_OBJECT8 || *p == TAG_OBJECT32) return names_right(inside, end, names, false);
+    if (*p == TAG_OBJECT8 || *p == TAG_OBJECT32) return names_valid(inside, end, names, false);
     uint32_t count = 0;
     for (p = varint_read(inside, end, &count); count; count--) {
         const uint8_t *next = value_skip(p, end);
-        if (!names_right_in(p, next, names)) return false;
+        if (!names_valid_in(p, next, names)) return false;
         p = next;
     }
     return true;
@@ -174,11 +174,11 @@ vel_status fast_path_check_body(const uint8_t *body, size_t size, const vel_name
                                 const char **why) {
     size_t where;
     vel_status status = body_validate(body, size, names_count(names), &where, why);
-    if (status || !where || names_right(body, body + size, names, true)) return status;
+    if (status || !where || names_valid(body, body + size, names, true)) return status;
     return refuse(why, "a name written out that has a number");
 }
 
-/* --- answers ---------------------------------------------------------------------------------- */
+/* --- replies ---------------------------------------------------------------------------------- */
 
 vel_status fast_path_begin_reply(vel_buffer *out, size_t *at) {
     vel_status status = buffer_reserve(out, REPLY_HEAD);
@@ -231,9 +231,9 @@ vel_status fast_path_read_record(const fast_path_reply *a, uint32_t count, uint3
     size_t size = (size_t)(a->end - a->rest);
     *record = NULL;
     if (size / 4 < count) return VEL_E_CORRUPT;
-    uint32_t place = load_u32(a->rest + 4 * (size_t)i);
-    if (!place) return VEL_OK;
-    if (place < 4 * (size_t)count || place >= size) return VEL_E_CORRUPT;
-    *record = a->rest + place;
-    return fast_path_check_record(*record, size - place, names);
+    uint32_t offset = load_u32(a->rest + 4 * (size_t)i);
+    if (!offset) return VEL_OK;
+    if (offset < 4 * (size_t)count || offset >= size) return VEL_E_CORRUPT;
+    *record = a->rest + offset;
+    return fast_path_check_record(*record, size - offset, names);
 }

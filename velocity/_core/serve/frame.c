@@ -1,7 +1,7 @@
 /* frame.c: see frame.h. */
 #include "serve/frame.h"
 
-#define RESERVE_STEP ((size_t)1 << 20)  /* bytes: room is made as they come, not as promised */
+#define RESERVE_STEP ((size_t)1 << 20)  /* bytes: grow with the data, not the declared size */
 
 static vel_status append(vel_buffer *b, const void *data, size_t size) {
     vel_status status = buffer_reserve(b, size);
@@ -11,34 +11,34 @@ static vel_status append(vel_buffer *b, const void *data, size_t size) {
     return VEL_OK;
 }
 
-static const char *fault_of(const uint8_t *head) {
+static const char *header_error(const uint8_t *head) {
     uint32_t size = load_u32(head);
     if (size < 8 || size > FRAME_PAYLOAD_MAX + 8) return "a frame of an impossible size";
     if (head[9] & ~FRAME_MORE || load_u16(head + 10)) return "a frame with unknown flags";
     return NULL;
 }
 
-/* The next whole frame, in the bytes that came or in r->bytes; NULL: there is none yet. */
+/* The next complete frame, in the input or in r->bytes; NULL if there is none yet. */
 static const uint8_t *next_frame(frame_reader *r, const uint8_t **at, const uint8_t *end,
                                  vel_status *status, const char **why) {
     if (!r->bytes.size && (size_t)(end - *at) >= FRAME_HEAD) {
         const uint8_t *frame = *at;
-        if ((*why = fault_of(frame))) return NULL;
+        if ((*why = header_error(frame))) return NULL;
         if ((size_t)(end - frame) - 4 >= load_u32(frame)) {
             *at += 4 + (size_t)load_u32(frame);
             return frame;
         }
     }
     while (*at < end) {
-        size_t wanted = FRAME_HEAD;
-        if (r->bytes.size >= FRAME_HEAD) wanted = 4 + (size_t)load_u32(r->bytes.data);
-        size_t size = wanted - r->bytes.size;
+        size_t needed = FRAME_HEAD;
+        if (r->bytes.size >= FRAME_HEAD) needed = 4 + (size_t)load_u32(r->bytes.data);
+        size_t size = needed - r->bytes.size;
         if (size > (size_t)(end - *at)) size = (size_t)(end - *at);
         if (size > RESERVE_STEP) size = RESERVE_STEP;
         if ((*status = append(&r->bytes, *at, size))) return NULL;
         *at += size;
         if (r->bytes.size < FRAME_HEAD) return NULL;
-        if ((*why = fault_of(r->bytes.data))) return NULL;
+        if ((*why = header_error(r->bytes.data))) return NULL;
         if (r->bytes.size == 4 + (size_t)load_u32(r->bytes.data)) return r->bytes.data;
     }
     return NULL;
@@ -73,7 +73,7 @@ vel_status frame_next(frame_reader *r, const uint8_t **at, const uint8_t *end, v
         r->taken = false;
     }
     for (;;) {
-        /* A frame that was given last is still in `bytes`. */
+        /* The frame that was returned last may still be in `bytes`. */
         if (r->bytes.size >= FRAME_HEAD && r->bytes.size == 4 + (size_t)load_u32(r->bytes.data))
             buffer_free(&r->bytes);
         const uint8_t *frame = next_frame(r, at, end, &status, why);
@@ -115,7 +115,7 @@ vel_status frame_begin(vel_buffer *out, size_t *at) {
 
 vel_status frame_end(vel_buffer *out, size_t at, uint32_t request, uint8_t kind) {
     size_t size = out->size - at - FRAME_HEAD;
-    size_t others = size ? (size - 1) / FRAME_PAYLOAD_MAX : 0;  /* frames behind the first */
+    size_t others = size ? (size - 1) / FRAME_PAYLOAD_MAX : 0;  /* frames after the first */
     vel_status status = size > MESSAGE_SIZE_MAX ? VEL_E_TOO_LARGE
                         : others ? buffer_reserve(out, others * FRAME_HEAD) : VEL_OK;
     if (status) {
@@ -123,13 +123,13 @@ vel_status frame_end(vel_buffer *out, size_t at, uint32_t request, uint8_t kind)
         return status;
     }
     uint8_t *payload = out->data + at + FRAME_HEAD;
-    /* The last piece moves first: each makes room for the heads before it. */
+    /* Move the last chunk first: each shifts up by the size of the headers before it. */
     for (size_t i = others; i > 0; i--) {
         size_t from = i * FRAME_PAYLOAD_MAX;
-        size_t piece = i == others ? size - from : FRAME_PAYLOAD_MAX;
+        size_t chunk = i == others ? size - from : FRAME_PAYLOAD_MAX;
         uint8_t *to = payload + from + i * FRAME_HEAD;
-        memmove(to, payload + from, piece);
-        frame_write_head(to - FRAME_HEAD, piece, request, kind, i != others);
+        memmove(to, payload + from, chunk);
+        frame_write_head(to - FRAME_HEAD, chunk, request, kind, i != others);
     }
     frame_write_head(out->data + at, others ? FRAME_PAYLOAD_MAX : size, request, kind, others != 0);
     out->size += others * FRAME_HEAD;

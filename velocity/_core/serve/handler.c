@@ -7,8 +7,8 @@
 #include "serve/frame.h"
 #include "write/apply.h"
 
-#define FEW 64u                        /* items that need no malloc */
-#define READ_TOGETHER 32u              /* documents between two looks at how large they are */
+#define STACK_ITEMS 64u             /* items that need no malloc */
+#define READ_GROUP 32u              /* documents read between two checks of the reply's size */
 #define NONBLOCK_ITEMS 256u
 #define NONBLOCK_BYTES ((size_t)64 << 10)
 
@@ -18,7 +18,7 @@ void handler_open(vel_handler *a, vel_engine *e, bool read_only) {
 }
 
 void handler_release_dropped(vel_handler *a) {
-    if (pthread_mutex_trylock(&a->lock)) return;  /* the next call will do */
+    if (pthread_mutex_trylock(&a->lock)) return;  /* a later call releases them */
     uint32_t kept = 0;
     for (uint32_t i = 0; i < a->count && !a->active; i++) {
         if (collection_dropped(a->collections[i])) collection_release(a->collections[i]);
@@ -37,8 +37,8 @@ void handler_close(vel_handler *a) {
 
 /* --- collections ------------------------------------------------------------------------------ */
 
-/* Where a collection of this id is, or would be. Requires the lock. */
-static uint32_t place_of(const vel_handler *a, uint32_t id) {
+/* The index of the collection with this id, or its insertion point. Requires the lock. */
+static uint32_t index_of(const vel_handler *a, uint32_t id) {
     uint32_t low = 0, high = a->count;
     while (low < high) {
         uint32_t middle = (low + high) / 2;
@@ -48,8 +48,8 @@ static uint32_t place_of(const vel_handler *a, uint32_t id) {
     return low;
 }
 
-/* Hold a collection that was not asked for before, at its place. Requires the lock. */
-static vel_status hold(vel_handler *a, uint32_t id, uint32_t at) {
+/* Acquire a collection on its first use, and insert it at index `at`. Requires the lock. */
+static vel_status acquire(vel_handler *a, uint32_t id, uint32_t at) {
     if (array_reserve(a->collections, a->count, a->capacity, 1, 16)) return VEL_E_NOMEM;
     vel_engine *e = a->engine;
     pthread_mutex_lock(&e->commit_lock);
@@ -63,13 +63,13 @@ static vel_status hold(vel_handler *a, uint32_t id, uint32_t at) {
     return VEL_OK;
 }
 
-/* Find a collection by its number, to use it until collection_leave. VEL_OK; VEL_NOT_FOUND: there
- * is none, or it was dropped; VEL_E_NOMEM. */
+/* Find a collection by its id, for use until collection_leave. Returns VEL_OK; VEL_NOT_FOUND if it
+ * does not exist or was dropped; VEL_E_NOMEM. */
 static vel_status collection_enter(vel_handler *a, uint32_t id, vel_collection **out) {
     vel_status status = VEL_OK;
     pthread_mutex_lock(&a->lock);
-    uint32_t at = place_of(a, id);
-    if (at == a->count || a->collections[at]->id != id) status = hold(a, id, at);
+    uint32_t at = index_of(a, id);
+    if (at == a->count || a->collections[at]->id != id) status = acquire(a, id, at);
     if (!status && collection_dropped(a->collections[at])) status = VEL_NOT_FOUND;
     if (!status) {
         *out = a->collections[at];
@@ -91,21 +91,22 @@ typedef struct {
     vel_handler *a;
     vel_collection *collection;
     fast_path_request request;
-    uint32_t known;        /* names that the client has when it gets the answer */
-    bool nonblock;            /* nothing may wait for the disk */
-    vel_call call;         /* what it counts as; CALL_KINDS: nothing was done */
+    uint32_t known;        /* names that the client has when it receives the reply */
+    bool nonblock;         /* must not wait for the disk */
+    vel_call call;         /* for the call statistics; CALL_KINDS: nothing was done */
     vel_buffer *out;
-    handler_result *notes;
+    handler_result *result;
     vel_error *error;
-} asked;
+} request_state;
 
-static vel_status refuse(asked *q, const char *why) {
-    q->notes->why = why;
+static vel_status refuse(request_state *q, const char *why) {
+    q->result->why = why;
     return VEL_E_INVALID;
 }
 
-/* Give the names of a request their numbers. FAST_PATH_RETRY in *result: others have them. */
-static vel_status define_names(asked *q, fast_path_result *result) {
+/* Assign numbers to the request's new names. *verdict is FAST_PATH_RETRY if they differ from the
+ * client's. */
+static vel_status define_names(request_state *q, fast_path_result *verdict) {
     const fast_path_request *r = &q->request;
     vel_names *names = q->collection->names;
     const uint8_t *p = r->names + 8, *end = r->names + r->names_size;
@@ -118,23 +119,23 @@ static vel_status define_names(asked *q, fast_path_result *result) {
             return refuse(q, "a wrong name");
         vel_status status = names_add(names, p + 1, *p, &number);
         if (status) return status;
-        if (number != r->known + 1 + i) *result = FAST_PATH_RETRY;
+        if (number != r->known + 1 + i) *verdict = FAST_PATH_RETRY;
         p += 1 + *p;
     }
-    if (*result != FAST_PATH_RETRY) q->known += count;
+    if (*verdict != FAST_PATH_RETRY) q->known += count;
     return p == end ? VEL_OK : refuse(q, "wrong names");
 }
 
-static bool would_wait(const asked *q, uint64_t hash) {
+static bool would_wait(const request_state *q, uint64_t hash) {
     return q->nonblock && engine_may_read_disk(q->a->engine, q->collection, hash);
 }
 
-static vel_status read_ids(asked *q, vel_key *keys) {
+static vel_status read_ids(request_state *q, vel_key *keys) {
     const fast_path_request *r = &q->request;
     const uint8_t *at = r->items;
     bool may_wait = atomic_get_relaxed(&q->a->engine->has_cold);
     for (uint32_t i = 0; i < r->count; i++) {
-        if (fast_path_read_id(&at, r->end, &keys[i].id, &keys[i].id_size, &q->notes->why))
+        if (fast_path_read_id(&at, r->end, &keys[i].id, &keys[i].id_size, &q->result->why))
             return VEL_E_INVALID;
         if (may_wait && would_wait(q, engine_hash(q->a->engine, keys[i].id, keys[i].id_size)))
             return VEL_BUSY;
@@ -142,52 +143,52 @@ static vel_status read_ids(asked *q, vel_key *keys) {
     return at == r->end ? VEL_OK : refuse(q, "bytes after the last id");
 }
 
-/* Append where each document is, from here on, and then the documents. */
-static vel_status append_documents(asked *q, vel_key *keys) {
+/* Append a table of offsets, relative to the table's start, and then the documents. */
+static vel_status append_documents(request_state *q, vel_key *keys) {
     uint32_t count = q->request.count;
-    size_t places = q->out->size;
+    size_t offsets = q->out->size;
     vel_status status = buffer_reserve(q->out, 4 * (size_t)count);
     if (status) return status;
     q->out->size += 4 * (size_t)count;
-    for (uint32_t i = 0; i < count && !status; i += READ_TOGETHER) {
-        uint32_t some = count - i < READ_TOGETHER ? count - i : READ_TOGETHER;
-        status = engine_read_many(q->a->engine, q->collection, keys + i, some, false, q->out,
+    for (uint32_t i = 0; i < count && !status; i += READ_GROUP) {
+        uint32_t group = count - i < READ_GROUP ? count - i : READ_GROUP;
+        status = engine_read_many(q->a->engine, q->collection, keys + i, group, false, q->out,
                                   q->error);
-        if (!status && q->out->size - places > MESSAGE_SIZE_MAX)
+        if (!status && q->out->size - offsets > MESSAGE_SIZE_MAX)
             status = vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
                               "these documents take more than 1 GiB; ask for fewer at a time");
     }
     if (status) return status;
     for (uint32_t i = 0; i < count; i++)
-        store_u32(q->out->data + places + 4 * (size_t)i,
-                  keys[i].at ? (uint32_t)(keys[i].at - 1 - places) : 0);
+        store_u32(q->out->data + offsets + 4 * (size_t)i,
+                  keys[i].at ? (uint32_t)(keys[i].at - 1 - offsets) : 0);
     return VEL_OK;
 }
 
-static vel_status read_documents(asked *q, size_t answer_at) {
+static vel_status read_documents(request_state *q, size_t reply_at) {
     const fast_path_request *r = &q->request;
-    vel_key few[FEW], *keys = few;
-    fast_path_reply answer = {.result = FAST_PATH_DONE};
+    vel_key stack[STACK_ITEMS], *keys = stack;
+    fast_path_reply reply = {.result = FAST_PATH_DONE};
     if (r->names_size) return refuse(q, "names where none are needed");
-    if (r->count > FEW && !(keys = malloc(r->count * sizeof *keys))) return VEL_E_NOMEM;
+    if (r->count > STACK_ITEMS && !(keys = malloc(r->count * sizeof *keys))) return VEL_E_NOMEM;
     vel_status status = read_ids(q, keys);
     if (!status) status = append_documents(q, keys);
-    if (keys != few) free(keys);
+    if (keys != stack) free(keys);
     return status ? status
-                  : fast_path_end_reply(q->out, answer_at, &answer, q->collection->names, q->known);
+                  : fast_path_end_reply(q->out, reply_at, &reply, q->collection->names, q->known);
 }
 
-static vel_status read_operations(asked *q, vel_write *writes, int64_t now) {
+static vel_status read_operations(request_state *q, vel_write *writes, int64_t now) {
     const fast_path_request *r = &q->request;
     const uint8_t *at = r->items;
-    handler_result *notes = q->notes;
+    handler_result *result = q->result;
     for (uint32_t i = 0; i < r->count; i++) {
         vel_write *w = &writes[i];
-        if (fast_path_read_operation(&at, r->end, w, &notes->why) ||
+        if (fast_path_read_operation(&at, r->end, w, &result->why) ||
             (w->body_size && fast_path_check_body(w->body, w->body_size, q->collection->names,
-                                                  &notes->why)) ||
+                                                  &result->why)) ||
             (w->expected_size && fast_path_check_body(w->expected, w->expected_size,
-                                                      q->collection->names, &notes->why)))
+                                                      q->collection->names, &result->why)))
             return VEL_E_INVALID;
         w->collection = q->collection;
         w->hash = engine_hash(q->a->engine, w->id, w->id_size);
@@ -197,16 +198,16 @@ static vel_status read_operations(asked *q, vel_write *writes, int64_t now) {
     return at == r->end ? VEL_OK : refuse(q, "bytes after the last operation");
 }
 
-static vel_status give_outcome(asked *q, const vel_write *writes, bool unmet,
-                               const vel_outcome *outcome, fast_path_reply *answer) {
+static vel_status write_outcome(request_state *q, const vel_write *writes, bool unmet,
+                                const vel_outcome *outcome, fast_path_reply *reply) {
     const vel_buffer *current = &outcome->current;
     if (unmet) {
-        answer->result = FAST_PATH_UNMET;
-        answer->unmet = (uint8_t)outcome->unmet;
-        answer->failed = (uint32_t)outcome->failed;
+        reply->result = FAST_PATH_UNMET;
+        reply->unmet = (uint8_t)outcome->unmet;
+        reply->failed = (uint32_t)outcome->failed;
     } else {
-        answer->version = writes[0].version;
-        for (uint32_t i = 0; i < q->request.count; i++) answer->existed += writes[i].existed;
+        reply->version = writes[0].version;
+        for (uint32_t i = 0; i < q->request.count; i++) reply->existed += writes[i].existed;
     }
     if (!current->size) return VEL_OK;
     vel_status status = buffer_reserve(q->out, current->size);
@@ -216,7 +217,7 @@ static vel_status give_outcome(asked *q, const vel_write *writes, bool unmet,
     return VEL_OK;
 }
 
-static vel_status apply_all(asked *q, vel_write *writes, fast_path_reply *answer) {
+static vel_status apply_all(request_state *q, vel_write *writes, fast_path_reply *reply) {
     uint8_t stack[1024];
     vel_outcome outcome = {0};
     int64_t now = clock_wall_ns();
@@ -226,66 +227,68 @@ static vel_status apply_all(asked *q, vel_write *writes, fast_path_reply *answer
     q->call = q->request.count > 1 ? CALL_BATCH : calls_kind(writes, flags != 0);
     buffer_borrow(&outcome.current, stack, sizeof stack);
     status = engine_apply(q->a->engine, writes, q->request.count, now, flags, &outcome, q->error);
-    if (status == VEL_E_SCHEMA) q->notes->failed = writes[outcome.failed];
+    if (status == VEL_E_SCHEMA) q->result->failed = writes[outcome.failed];
     if (!status || status == VEL_MISMATCH) {
-        q->notes->applied = !status;
-        q->notes->seq = outcome.seq;
-        status = give_outcome(q, writes, status == VEL_MISMATCH, &outcome, answer);
+        q->result->applied = !status;
+        q->result->seq = outcome.seq;
+        status = write_outcome(q, writes, status == VEL_MISMATCH, &outcome, reply);
     }
     buffer_free(&outcome.current);
     return status;
 }
 
-static vel_status apply_operations(asked *q, size_t answer_at) {
+static vel_status apply_operations(request_state *q, size_t reply_at) {
     const fast_path_request *r = &q->request;
-    vel_write few[FEW], *writes = few;
-    fast_path_reply answer = {.result = FAST_PATH_DONE};
-    vel_status status = q->a->read_only ? VEL_E_READ_ONLY : define_names(q, &answer.result);
+    vel_write stack[STACK_ITEMS], *writes = stack;
+    fast_path_reply reply = {.result = FAST_PATH_DONE};
+    vel_status status = q->a->read_only ? VEL_E_READ_ONLY : define_names(q, &reply.result);
     if (status) return status;
-    if (answer.result != FAST_PATH_RETRY) {
-        if (r->count > FEW && !(writes = malloc(r->count * sizeof *writes))) return VEL_E_NOMEM;
-        if (r->count) status = apply_all(q, writes, &answer);
-        if (writes != few) free(writes);
+    if (reply.result != FAST_PATH_RETRY) {
+        if (r->count > STACK_ITEMS && !(writes = malloc(r->count * sizeof *writes)))
+            return VEL_E_NOMEM;
+        if (r->count) status = apply_all(q, writes, &reply);
+        if (writes != stack) free(writes);
     }
     return status ? status
-                  : fast_path_end_reply(q->out, answer_at, &answer, q->collection->names, q->known);
+                  : fast_path_end_reply(q->out, reply_at, &reply, q->collection->names, q->known);
 }
 
-/* Requires: the collection is entered. */
-static vel_status answer_entered(asked *q, uint8_t kind, size_t answer_at) {
+/* Requires: collection_enter. */
+static vel_status handle_entered(request_state *q, uint8_t kind, size_t reply_at) {
     vel_calls *calls = atomic_get_acquire(&q->a->engine->calls);
     int64_t start = calls ? clock_monotonic_ns() : 0;
     q->known = q->request.known;
     if (q->known > names_count(q->collection->names))
         return refuse(q, "names that the collection does not have");
-    /* A READ without ids is a client checking its handle, not a call of the program. */
+    /* A READ without ids is a client checking its handle, not an application call. */
     if (kind == FRAME_READ && q->request.count)
         q->call = q->request.count == 1 ? CALL_GET : CALL_GET_MANY;
     vel_status status =
-        kind == FRAME_READ ? read_documents(q, answer_at) : apply_operations(q, answer_at);
-    /* After an error it is repeated, and counted then. */
+        kind == FRAME_READ ? read_documents(q, reply_at) : apply_operations(q, reply_at);
+    /* A failed request is repeated, and counted then. */
     if (calls && !status && q->call != CALL_KINDS) calls_add_detached(calls, q->call, start);
     return status;
 }
 
 vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                          bool nonblock, vel_buffer *out, handler_result *notes, vel_error *error) {
-    asked q = {.a = a, .nonblock = nonblock, .out = out, .notes = notes, .error = error,
-               .call = CALL_KINDS};
-    size_t before = out->size, answer_at;
-    notes->seq = 0;
-    notes->applied = false;
-    if (fast_path_read_head(data, size, &q.request, &notes->why)) return VEL_E_INVALID;
+                          bool nonblock, vel_buffer *out, handler_result *result,
+                          vel_error *error) {
+    request_state q = {.a = a, .nonblock = nonblock, .out = out, .result = result, .error = error,
+                       .call = CALL_KINDS};
+    size_t before = out->size, reply_at;
+    result->seq = 0;
+    result->applied = false;
+    if (fast_path_read_head(data, size, &q.request, &result->why)) return VEL_E_INVALID;
     if (nonblock && (q.request.count > NONBLOCK_ITEMS || size > NONBLOCK_BYTES)) return VEL_BUSY;
-    vel_status status = fast_path_begin_reply(out, &answer_at);
+    vel_status status = fast_path_begin_reply(out, &reply_at);
     if (status) return status;
     status = collection_enter(a, q.request.collection, &q.collection);
     if (status == VEL_NOT_FOUND) {
-        fast_path_reply gone = {.result = FAST_PATH_UNMET, .unmet = UNMET_DROPPED};
-        return fast_path_end_reply(out, answer_at, &gone, NULL, 0);
+        fast_path_reply dropped = {.result = FAST_PATH_UNMET, .unmet = UNMET_DROPPED};
+        return fast_path_end_reply(out, reply_at, &dropped, NULL, 0);
     }
     if (!status) {
-        status = answer_entered(&q, kind, answer_at);
+        status = handle_entered(&q, kind, reply_at);
         collection_leave(a);
     }
     if (status) out->size = before;

@@ -1,11 +1,11 @@
-/* handler.h: answers hot requests (fast_path.h) from an engine, without the GIL.
+/* handler.h: serves fast path requests (fast_path.h) from an engine, without the GIL.
  *
- * If it cannot answer a request, it does nothing and says why. Then a thread with an interpreter
- * repeats the call and raises the exception that the status means. So an error has the same text,
- * whoever asks.
+ * If a request fails, the handler changes nothing and returns the status. A Python thread then
+ * repeats the call and raises the corresponding exception, so an error has the same message on
+ * every path.
  *
- * Threads: any number may ask. A collection that was asked for stays held until
- * handler_release_dropped finds that it was dropped and that nobody is asking.
+ * Threads: any number may call concurrently. The handler keeps a reference to each collection that
+ * it has used, until handler_release_dropped finds it dropped while no request is active.
  */
 #ifndef VEL_HANDLER_H
 #define VEL_HANDLER_H
@@ -15,34 +15,34 @@
 
 typedef struct {
     vel_engine *engine;
-    bool read_only;                /* writes are left to who raises the error */
-    pthread_mutex_t lock;          /* guards what follows; commit_lock may be taken inside */
-    vel_collection **collections;  /* by rising ids; each is held */
+    bool read_only;                /* writes fail here, and Python raises the error */
+    pthread_mutex_t lock;          /* guards the fields below; taken before commit_lock */
+    vel_collection **collections;  /* referenced; sorted by id */
     uint32_t count, capacity;
-    uint32_t active;               /* answers being made; they use collections */
+    uint32_t active;               /* requests in progress, which use the collections */
 } vel_handler;
 
 void handler_open(vel_handler *a, vel_engine *e, bool read_only);
-/* Let go of the collections that were dropped, unless an answer is being made. Requires an attached
- * thread state. */
+/* Release the dropped collections, unless a request is in progress. Requires an attached thread
+ * state. */
 void handler_release_dropped(vel_handler *a);
-/* Requires: nobody asks any more; an attached thread state. */
+/* Requires: no more requests; an attached thread state. */
 void handler_close(vel_handler *a);
 
-/* What an answer leaves behind. */
+/* The results of a request, besides its reply. */
 typedef struct {
-    uint64_t seq;                  /* for engine_wait_synced, before it is sent; 0: none */
-    vel_write failed;              /* the operation that VEL_E_SCHEMA is about */
+    uint64_t seq;                  /* for engine_wait_synced, before the reply is sent; 0: none */
+    vel_write failed;              /* the operation that caused VEL_E_SCHEMA */
     const char *why;               /* VEL_E_INVALID: what is wrong with the request; static */
-    bool applied;                  /* with an error: there was no memory to say that it was done */
+    bool applied;                  /* with an error: applied, but no memory for the reply */
 } handler_result;
 
-/* Answer a request: append the answer to *out. Returns VEL_OK; VEL_E_INVALID if the bytes are no
- * request; VEL_E_*. After an error *out is as it was, and nothing was changed unless notes->applied
- * is set. With `nonblock` it returns VEL_BUSY, with nothing done, if it would take more than
- * microseconds because the request is large or may have to read the disk. Without the GIL.
+/* Handle a request and append the reply to *out. Returns VEL_OK; VEL_E_INVALID if the request is
+ * malformed; VEL_E_*. After an error *out is unchanged, and so is the database unless
+ * result->applied is set. With `nonblock` it returns VEL_BUSY, with nothing done, if it would take
+ * more than microseconds because the request is large or may read from disk. Without the GIL.
  * Requires: engine_enter. */
 vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                          bool nonblock, vel_buffer *out, handler_result *notes, vel_error *error);
+                          bool nonblock, vel_buffer *out, handler_result *result, vel_error *error);
 
 #endif

@@ -73,9 +73,9 @@ vel_job *job_queue_take(vel_job_queue *l, int64_t ns, bool all) {
 
 bool job_queue_is_backlogged(vel_job_queue *l) {
     pthread_mutex_lock(&l->lock);
-    bool behind = l->count >= l->waiting;
+    bool backlogged = l->count >= l->waiting;
     pthread_mutex_unlock(&l->lock);
-    return behind;
+    return backlogged;
 }
 
 void job_queue_end(vel_job_queue *l) {

@@ -1,4 +1,4 @@
-/* job.h: jobs are requests that are not answered by the server's own thread. They wait in lanes.
+/* job.h: a job is a request that the server thread does not answer itself. Jobs wait in job queues.
  *
  * Thread-safe, but only one thread at a time uses a job.
  */
@@ -9,19 +9,19 @@
 
 typedef struct vel_job {
     struct vel_job *next;
-    uint32_t slot, generation;  /* the connection, as the server counts them */
+    uint32_t slot, generation;  /* identify the connection */
     uint32_t request;
-    uint8_t kind;          /* of the request; once it is answered that of the reply, 0: none */
-    const char *fault;     /* why the connection is to be ended instead; static, or NULL */
-    struct vel_mail *mail; /* the mailbox that it came by, or NULL */
-    bool synced;           /* the reply is there, and waits for the disk */
-    uint64_t seq;          /* up to here */
-    size_t held;           /* bytes of the request that the server counts */
+    uint8_t kind;          /* of the request; once answered, of the reply (0: no reply) */
+    const char *fault;     /* if set, why the connection must be closed instead; static */
+    struct vel_mail *mail; /* the mailbox that delivered it, or NULL */
+    bool synced;           /* the reply is ready and waits for a sync */
+    uint64_t seq;          /* the sequence number that must be durable */
+    size_t held;           /* bytes of the request, as counted in the server's `held` */
     vel_buffer payload;
     vel_buffer reply;
 } vel_job;
 
-/* Make a job with a copy of the payload. NULL: no memory. */
+/* Create a job with a copy of the payload. Returns NULL if out of memory. */
 vel_job *job_new(uint32_t request, uint8_t kind, const void *payload, size_t size);
 void job_free(vel_job *job);
 
@@ -35,15 +35,15 @@ typedef struct {
 } vel_job_queue;
 
 void job_queue_open(vel_job_queue *l);
-/* Free a lane and the jobs that are left in it. Requires: nobody waits. */
+/* Free a queue and its remaining jobs. Requires: no thread is waiting. */
 void job_queue_close(vel_job_queue *l);
 void job_queue_put(vel_job_queue *l, vel_job *job);
-/* Take the oldest job, or all jobs as a list. Waits at most ns; below 0 it waits without end. NULL:
- * the time is over, or the lane has ended. */
+/* Take the oldest job, or all jobs as a list. Waits at most ns, or indefinitely if ns is negative.
+ * Returns NULL on timeout, or if the queue is empty and has ended. */
 vel_job *job_queue_take(vel_job_queue *l, int64_t ns, bool all);
-/* Whether the next job would find no thread that waits for it. */
+/* Whether a new job would find no idle thread. */
 bool job_queue_is_backlogged(vel_job_queue *l);
-/* End a lane: no thread waits any more. The jobs in it can still be taken. */
+/* End a queue: no thread blocks on it any more. Its remaining jobs can still be taken. */
 void job_queue_end(vel_job_queue *l);
 
 #endif

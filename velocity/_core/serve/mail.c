@@ -1,5 +1,6 @@
-/* mail.c: the server's side of mailboxes (mailbox.h). Each has a thread: what takes long there, or
- * waits for the disk, keeps nobody else waiting. What needs Python goes to the `calls` lane. */
+/* mail.c: the server's side of mailboxes (mailbox.h). Each has its own thread, so a request that is
+ * slow or waits for the disk delays no other client. Requests that need Python go to the `calls`
+ * job queue. */
 #include "base/thread.h"
 #include "index/index.h"
 #include "serve/connection.h"
@@ -11,11 +12,11 @@
 #include <unistd.h>
 
 #ifndef MSG_NOSIGNAL
-#define MSG_NOSIGNAL 0  /* SO_NOSIGPIPE does it there (server.c) */
+#define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (server.c) */
 #endif
 
-#define MAILS_MAX 256u                      /* mailboxes, and threads for them */
-#define LOOK_NS ((int64_t)10000000000)      /* until a thread looks whether it is to end */
+#define MAILS_MAX 256u                      /* mailboxes, each with a thread */
+#define STOP_CHECK_NS ((int64_t)10000000000)  /* longest sleep between two checks of `ending` */
 
 struct vel_mail {
     vel_server *server;
@@ -23,23 +24,23 @@ struct vel_mail {
     uint32_t slot, generation;  /* of the connection */
     pthread_t thread;
     uint32_t ending, ended;  /* atomic */
-    uint32_t owed;         /* atomic: answers that will come from a lane */
+    uint32_t pending;        /* atomic: queued jobs whose replies are outstanding */
 };
 
-/* Let a lane answer it, or the connection. Returns a new job for the next request. */
-static vel_job *hand_over(vel_mail *m, vel_job_queue *queue, vel_job *job) {
-    __atomic_fetch_add(&m->owed, 1, __ATOMIC_SEQ_CST);
+/* Pass a job to a queue; its reply goes over the connection. Returns a job for the next request. */
+static vel_job *enqueue(vel_mail *m, vel_job_queue *queue, vel_job *job) {
+    __atomic_fetch_add(&m->pending, 1, __ATOMIC_SEQ_CST);
     job_queue_put(queue, job);
     if (queue == &m->server->done) poller_wake(m->server->poller);
     return job_new(0, 0, NULL, 0);
 }
 
-/* Answer a request in job->reply. VEL_OK; VEL_E_*: it is to be repeated where errors are raised. */
-static vel_status answer(vel_mail *m, vel_job *job) {
+/* Handle a request, with the reply in job->reply. VEL_E_*: Python must repeat the request. */
+static vel_status handle(vel_mail *m, vel_job *job) {
     vel_server *s = m->server;
     vel_engine *e = s->handler->engine;
     vel_mark *mark = mark_of(s, m->slot);
-    handler_result notes = {0};
+    handler_result result = {0};
     vel_error error;
     error_begin(&error);
     mark_begin(mark, job->request);
@@ -47,18 +48,18 @@ static vel_status answer(vel_mail *m, vel_job *job) {
     if (status) return status;
     mark_enter(mark);
     status = handle_request(s->handler, job->kind, job->payload.data, job->payload.size, false,
-                            &job->reply, &notes, &error);
+                            &job->reply, &result, &error);
     mark_leave();
-    bool unsaid = status && notes.applied;  /* there was no memory to say that it was done */
-    if (!status) status = engine_wait_synced(e, notes.seq, &error);
+    bool reply_lost = status && result.applied;  /* applied, but no memory for the reply */
+    if (!status) status = engine_wait_synced(e, result.seq, &error);
     engine_leave(e);
     if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
-    if (status == VEL_E_INVALID) job->fault = notes.why;
-    return unsaid ? VEL_OK : status;
+    if (status == VEL_E_INVALID) job->fault = result.why;
+    return reply_lost ? VEL_OK : status;
 }
 
-/* Take the request that has come, and answer it. Returns the job for the next one; NULL: there is
- * no memory. */
+/* Take the request that has arrived, and answer it. Returns the job for the next request, or NULL
+ * if out of memory. */
 static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
     vel_server *s = m->server;
     mail_head *out = &m->box->reply_head;
@@ -68,7 +69,7 @@ static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
     job->mail = m;
     job->reply.size = 0;
     vel_status status = mailbox_take(m->box, &job->request, &job->kind, &job->payload);
-    if (!status) status = answer(m, job);
+    if (!status) status = handle(m, job);
     else job->fault = status == VEL_E_NOMEM ? "there was no memory for its request"
                                             : "it left what is no request";
     uint32_t request = job->request;
@@ -77,9 +78,9 @@ static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
                  (uint32_t)job->reply.size);
         return job;
     }
-    bool there = !status || job->fault;  /* else Python repeats it, and raises what it means */
-    if (!there) buffer_free(&job->reply);
-    job = hand_over(m, there ? &s->done : &s->calls, job);
+    bool finished = !status || job->fault;  /* otherwise Python repeats it and raises the error */
+    if (!finished) buffer_free(&job->reply);
+    job = enqueue(m, finished ? &s->done : &s->calls, job);
     mail_put(out, m->box->reply, count, request, 0, NULL, 0);
     return job;
 }
@@ -91,7 +92,7 @@ static void *mail_main(void *context) {
     uint32_t seen = 0;
     vel_spin spin = {0};
     while (job && !atomic_get_seq(&m->ending)) {
-        if (mail_wait(&box->request_head, seen, LOOK_NS, &spin) != MAIL_ARRIVED ||
+        if (mail_wait(&box->request_head, seen, STOP_CHECK_NS, &spin) != MAIL_ARRIVED ||
             atomic_get_seq(&m->ending))
             continue;
         seen = atomic_get_acquire(&box->request_head.count);
@@ -106,9 +107,9 @@ static void *mail_main(void *context) {
     return NULL;
 }
 
-/* --- the server's own thread ------------------------------------------------------------------ */
+/* --- the server thread ------------------------------------------------------------------------ */
 
-/* Send the answer, with the descriptor. */
+/* Send the FRAME_MAILBOX reply, with the descriptor attached. */
 static bool send_box(int socket, uint32_t request, int fd) {
     uint8_t head[FRAME_HEAD];
     union {
@@ -172,15 +173,15 @@ void mail_end(vel_mail *m) {
 }
 
 bool mail_has_ended(const vel_mail *m) {
-    return atomic_get_seq(&m->ended) && !atomic_get_seq(&m->owed);
+    return atomic_get_seq(&m->ended) && !atomic_get_seq(&m->pending);
 }
 
-void mail_replied(vel_mail *m) { __atomic_fetch_sub(&m->owed, 1, __ATOMIC_SEQ_CST); }
+void mail_replied(vel_mail *m) { __atomic_fetch_sub(&m->pending, 1, __ATOMIC_SEQ_CST); }
 
 void mail_free(vel_server *s, vel_connection *c) {
     const struct timespec pause = {0, 1000000};
     for (mail_end(c->mail); !atomic_get_seq(&c->mail->ended); mail_end(c->mail))
-        nanosleep(&pause, NULL);  /* it may have looked just before, and fallen asleep after */
+        nanosleep(&pause, NULL);  /* it may have checked `ending` just before going to sleep */
     pthread_join(c->mail->thread, NULL);
     free(c->mail);
     c->mail = NULL;

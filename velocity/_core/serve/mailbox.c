@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LOOK_NS ((int64_t)20000000)  /* until a client looks whether the server lives */
+#define LIVENESS_CHECK_NS ((int64_t)20000000)  /* between a client's checks of the server */
 
 #ifdef __linux__
 #include <fcntl.h>
@@ -24,9 +24,10 @@
 #define CLOSE_ON_EXEC 1u
 #define ALLOW_SEALING 2u
 #define ADD_SEALS 1033
-#define SEALS (1 | 2 | 4)            /* no more seals, nor another size */
+#define SEALS (1 | 2 | 4)            /* forbid further seals, shrinking and growing */
 
-/* The client gets the descriptor: sealed, it cannot take memory away that the server reads. */
+/* The client gets the descriptor. The seals keep it from truncating memory that the server
+ * reads. */
 int mailbox_make(vel_mailbox **out) {
     int fd = (int)syscall(SYS_memfd_create, "velocity", CLOSE_ON_EXEC | ALLOW_SEALING);
     if (fd < 0) return -1;
@@ -102,15 +103,15 @@ mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, vel_spin *spin) 
 vel_status mailbox_take(const vel_mailbox *box, uint32_t *request, uint8_t *kind,
                         vel_buffer *payload) {
     uint32_t size = atomic_get_relaxed(&box->request_head.size);
-    uint32_t wanted = atomic_get_relaxed(&box->request_head.kind);
+    uint32_t request_kind = atomic_get_relaxed(&box->request_head.kind);
     *request = atomic_get_relaxed(&box->request_head.request);
     payload->size = 0;
-    if (size > MAIL_REQUEST_MAX || (wanted != FRAME_READ && wanted != FRAME_APPLY))
+    if (size > MAIL_REQUEST_MAX || (request_kind != FRAME_READ && request_kind != FRAME_APPLY))
         return VEL_E_CORRUPT;
     if (buffer_reserve(payload, size)) return VEL_E_NOMEM;
     if (size) memcpy(payload->data, box->request, size);
     payload->size = size;
-    *kind = (uint8_t)wanted;
+    *kind = (uint8_t)request_kind;
     return VEL_OK;
 }
 
@@ -122,14 +123,15 @@ static bool has_ended(int fd) {
 mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin) {
     int64_t end = 0;
     for (bool ended = false;;) {
-        /* In this order: what the server leaves behind is answered, and after its end both stay. */
+        /* Read `left` before the reply: the server posts its last reply before it sets `left`, and
+         * neither changes once the server has gone. */
         bool left = atomic_get_seq(&box->left);
-        mail_outcome come =
-            mail_wait(&box->reply_head, count - 1, left || ended ? 0 : LOOK_NS, spin);
-        if (come == MAIL_ARRIVED) return box->reply_head.kind ? REPLY_READY : REPLY_BY_FRAME;
+        mail_outcome outcome =
+            mail_wait(&box->reply_head, count - 1, left || ended ? 0 : LIVENESS_CHECK_NS, spin);
+        if (outcome == MAIL_ARRIVED) return box->reply_head.kind ? REPLY_READY : REPLY_BY_FRAME;
         if (left) return REPLY_NOT_EXECUTED;
         if (ended) return atomic_get_seq(&box->begun) == count ? REPLY_UNKNOWN : REPLY_NOT_EXECUTED;
-        if (come == MAIL_SIGNAL) return REPLY_SIGNAL;
+        if (outcome == MAIL_SIGNAL) return REPLY_SIGNAL;
         int64_t now = clock_monotonic_ns();
         if (!end) end = now + ns;
         else if (now > end) return REPLY_PENDING;

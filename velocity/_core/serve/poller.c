@@ -13,12 +13,12 @@
 
 struct vel_poller {
     int wake[2];           /* a pipe */
-    uint32_t woken;        /* atomic: a byte is in it */
+    uint32_t woken;        /* atomic: the pipe contains a byte */
 #ifdef WITH_EPOLL
     int epoll;
 #else
-    struct pollfd *fds;    /* by key + 1; the first is the pipe */
-    uint32_t count, next;  /* next: to be looked at first, so that all have their turn */
+    struct pollfd *fds;    /* indexed by key + 1; the first is the pipe */
+    uint32_t count, next;  /* next: where the next search starts, for fairness */
 #endif
 };
 
@@ -32,9 +32,9 @@ void poller_wake(vel_poller *p) {
     while (write(p->wake[1], "", 1) < 0 && errno == EINTR) {}
 }
 
-/* The byte first: who wakes before `woken` is cleared writes none, and the caller looks after this
- * for what it was woken for. */
-static void take_wake(vel_poller *p) {
+/* Read the byte before clearing `woken`. A thread that calls poller_wake in between writes no byte,
+ * but the caller checks for work after this, so the wake-up is not lost. */
+static void drain_wake(vel_poller *p) {
     char bytes[8];
     while (read(p->wake[0], bytes, sizeof bytes) < 0 && errno == EINTR) {}
     __atomic_store_n(&p->woken, 0, __ATOMIC_SEQ_CST);
@@ -111,7 +111,7 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
         if (what & EPOLLIN) out[i].what |= POLLER_READ;
         if (what & EPOLLOUT) out[i].what |= POLLER_WRITE;
         if (what & (EPOLLHUP | EPOLLERR)) out[i].what |= POLLER_ENDED;
-        if (out[i].key == POLLER_WOKEN) take_wake(p);
+        if (out[i].key == POLLER_WOKEN) drain_wake(p);
     }
     return count < 0 ? 0 : count;
 }
@@ -179,7 +179,7 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
         if (what & POLLIN) out[count].what |= POLLER_READ;
         if (what & POLLOUT) out[count].what |= POLLER_WRITE;
         if (what & (POLLHUP | POLLERR)) out[count].what |= POLLER_ENDED;
-        if (!i) take_wake(p);
+        if (!i) drain_wake(p);
         count++;
     }
     return count;

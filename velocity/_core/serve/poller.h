@@ -1,6 +1,6 @@
-/* poller.h: tells which of many sockets can be read or written: epoll, or poll where there is none.
+/* poller.h: readiness notification for many sockets: epoll, or poll where epoll is unavailable.
  *
- * Threads: one thread uses a poller. Any may call poller_wake.
+ * Threads: one thread uses a poller. Any thread may call poller_wake.
  */
 #ifndef VEL_POLLER_H
 #define VEL_POLLER_H
@@ -15,23 +15,25 @@ typedef struct {
 } poller_event;
 
 #define POLLER_WOKEN UINT32_MAX
-#define POLLER_EVENTS 64u  /* given at a time */
+#define POLLER_EVENTS 64u  /* maximum per poller_wait */
 
 typedef struct vel_poller vel_poller;
 
-/* The caller frees *out by poller_close. VEL_OK, VEL_E_NOMEM, or VEL_E_IO with errno. */
+/* The caller frees *out with poller_close. Returns VEL_OK, VEL_E_NOMEM, or VEL_E_IO with errno. */
 vel_status poller_open(vel_poller **out);
 void poller_close(vel_poller *p);
-/* Get the poller's own descriptors, at most 3, so that a fork can close them. Returns how many. */
+/* Get the poller's own descriptors, at most 3, so that a forked child can close them. Returns their
+ * number. */
 int poller_descriptors(const vel_poller *p, int out[3]);
-/* Watch a socket, or change what it is watched for. what 0: only for its end, if the system tells
- * that. Keys are small numbers. `added`: it is watched already. Returns false with errno. */
+/* Watch a socket, or change its events. what 0: watch only for a hangup, if the system reports it.
+ * Keys are small numbers. `added`: it is already watched. On failure returns false and sets
+ * errno. */
 bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added);
-/* Before the socket is closed. */
+/* Call it before the socket is closed. */
 void poller_remove(vel_poller *p, int fd, uint32_t key);
-/* Wait for events, at most ns (below 0: without end). Returns how many there are. */
+/* Wait for events for at most ns, or indefinitely if ns is negative. Returns their number. */
 int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]);
-/* End a wait, or the next one if nobody waits. Any thread may call it. */
+/* Interrupt the current wait, or the next one if no thread is waiting. Any thread may call it. */
 void poller_wake(vel_poller *p);
 
 #endif

@@ -1,4 +1,4 @@
-/* server.c: see server.h. The server's own thread: it accepts, waits for events and stops. */
+/* server.c: the server thread: accepts connections, runs the event loop, stops. See server.h. */
 #include "serve/server.h"
 
 #include "base/report.h"
@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #define SECOND ((int64_t)1000000000)
-#define STOP_NS (5 * SECOND)  /* for requests that have begun, and for slow readers */
+#define STOP_NS (5 * SECOND)  /* grace period for running requests and slow readers */
 
 /* --- new connections -------------------------------------------------------------------------- */
 
@@ -21,7 +21,7 @@ static void set_up(int fd) {
     int on = 1;
     fcntl(fd, F_SETFD, FD_CLOEXEC);
     fcntl(fd, F_SETFL, O_NONBLOCK);
-    /* Unix sockets refuse these two, and need neither. */
+    /* Unix sockets reject these two options, and need neither. */
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
 #ifdef SO_NOSIGPIPE
@@ -43,7 +43,7 @@ static vel_connection *free_slot(vel_server *s) {
     return c;
 }
 
-/* Leave new clients waiting for a second: there is no descriptor or place for them. */
+/* Stop accepting for a second: there is no free descriptor or connection slot. */
 static void accept_later(vel_server *s, const char *why) {
     if (!s->accept_again) vel_report(REPORT_WARNING, NULL, "no client can connect: %s", why);
     for (uint32_t i = 0; i < s->socket_count; i++)
@@ -89,8 +89,8 @@ static void take_done(vel_server *s) {
     }
 }
 
-static void look_at_time(vel_server *s, int64_t now) {
-    for (uint32_t i = 0; i < s->slot_count && s->awaited_count; i++)
+static void check_timeouts(vel_server *s, int64_t now) {
+    for (uint32_t i = 0; i < s->slot_count && s->timer_count; i++)
         if (s->slots[i].fd >= 0) connection_check_time(s, &s->slots[i], now);
     if (s->accept_again && now >= s->accept_again && !s->stop_by) {
         s->accept_again = 0;
@@ -119,8 +119,8 @@ static void begin_to_stop(vel_server *s) {
     }
 }
 
-/* End the connections that are owed nothing, or all when the time is over. Returns whether none is
- * left. */
+/* Close the connections that have no pending reply, or all after the grace period. Returns whether
+ * none is left. */
 static bool end_idle(vel_server *s) {
     bool late = clock_monotonic_ns() >= s->stop_by;
     for (uint32_t i = 0; i < s->slot_count; i++) {
@@ -131,23 +131,23 @@ static bool end_idle(vel_server *s) {
     return !s->connection_count;
 }
 
-/* The events of one turn of the loop. */
+/* The events of one iteration of the loop. */
 typedef struct {
     vel_poller *poller;
     poller_event events[POLLER_EVENTS];
     int count;
-    bool alone;            /* this turn and the one before had the same connection, and no other */
+    bool alone;            /* this iteration and the last had the same single connection */
     vel_spin spin;
-} server_turn;
+} event_batch;
 
 static bool has_events(void *context) {
-    server_turn *t = context;
+    event_batch *t = context;
     return (t->count = poller_wait(t->poller, 0, t->events)) > 0;
 }
 
-/* Stay awake for the next call of a client that asks alone. Several keep the thread awake by
- * themselves, and may need its processor. */
-static void await_events(server_turn *t, int64_t ns) {
+/* Spin for the next request if there is a single active client. Several clients keep the thread
+ * busy anyway, and may need its CPU. */
+static void await_events(event_batch *t, int64_t ns) {
     uint32_t last = t->count == 1 ? t->events[0].key : POLLER_WOKEN;
     if (!t->alone || !spin_until(&t->spin, SPIN_SOCKET_NS, has_events, t))
         t->count = poller_wait(t->poller, ns, t->events);
@@ -156,15 +156,15 @@ static void await_events(server_turn *t, int64_t ns) {
 
 static void *server_main(void *context) {
     vel_server *s = context;
-    server_turn generation = {.poller = s->poller};
-    const poller_event *events = generation.events;
-    int64_t looked = clock_monotonic_ns();
-    int64_t look_each = s->stall_timeout / 4 < SECOND ? s->stall_timeout / 4 : SECOND;
+    event_batch batch = {.poller = s->poller};
+    const poller_event *events = batch.events;
+    int64_t checked_at = clock_monotonic_ns();
+    int64_t check_interval = s->stall_timeout / 4 < SECOND ? s->stall_timeout / 4 : SECOND;
     for (;;) {
-        bool looks = s->awaited_count || s->accept_again;
-        int64_t wait = s->stop_by ? SECOND / 100 : looks ? look_each : -1;
-        await_events(&generation, wait);
-        for (int i = 0; i < generation.count; i++) {
+        bool has_timers = s->timer_count || s->accept_again;
+        int64_t wait = s->stop_by ? SECOND / 100 : has_timers ? check_interval : -1;
+        await_events(&batch, wait);
+        for (int i = 0; i < batch.count; i++) {
             if (events[i].key == POLLER_WOKEN) continue;
             if (events[i].key < s->socket_count) {
                 if (!s->stop_by) accept_all(s, s->sockets[events[i].key]);
@@ -176,7 +176,7 @@ static void *server_main(void *context) {
         take_done(s);
         if (wait > 0) {
             int64_t now = clock_monotonic_ns();
-            if (now - looked >= look_each) look_at_time(s, looked = now);
+            if (now - checked_at >= check_interval) check_timeouts(s, checked_at = now);
         }
         if (vel_unlikely(atomic_get_acquire(&s->stopping) && !s->stop_by)) begin_to_stop(s);
         if (vel_unlikely(s->stop_by != 0) && end_idle(s)) break;
@@ -212,7 +212,7 @@ void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload
     mark_leave();
     buffer_free(&job->reply);
     job->kind = kind;
-    if (size && buffer_copy(&job->reply, payload, size)) job->kind = FRAME_ERROR;  /* empty */
+    if (size && buffer_copy(&job->reply, payload, size)) job->kind = FRAME_ERROR;  /* no payload */
     server_done(s, job);
 }
 
@@ -227,7 +227,7 @@ void server_count(vel_server *s, server_counts *out) {
     out->refused = atomic_get_relaxed(&s->refused);
 }
 
-/* A fork has no thread of the server's, and its memory stays as it is. */
+/* A forked child has none of the server's threads, and leaves the server's memory untouched. */
 static bool is_forked(const vel_server *s) { return s->pid != getpid(); }
 
 void server_stop(vel_server *s) {
@@ -272,7 +272,7 @@ static vel_status open_parts(vel_server *s, const vel_buffer refusals[REFUSALS],
     for (size_t i = 0; i < sizeof queues / sizeof *queues; i++) job_queue_open(queues[i]);
     for (int i = 0; i < REFUSALS; i++)
         if (buffer_copy(&s->refusals[i], refusals[i].data, refusals[i].size)) return VEL_E_NOMEM;
-    s->slots = calloc(CONNECTIONS_MAX, sizeof *s->slots);  /* never moves; pages come when used */
+    s->slots = calloc(CONNECTIONS_MAX, sizeof *s->slots);  /* never moves; paged in on use */
     if (!s->slots) return VEL_E_NOMEM;
     vel_status status = poller_open(&s->poller);
     if (status == VEL_E_IO)

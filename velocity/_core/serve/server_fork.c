@@ -1,10 +1,10 @@
-/* server_fork.c: what a fork of a serving process inherits. Clients know that the process has ended
- * when their connections close. A fork that kept them open would hide it. */
+/* server_fork.c: closes the server's descriptors in a forked child. Clients detect the server's
+ * exit when their connections close, and a child that kept them open would hide it. */
 #include "serve/connection.h"
 
 #include <unistd.h>
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;  /* innermost; also for changes of fds */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;  /* innermost; also guards fd changes */
 static vel_server *servers;
 
 void fork_lock(void) { pthread_mutex_lock(&lock); }

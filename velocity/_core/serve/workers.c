@@ -1,4 +1,4 @@
-/* workers.c: the threads that answer what takes long, and those that wait for the disk. */
+/* workers.c: the threads that handle slow requests, and the thread that waits for syncs. */
 #include "base/thread.h"
 #include "index/index.h"
 #include "serve/connection.h"
@@ -9,39 +9,39 @@ void server_done(vel_server *s, vel_job *job) {
     poller_wake(s->poller);
 }
 
-/* What fails is repeated where errors can be raised. */
-static void answer_job(vel_server *s, vel_job *job) {
+/* A failed request goes to the `calls` queue, where Python repeats it and raises the error. */
+static void handle_job(vel_server *s, vel_job *job) {
     vel_engine *e = s->handler->engine;
-    handler_result notes = {0};
+    handler_result result = {0};
     vel_error error;
     error_begin(&error);
     vel_status status = engine_enter(e);
     if (!status) {
         mark_enter(mark_of(s, job->slot));
         status = handle_request(s->handler, job->kind, job->payload.data, job->payload.size,
-                                false, &job->reply, &notes, &error);
+                                false, &job->reply, &result, &error);
         mark_leave();
-        if (!status && notes.seq && e->options.sync_writes) {
-            job->seq = notes.seq;
+        if (!status && result.seq && e->options.sync_writes) {
+            job->seq = result.seq;
             job_queue_put(&s->synced, job);
             return;
         }
         engine_leave(e);
         if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
     }
-    if (!status || notes.applied) server_done(s, job);
+    if (!status || result.applied) server_done(s, job);
     else job_queue_put(&s->calls, job);
 }
 
 static void *slow_main(void *context) {
     vel_server *s = context;
     vel_job *job;
-    while ((job = job_queue_take(&s->slow, -1, false))) answer_job(s, job);
+    while ((job = job_queue_take(&s->slow, -1, false))) handle_job(s, job);
     return NULL;
 }
 
-/* One sync is for all writes that came before it. A write that could not be synced has been undone,
- * and is tried again where the error can be raised. */
+/* Group commit: one sync covers all earlier writes. A write whose sync failed has been rolled back,
+ * and goes to the `calls` queue, where Python repeats it and raises the error. */
 static void *sync_main(void *context) {
     vel_server *s = context;
     vel_engine *e = s->handler->engine;
@@ -52,7 +52,7 @@ static void *sync_main(void *context) {
         for (vel_job *job = first; job; job = job->next)
             if (job->seq > newest) newest = job->seq;
         error_begin(&error);
-        (void)engine_wait_synced(e, newest, &error);  /* each asks again for its own */
+        (void)engine_wait_synced(e, newest, &error);  /* each job checks its own result below */
         for (vel_job *job = first, *next; job; job = next) {
             next = job->next;
             vel_status status = engine_wait_synced(e, job->seq, &error);
@@ -69,8 +69,8 @@ static void *sync_main(void *context) {
 }
 
 vel_status workers_start(vel_server *s) {
-    uint32_t wanted = sizeof s->slow_threads / sizeof *s->slow_threads;
-    while (s->slow_count < wanted && !thread_start(&s->slow_threads[s->slow_count], slow_main, s))
+    uint32_t count = sizeof s->slow_threads / sizeof *s->slow_threads;
+    while (s->slow_count < count && !thread_start(&s->slow_threads[s->slow_count], slow_main, s))
         s->slow_count++;
     if (s->handler->engine->options.sync_writes) s->syncs = !thread_start(&s->syncer, sync_main, s);
     bool enough = s->slow_count && s->syncs == s->handler->engine->options.sync_writes;
