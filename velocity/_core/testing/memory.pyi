@@ -1,10 +1,10 @@
-"""Slab, epochs, table and tree as Python objects, for tests and benchmarks alone."""
+"""The slab, epochs, hash table and B-tree as Python objects, for tests and benchmarks only."""
 
 from types import TracebackType
 from typing import final
 
 class LimitError(MemoryError):
-    """The budget has no room."""
+    """The memory budget is exhausted."""
 
 def class_size(size: int) -> int: ...
 def sorted_strings(strings: list[bytes]) -> list[bytes]: ...

@@ -1,7 +1,7 @@
-"""Slab, epochs, table and tree as Python objects, to be tested and measured on their own.
+"""The slab, epochs, hash table and B-tree as Python objects, for isolated tests and benchmarks.
 
-Nothing of the database uses this module: the engine links the same C files itself.
-Thread rule: a Slab belongs to one thread at a time; a Table locks its writers, and any may use it.
+The database does not use this module: the engine links the same C files itself.
+Threads: a Slab belongs to one thread at a time. A Table is thread-safe; its writers take a lock.
 """
 
 cimport cython
@@ -126,7 +126,7 @@ epoch_init()
 
 
 class LimitError(MemoryError):
-    """The budget has no room."""
+    """The memory budget is exhausted."""
 
 
 cdef int _raise(vel_status status, const char *why) except -1:
@@ -138,12 +138,12 @@ cdef int _raise(vel_status status, const char *why) except -1:
 
 
 def class_size(uint64_t size):
-    """Bytes of the block that an allocation of *size* bytes gets."""
+    """The block size for an allocation of *size* bytes."""
     return slab_class_size(size)
 
 
 def sorted_strings(list strings not None):
-    """Byte strings as radix_sort_strings sorts them."""
+    """Sort byte strings with radix_sort_strings."""
     cdef size_t i, count = len(strings)
     cdef bytes all = b"".join([len(s).to_bytes(4, "little") + s for s in strings])
     all += bytes(STRING_SLACK)
@@ -169,7 +169,7 @@ def fork_generation():
 
 
 def needs_fence():
-    """Whether pins fence themselves, because the system has no membarrier."""
+    """Whether each pin needs a memory fence, because the system has no membarrier."""
     return epoch_needs_fence
 
 
@@ -179,7 +179,7 @@ def epoch():
 
 
 def wait():
-    """Wait until everything pinned now has been unpinned."""
+    """Wait until all current epoch pins have been released."""
     with nogil:
         epoch_wait()
 
@@ -205,7 +205,7 @@ cdef class Pin:
 
     @property
     def epoch(self):
-        """The epoch it holds; 0 when it holds none (closed, or cleared by a fork)."""
+        """The pinned epoch; 0 if none (closed, or cleared by a fork)."""
         return self.slot.epoch if self.slot else 0
 
     cpdef close(self):
@@ -216,7 +216,7 @@ cdef class Pin:
 
 @cython.final
 cdef class Slab:
-    """A slab with a limbo of its own. References are ints; a wrong one is undefined behaviour."""
+    """A slab with its own limbo list. References are ints; invalid ones are undefined behaviour."""
 
     cdef vel_slab slab
     cdef epoch_limbo limbo
@@ -241,19 +241,19 @@ cdef class Slab:
         slab_free(&self.slab, ref)
 
     def trim(self):
-        """Give back what large blocks have left, unless some came or went since the last call."""
+        """Release freed large blocks, unless any was allocated or freed since the last call."""
         slab_trim(&self.slab)
 
     def retire(self, vel_ref ref):
-        """Free once no pin from before can hold it."""
+        """Free the block once no earlier pin can reference it."""
         epoch_retire(&self.limbo, &self.slab, ref)
 
     def collect(self):
-        """Free what no pin can hold. Returns how many retired blocks are left."""
+        """Reclaim the retired blocks that no pin can reference. Return how many remain."""
         return epoch_collect(&self.limbo, &self.slab)
 
     def prepare(self):
-        """Make a region ahead of need, as the engine's preparer does."""
+        """Preallocate a region, as the engine's preallocator does."""
         cdef uint8_t *base = slab_spare_map()
         if not base:
             raise MemoryError()
@@ -264,7 +264,7 @@ cdef class Slab:
         return bool(self.slab.spare_needed)
 
     def promise(self):
-        """Tell it that prepare() will be called when spare_needed says so."""
+        """Declare that prepare() will be called whenever spare_needed is true."""
         self.slab.has_preallocator = True
 
     def charge(self, int64_t count):
@@ -323,9 +323,9 @@ cdef struct pair:
 
 @cython.final
 cdef class Table:
-    """A table of (hash, payload) pairs of 64-bit ints, each in a slab block of its own.
+    """A hash table of (hash, payload) pairs of 64-bit ints, each in its own slab block.
 
-    The full hash plays the id: hashes that share their top 30 bits are told apart by it.
+    The full hash serves as the id: it distinguishes entries that have the same 30-bit tag.
     """
 
     cdef vel_slab slab
@@ -347,7 +347,7 @@ cdef class Table:
         pthread_mutex_destroy(&self.mutex)
 
     cdef inline void lock(self) noexcept:
-        # Whoever holds the mutex may be waiting for the GIL.
+        # The thread that holds the mutex may be waiting for the GIL.
         if pthread_mutex_trylock(&self.mutex):
             with nogil:
                 pthread_mutex_lock(&self.mutex)
@@ -389,7 +389,7 @@ cdef class Table:
     def find_many_nogil(self, list hashes):
         """[payload or None, ...], looked up without the GIL under one pin.
 
-        As a batch read does: all slots first, then the blocks, which by then may have been retired.
+        Like a batch read: all slots first, then the blocks, which may have been retired by then.
         """
         cdef size_t count = len(hashes), i
         cdef uint64_t *found = <uint64_t *>malloc((2 * count + 1) * sizeof(uint64_t))
@@ -413,7 +413,7 @@ cdef class Table:
                     first = <const pair *>slab_at(&self.slab, found[count + i])
                     if first.hash == found[i]:
                         found[i] = first.payload
-                    else:  # another id of the same tag
+                    else:  # another id with the same tag
                         found[count + i] = self.lookup(found[i], &found[i])
                 epoch_pin_give(slot)
             return [found[i] if found[count + i] else None for i in range(count)]
@@ -421,7 +421,7 @@ cdef class Table:
             free(found)
 
     def probes(self, uint64_t hash):
-        """How many slots a lookup of an absent id goes through before an empty one."""
+        """The number of slots that a lookup of an absent id probes before an empty one."""
         cdef table_probe probe
         cdef uint32_t position
         cdef epoch_slot *slot = epoch_slot_attached()
@@ -450,7 +450,7 @@ cdef class Table:
             _raise(status, NULL)
 
     def insert(self, uint64_t hash, uint64_t payload):
-        """Reserve and insert. Raises KeyError when it is present; LimitError leaves no trace."""
+        """Reserve and insert. Raises KeyError if present; LimitError changes nothing."""
         cdef vel_ref ref
         cdef uint64_t ignored
         cdef vel_status status
@@ -481,7 +481,7 @@ cdef class Table:
             _raise(status, NULL)
 
     def replace(self, uint64_t hash, uint64_t payload):
-        """Raises KeyError when it is absent."""
+        """Raises KeyError if the hash is absent."""
         cdef vel_ref ref, old
         cdef uint64_t ignored
         cdef vel_status status = VEL_OK
@@ -499,7 +499,7 @@ cdef class Table:
             _raise(status, NULL)
 
     def remove(self, uint64_t hash):
-        """Raises KeyError when it is absent."""
+        """Raises KeyError if the hash is absent."""
         cdef vel_ref old
         cdef uint64_t ignored
         self.lock()
@@ -543,14 +543,14 @@ cdef class Table:
         self.unlock()
 
     def collect(self):
-        """Free what no pin can hold. Returns how many retired blocks are left."""
+        """Reclaim the retired blocks that no pin can reference. Return how many remain."""
         self.lock()
         cdef uint64_t left = epoch_collect(&self.limbo, &self.slab)
         self.unlock()
         return left
 
     def close_table(self):
-        """Close the table under its slab, and free the pairs too. The object is done with then."""
+        """Close the table and free its pairs, but keep the slab. The object is then unusable."""
         cdef uint64_t cursor = 0
         cdef uint64_t *slots = <uint64_t *>malloc(TABLE_WALK_MIN * sizeof(uint64_t))
         cdef size_t count, i
@@ -570,7 +570,7 @@ cdef class Table:
 
     @property
     def memory(self):
-        """Bytes of leaves and directory."""
+        """Bytes used by the leaves and the directory."""
         return self.table.memory
 
     @property
@@ -588,7 +588,7 @@ cdef class Table:
 
     @property
     def moved(self):
-        """Entries that growing and shrinking ever copied."""
+        """The total number of entries copied by growing and shrinking."""
         return self.table.moved
 
     def __len__(self):
@@ -608,7 +608,7 @@ cdef class Table:
 
 @cython.final
 cdef class BTree:
-    """An ordered set of bytes, in a slab of its own. It belongs to one thread at a time."""
+    """An ordered set of byte strings in its own slab. Not thread-safe."""
 
     cdef vel_slab slab
     cdef vel_btree tree
@@ -634,17 +634,17 @@ cdef class BTree:
             _raise(status, NULL)
 
     def insert_reserved(self, bytes key):
-        """Whether it was new. Requires: reserved."""
+        """Insert a key and return whether it was new. Requires: reserve()."""
         self.small(key)
         return bool(btree_insert(&self.tree, key, <uint32_t>len(key)))
 
     def insert(self, bytes key):
-        """Reserve and insert: whether it was new. LimitError leaves no trace."""
+        """Reserve and insert; return whether the key was new. LimitError changes nothing."""
         self.reserve(1)
         return self.insert_reserved(key)
 
     def remove(self, bytes key):
-        """Whether it was there."""
+        """Remove a key and return whether it existed."""
         return bool(btree_remove(&self.tree, key, <uint32_t>len(key)))
 
     def scan(self, bytes key=None, bint reverse=False, Py_ssize_t limit=-1):
@@ -661,7 +661,7 @@ cdef class BTree:
         return found
 
     def count_range(self, bytes start, bytes end):
-        """How many keys are from *start* to before *end* (None: no end)."""
+        """The number of keys in [*start*, *end*); *end* None: unbounded."""
         cdef const uint8_t *to = NULL
         if end is not None:
             to = end
@@ -669,7 +669,7 @@ cdef class BTree:
                                  <uint32_t>len(end or b""))
 
     def close(self):
-        """Close the tree under its slab. The object is done with then."""
+        """Close the tree, but keep the slab. The object is then unusable."""
         btree_close(&self.tree)
         return self.slab.used
 
@@ -680,12 +680,12 @@ cdef class BTree:
 
     @property
     def height(self):
-        """Levels."""
+        """The number of levels."""
         return self.tree.height
 
     @property
     def spare_count(self):
-        """Nodes for inserts that were reserved."""
+        """The number of spare nodes reserved for inserts."""
         return btree_spares(&self.tree)
 
     def __contains__(self, bytes key):

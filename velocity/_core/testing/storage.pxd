@@ -1,4 +1,4 @@
-# The C below storage.pyx. Names that a Python function of the same name would hide end in _c.
+# C declarations for storage.pyx. Names that a Python function would shadow end in _c.
 
 from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 

@@ -1,4 +1,4 @@
-"""The files of a database, one part at a time, for tests and measurements."""
+"""The file formats and file operations of the core, for isolated tests and benchmarks."""
 
 from collections.abc import Iterable
 from os import PathLike

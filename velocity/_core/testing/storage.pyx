@@ -1,9 +1,10 @@
 # cython: language_level=3
-"""The files of a database, one part at a time, for tests and measurements.
+"""The file formats and file operations of the core, for isolated tests and benchmarks.
 
-The engine uses the C below directly; nothing here is on its way. Plain dicts and bytes go in and
-come out; damage raises CorruptionError with its offset, a failed system call StorageError. Thread
-rule: functions share nothing; one SegmentWriter or MappedFile belongs to one thread at a time.
+The engine calls the underlying C directly and does not use this module. Arguments and results are
+plain dicts and bytes. Corruption raises CorruptionError with its offset, and a failed system call
+raises StorageError. Threads: the functions share no state; a SegmentWriter or MappedFile belongs to
+one thread at a time.
 """
 
 cimport cython
@@ -304,7 +305,7 @@ cdef class SegmentWriter:
         segment_watermark_write(self.data, slot, durable_seq, self.salt)
 
     def append(self, uint64_t seq, uint32_t lag, list ops not None, *, uint32_t repeat=1):
-        """Append a frame of (kind, collection, payload), `repeat` times with rising seq."""
+        """Append a frame of (kind, collection, payload), `repeat` times with increasing seq."""
         cdef size_t length = FRAME_HEADER_SIZE_C
         cdef uint32_t i, collection
         cdef uint8_t kind
@@ -325,7 +326,7 @@ cdef class SegmentWriter:
             self.tail += length
 
     def rewind(self):
-        """Forget the frames: the next is written over them."""
+        """Discard the frames: the next append overwrites them."""
         self.tail = SEGMENT_HEADER_SIZE_C
 
     def image(self):
@@ -372,7 +373,7 @@ cdef list ops_of(const uint8_t *data, segment_frame *frame):
 
 
 def walk_segment(bytes data not None):
-    """(header, frames, end, error): None at a clean end, else the CorruptionError met there."""
+    """(header, frames, end, error): error is None at a clean end, else the CorruptionError."""
     header = read_header(data)
     cdef const uint8_t *p = <const uint8_t *>PyBytes_AS_STRING(data)
     cdef uint64_t at = SEGMENT_HEADER_SIZE_C, salt = header["salt"]
@@ -392,7 +393,7 @@ def walk_segment(bytes data not None):
 
 
 def read_segment(bytes data not None):
-    """(header, frames); raises CorruptionError at the first frame that does not hold."""
+    """(header, frames); raises CorruptionError at the first invalid frame."""
     header, frames, _, error = walk_segment(data)
     if error is not None:
         raise error
@@ -400,7 +401,7 @@ def read_segment(bytes data not None):
 
 
 def count_segment(bytes data not None):
-    """Walk and check without making objects: (frames, operations)."""
+    """Validate and count without creating objects: (frames, operations)."""
     cdef const uint8_t *p = <const uint8_t *>PyBytes_AS_STRING(data)
     cdef uint64_t at = SEGMENT_HEADER_SIZE_C, salt = read_header(data)["salt"]
     cdef uint64_t size = len(data), frames = 0, ops = 0
@@ -440,10 +441,10 @@ def segment_name(directory, uint64_t id, str suffix="seg"):
     return os.fsdecode(out)
 
 
-# ---- blocks of packed segments ----
+# ---- blocks of compressed segments ----
 
 def block_compress(bytes data not None):
-    """A block of a packed segment."""
+    """Compress one block of a compressed segment."""
     cdef bytearray out = bytearray(lz_bound(len(data)))
     if len(data) > LZ_SIZE_MAX:
         raise ValueError(f"a block has at most {LZ_SIZE_MAX} bytes")
@@ -451,7 +452,7 @@ def block_compress(bytes data not None):
 
 
 def block_decompress(bytes data not None, size_t size):
-    """The reverse: exactly `size` bytes, or ValueError."""
+    """Decompress a block to exactly `size` bytes, or raise ValueError."""
     cdef bytearray out = bytearray(size)
     if not lz_decompress(data, len(data), <uint8_t *><char *>out, size):
         raise ValueError("no packed block of this size")
@@ -510,7 +511,7 @@ cdef int manifest_of(dict d, vel_manifest *m) except -1:
 
 
 cdef dict manifest_take(vel_manifest *m):
-    """The manifest as a dict; frees it."""
+    """Convert the manifest to a dict, and free it."""
     cdef manifest_collection *c
     cdef manifest_segment *s
     cdef uint32_t i
@@ -554,7 +555,7 @@ def manifest_encode(dict manifest not None):
 
 
 def manifest_entry(dict collection not None, bint dropped, uint64_t checksum, uint64_t at):
-    """An entry at `at` in a manifest of that checksum."""
+    """Encode an entry for offset `at` of a manifest with this checksum."""
     cdef manifest_collection c
     cdef vel_buffer out
     memset(&c, 0, sizeof(c))
