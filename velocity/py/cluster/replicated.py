@@ -56,19 +56,20 @@ class LogWrites:
 
     def __init__(self, backend: ReplicatedBackend, collection: Collection) -> None:
         self._backend, self._collection = backend, collection
+        self._names = [collection.name]
         self._encoders = {verb: backend.encoder(METHODS[verb], collection) for verb in WRITES}
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         args, kwargs = method_arguments(verb, args, kwargs)
-        if verb not in WRITES or self._backend.needs_extra_acks(self._collection.name):
+        if verb not in WRITES:
             return self._backend.send(METHODS[verb], self._collection, args, kwargs)
-        return self._backend.propose(self._encoders[verb](args, kwargs))
+        return self._backend.propose(self._encoders[verb](args, kwargs), self._names)
 
     async def ask_in_task(
         self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         backend, loop = self._backend, runner.loop()
-        if backend.needs_extra_acks(self._collection.name):
+        if backend.needs_extra_acks(self._collection.name):  # waiting for them takes a thread
             return await runner.wait(self.ask, verb, args, kwargs)
         message = self._encoders[verb](*method_arguments(verb, args, kwargs))
         call = Call(message, loop, TaskWait(loop), steady_clock() + backend.config.timeout)
@@ -253,12 +254,8 @@ class ReplicatedBackend(RpcBackend):
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
     ) -> Any:
-        end = steady_clock() + self._config.timeout
-        reply = self.propose(self.encoder(method, collection)((*args,), dict(kwargs)))
-        size = self._config.quorum_size
-        if size and any(map(self.needs_extra_acks, _written(method, collection, args, kwargs))):
-            self.node.await_acks(size, max(0.0, end - steady_clock()))
-        return reply
+        message = self.encoder(method, collection)((*args,), dict(kwargs))
+        return self.propose(message, _written(method, collection, args, kwargs))
 
     def needs_extra_acks(self, name: str) -> bool:
         """Whether a collection's writes wait for more nodes than a majority."""
@@ -275,12 +272,18 @@ class ReplicatedBackend(RpcBackend):
             head["collection"] = _named(collection)
         return call_encoder(head, self.default, CALL_MAX)
 
-    def propose(self, message: bytes) -> Any:
-        """Append an encoded call to the log, and return its result."""
+    def propose(self, message: bytes, written: list[str]) -> Any:
+        """Append an encoded call to the log, and return its result. written: the collections that
+        it changes."""
+        timeout, size = self._config.timeout, self._config.quorum_size
+        end = steady_clock() + timeout
         try:
-            return self.node.write(message, self._config.timeout)
+            reply = self.node.write(message, timeout)
         finally:
             self.writes.count += 1  # this thread's scans see what it wrote
+        if size and any(map(self.needs_extra_acks, written)):
+            self.node.await_acks(size, max(0.0, end - steady_clock()))
+        return reply
 
 
 def collections_of(*given: Iterable[Any]) -> list[Any]:

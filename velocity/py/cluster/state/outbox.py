@@ -76,7 +76,7 @@ class Outbox:
         self._readers: dict[int, list[ChangeReader]] = {}  # by collection number
         self._unsent: dict[int, list[Unsent]] = {}  # read but not yet sent, in reverse order
         # A sequence from before the creation of every collection that has no readers yet.
-        self._start_sequence: int | None = None
+        self._start: ChangeReader | None = None  # at the end of the log when `pack` last began
         self._last_sent = clock()
 
     def pack(self) -> Payload | None:
@@ -109,8 +109,8 @@ class Outbox:
 
     def wait(self, seconds: float) -> None:
         """Wait up to `seconds` for a write that `pack` has not seen."""
-        if self._start_sequence is not None:
-            ChangeReader(self._db.own).wait(self._start_sequence, seconds)
+        if self._start is not None:
+            self._start.wait(self._start.sequence, seconds)
 
     def has_more(self) -> bool:
         """Whether some writes did not fit in the last payload."""
@@ -132,13 +132,13 @@ class Outbox:
 
     def _follow_all(self) -> dict[str, int]:
         """Keep feed readers for exactly the current collections. Returns their numbers by name."""
-        now, numbers = ChangeReader(self._db.own).sequence, self._db.numbers
+        now, numbers = ChangeReader(self._db.own), self._db.numbers
         for number in set(self._readers) - set(numbers.values()):
             del self._readers[number]
         for name, number in numbers.items():
             if number not in self._readers:
                 self._open(name, number)
-        self._start_sequence = now
+        self._start = now
         return numbers
 
     def _follow(self, name: str, position: int | None) -> list[ChangeReader]:
@@ -149,7 +149,9 @@ class Outbox:
         return [ChangeReader(self._db.documents(name), position, passed=merged), clock_records]
 
     def _open(self, name: str, number: int) -> None:
-        position = self._positions.get(str(number), self._start_sequence)
+        position = self._positions.get(
+            str(number), None if self._start is None else self._start.sequence
+        )
         if position is not None:
             with suppress(HistoryLostError):
                 self._readers[number] = self._follow(name, position)
