@@ -16,6 +16,7 @@ from velocity import (
     DuplicateKeyError,
     NotFoundError,
     SchemaError,
+    VelocityError,
 )
 
 pytestmark = pytest.mark.needs("atomic")
@@ -232,6 +233,15 @@ def test_after_its_end_it_refuses(db, filled):
             call()
         assert "transaction" in str(caught.value).lower()
     assert filled["u0"]["n"] == 0
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_one_that_ended_before_its_first_call_refuses(db, users, end):
+    with db.transaction() as tx:
+        getattr(tx, end)()
+        with pytest.raises(VelocityError, match="transaction"):
+            tx.put("users", "a", {})
+    assert "a" not in users
 
 
 def test_an_empty_transaction(db, filled):

@@ -40,4 +40,8 @@ def connect(
         backend = backend_for_url(addresses[0], options)
     else:
         raise ConfigError(f"connect takes one URL, got {len(addresses)} addresses")
-    return VelocityDB(backend=backend, tracing=tracing)
+    try:
+        return VelocityDB(backend=backend, tracing=tracing)
+    except BaseException:
+        backend.close()
+        raise

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from velocity._core.errors import ConfigError, NotFoundError
@@ -35,12 +36,11 @@ from velocity.py.wire.values import encoded
 class RemoteBackend(RpcBackend):
     """Sends calls over a pool of connections."""
 
-    capabilities = Capabilities()  # a server rejects what its own database does not support
-
     def __init__(self, pool: Pool, default: Default | None = None) -> None:
         super().__init__()
         self.pool, self.default = pool, default
         self.multiplexer = Multiplexer(pool)
+        self.capabilities = Capabilities()
         self.admin = RemoteAdmin(self)
 
     def __str__(self) -> str:
@@ -197,5 +197,10 @@ def open_remote(addresses: Sequence[str], options: ConnectOptions) -> RemoteBack
     for address in known:
         address.require_tls(options.tls, options.insecure)
     pool = Pool(known, options.timeout, options.tls)
-    pool.keep(pool.take())
-    return RemoteBackend(pool, options.default)
+    backend, connection = RemoteBackend(pool, options.default), pool.take()
+    reported = known_fields(Capabilities, connection.about.get("capabilities", {}))
+    backend.capabilities = replace(
+        Capabilities(**reported), reads_may_wait=True, writes_may_wait=True
+    )
+    pool.keep(connection)
+    return backend

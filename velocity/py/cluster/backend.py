@@ -8,11 +8,12 @@ calls that name collections are routed here.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from itertools import chain
 from typing import Any
 
 from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError
-from velocity.py.api.backend import Backend, Capabilities, Op
+from velocity.py.api.backend import Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call
@@ -231,11 +232,20 @@ class NodeBackend(EmbeddedBackend):
             self._replicated.drop_collection(name)
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
-        ops = list(ops)
-        backends: set[Backend] = {op[1]._backend for op in ops}
-        if len(backends) > 1:
-            raise _several_parts()
-        return super().apply(ops) if backends <= {self} else backends.pop().apply(ops)
+        """Passes the operations on one at a time, since an error is attributed to the last."""
+        rest = iter(ops)
+        first = next(rest, None)
+        if first is None:
+            return super().apply(())
+        part = first[1]._backend
+
+        def of_one_part() -> Iterator[Op]:
+            for op in chain([first], rest):
+                if op[1]._backend is not part:
+                    raise _several_parts()
+                yield op
+
+        return super().apply(of_one_part()) if part is self else part.apply(of_one_part())
 
     def intercept(self, call: Call) -> Any:
         if call.method.name not in ("batch", "transact"):

@@ -27,6 +27,7 @@ def welcome(db: VelocityDB, **more: Any) -> bytes:
         "pid": os.getpid(),
         "calls_only": db.config.cluster is not None,  # its core lacks replicated documents
         "storage_mode": db.config.storage_mode.value,
+        "capabilities": vars(db.capabilities),
         "final_notice": True,  # an ERROR with id 0 comes after the replies to all begun requests
         **more,
     }

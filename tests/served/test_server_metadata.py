@@ -1,4 +1,4 @@
-"""A client ignores the settings and member fields that a later release of the server adds."""
+"""What a client learns from its server, including fields that a later release adds."""
 
 from __future__ import annotations
 
@@ -21,3 +21,13 @@ def test_unknown_settings_and_member_fields_are_ignored(tmp_path, monkeypatch):
     with Cluster(tmp_path, 1) as nodes, velocity.connect(nodes.addresses["n1"]) as client:
         assert client.config == nodes.nodes["n1"].config
         assert [member.node_id for member in client.cluster.members()] == ["n1"]
+
+
+def test_a_client_has_the_capabilities_of_its_server(tmp_path):
+    with Cluster(tmp_path, 1, default_consistency="strong") as nodes:
+        with velocity.connect(nodes.addresses["n1"]) as client:
+            assert client.capabilities == nodes.nodes["n1"].capabilities
+            assert client.capabilities.atomic and not client.capabilities.queries_in_transactions
+    with velocity.open() as db, velocity.serve(db, f"unix:{tmp_path}/socket") as server:
+        with velocity.connect(*server.addresses) as client:
+            assert client.capabilities.reads_may_wait and not db.capabilities.reads_may_wait
