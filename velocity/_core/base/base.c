@@ -55,22 +55,23 @@ static int64_t wall_shift;
 void clock_wall_shift(int64_t ns) { atomic_set_relaxed(&wall_shift, ns); }
 
 /* Access to a thread-local variable of a shared library costs a call, and musl cannot load the
- * cheaper initial-exec model. So `held_time` is read only in processes that hold the clock. */
-static __thread int64_t held_time;  /* 0: the clock runs */
-static bool ever_held;              /* atomic */
+ * cheaper initial-exec model. So `fixed_time` is read only in processes that have ever set a fixed
+ * time. */
+static __thread int64_t fixed_time;  /* 0: use the real clock */
+static bool ever_fixed;             /* atomic */
 
 void clock_set_fixed(int64_t ns) {
-    if (!atomic_get_relaxed(&ever_held)) atomic_set_relaxed(&ever_held, true);
-    held_time = ns;
+    if (!atomic_get_relaxed(&ever_fixed)) atomic_set_relaxed(&ever_fixed, true);
+    fixed_time = ns;
 }
-bool clock_is_fixed(void) { return vel_unlikely(atomic_get_relaxed(&ever_held)) && held_time; }
+bool clock_is_fixed(void) { return vel_unlikely(atomic_get_relaxed(&ever_fixed)) && fixed_time; }
 int64_t clock_wall_ns(void) {
-    if (clock_is_fixed()) return held_time;
+    if (clock_is_fixed()) return fixed_time;
     return clock_ns(CLOCK_REALTIME) + atomic_get_relaxed(&wall_shift);
 }
 int64_t clock_monotonic_ns(void) { return clock_ns(CLOCK_MONOTONIC); }
 #ifndef CLOCK_BOOTTIME
-#define CLOCK_BOOTTIME CLOCK_MONOTONIC  /* which counts sleep on macOS */
+#define CLOCK_BOOTTIME CLOCK_MONOTONIC  /* includes suspended time on macOS */
 #endif
 int64_t clock_steady_ns(void) { return clock_ns(CLOCK_BOOTTIME); }
 int64_t clock_thread_ns(void) { return clock_ns(CLOCK_THREAD_CPUTIME_ID); }

@@ -1,10 +1,10 @@
 /* base.h: statuses, errors, atomics, locks and little-endian access. Every core file uses it.
  *
  * The core is plain C11 with no Python in it, except the files named py*. Functions are noun_verb
- * on their struct, return a vel_status, and give results through out-pointers. A negative status is
- * an error and fills a vel_error when the function takes one; a positive one is an answer.
+ * on their struct, return a vel_status, and pass results through out-pointers. A negative status is
+ * an error and fills a vel_error when the function takes one; a positive one is a normal outcome.
  *
- * Thread-safe: the functions only touch their arguments. The caller guards what these point to.
+ * Thread-safe: the functions only touch their arguments. The caller synchronizes access to them.
  */
 #ifndef VEL_BASE_H
 #define VEL_BASE_H
@@ -22,8 +22,8 @@
 #error "VelocityDB's formats are little-endian and read in place; this machine is big-endian"
 #endif
 
-/* The compiler reports a status that nobody looks at. (void) stands where none is needed, with the
- * reason. */
+/* The compiler warns about an ignored status. To ignore one on purpose, cast it to void and state
+ * the reason. */
 #ifdef __has_c_attribute
 #if __has_c_attribute(nodiscard)
 #define VEL_NODISCARD [[nodiscard]]
@@ -35,25 +35,25 @@
 
 typedef enum VEL_NODISCARD {
     VEL_OK = 0,
-    VEL_NOT_FOUND = 1,        /* nothing by that key */
-    VEL_MISMATCH = 2,         /* a condition of the batch does not hold; nothing was changed */
-    VEL_BUSY = 3,             /* the call would wait: release the GIL and call again, blocking */
+    VEL_NOT_FOUND = 1,        /* the key does not exist */
+    VEL_MISMATCH = 2,         /* a precondition of the batch is unmet; nothing was changed */
+    VEL_BUSY = 3,             /* the call would block: release the GIL and retry, blocking */
     VEL_END = 4,              /* nothing left to read */
-    VEL_E_NOMEM = -1,         /* the operating system has no memory */
+    VEL_E_NOMEM = -1,         /* out of memory */
     VEL_E_MEMORY_LIMIT = -2,  /* max_memory is reached */
-    VEL_E_IO = -3,            /* a system call failed: sys_errno says how */
-    VEL_E_CORRUPT = -4,       /* damage: path and offset say where */
+    VEL_E_IO = -3,            /* a system call failed: see sys_errno */
+    VEL_E_CORRUPT = -4,       /* corruption: see path and offset */
     VEL_E_CLOSED = -5,
     VEL_E_LOCKED = -6,        /* another process, or the parent of this fork, owns the directory */
-    VEL_E_INVALID = -7,       /* a value that is not allowed */
+    VEL_E_INVALID = -7,       /* an invalid value */
     VEL_E_TOO_LARGE = -8,
     VEL_E_PYTHON = -9,        /* a Python exception is set */
-    VEL_E_FAILED = -10,       /* latched by an earlier I/O failure: read-only until reopened */
-    VEL_E_FULL = -11,         /* no room, no descriptor: nothing was changed, try again later */
+    VEL_E_FAILED = -10,       /* failed state after an I/O error: read-only until reopened */
+    VEL_E_FULL = -11,         /* out of disk space or descriptors; nothing changed, retry later */
     VEL_E_UNIQUE = -12,       /* another document has the key: see conflict */
-    VEL_E_UNINDEXABLE = -13,        /* an index cannot take a document, or cannot exist itself */
-    VEL_E_SCHEMA = -14,       /* a document does not fit its collection's schema */
-    VEL_E_READ_ONLY = -15     /* a write to what was opened to be read */
+    VEL_E_UNINDEXABLE = -13,        /* a document is unindexable, or the index itself is invalid */
+    VEL_E_SCHEMA = -14,       /* a document does not conform to its collection's schema */
+    VEL_E_READ_ONLY = -15     /* a write to a database that was opened read-only */
 } vel_status;
 
 #define VEL_PATH_MAX 1024
@@ -62,39 +62,38 @@ typedef enum VEL_NODISCARD {
 /* Where and why something failed. The caller owns it. It is plain data, except `conflict`. */
 typedef struct {
     vel_status status;
-    int sys_errno;            /* 0 when no system call is to blame */
-    uint64_t offset;          /* bytes into path, for VEL_E_CORRUPT */
-    char path[VEL_PATH_MAX];  /* "" when no file is concerned */
+    int sys_errno;            /* 0 unless a system call failed */
+    uint64_t offset;          /* byte offset in path, for VEL_E_CORRUPT */
+    char path[VEL_PATH_MAX];  /* "" if no file is involved */
     char what[VEL_WHAT_MAX];  /* one sentence without a full stop */
-    struct index_conflict *conflict;  /* set with VEL_E_UNIQUE alone: index_conflict_free */
+    struct index_conflict *conflict;  /* only with VEL_E_UNIQUE; free with index_conflict_free */
 } vel_error;
 
 /* Fill *error (may be NULL) and return status. path may be NULL. */
 vel_status vel_fail(vel_error *error, vel_status status, int sys_errno, const char *path,
                     uint64_t offset, const char *format, ...) __attribute__((format(printf, 6, 7)));
 
-/* Initialise *error. Its text is "no memory" until a failure sets another. */
+/* Initialize *error. Its message is "no memory" until a failure sets another. */
 void error_begin(vel_error *error);
 
-/* Checks of invariants. Only debug builds make them (VELOCITY_DEBUG). A check that fails stops the
- * program. */
+/* Assertions, compiled only into debug builds (VELOCITY_DEBUG). A failure aborts the process. */
 #ifdef VEL_DEBUG
 void vel_assert_failed(const char *what, const char *file, int line) __attribute__((noreturn));
 #define vel_assert(x) ((x) ? (void)0 : vel_assert_failed(#x, __FILE__, __LINE__))
-/* Whether the calling thread holds a mutex. Requires: mutex_begin has made it. */
+/* Whether the calling thread holds a mutex. Requires: it was initialized by mutex_begin. */
 bool mutex_is_held(const pthread_mutex_t *m);
 #else
 #define vel_assert(x) ((void)0)
 #endif
 
-/* Make a mutex; in debug builds one that knows its owner. */
+/* Initialize a mutex. In debug builds it is an error-checking mutex, which records its owner. */
 void mutex_begin(pthread_mutex_t *m);
 
 #define vel_likely(x) __builtin_expect(!!(x), 1)
 #define vel_unlikely(x) __builtin_expect(!!(x), 0)
 #define VEL_INLINE static inline __attribute__((always_inline))
-/* Keep one copy of a large function. Compilers otherwise clone it for some of its arguments, and
- * then find the program too large to inline the hot calls. */
+/* Keep one copy of a large function. Compilers otherwise clone it for constant arguments, which
+ * uses up the inlining budget that the hot calls need. */
 #ifdef __clang__
 #define VEL_ONE_COPY __attribute__((noinline))
 #else
@@ -103,14 +102,14 @@ void mutex_begin(pthread_mutex_t *m);
 
 VEL_INLINE uint64_t vel_align8(uint64_t n) { return (n + 7) & ~(uint64_t)7; }
 
-/* Whether all bytes from p to before end are 0. */
+/* Whether all bytes in [p, end) are 0. */
 VEL_INLINE bool all_zero(const uint8_t *p, const uint8_t *end) {
     while (p < end)
         if (*p++) return false;
     return true;
 }
 
-/* <0, 0, >0 in the order of bytes; a prefix comes before what it begins. */
+/* Three-way lexicographic comparison. A prefix sorts before any longer string. */
 VEL_INLINE int bytes_order(const uint8_t *a, size_t a_size, const uint8_t *b, size_t b_size) {
     size_t size = a_size < b_size ? a_size : b_size;
     int order = size ? memcmp(a, b, size) : 0;
@@ -129,8 +128,8 @@ VEL_DEFINE_ACCESS(i32, int32_t)
 VEL_DEFINE_ACCESS(i64, int64_t)
 VEL_DEFINE_ACCESS(f64, double)
 
-/* Ids and short strings are copied and compared often. bytes_copy makes no call up to 32 bytes,
- * bytes_equal none from 8 to 16 bytes. */
+/* Ids and short strings are copied and compared often. bytes_copy avoids the library call for up to
+ * 32 bytes, bytes_equal for 8 to 16 bytes. */
 VEL_INLINE void bytes_copy(void *to, const void *from, size_t size) {
     typedef struct { uint64_t low, high; } pair;
     uint8_t *t = to;
@@ -164,7 +163,7 @@ VEL_INLINE bool bytes_equal(const void *a, const void *b, size_t size) {
     return ((load_u64(p) ^ load_u64(q)) | (load_u64(p + size - 8) ^ load_u64(q + size - 8))) == 0;
 }
 
-/* Atomics, named by their order. */
+/* Atomic operations, named by their memory ordering. */
 #define atomic_get_relaxed(p) __atomic_load_n((p), __ATOMIC_RELAXED)
 #define atomic_get_acquire(p) __atomic_load_n((p), __ATOMIC_ACQUIRE)
 #define atomic_get_seq(p) __atomic_load_n((p), __ATOMIC_SEQ_CST)
@@ -174,46 +173,45 @@ VEL_INLINE bool bytes_equal(const void *a, const void *b, size_t size) {
 #define atomic_exchange_acq_rel(p, v) __atomic_exchange_n((p), (v), __ATOMIC_ACQ_REL)
 #define atomic_add_relaxed(p, v) __atomic_fetch_add((p), (v), __ATOMIC_RELAXED)
 
-/* An array of bytes that grows. A zeroed one is empty. Not thread-safe. */
+/* A growable byte array. A zeroed buffer is empty. Not thread-safe. */
 typedef struct {
     uint8_t *data;    /* malloc'ed, or `borrowed`, or NULL with capacity 0 */
     size_t size;      /* bytes used */
-    size_t capacity;  /* bytes there are */
+    size_t capacity;  /* bytes allocated */
     uint8_t *borrowed;  /* the caller's array, while it is large enough; else NULL */
 } vel_buffer;
 
-/* Start an empty buffer in the caller's array. Small contents then need no malloc. */
+/* Initialize an empty buffer backed by the caller's array, so small contents need no malloc. */
 VEL_INLINE void buffer_borrow(vel_buffer *b, uint8_t *array, size_t capacity) {
     *b = (vel_buffer){.data = array, .capacity = capacity, .borrowed = array};
 }
 
-/* Make room for `more` bytes beyond size. Returns VEL_OK or VEL_E_NOMEM with the buffer intact.
- * It is not inlined, because it would take registers from its callers. */
+/* Grow the capacity to at least size + `more`. Returns VEL_OK, or VEL_E_NOMEM with the buffer
+ * intact. Not inlined, to avoid register pressure in its callers. */
 vel_status buffer_grow(vel_buffer *b, size_t more) __attribute__((cold, noinline));
 VEL_INLINE vel_status buffer_reserve(vel_buffer *b, size_t more) {
     return vel_likely(b->capacity - b->size >= more) ? VEL_OK : buffer_grow(b, more);
 }
-/* Start a buffer with a copy of these bytes and no spare room. VEL_OK or VEL_E_NOMEM. */
+/* Initialize a buffer with a copy of `data` and no spare capacity. VEL_OK or VEL_E_NOMEM. */
 vel_status buffer_copy(vel_buffer *b, const void *data, size_t size);
 #define BUFFER_LARGE ((size_t)64 << 10)
-/* Free a buffer's array, or, from BUFFER_LARGE bytes on, keep it for the next buffer. */
+/* Free a buffer's array. An array of BUFFER_LARGE bytes or more may be pooled for reuse. */
 void buffer_free_array(uint8_t *data, size_t capacity);
 VEL_INLINE void buffer_free(vel_buffer *b) {
     if (b->data != b->borrowed) buffer_free_array(b->data, b->capacity);
     *b = (vel_buffer){0};
 }
-/* Start to keep large arrays for reuse. */
+/* Enable the pooling of large arrays. */
 void buffers_enable_pool(void);
-/* Free those that were kept and not used since the last call. */
+/* Free the pooled arrays that have not been used since the last call. */
 void buffers_trim(void);
 
-/* Grow a malloc'ed array by doubling, until it has room for `needed` items of `size` bytes.
- * *capacity counts its room. If that is 0, it starts at `least`. Returns the array, or NULL without
- * memory. */
+/* Double a malloc'ed array until it can hold `needed` items of `size` bytes. *capacity is in items;
+ * if it is 0, growth starts at `least`. Returns the array, or NULL if out of memory. */
 void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t size)
     __attribute__((cold, noinline));
-/* Make room for `more` items behind the first `count`. array and capacity are variables of any
- * unsigned type, and change when it grows. VEL_OK, or VEL_E_NOMEM with nothing changed. */
+/* Reserve capacity for `more` items after the first `count`. `array` and `capacity` (of any
+ * unsigned type) are lvalues, updated on growth. VEL_OK, or VEL_E_NOMEM with nothing changed. */
 #define array_reserve(array, count, capacity, more, least) __extension__ ({                        \
         vel_status reserved_ = VEL_OK;                                                             \
         if (vel_unlikely((capacity) - (count) < (more))) {                                         \
@@ -227,22 +225,22 @@ void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, siz
         reserved_;                                                                                 \
     })
 
-/* Wall clock, nanoseconds since 1970, and a monotone clock for intervals. */
+/* Wall-clock time in nanoseconds since 1970. Use clock_monotonic_ns for intervals. */
 int64_t clock_wall_ns(void);
-/* For tests: put the wall clock that far ahead of the system's. */
+/* For tests: offset the wall clock from the system clock by `ns`. */
 void clock_wall_shift(int64_t ns);
-/* Stop the wall clock at that time for this thread; 0 lets it run again. */
+/* Fix this thread's wall clock at the time `ns`; 0 restores the real clock. */
 void clock_set_fixed(int64_t ns);
 bool clock_is_fixed(void);
 int64_t clock_monotonic_ns(void);
-/* The same, but it goes on while the machine sleeps. */
+/* A monotonic clock that also advances while the machine is suspended. */
 int64_t clock_steady_ns(void);
-/* Processor time of this thread. */
+/* CPU time of this thread. */
 int64_t clock_thread_ns(void);
 
-/* A condition whose waits are timed by the monotone clock. */
+/* Initialize a condition variable whose timeouts use the monotonic clock. */
 void cond_init(pthread_cond_t *cond);
-/* Wait at most ns. Returns true when the time ran out. Requires lock. */
+/* Wait for at most `ns`. Returns true on timeout. Requires: `lock` is held. */
 bool cond_wait_ns(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t ns);
 
 #endif

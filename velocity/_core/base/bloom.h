@@ -1,5 +1,5 @@
-/* bloom.h: Bloom filters that have all bits of a key in one word, so a question costs one load.
- * Files hold such filters: these functions are a part of their format.
+/* bloom.h: blocked Bloom filters. All bits of a key are in one word, so a lookup costs one load.
+ * The filters are stored in files, so these functions are part of the on-disk format.
  *
  * Thread-safe: no state.
  */
@@ -8,7 +8,7 @@
 
 #include "base/base.h"
 
-/* The bits that a key sets in its word: four, or fewer. */
+/* The bits that a key sets in its word: at most four. */
 VEL_INLINE uint64_t bloom_bits(uint64_t key) {
     uint64_t mixed = key * 0x9E3779B97F4A7C15u, bits = 0;
     for (int i = 0; i < 4; i++, mixed <<= 6) bits |= (uint64_t)1 << (mixed >> 58);

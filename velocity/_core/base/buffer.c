@@ -1,32 +1,32 @@
-/* buffer.c: arrays that grow, as base.h declares them: of bytes, and of any items.
+/* buffer.c: growable arrays of bytes and of arbitrary items. See base.h.
  *
- * Large arrays are kept when they are freed, for the next buffer that needs one. malloc gives such
- * memory back to the system each time, which then clears every page anew: for a document of 300 KB
- * that takes ten times as long as copying it.
+ * Large arrays are pooled when they are freed. malloc would return them to the operating system,
+ * which zeroes every page again on the next use: for a document of 300 KB that takes ten times as
+ * long as copying it.
  */
 #include "base/base.h"
 
 #include <sys/mman.h>
 
 #define PAGE_MAX ((uintptr_t)64 << 10)
-#define KEPT_COUNT 8
-#define KEPT_BYTES_MAX ((size_t)32 << 20)  /* of all together */
+#define POOL_COUNT 8
+#define POOL_BYTES_MAX ((size_t)32 << 20)  /* total size of the pool */
 
-typedef struct { uint8_t *data; size_t capacity; bool old; } array;
+typedef struct { uint8_t *data; size_t capacity; bool unused; } array;
 
-/* Who finds the lock taken does without: a fork may have left it so. */
+/* Only ever try-locked, because a fork may have left it locked. On failure the pool is bypassed. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static array kept[KEPT_COUNT];
-static size_t kept_count, kept_bytes;
-static bool keeping;
+static array pool[POOL_COUNT];
+static size_t pool_count, pool_bytes;
+static bool pool_enabled;
 
 void buffers_enable_pool(void) {
-#ifndef __SANITIZE_ADDRESS__  /* which is to see who uses freed memory */
-    keeping = true;
+#ifndef __SANITIZE_ADDRESS__  /* pooling would hide use-after-free errors from ASan */
+    pool_enabled = true;
 #endif
 }
 
-/* malloc may keep the pages of an array, for the thread that had it. */
+/* Release the pages explicitly: malloc may keep them in the arena of the allocating thread. */
 static void array_release(array x) {
     uintptr_t from = ((uintptr_t)x.data + PAGE_MAX - 1) & ~(PAGE_MAX - 1);
     uintptr_t to = ((uintptr_t)x.data + x.capacity) & ~(PAGE_MAX - 1);
@@ -34,50 +34,50 @@ static void array_release(array x) {
     free(x.data);
 }
 
-static array kept_remove(size_t at) {
-    array x = kept[at];
-    kept[at] = kept[--kept_count];
-    kept_bytes -= x.capacity;
+static array pool_remove(size_t at) {
+    array x = pool[at];
+    pool[at] = pool[--pool_count];
+    pool_bytes -= x.capacity;
     return x;
 }
 
-/* The smallest that has `capacity` bytes, and not many more; data NULL: none. */
+/* Take the smallest pooled array of `capacity` to about 4 * `capacity` bytes; data NULL: none. */
 static array array_take(size_t capacity) {
-    size_t best = KEPT_COUNT;
+    size_t best = POOL_COUNT;
     array x = {0};
     if (capacity < BUFFER_LARGE || pthread_mutex_trylock(&lock)) return x;
-    for (size_t i = 0; i < kept_count; i++)
-        if (kept[i].capacity >= capacity && kept[i].capacity / 4 <= capacity &&
-            (best == KEPT_COUNT || kept[i].capacity < kept[best].capacity))
+    for (size_t i = 0; i < pool_count; i++)
+        if (pool[i].capacity >= capacity && pool[i].capacity / 4 <= capacity &&
+            (best == POOL_COUNT || pool[i].capacity < pool[best].capacity))
             best = i;
-    if (best < KEPT_COUNT) x = kept_remove(best);
+    if (best < POOL_COUNT) x = pool_remove(best);
     pthread_mutex_unlock(&lock);
     return x;
 }
 
 void buffer_free_array(uint8_t *data, size_t capacity) {
-    bool keep = keeping && capacity >= BUFFER_LARGE && capacity <= KEPT_BYTES_MAX;
+    bool keep = pool_enabled && capacity >= BUFFER_LARGE && capacity <= POOL_BYTES_MAX;
     if (!keep || pthread_mutex_trylock(&lock)) {
         free(data);
         return;
     }
-    array out[KEPT_COUNT];
+    array out[POOL_COUNT];
     size_t count = 0;
-    while (kept_count == KEPT_COUNT || kept_bytes + capacity > KEPT_BYTES_MAX)
-        out[count++] = kept_remove(0);
-    kept[kept_count++] = (array){data, capacity, false};
-    kept_bytes += capacity;
+    while (pool_count == POOL_COUNT || pool_bytes + capacity > POOL_BYTES_MAX)
+        out[count++] = pool_remove(0);
+    pool[pool_count++] = (array){data, capacity, false};
+    pool_bytes += capacity;
     pthread_mutex_unlock(&lock);
     while (count) array_release(out[--count]);
 }
 
 void buffers_trim(void) {
-    array out[KEPT_COUNT];
+    array out[POOL_COUNT];
     size_t count = 0;
     if (pthread_mutex_trylock(&lock)) return;
-    for (size_t i = kept_count; i-- > 0;) {
-        if (kept[i].old) out[count++] = kept_remove(i);
-        else kept[i].old = true;
+    for (size_t i = pool_count; i-- > 0;) {
+        if (pool[i].unused) out[count++] = pool_remove(i);
+        else pool[i].unused = true;
     }
     pthread_mutex_unlock(&lock);
     while (count) array_release(out[--count]);
@@ -114,9 +114,9 @@ vel_status buffer_copy(vel_buffer *b, const void *data, size_t size) {
 }
 
 void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t size) {
-    size_t wanted = *capacity ? *capacity : least;
-    while (wanted < needed) wanted *= 2;
-    void *grown = wanted <= SIZE_MAX / 2 / size ? realloc(array, wanted * size) : NULL;
-    if (grown) *capacity = wanted;
+    size_t new_capacity = *capacity ? *capacity : least;
+    while (new_capacity < needed) new_capacity *= 2;
+    void *grown = new_capacity <= SIZE_MAX / 2 / size ? realloc(array, new_capacity * size) : NULL;
+    if (grown) *capacity = new_capacity;
     return grown;
 }

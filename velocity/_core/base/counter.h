@@ -1,9 +1,9 @@
-/* counter.h: a counter that many threads add to at once.
+/* counter.h: a striped counter for concurrent increments.
  *
- * Each thread mostly has a cache line of its own. Sharing one would cost more than reading a
- * document.
+ * Most threads get a cache line of their own. Contention on a shared line would cost more than
+ * reading a document.
  *
- * Thread-safe. A sum may miss what is being added at that moment. A zeroed tally is 0.
+ * Thread-safe. A sum may miss concurrent increments. A zeroed counter is 0.
  */
 #ifndef VEL_COUNTER_H
 #define VEL_COUNTER_H
@@ -11,10 +11,10 @@
 #include "base/base.h"
 
 #define THREAD_STRIPES 16
-#define THREAD_STACK_BITS 23  /* stacks are usually 8 MiB, one behind the other */
+#define THREAD_STACK_BITS 23  /* stacks are usually 8 MiB each, and adjacent */
 
-/* A number below THREAD_STRIPES. Threads that run at the same time mostly get different ones. It is
- * computed from the address of the stack, so it reads no memory. */
+/* The calling thread's stripe, below THREAD_STRIPES. Concurrent threads usually get different
+ * stripes. It is computed from the stack address, so it reads no memory. */
 VEL_INLINE uint32_t thread_stripe(void) {
     uintptr_t stack = (uintptr_t)__builtin_frame_address(0);
     return stack >> THREAD_STACK_BITS & (THREAD_STRIPES - 1);

@@ -1,23 +1,23 @@
-/* histogram.h: a histogram of how long something took.
+/* histogram.h: a latency histogram.
  *
- * Thread-safe. A sum may miss what is being added at that moment. Zeroed times are empty.
+ * Thread-safe. A sum may miss concurrent additions. A zeroed histogram is empty.
  */
 #ifndef VEL_HISTOGRAM_H
 #define VEL_HISTOGRAM_H
 
 #include "base/base.h"
 
-/* Bucket i has what took at most HISTOGRAM_FIRST << i ns, and longer than the one before. The last
- * one has all that took longer. */
+/* Bucket i counts the durations of at most HISTOGRAM_FIRST << i ns that are too long for bucket i -
+ * 1. The last bucket has no upper bound. */
 #define HISTOGRAM_FIRST 256
 #define HISTOGRAM_BUCKETS 28
 
 typedef struct {
     uint64_t buckets[HISTOGRAM_BUCKETS];
-    uint64_t ns;  /* together */
+    uint64_t ns;  /* sum of all durations */
 } vel_histogram;
 
-/* Add a time that counts `weight` times. A negative time counts as 0: clocks may go back. */
+/* Record a duration `weight` times. A negative one counts as 0: clocks may step backwards. */
 VEL_INLINE void histogram_add(vel_histogram *t, int64_t ns, uint64_t weight) {
     uint32_t at = 0;
     if (ns < 0) ns = 0;

@@ -4,14 +4,14 @@
 #include <sched.h>
 #include <time.h>
 
-#define LOOKS_MAX 200   /* at the word, one after the other: about as long as the latch is held */
-#define YIELDS_MAX 20   /* then its holder may have no processor */
+#define SPINS_MAX 200   /* busy-wait iterations: about as long as the latch is usually held */
+#define YIELDS_MAX 20   /* then sleep: the thread that holds it may have been descheduled */
 
 void latch_wait(const uint32_t *word) {
     const struct timespec pause = {0, 50000};
     for (uint32_t i = 0; atomic_get_acquire(word); i++) {
-        if (i < LOOKS_MAX) continue;
-        if (i < LOOKS_MAX + YIELDS_MAX) sched_yield();
+        if (i < SPINS_MAX) continue;
+        if (i < SPINS_MAX + YIELDS_MAX) sched_yield();
         else nanosleep(&pause, NULL);
     }
 }

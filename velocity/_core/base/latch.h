@@ -1,11 +1,11 @@
-/* latch.h: a lock for microseconds. Any number of readers hold it, or one writer.
+/* latch.h: a reader-writer spin lock for critical sections of microseconds.
  *
- * Writers already hold another lock that keeps them apart. So a writer needs one atomic operation
- * to close the latch and none to open it. A pthread_rwlock is slower: each of its operations waits
- * until all earlier stores have reached the cache. Readers wait while the latch is closed. A writer
- * waits for the readers inside, and no new ones enter meanwhile.
+ * Writers are already serialized by another lock, so a writer needs one atomic operation to lock
+ * the latch and only a release store to unlock it. A pthread_rwlock is slower: each of its
+ * operations drains the store buffer. Readers wait while the latch is write-locked. A writer waits
+ * for the current readers and blocks new ones.
  *
- * A zeroed latch is open. Whoever is inside waits for nothing else, not even for the GIL.
+ * A zeroed latch is unlocked. A thread that holds it must not wait for anything, not even the GIL.
  */
 #ifndef VEL_LATCH_H
 #define VEL_LATCH_H
@@ -13,8 +13,8 @@
 #include "base/base.h"
 
 typedef struct {
-    uint32_t closed;          /* atomic: a writer is inside or waits for readers */
-    uint32_t readers;         /* atomic: readers inside, or about to look at `closed` */
+    uint32_t closed;          /* atomic: a writer holds the latch or waits for readers */
+    uint32_t readers;         /* atomic: readers that hold it or are about to check `closed` */
 } vel_latch;
 
 /* Wait until *word is 0. */
@@ -32,7 +32,7 @@ VEL_INLINE void latch_leave(vel_latch *l) {
     __atomic_fetch_sub(&l->readers, 1, __ATOMIC_RELEASE);
 }
 
-/* Both require the lock that writers share. */
+/* Write-lock and unlock. Both require the lock that serializes the writers. */
 VEL_INLINE void latch_close(vel_latch *l) {
     atomic_set_seq(&l->closed, 1);
     if (vel_unlikely(atomic_get_seq(&l->readers))) latch_wait(&l->readers);

@@ -1,10 +1,10 @@
 /* radix.c: see radix.h. */
 #include "base/radix.h"
 
-#define FEW 24u             /* up to so many items, insertion is quicker */
+#define INSERTION_SORT_MAX 24u  /* insertion sort is faster for up to this many items */
 #define PREFETCH_DISTANCE 16u
 
-static void insert_numbers(radix_item *items, size_t count) {
+static void insertion_sort(radix_item *items, size_t count) {
     for (size_t i = 1; i < count; i++) {
         radix_item item = items[i];
         size_t at = i;
@@ -13,19 +13,19 @@ static void insert_numbers(radix_item *items, size_t count) {
     }
 }
 
-/* The bits in which keys differ. *sorted: they are in order. */
+/* The bits in which the keys differ. Sets *sorted if they are already in order. */
 static uint64_t differing(const radix_item *items, size_t count, bool *sorted) {
     uint64_t differ = 0;
-    bool falls = false;
+    bool descends = false;
     for (size_t i = 1; i < count; i++) {
         differ |= items[i].key ^ items[0].key;
-        falls |= items[i].key < items[i - 1].key;
+        descends |= items[i].key < items[i - 1].key;
     }
-    *sorted = !falls;
+    *sorted = !descends;
     return differ;
 }
 
-/* Sort by those bytes of the keys in which `bits` has one. */
+/* Sort by the key bytes in which `bits` has a bit set, least significant first. */
 static void sort_by_bytes(radix_item *items, radix_item *spare, size_t count, uint64_t bits) {
     radix_item *from = items, *to = spare;
     for (int shift = 0; shift < 64; shift += 8) {
@@ -45,18 +45,18 @@ static void sort_by_bytes(radix_item *items, radix_item *spare, size_t count, ui
     if (from != items) memcpy(items, from, count * sizeof *items);
 }
 
-/* The highest bytes in which keys differ: as many as tell `count` random keys apart. Returns how
- * many bits lie below them. */
+/* Select the most significant differing bytes, enough to distinguish `count` random keys. Returns
+ * the number of bits below them. */
 static int first_bytes(uint64_t differ, size_t count) {
     int shift = 64;
-    for (size_t apart = 1; apart < 4 * count && shift && differ << (64 - shift); ) {
+    for (size_t distinct = 1; distinct < 4 * count && shift && differ << (64 - shift); ) {
         shift -= 8;
-        apart <<= __builtin_popcount(differ >> shift & 0xFF);
+        distinct <<= __builtin_popcount(differ >> shift & 0xFF);
     }
     return shift;
 }
 
-/* The end of the items from `from` on whose keys are equal but for their lowest bits. */
+/* The end of the group that starts at `from`: keys that are equal above the low `shift` bits. */
 VEL_INLINE size_t group_end(const radix_item *items, size_t from, size_t count, int shift) {
     size_t to = from + 1;
     while (to < count && !((items[to].key ^ items[from].key) >> shift)) to++;
@@ -65,8 +65,8 @@ VEL_INLINE size_t group_end(const radix_item *items, size_t from, size_t count, 
 
 void radix_sort(radix_item *items, radix_item *spare, size_t count) {
     bool sorted;
-    if (count <= FEW) {
-        insert_numbers(items, count);
+    if (count <= INSERTION_SORT_MAX) {
+        insertion_sort(items, count);
         return;
     }
     uint64_t differ = differing(items, count, &sorted);
@@ -81,7 +81,7 @@ void radix_sort(radix_item *items, radix_item *spare, size_t count) {
 
 /* --- strings --------------------------------------------------------------------------------- */
 
-/* The eight bytes from `depth` on, as a number; zeros behind the end. */
+/* The eight bytes at offset `depth` as a big-endian integer, zero-padded past the end. */
 VEL_INLINE uint64_t string_head(const uint8_t *string, size_t depth) {
     size_t size = load_u32(string);
     if (depth >= size) return 0;
@@ -100,7 +100,7 @@ void radix_sort_strings(const uint8_t *strings, radix_item *items, radix_item *s
         items[i].key = string_head(string, depth);
         if (depth < load_u32(string)) ended = false;
     }
-    if (ended) {  /* only zeros tell them apart, and of these a shorter string has fewer */
+    if (ended) {  /* they differ only in trailing zeros, so sort them by length */
         for (size_t i = 0; i < count; i++)
             items[i].key = load_u32(radix_string(strings, items[i].value));
         radix_sort(items, spare, count);

@@ -1,4 +1,4 @@
-/* radix.h: sorts numbers and byte strings by their bytes, without comparing all pairs.
+/* radix.h: radix sort of integers and byte strings.
  *
  * Thread-safe: the functions only touch their arguments.
  */
@@ -9,19 +9,19 @@
 
 typedef struct { uint64_t key, value; } radix_item;
 
-/* Sort items by their keys. Items with equal keys keep their order. `spare` has room for as many
- * items. The time grows with the number of bytes that it takes to tell the keys apart. */
+/* Stable sort by key. `spare` is scratch space for `count` items. The time is proportional to the
+ * number of key bytes needed to distinguish the keys. */
 void radix_sort(radix_item *items, radix_item *spare, size_t count);
 
-#define STRING_SLACK 8u  /* bytes that may be read behind the last string */
+#define STRING_SLACK 8u  /* bytes that may be read past the last string */
 
-/* The string at a place. With `strings` NULL places are addresses. */
-VEL_INLINE const uint8_t *radix_string(const uint8_t *strings, uint64_t place) {
-    return (const uint8_t *)((uintptr_t)strings + place);
+/* The string at an offset. If `strings` is NULL, offsets are absolute addresses. */
+VEL_INLINE const uint8_t *radix_string(const uint8_t *strings, uint64_t offset) {
+    return (const uint8_t *)((uintptr_t)strings + offset);
 }
-/* Sort strings as memcmp orders them; a prefix comes before longer strings. A value is the place of
- * a string in `strings`: a u32 size, then the bytes. The first `depth` bytes of all are equal, if
- * zeros are put behind the shorter ones. Keys need not be set, and are overwritten. */
+/* Sort strings in memcmp order; a prefix sorts before longer strings. An item's value is the offset
+ * of a string in `strings`: a u32 size, then the bytes. Requires: all strings, padded with zeros,
+ * have the same first `depth` bytes. Keys need not be set, and are overwritten. */
 void radix_sort_strings(const uint8_t *strings, radix_item *items, radix_item *spare, size_t count,
                         size_t depth);
 

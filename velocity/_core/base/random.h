@@ -1,4 +1,4 @@
-/* random.h: random bytes of the operating system.
+/* random.h: random bytes from the operating system.
  *
  * Thread-safe: no state.
  */

@@ -5,21 +5,21 @@
 
 #include "base/thread.h"
 
-#define REPORTS_MAX 256  /* that wait; those beyond are dropped */
+#define REPORTS_MAX 256  /* queue limit; further messages are dropped */
 
 typedef struct {
     report *first, *last;
     uint32_t count;
 } report_queue;
 
-static _Thread_local bool keeping;
-static _Thread_local report_queue kept;
+static _Thread_local bool capturing;
+static _Thread_local report_queue captured;
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;  /* innermost; guards what follows */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;  /* innermost; guards the rest */
 static pthread_cond_t idle;
 static report_queue queue;
-static void (*deliver_by)(void);  /* NULL: nobody wants them */
-static bool delivering;           /* a thread is there that looks at the queue again */
+static void (*deliver_callback)(void);  /* NULL: messages are discarded */
+static bool delivering;           /* the delivery thread runs and will check the queue again */
 
 static void queue_add(report_queue *q, report *r) {
     if (q->count == REPORTS_MAX) {
@@ -40,8 +40,8 @@ static report *queue_take(report_queue *q) {
 
 static void *deliver_main(void *unused) {
     pthread_mutex_lock(&lock);
-    while (queue.first && deliver_by) {
-        void (*deliver)(void) = deliver_by;
+    while (queue.first && deliver_callback) {
+        void (*deliver)(void) = deliver_callback;
         pthread_mutex_unlock(&lock);
         deliver();
         pthread_mutex_lock(&lock);
@@ -52,8 +52,8 @@ static void *deliver_main(void *unused) {
     return unused;
 }
 
-/* Requires: lock. Where no thread can be started, the next report tries again. */
-static void deliver_soon(void) {
+/* Requires: lock. If the thread cannot be started, the next message retries. */
+static void start_delivery(void) {
     pthread_t thread;
     if (delivering) return;
     delivering = !thread_start(&thread, deliver_main, NULL);
@@ -72,26 +72,26 @@ void vel_report(report_level level, const char *path, const char *format, ...) {
     r->next = NULL;
     r->level = level;
     snprintf(r->text, size, "%s%s%s", path ? path : "", path ? ": " : "", what);
-    if (keeping) {
-        queue_add(&kept, r);
+    if (capturing) {
+        queue_add(&captured, r);
         return;
     }
     pthread_mutex_lock(&lock);
-    if (deliver_by) {
+    if (deliver_callback) {
         queue_add(&queue, r);
-        deliver_soon();
+        start_delivery();
     } else {
         free(r);
     }
     pthread_mutex_unlock(&lock);
 }
 
-void reports_capture(void) { keeping = true; }
+void reports_capture(void) { capturing = true; }
 
 report *reports_take(void) {
-    if (keeping) {
-        keeping = false;
-        return queue_take(&kept);
+    if (capturing) {
+        capturing = false;
+        return queue_take(&captured);
     }
     pthread_mutex_lock(&lock);
     report *first = queue_take(&queue);
@@ -103,7 +103,7 @@ static void before_fork(void) { pthread_mutex_lock(&lock); }
 static void in_parent(void) { pthread_mutex_unlock(&lock); }
 static void in_child(void) {
     delivering = false;
-    queue = (report_queue){0};  /* the parent tells of them */
+    queue = (report_queue){0};  /* the parent delivers them */
     cond_init(&idle);
     pthread_mutex_unlock(&lock);
 }
@@ -111,13 +111,13 @@ static void in_child(void) {
 void reports_begin(void (*deliver)(void)) {
     cond_init(&idle);
     pthread_atfork(before_fork, in_parent, in_child);
-    deliver_by = deliver;
+    deliver_callback = deliver;
 }
 
 void reports_end(int64_t ns) {
     int64_t end = clock_monotonic_ns() + ns, left;
     pthread_mutex_lock(&lock);
     while (delivering && (left = end - clock_monotonic_ns()) > 0) cond_wait_ns(&idle, &lock, left);
-    deliver_by = NULL;
+    deliver_callback = NULL;
     pthread_mutex_unlock(&lock);
 }

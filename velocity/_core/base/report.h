@@ -1,17 +1,17 @@
-/* report.h: brings what an operator must know to Python's `logging`.
+/* report.h: delivers the core's log messages to Python's `logging`.
  *
- * Any part of the core may report, from any thread and under any lock. The texts wait in a queue
- * until a thread that holds no lock of the core gives them to `logging`. A thread that opens or
- * closes a database delivers its own reports. A new thread delivers all others.
+ * vel_report may be called from any thread and under any lock. Messages are queued until a thread
+ * that holds no core lock passes them to `logging`. A thread that opens or closes a database
+ * delivers its own messages. A delivery thread, started on demand, delivers all others.
  *
- * Thread-safe. A fork begins with an empty queue.
+ * Thread-safe. A forked child starts with an empty queue.
  */
 #ifndef VEL_REPORT_H
 #define VEL_REPORT_H
 
 #include "base/base.h"
 
-/* The numbers are those of `logging`. */
+/* The values match the levels of `logging`. */
 typedef enum { REPORT_INFO = 20, REPORT_WARNING = 30, REPORT_ERROR = 40 } report_level;
 
 typedef struct report {
@@ -20,22 +20,22 @@ typedef struct report {
     char text[];
 } report;
 
-/* Report one event. The line is "path: " (unless path is NULL) and the text, a sentence without a
- * full stop. If there are many at once some may be lost. */
+/* Log one message: "path: " (unless path is NULL) followed by the text, a sentence without a full
+ * stop. Messages are dropped if the queue is full. */
 void vel_report(report_level level, const char *path, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Keep the reports of this thread from now on, until it calls reports_take. */
+/* Capture this thread's messages until it calls reports_take. */
 void reports_capture(void);
-/* Take the reports that this thread has kept, and end the keeping. A thread that does not keep any
- * takes those of the others. Returns a list, oldest first, whose members the caller frees; NULL:
- * there are none. */
+/* Take the messages that this thread has captured, and stop capturing. A thread that is not
+ * capturing takes the shared queue instead. Returns a list, oldest first, or NULL if there are
+ * none. The caller frees its elements. */
 report *reports_take(void);
 
-/* From now on `deliver` is called when a thread reports that keeps nothing. The thread that calls
- * it holds no lock. */
+/* Register `deliver`, to be called when a thread that is not capturing logs a message. It runs on a
+ * thread that holds no lock. */
 void reports_begin(void (*deliver)(void));
-/* Wait until all reports are delivered, at most ns. Later ones are dropped. Without the GIL. */
+/* Wait at most `ns` for all messages to be delivered; drop later ones. Call without the GIL. */
 void reports_end(int64_t ns);
 
 #endif

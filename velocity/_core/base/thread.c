@@ -13,7 +13,7 @@ int thread_start(pthread_t *thread, void *(*main)(void *), void *context) {
     pthread_attr_setstacksize(&attributes, THREAD_STACK_SIZE);
     sigset_t all, before;
     sigfillset(&all);
-    sigdelset(&all, SIGBUS);  /* a store into the log may cause it (mapped.h) */
+    sigdelset(&all, SIGBUS);  /* a mapped write to the log may raise it (mapped.h) */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     failed = pthread_create(thread, &attributes, main, context);
     pthread_sigmask(SIG_SETMASK, &before, NULL);

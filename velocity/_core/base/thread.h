@@ -7,8 +7,8 @@
 
 #include "base/base.h"
 
-/* Start a thread that gets no signals: they belong to the interpreter. Its stack has the same size
- * on every platform, enough to run Python code. Returns an errno. */
+/* Start a thread with signals blocked, since the interpreter handles them. Its stack has the same
+ * size on every platform, enough to run Python code. Returns 0 or an errno value. */
 int thread_start(pthread_t *thread, void *(*main)(void *), void *context);
 
 #endif

@@ -68,7 +68,7 @@ VEL_INLINE uint64_t hash_17_to_128(const uint8_t *in, size_t size, uint64_t seed
     return xxh3_avalanche(acc);
 }
 
-/* Not inlined, nor is hash_long: the shorter ones would save registers for them. */
+/* Not inlined, like hash_long: the paths for short inputs would have to save more registers. */
 static __attribute__((noinline)) uint64_t hash_129_to_240(const uint8_t *in, size_t size,
                                                           uint64_t seed) {
     uint64_t acc = size * PRIME64_1;
@@ -79,7 +79,7 @@ static __attribute__((noinline)) uint64_t hash_129_to_240(const uint8_t *in, siz
     return xxh3_avalanche(acc);
 }
 
-/* Two of the eight accumulators; a vector of gcc and clang. */
+/* Two of the eight accumulators, as a gcc/clang vector. */
 typedef uint64_t lanes __attribute__((vector_size(16)));
 
 VEL_INLINE lanes lanes_load(const uint8_t *at) {
@@ -88,8 +88,8 @@ VEL_INLINE lanes lanes_load(const uint8_t *at) {
     return x;
 }
 
-/* Both halves of each lane multiplied. gcc does not find the instruction for it: without it the
- * hash takes twice as long. */
+/* Multiply the two halves of each lane. gcc does not select this instruction by itself, and without
+ * it the hash takes twice as long. */
 VEL_INLINE lanes lanes_multiply_halves(lanes x) {
 #if defined(__SSE2__)
     return (lanes)_mm_mul_epu32((__m128i)x, (__m128i)(x >> 32));

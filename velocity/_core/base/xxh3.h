@@ -7,7 +7,7 @@
  *
  * For inputs of up to 8 bytes the seed is only added to a constant and combined with the input by
  * XOR, so different inputs collide under seeds that are close together. Never compare hashes made
- * with such seeds, and never put a flag or a number into a seed to tell things apart.
+ * with such seeds, and never put a flag or a number into a seed for domain separation.
  *
  * Inputs up to 16 bytes are hashed inline: most ids are that short, and few instructions are left
  * when the compiler knows the size. Names follow the specification.
@@ -49,7 +49,7 @@ VEL_INLINE uint64_t xxh3_4_to_8(const uint8_t *in, size_t size, uint64_t seed) {
     return x ^ x >> 28;
 }
 
-/* The hash of fewer than 4 bytes, or of more than 16. */
+/* Hash an input of fewer than 4 or more than 16 bytes. */
 uint64_t xxh3_64_other(const void *data, size_t size, uint64_t seed);
 VEL_INLINE uint64_t xxh3_64(const void *data, size_t size, uint64_t seed) {
     if (size - 9 < 8) return xxh3_9_to_16(data, size, seed);
