@@ -1,12 +1,12 @@
-/* btree.c: see btree.h. Opening, reserving, inserting, removing; btree_node.c has what happens in a
- * page, btree_cursor.c reads. */
+/* btree.c: opening, reserving, inserting and removing. See btree.h. Changes within a page are in
+ * btree_node.c, reads in btree_cursor.c. */
 #include "heap/btree_node.h"
 
-#define MERGE_REST 4u  /* a node of which less than this part is used looks for a neighbour */
+#define MERGE_DIVISOR 4u  /* try to merge a node that is less than 1/MERGE_DIVISOR full */
 
 /* --- nodes ------------------------------------------------------------------------------------ */
 
-#define SMALL_LEVELS 2u  /* so many of the lowest have small nodes */
+#define SMALL_LEVELS 2u  /* number of bottom levels that have small nodes */
 
 static const uint32_t sizes[] = {SMALL_SIZE, BTREE_NODE_SIZE};
 
@@ -27,14 +27,14 @@ static void node_free(vel_btree *t, uint32_t ref, uint32_t size) {
 
 uint32_t btree_take(vel_btree *t, int kind) {
     uint32_t ref = t->spares[kind].first;
-    vel_assert(ref);  /* was it reserved? */
+    vel_assert(ref);  /* the caller must have reserved it */
     t->spares[kind].first = load_u32(node_at(t, ref));
     t->spares[kind].count--;
     return ref;
 }
 
-static void spares_trim(vel_btree *t, int kind, uint32_t kept) {
-    while (t->spares[kind].count > kept) node_free(t, btree_take(t, kind), sizes[kind]);
+static void spares_trim(vel_btree *t, int kind, uint32_t keep) {
+    while (t->spares[kind].count > keep) node_free(t, btree_take(t, kind), sizes[kind]);
 }
 
 static vel_status spares_fill(vel_btree *t, int kind, uint32_t need) {
@@ -103,8 +103,8 @@ void btree_move(vel_btree *t, block_mover move, void *context) {
 }
 
 vel_status btree_reserve(vel_btree *t, size_t inserts) {
-    /* One insert may split a node of each level and put a root above them. The two lowest may be
-     * small, or become large before. */
+    /* One insert may split a node on each level and add a new root. The nodes of the two lowest
+     * levels may be small, or may be enlarged first. */
     uint32_t one = t->height + 3, growth = 0, small = SMALL_LEVELS * (uint32_t)inserts;
     if (inserts == 1 && t->spares[SMALL].count == SMALL_LEVELS && t->spares[LARGE].count == one)
         return VEL_OK;
@@ -143,7 +143,7 @@ void btree_find_path(const vel_btree *t, btree_path *w, const uint8_t *key, uint
     descend_path(t, w, key, size);
 }
 
-/* A key comes to, or leaves, the leaf of a way: count it in the nodes above. */
+/* Add `by` to the subtree counts along a path, for a key inserted into or removed from its leaf. */
 VEL_INLINE void count_above(const vel_btree *t, const btree_path *w, uint64_t by) {
     for (uint32_t level = 1; level < t->height; level++) {
         btree_node *n = node_at(t, w->node[level]);
@@ -151,14 +151,14 @@ VEL_INLINE void count_above(const vel_btree *t, const btree_path *w, uint64_t by
     }
 }
 
-/* An inner node was split: share out what it had counted. */
+/* Divide the subtree count of a split inner node between its two halves. */
 static void split_count(const vel_btree *t, btree_node *left, btree_node *right, uint64_t all) {
     uint64_t entries = node_entries_of(t, right, 0, right->count + 1u);
     store_u64(right->below, entries);
     store_u64(left->below, all - entries);
 }
 
-/* The root was split: put another above it. */
+/* Add a new root after the old one was split. */
 static void root_push(vel_btree *t, const node_entry *up) {
     int kind = t->height == 1 && up->size <= SMALL_KEY_MAX ? SMALL : LARGE;
     uint32_t ref = btree_take(t, kind);
@@ -181,7 +181,7 @@ void btree_exchange(vel_btree *t, btree_path *w, uint32_t level, uint32_t large)
     w->node[level] = large;
 }
 
-/* The node of a way that a key comes to: a large one where the key is too long for a small one. */
+/* The path's node on a level, enlarged first if the new key is too long for a small node. */
 VEL_INLINE btree_node *node_for(vel_btree *t, btree_path *w, uint32_t level, uint32_t key_size) {
     btree_node *n = node_at(t, w->node[level]);
     if (vel_likely(key_size <= SMALL_KEY_MAX || n->size != SMALL_SIZE)) return n;
@@ -191,8 +191,8 @@ VEL_INLINE btree_node *node_for(vel_btree *t, btree_path *w, uint32_t level, uin
     return node_at(t, large);
 }
 
-/* Split the way's node on a level, which an entry does not fit in. *up gets the right one; its key
- * is in up_key. */
+/* Split the path's node on a level to insert an entry that does not fit. *up receives the separator
+ * and the new right node; the separator's bytes are in up_key. */
 static void split(vel_btree *t, btree_path *w, uint32_t level, uint32_t position,
                   const node_entry *entry, node_entry *up, uint8_t *up_key) {
     btree_node *left = node_at(t, w->node[level]);
@@ -215,8 +215,8 @@ void btree_link(vel_btree *t, btree_path *w, uint32_t level, node_entry right) {
     root_push(t, &right);
 }
 
-/* A key has come or gone. Returns true. */
-VEL_INLINE bool note_change(vel_btree *t, const uint8_t *key, uint32_t size, bool inserted) {
+/* Count an insertion or removal and record it in the write buffer. Returns true. */
+VEL_INLINE bool record_change(vel_btree *t, const uint8_t *key, uint32_t size, bool inserted) {
     atomic_set_relaxed(&t->count, inserted ? t->count + 1 : t->count - 1);
     if (t->write_buffer) write_buffer_add(t->write_buffer, t->keyspace, key, size, inserted);
     return true;
@@ -229,7 +229,7 @@ static bool change_unloaded(vel_btree *t, const btree_path *w, const uint8_t *ke
     vel_assert(t->write_buffer && (inserted || node_entries(unloaded)));
     store_u64(unloaded->below, load_u64(unloaded->below) + by);
     count_above(t, w, by);
-    return note_change(t, key, size, inserted);
+    return record_change(t, key, size, inserted);
 }
 
 bool btree_insert_near(vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size) {
@@ -249,7 +249,7 @@ bool btree_insert_near(vel_btree *t, btree_path *w, const uint8_t *key, uint32_t
         split(t, w, 0, position, &entry, &up, up_key);
         btree_link(t, w, 0, up);
     }
-    return note_change(t, key, size, true);
+    return record_change(t, key, size, true);
 }
 
 bool btree_insert(vel_btree *t, const uint8_t *key, uint32_t size) {
@@ -269,8 +269,8 @@ bool btree_has(const vel_btree *t, const uint8_t *key, uint32_t size) {
 
 /* --- removing --------------------------------------------------------------------------------- */
 
-/* Take a child out of its parent, with the key that parts it from its left neighbour, or the first
- * one from its right. */
+/* Remove a child from its parent, along with the separator on its left (for the first child, the
+ * one on its right). */
 static void child_remove(btree_node *parent, uint32_t child) {
     if (child) {
         node_remove(parent, child - 1);
@@ -280,13 +280,13 @@ static void child_remove(btree_node *parent, uint32_t child) {
     }
 }
 
-/* Merge the two children of a parent to the left and right of a key. */
+/* Try to merge the two children on either side of a separator. */
 static bool children_merge(vel_btree *t, btree_node *parent, uint32_t key) {
     uint8_t bytes[BTREE_KEY_MAX];
     uint32_t ref = node_child(parent, key + 1);
     btree_node *left = node_at(t, node_child(parent, key));
     const btree_node *right = node_at(t, ref);
-    /* A leaf that empties beside a full one asks at every removal. */
+    /* Reject cheaply: a nearly empty leaf next to a full one gets here on every removal. */
     if (left->unloaded || right->unloaded || node_merge_fails(left, right)) return false;
     node_entry between = {bytes, node_key(parent, key, bytes), 0};
     if (!node_merge(left, right, &between)) return false;
@@ -295,7 +295,7 @@ static bool children_merge(vel_btree *t, btree_node *parent, uint32_t key) {
     return true;
 }
 
-/* Whether the range of a leaf that is taken out would fall to a gap. */
+/* Whether an unloaded range would inherit the key range of the path's leaf if that were freed. */
 static bool falls_to_unloaded(const vel_btree *t, const btree_path *w) {
     uint32_t level = 1;
     while (level < t->height && !node_at(t, w->node[level])->count) level++;
@@ -306,20 +306,20 @@ static bool falls_to_unloaded(const vel_btree *t, const btree_path *w) {
     return n->unloaded;
 }
 
-/* A key was removed from the leaf: merge it, and then the nodes above it, with a neighbour where
- * they have become small. An empty leaf stays beside a gap: that stands for all keys on disk in its
- * range, where those that were removed may still be. */
-static void settle(vel_btree *t, const btree_path *w) {
-    bool gone = !node_at(t, w->node[0])->count;  /* a node without a key or a child */
-    if (vel_unlikely(t->unloaded_count) && gone && falls_to_unloaded(t, w)) return;
+/* After a removal, merge the leaf and then its ancestors with a sibling if they underflow. An empty
+ * leaf is kept if an unloaded range would inherit its key range: an unloaded range stands for all
+ * keys on disk within its bounds, and the removed keys may still be there. */
+static void rebalance(vel_btree *t, const btree_path *w) {
+    bool empty = !node_at(t, w->node[0])->count;  /* the node has no key and no child */
+    if (vel_unlikely(t->unloaded_count) && empty && falls_to_unloaded(t, w)) return;
     for (uint32_t level = 0; level + 1 < t->height; level++) {
         btree_node *n = node_at(t, w->node[level]), *parent = node_at(t, w->node[level + 1]);
         uint32_t child = w->child[level + 1];
-        if (gone) {
+        if (empty) {
             node_free(t, w->node[level], n->size);
-            gone = !parent->count;
-            if (!gone) child_remove(parent, child);
-        } else if (n->used >= n->size / MERGE_REST ||
+            empty = !parent->count;
+            if (!empty) child_remove(parent, child);
+        } else if (n->used >= n->size / MERGE_DIVISOR ||
                    !((child < parent->count && children_merge(t, parent, child)) ||
                      (child && children_merge(t, parent, child - 1)))) {
             return;
@@ -342,8 +342,8 @@ bool btree_remove_near(vel_btree *t, btree_path *w, const uint8_t *key, uint32_t
     uint32_t position = node_find(leaf, key, size, &equal);
     if (!equal) return false;
     node_remove(leaf, position);
-    count_above(t, w, UINT64_MAX);  /* less one */
-    if (!leaf->count || leaf->used < leaf->size / MERGE_REST) settle(t, w);
+    count_above(t, w, UINT64_MAX);  /* -1 */
+    if (!leaf->count || leaf->used < leaf->size / MERGE_DIVISOR) rebalance(t, w);
     while (t->height > 1 && !node_at(t, t->root)->count) {
         const btree_node *root = node_at(t, t->root);
         uint32_t ref = t->root;
@@ -351,5 +351,5 @@ bool btree_remove_near(vel_btree *t, btree_path *w, const uint8_t *key, uint32_t
         t->height--;
         node_free(t, ref, root->size);
     }
-    return note_change(t, key, size, false);
+    return record_change(t, key, size, false);
 }

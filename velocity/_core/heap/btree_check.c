@@ -14,9 +14,9 @@ typedef struct {
 typedef struct {
     const vel_btree *tree;
     uint64_t count, memory, unloaded_count;
-    bound last;             /* the greatest key so far, in leaves and inner nodes; */
-    bool any;               /* whether there is one, */
-    bool separates;         /* and whether it was in an inner node: a leaf may begin with it */
+    bound last;             /* the greatest key so far, in leaves and inner nodes */
+    bool any;               /* `last` is set */
+    bool separates;         /* `last` is a separator, so a leaf may start with an equal key */
 } checker;
 
 static vel_status key_check(checker *c, const btree_node *n, uint32_t i, const char **why) {

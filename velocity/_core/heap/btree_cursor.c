@@ -1,7 +1,7 @@
-/* btree_cursor.c: see btree.h. Reading in order, counting. */
+/* btree_cursor.c: ordered iteration and range counts. See btree.h. */
 #include "heap/btree_node.h"
 
-#define NODES_AHEAD 8u  /* headers being fetched ahead of the one counted */
+#define PREFETCH_DISTANCE 8u  /* prefetch distance, in node headers, while counting */
 
 static void descend(btree_cursor *c, uint32_t level, uint32_t ref, bool last) {
     for (; level; level--) {
@@ -39,7 +39,7 @@ void btree_seek(const vel_btree *t, btree_cursor *c, const uint8_t *key, uint32_
     c->at = node_find(node_at(t, ref), key, size, &equal);
 }
 
-/* Go to the next leaf in the cursor's direction; false at the end. */
+/* Move to the next leaf in the cursor's direction. Returns false at the end. */
 static bool leaf_step(btree_cursor *c) {
     for (uint32_t level = 1; level < c->tree->height; level++) {
         const btree_node *n = node_at(c->tree, c->nodes[level]);
@@ -77,18 +77,19 @@ bool btree_next(btree_cursor *c) {
 uint64_t node_entries_of(const vel_btree *t, const btree_node *n, uint32_t first, uint32_t end) {
     uint64_t entries = 0;
     for (uint32_t child = first; child < end; child++) {
-        if (child + NODES_AHEAD < end)
-            __builtin_prefetch(node_at(t, node_child(n, child + NODES_AHEAD)));
+        if (child + PREFETCH_DISTANCE < end)
+            __builtin_prefetch(node_at(t, node_child(n, child + PREFETCH_DISTANCE)));
         entries += node_entries(node_at(t, node_child(n, child)));
     }
     return entries;
 }
 
-/* Keys of a cursor's leaf behind its position, or before it. `whole`: there is no bound in it. */
-static uint64_t leaf_entries(const btree_cursor *c, bool whole) {
+/* The number of keys left in the cursor's leaf in its direction. `unbounded`: neither bound of the
+ * counted range is in the leaf. */
+static uint64_t leaf_entries(const btree_cursor *c, bool unbounded) {
     const btree_node *leaf = node_at(c->tree, c->nodes[0]);
     if (vel_unlikely(leaf->unloaded))
-        return whole ? node_entries(leaf) : (node_entries(leaf) + 1) / 2;
+        return unbounded ? node_entries(leaf) : (node_entries(leaf) + 1) / 2;
     return c->reverse ? c->at : leaf->count - c->at;
 }
 
@@ -101,7 +102,7 @@ uint64_t btree_count_range(const vel_btree *t, const uint8_t *from, uint32_t fro
     if (a.nodes[0] == b.nodes[0])
         return node_at(t, a.nodes[0])->unloaded ? leaf_entries(&a, !from_size && !to) : b.at - a.at;
     uint64_t count = leaf_entries(&a, !from_size) + leaf_entries(&b, !to);
-    /* Up from both leaves to the node in which the ways part, then what is between in that one. */
+    /* Ascend from both leaves to their common ancestor, then add its children between the paths. */
     uint32_t level = 1;
     for (; a.nodes[level] != b.nodes[level]; level++) {
         const btree_node *n = node_at(t, a.nodes[level]);

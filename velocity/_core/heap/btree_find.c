@@ -1,19 +1,19 @@
-/* btree_find.c: see btree_node.h. Finding a key's place in a page. */
+/* btree_find.c: key search within a page. See btree_node.h. */
 #include "heap/btree_node.h"
 
-/* Suffixes of equal heads: <0, 0, >0 as the slot's is before, equal to, behind the given one. */
+/* Three-way comparison of slot i's suffix with `suffix`. Requires: their heads are equal. */
 VEL_INLINE int rest_order(const btree_node *n, uint32_t i, const uint8_t *suffix, uint32_t size) {
     uint32_t slot_size = node_suffix_size(n, i), mine = rest_size(slot_size);
     uint32_t theirs = rest_size(size);
-    int order = few_compare(node_rest(n, i), suffix + NODE_HEAD_SIZE,
-                            mine < theirs ? mine : theirs);
+    int order = short_compare(node_rest(n, i), suffix + NODE_HEAD_SIZE,
+                              mine < theirs ? mine : theirs);
     return order ? order : (int)slot_size - (int)size;
 }
 
-/* First position from `from` whose head is not less. What a step finds cannot be foretold: the
- * compiler is kept from making it a jump. The first step leaves a power of two less one, of the
- * lower end or of the upper one, which may overlap: so all others are halves, and as many for most
- * nodes. */
+/* The first position in [from, to) whose head is >= `head`, or `to`. The comparisons are
+ * unpredictable, so the compiler is steered towards conditional moves. The first step narrows the
+ * range to 2^k - 1 slots at its lower or upper end (the two may overlap). All later steps halve it
+ * exactly, and their number is the same for most nodes. */
 VEL_INLINE uint32_t head_find(const btree_node *n, uint32_t from, uint32_t to, uint32_t head) {
     const node_slot *base = n->slots + from, *upper;
     uint32_t count = to - from;
@@ -28,8 +28,9 @@ VEL_INLINE uint32_t head_find(const btree_node *n, uint32_t from, uint32_t to, u
     return (uint32_t)(base - n->slots);
 }
 
-/* The next eight bytes of a suffix as such a number. In a node there are others before them, which
- * are read along; none need be behind. */
+/* The eight suffix bytes after the head, as a zero-padded big-endian integer. For a shorter suffix
+ * the load includes the bytes before it: those are always inside the node, later ones may not
+ * be. */
 VEL_INLINE uint64_t rest_number(const btree_node *n, uint32_t i) {
     const node_slot *s = &n->slots[i];
     uint32_t at = s->at, size = s->size;
@@ -45,11 +46,11 @@ VEL_INLINE uint64_t rest_number(const btree_node *n, uint32_t i) {
     return __builtin_bswap64(load_u64((const uint8_t *)n + at + few - 8)) << (64 - 8 * few);
 }
 
-/* Of those with the key's head, from low to before `last`, the first that is not less. */
+/* The first position in [low, last) whose suffix is >= `key`. All of them have the key's head. */
 static uint32_t rest_find(const btree_node *n, uint32_t low, uint32_t last, const uint8_t *key,
                           uint32_t size, bool *equal) {
     uint32_t left = last - low;
-    /* Where one rest lies tells nothing of another: fetch those that the search may look at. */
+    /* The suffixes are scattered over the heap, so prefetch those that the search may read. */
     for (uint32_t i = 0, step = left / 16 + 1; left > 2 && !n->level && i < left; i += step)
         __builtin_prefetch(node_rest(n, low + i));
     if (left > 2 && size >= NODE_HEAD_SIZE + 8) {
@@ -74,7 +75,7 @@ static uint32_t rest_find(const btree_node *n, uint32_t low, uint32_t last, cons
     return low + (order < 0);
 }
 
-/* The same where a slot has the suffix's head: `low` is the first of those. */
+/* Finish a search in which slots have the same head as the suffix; `low` is the first of them. */
 static __attribute__((noinline)) uint32_t tie_find(const btree_node *n, uint32_t low,
                                                    const uint8_t *suffix, uint32_t size,
                                                    bool *equal) {
@@ -84,12 +85,12 @@ static __attribute__((noinline)) uint32_t tie_find(const btree_node *n, uint32_t
     return rest_find(n, low, last, suffix, size, equal);
 }
 
-/* For all keys. */
+/* The general search, for keys that has_prefix rejects. */
 static __attribute__((noinline)) uint32_t any_find(const btree_node *n, const uint8_t *key,
                                                    uint32_t size, bool *equal) {
     uint32_t prefix_size = n->prefix_size;
     if (prefix_size) {
-        int order = few_compare(key, node_prefix(n), size < prefix_size ? size : prefix_size);
+        int order = short_compare(key, node_prefix(n), size < prefix_size ? size : prefix_size);
         if (order) return order > 0 ? n->count : 0;
         if (size < prefix_size) return 0;
         key += prefix_size;
@@ -101,8 +102,8 @@ static __attribute__((noinline)) uint32_t any_find(const btree_node *n, const ui
     return tie_find(n, low, key, size, equal);
 }
 
-/* Whether a key begins with the node's prefix, of up to 16 bytes, and has eight more: else false
- * says nothing. */
+/* Fast check that a key starts with the node's prefix. Also returns false if the prefix is longer
+ * than 16 bytes or the key has fewer than eight bytes after it. */
 VEL_INLINE bool has_prefix(const btree_node *n, const uint8_t *key, uint32_t size) {
     uint32_t prefix_size = n->prefix_size;
     const uint8_t *end = (const uint8_t *)n + n->size;

@@ -1,11 +1,11 @@
-/* btree_node.c: see btree_node.h. What changes in one page, or between two. */
+/* btree_node.c: insertion, removal, splitting and merging of pages. See btree_node.h. */
 #include "heap/btree_node.h"
 
-#define RUN_MIN 8u              /* keys next to one another that make a run */
-#define RUN_NEAR 8u             /* one of this many of a node's keys are near its end */
-#define SPLIT_REST 16u          /* a run leaves all but one of this many entries behind */
-#define COMPACTION_REST 32u     /* one part of so many is left by laying out anew, lest each insert
-                                 * does it */
+#define STREAK_MIN 8u           /* adjacent inserts that count as a sequential streak */
+#define NEAR_DIVISOR 8u         /* the outer 1/8 of a node's keys count as near its end */
+#define SPLIT_DIVISOR 16u       /* a split during a streak moves only 1/16 of the entries */
+#define HEADROOM_DIVISOR 32u    /* a rebuild must leave 1/32 of the node free, or every insert
+                                 * would cause another */
 
 static uint32_t common_size(const uint8_t *a, const uint8_t *b, uint32_t size) {
     uint32_t i = 0;
@@ -13,7 +13,7 @@ static uint32_t common_size(const uint8_t *a, const uint8_t *b, uint32_t size) {
     return i;
 }
 
-/* Write a suffix to out, without its first `skip` bytes. */
+/* Copy a suffix to `out`, omitting its first `skip` bytes. */
 static void suffix_write(const btree_node *n, uint32_t i, uint32_t skip, uint8_t *out) {
     uint32_t size = node_suffix_size(n, i);
     uint32_t in_head = size < NODE_HEAD_SIZE ? size : NODE_HEAD_SIZE;
@@ -38,7 +38,7 @@ uint32_t node_key(const btree_node *n, uint32_t i, uint8_t *out) {
     return prefix_size + size;
 }
 
-/* --- laying out ------------------------------------------------------------------------------- */
+/* --- layout ----------------------------------------------------------------------------------- */
 
 void node_init(btree_node *n, uint32_t size, unsigned level, const uint8_t *prefix,
                uint32_t prefix_size) {
@@ -48,7 +48,7 @@ void node_init(btree_node *n, uint32_t size, unsigned level, const uint8_t *pref
     n->prefix_size = (uint16_t)prefix_size;
     n->last = NODE_NO_POSITION;
     n->level = (uint8_t)level;
-    n->run_up = n->run_down = 0;
+    n->streak_up = n->streak_down = 0;
     n->unloaded = false;
     n->size = (uint16_t)size;
     n->first_child = 0;
@@ -56,12 +56,13 @@ void node_init(btree_node *n, uint32_t size, unsigned level, const uint8_t *pref
     if (prefix_size) memcpy((uint8_t *)n + n->heap, prefix, prefix_size);
 }
 
-/* Where slots and heap meet there are this many bytes. */
+/* The free bytes between the slots and the heap. */
 VEL_INLINE uint32_t node_free_bytes(const btree_node *n) {
     return n->heap - (uint32_t)(sizeof *n + n->count * sizeof(node_slot));
 }
 
-/* Take heap for an entry and fill the slot; returns where the rest of the suffix goes. */
+/* Allocate heap space for an entry and fill its slot. Returns the address for the suffix bytes
+ * after the head. */
 VEL_INLINE uint8_t *slot_fill(btree_node *n, node_slot *s, uint32_t head, uint32_t suffix_size,
                               uint32_t child) {
     uint32_t size = node_heap_size(n->level, suffix_size);
@@ -81,7 +82,7 @@ VEL_INLINE uint8_t *slot_fill(btree_node *n, node_slot *s, uint32_t head, uint32
     return heap + 4;
 }
 
-/* memcpy of what is mostly 4 to 16 bytes. */
+/* memcpy, optimized for 4 to 16 bytes. */
 VEL_INLINE void rest_copy(uint8_t *to, const uint8_t *from, uint32_t size) {
     if (vel_likely(size - 8 <= 8)) {
         uint64_t first = load_u64(from), last = load_u64(from + size - 8);
@@ -96,15 +97,15 @@ VEL_INLINE void rest_copy(uint8_t *to, const uint8_t *from, uint32_t size) {
     }
 }
 
-/* Entries in their order, as they lie in one or two nodes with one from outside between: what a
- * node is laid out from. */
+/* The input for building a node: the ordered entries of one or two nodes, optionally with an extra
+ * entry between them. */
 typedef struct {
     const btree_node *first, *second;
     const node_entry *between;     /* NULL: none */
     uint32_t first_count, second_from, count;
 } sequence;
 
-/* The node an entry lies in and its position; NULL: the one between. */
+/* The node that holds entry i, and its position in *at. Returns NULL for the extra entry. */
 VEL_INLINE const btree_node *sequence_at(const sequence *s, uint32_t i, uint32_t *at) {
     *at = i;
     if (i < s->first_count) return s->first;
@@ -120,7 +121,7 @@ static uint32_t sequence_size(const sequence *s, uint32_t i) {
     return n ? node_key_size(n, at) : s->between->size;
 }
 
-/* Write a key without its first `skip` bytes; returns its whole size. */
+/* Copy a key to `out`, omitting its first `skip` bytes. Returns its full size. */
 static uint32_t sequence_key(const sequence *s, uint32_t i, uint32_t skip, uint8_t *out) {
     uint32_t at;
     const btree_node *n = sequence_at(s, i, &at);
@@ -143,14 +144,14 @@ static uint32_t sequence_child(const sequence *s, uint32_t i) {
     return n ? node_child(n, at + 1) : s->between->child;
 }
 
-/* The longest prefix of the entries from .. to - 1, to `prefix`. Returns its size. */
+/* Copy the longest common prefix of the entries [from, to) to `prefix`. Returns its size. */
 static uint32_t sequence_prefix(const sequence *s, uint32_t from, uint32_t to, uint8_t *prefix) {
     uint8_t last[BTREE_KEY_MAX];
     uint32_t size = sequence_key(s, from, 0, prefix), last_size = sequence_key(s, to - 1, 0, last);
     return common_size(prefix, last, size < last_size ? size : last_size);
 }
 
-/* Bytes of a node with the entries from .. to - 1. */
+/* The bytes that a node with the entries [from, to) would use. */
 static uint32_t sequence_used(const sequence *s, uint32_t from, uint32_t to, unsigned level,
                               uint32_t prefix_size) {
     uint32_t used = (uint32_t)sizeof(btree_node) + prefix_size;
@@ -166,7 +167,7 @@ static bool sequence_fits(const sequence *s, uint32_t from, uint32_t to, unsigne
     return sequence_used(s, from, to, level, prefix_size) <= size_max;
 }
 
-/* Append entries of a node of the same prefix and level. */
+/* Append entries from a node with the same prefix and level. */
 static void entries_copy(const btree_node *source, uint32_t at, uint32_t count, btree_node *n) {
     node_slot *to = &n->slots[n->count];
     uint32_t heap = n->heap;
@@ -183,8 +184,8 @@ static void entries_copy(const btree_node *source, uint32_t at, uint32_t count, 
     n->count = (uint16_t)(n->count + count);
 }
 
-/* Lay n out, a node of `size` bytes, with the entries from .. to - 1, which fit and are not in
- * it. */
+/* Build n, a node of `size` bytes, from the entries [from, to). Requires: they fit, and are not
+ * stored in n itself. */
 static void sequence_write(const sequence *s, uint32_t from, uint32_t to, unsigned level,
                            btree_node *n, uint32_t size) {
     uint8_t key[BTREE_KEY_MAX];
@@ -208,18 +209,18 @@ static void sequence_write(const sequence *s, uint32_t from, uint32_t to, unsign
 
 /* --- changing --------------------------------------------------------------------------------- */
 
-/* Whether keys come one next to the other: a key goes right behind the one before, or among the
- * last of the node, for those that come nearly in order; the same downwards. */
-static void run_note(btree_node *n, uint32_t position) {
-    uint32_t near = n->count / RUN_NEAR, last = n->last;
+/* Detect sequential inserts. An ascending streak continues if a key directly follows the previous
+ * one or, to allow for nearly sorted input, is near the end of the node. Likewise descending. */
+static void streak_update(btree_node *n, uint32_t position) {
+    uint32_t near = n->count / NEAR_DIVISOR, last = n->last;
     bool up = position == last + 1 || position + near >= n->count - 1u;
     bool down = position == last || position <= near;
-    n->run_up = up ? (uint8_t)(n->run_up + (n->run_up < UINT8_MAX)) : 0;
-    n->run_down = down ? (uint8_t)(n->run_down + (n->run_down < UINT8_MAX)) : 0;
+    n->streak_up = up ? (uint8_t)(n->streak_up + (n->streak_up < UINT8_MAX)) : 0;
+    n->streak_down = down ? (uint8_t)(n->streak_down + (n->streak_down < UINT8_MAX)) : 0;
     n->last = (uint16_t)position;
 }
 
-/* Lay n out anew with an entry more, in at most size_max bytes, or leave it as it was. */
+/* Rebuild n with one more entry, in at most size_max bytes. On failure n is unchanged. */
 static bool insert_rebuilding(btree_node *n, uint32_t position, const node_entry *entry,
                               uint32_t size_max) {
     uint64_t copy[BTREE_NODE_SIZE / sizeof(uint64_t)];
@@ -231,14 +232,14 @@ static bool insert_rebuilding(btree_node *n, uint32_t position, const node_entry
     n->first_child = old->first_child;
     memcpy(n->below, old->below, sizeof n->below);
     n->last = old->last;
-    n->run_up = old->run_up;
-    n->run_down = old->run_down;
-    run_note(n, position);
+    n->streak_up = old->streak_up;
+    n->streak_down = old->streak_down;
+    streak_update(n, position);
     return true;
 }
 
-/* A node that was begun with a key or none has no prefix, or a short one. Looked at when the number
- * of its keys has doubled. */
+/* Whether the prefix could be longer: a node that started with at most one key has a short prefix
+ * or none. Checked each time the number of keys doubles. */
 VEL_INLINE bool prefix_lags(const btree_node *n) {
     return n->count >= 8 && !(n->count & (n->count - 1)) &&
            node_suffix_size(n, 0) && n->slots[0].head >> 24 == n->slots[n->count - 1].head >> 24;
@@ -246,13 +247,13 @@ VEL_INLINE bool prefix_lags(const btree_node *n) {
 
 bool node_insert(btree_node *n, uint32_t position, const node_entry *entry) {
     uint32_t prefix_size = n->prefix_size;
-    /* Between two others it shares what they share. */
+    /* A key between two others shares their prefix. */
     bool shares = (position && position < n->count) ||
                   (entry->size >= prefix_size &&
-                   !few_compare(entry->key, node_prefix(n), prefix_size));
+                   !short_compare(entry->key, node_prefix(n), prefix_size));
     uint32_t size = entry->size - prefix_size;
     if (vel_unlikely(!shares || node_entry_size(n->level, size) > node_free_bytes(n)))
-        return insert_rebuilding(n, position, entry, n->size - n->size / COMPACTION_REST);
+        return insert_rebuilding(n, position, entry, n->size - n->size / HEADROOM_DIVISOR);
     if (vel_unlikely(prefix_lags(n)) && insert_rebuilding(n, position, entry, n->size))
         return true;
     node_slot *s = &n->slots[position];
@@ -260,59 +261,61 @@ bool node_insert(btree_node *n, uint32_t position, const node_entry *entry) {
     memmove(s + 1, s, (n->count - position) * sizeof *s);
     uint8_t *rest = slot_fill(n, s, suffix_head(suffix, size), size, entry->child);
     rest_copy(rest, suffix + NODE_HEAD_SIZE, rest_size(size));
-    run_note(n, position);
+    streak_update(n, position);
     return true;
 }
 
-/* Whether both parts of a split before entry `middle` fit; in inner nodes that entry goes up. */
+/* Whether both halves of a split before entry `middle` fit. In an inner node that entry moves
+ * up. */
 static bool split_fits(const sequence *s, uint32_t middle, const btree_node *n) {
     return sequence_fits(s, 0, middle, n->level, n->size) &&
            sequence_fits(s, middle + (n->level ? 1 : 0), s->count, n->level, n->size);
 }
 
-/* Where halves of about equal bytes meet, of `all` bytes. */
+/* The position that divides entries of `all` bytes into halves of about equal size. */
 static uint32_t split_half(const sequence *s, unsigned level, uint32_t prefix_size, uint32_t all) {
     uint32_t half = all / 2, used = 0, i = 0;
     while (used < half) used += node_entry_size(level, sequence_size(s, i++) - prefix_size);
     return i;
 }
 
-/* Where a run wants a node split that `position` makes too full: what it leaves behind stays as it
- * is, but for some room for those that come late. 0: there is no run. */
-static uint32_t split_run(const sequence *s, const btree_node *n, uint32_t position) {
-    uint32_t last = s->count - 1, near = n->count / RUN_NEAR;
-    if (n->run_up >= RUN_MIN && position + near >= last)
-        return last - last / SPLIT_REST - 2 * (last - position);
-    if (n->run_down >= RUN_MIN && position <= near) return 1 + last / SPLIT_REST + 2 * position;
-    if (n->run_up >= RUN_MIN && position == n->last + 1u) return position + 1;
-    if (n->run_down >= RUN_MIN && position == n->last) return position;
+/* The split point for an insert at `position` during a streak, or 0 if there is no streak. The node
+ * that the streak has passed stays full, except for some space for late keys. */
+static uint32_t split_streak(const sequence *s, const btree_node *n, uint32_t position) {
+    uint32_t last = s->count - 1, near = n->count / NEAR_DIVISOR;
+    if (n->streak_up >= STREAK_MIN && position + near >= last)
+        return last - last / SPLIT_DIVISOR - 2 * (last - position);
+    if (n->streak_down >= STREAK_MIN && position <= near)
+        return 1 + last / SPLIT_DIVISOR + 2 * position;
+    if (n->streak_up >= STREAK_MIN && position == n->last + 1u) return position + 1;
+    if (n->streak_down >= STREAK_MIN && position == n->last) return position;
     return 0;
 }
 
-/* The middle that splits a sequence. *forced: a key that shares less than the node's prefix is
- * parted from the rest, since halves would not fit; with keys that share it, they always do. */
+/* Choose the split point. Sets *forced if a key without the node's prefix must be split off on its
+ * own because equal halves would not fit. If the key has the prefix, they always fit. */
 static uint32_t split_middle(const sequence *s, const btree_node *n, uint32_t position,
                              bool *forced) {
     unsigned level = n->level;
     uint32_t lowest = 1, highest = s->count - (level ? 2 : 1), size = s->between->size;
-    uint32_t middle = split_run(s, n, position);
+    uint32_t middle = split_streak(s, n, position);
     *forced = false;
     if (middle >= lowest && middle <= highest && split_fits(s, middle, n)) return middle;
     uint32_t shared = common_size(s->between->key, node_prefix(n),
                                   size < n->prefix_size ? size : n->prefix_size);
-    bool whole = shared == n->prefix_size;
-    uint32_t all = whole ? n->used + node_entry_size(level, size - shared)
-                         : sequence_used(s, 0, s->count, level, shared);
+    bool has_prefix = shared == n->prefix_size;
+    uint32_t all = has_prefix ? n->used + node_entry_size(level, size - shared)
+                              : sequence_used(s, 0, s->count, level, shared);
     middle = split_half(s, level, shared, all);
     middle = middle < lowest ? lowest : middle > highest ? highest : middle;
-    if (whole || split_fits(s, middle, n)) return middle;
+    if (has_prefix || split_fits(s, middle, n)) return middle;
     *forced = true;
     return position ? highest : lowest;
 }
 
-/* The shortest key that parts a leaf before `middle`. Where a key without the others' prefix was
- * parted from them, it is the end of what has that prefix: else keys could go on coming that
- * are parted from them one by one. */
+/* The shortest separator for a leaf split before `middle`. After a forced split it is the boundary
+ * of the keys with the node's prefix; otherwise each further key without the prefix could force
+ * another split. */
 static uint32_t leaf_separator(const sequence *s, const btree_node *n, uint32_t middle, bool forced,
                                uint8_t *up) {
     if (forced) {
@@ -345,11 +348,11 @@ void node_split(btree_node *n, btree_node *right, uint32_t position, const node_
     n->first_child = old->first_child;
     right->first_child = inner ? sequence_child(&s, middle) : 0;
     if (inner) return;
-    /* A run goes on where the new key is. */
+    /* The streak continues in the node that received the new key. */
     btree_node *home = position < middle ? n : right;
     home->last = (uint16_t)(position < middle ? position : position - middle);
-    home->run_up = old->run_up;
-    home->run_down = old->run_down;
+    home->streak_up = old->streak_up;
+    home->streak_down = old->streak_down;
 }
 
 void node_remove(btree_node *n, uint32_t position) {
@@ -367,7 +370,7 @@ bool node_merge(btree_node *n, const btree_node *right, const node_entry *betwee
     uint64_t copy[BTREE_NODE_SIZE / sizeof(uint64_t)];
     btree_node *left = (btree_node *)(void *)copy;
     bool inner = n->level != 0;
-    /* There may be keys that are too long. */
+    /* Some keys may be too long for a small node. */
     if (right->size > n->size || (n->size == SMALL_SIZE && between->size > SMALL_KEY_MAX))
         return false;
     node_entry down = {between->key, between->size, right->first_child};

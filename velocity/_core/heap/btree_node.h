@@ -1,34 +1,34 @@
-/* btree_node.h: the nodes of a B+ tree. Only the tree's own files include it.
+/* btree_node.h: the nodes of a B+ tree. Private to the tree's own files.
  *
- * Leaves and the nodes just above them are small, so that a search can prefetch every cache line it
- * may need. When such a node gets a key over SMALL_KEY_MAX, it is rebuilt as a large node. Nodes of
- * higher levels are large: there are few, and they are mostly cached.
+ * Leaves and their parents are small, so that a search can prefetch every cache line it may need.
+ * When such a node receives a key longer than SMALL_KEY_MAX, it is rebuilt as a large node. Nodes
+ * of higher levels are large: there are few, and they are usually in the CPU cache.
  *
- * A node consists of a header, slots in the order of their keys, free bytes, a heap that grows
- * downwards, and a prefix at the very end. All keys of the node start with the prefix; the rest of
- * a key is its suffix. A slot holds the first four bytes of the suffix as a number (zeros fill a
- * shorter one), the size of the suffix, and the place of its remaining bytes in the heap.
+ * A node consists of a header, slots in key order, free space, a heap that grows downwards, and a
+ * prefix at the very end. All keys of the node start with the prefix; the rest of a key is its
+ * suffix. A slot holds the head (the first four bytes of the suffix as a zero-padded integer), the
+ * size of the suffix, and the heap offset of its remaining bytes.
  *
- * In an inner node a key separates two children: it is greater than all keys to its left, and not
- * greater than those of its own child. The child left of all keys is first_child. Separating
- * suffixes are cut as short as they can be, mostly to four bytes or less. Then the slot also holds
- * the reference of the child, and a search reads nothing of the heap. Longer ones have the
- * reference in the heap, in front of their remaining bytes.
+ * The keys of an inner node are separators: each is greater than all keys to its left, and not
+ * greater than those of its own child. The leftmost child is first_child. Separators are truncated
+ * as far as possible, usually to a suffix of four bytes or less. In that case the slot also holds
+ * the child reference, and a search does not read the heap. A longer separator has the reference in
+ * the heap, before its remaining bytes.
  *
- * The prefix belongs to the keys that the node has, not to all keys that may come. A new key
- * without the prefix sorts before or after all others. Then the node is rebuilt with a shorter
- * prefix, or split at that end (btree_node.c).
+ * The prefix is derived from the keys in the node, not from the node's key range. A new key without
+ * the prefix sorts before or after all others. The node is then rebuilt with a shorter prefix, or
+ * split at that end (btree_node.c).
  *
- * Thread-safe: the functions only touch their arguments. The caller guards what these point to.
+ * Thread-safe: the functions only touch their arguments. The caller synchronizes access to them.
  */
 #ifndef VEL_BTREE_NODE_H
 #define VEL_BTREE_NODE_H
 
 #include "heap/btree.h"
 
-#define SMALL_SIZE 2048u    /* bytes of a small node */
-#define SMALL_KEY_MAX 300u  /* bytes of a key in a small node; three such keys always fit */
-#define NODE_REF_SHIFT 7   /* a node's block is aligned to its size: 128 granules at least */
+#define SMALL_SIZE 2048u    /* size of a small node in bytes */
+#define SMALL_KEY_MAX 300u  /* longest key in a small node; three such keys always fit */
+#define NODE_REF_SHIFT 7    /* a node's block is aligned to its size: 128 granules at least */
 #define NODE_HEAD_SIZE 4u
 #define NODE_PREFETCHED 1088u  /* bytes at the start of a node that a search prefetches: most slots
                                 * of a small node */
@@ -41,22 +41,22 @@ typedef struct {
             uint16_t at;      /* offset in the node */
             uint16_t size;    /* of the suffix, head included */
         };
-        uint32_t link;        /* inner nodes: node_link */
+        uint32_t link;        /* inner nodes: see LINK_CHILD_BITS */
     };
 } node_slot;
 
 typedef struct {
     uint16_t count;
     uint16_t heap;         /* offset of the heap's lowest byte */
-    uint16_t used;         /* bytes in use, without what removed keys left in the heap */
+    uint16_t used;         /* bytes in use, excluding holes that removed keys left in the heap */
     uint16_t prefix_size;
     uint16_t last;         /* position of the newest key; NODE_NO_POSITION: none */
     uint8_t level;         /* 0: a leaf */
-    uint8_t run_up, run_down;  /* keys in a row that came right after, right before it */
-    uint8_t unloaded;          /* a leaf without keys, which stands for those that `below` counts */
+    uint8_t streak_up, streak_down;  /* consecutive ascending and descending inserts */
+    uint8_t unloaded;      /* an unloaded range: no keys, `below` is their count */
     uint16_t size;         /* SMALL_SIZE or BTREE_NODE_SIZE */
     uint32_t first_child;  /* inner nodes */
-    uint8_t below[8];      /* u64: keys in all leaves below an inner node, or in a gap */
+    uint8_t below[8];      /* u64: keys in an inner node's subtree, or in an unloaded range */
     node_slot slots[];
 } btree_node;
 
@@ -68,8 +68,8 @@ _Static_assert(sizeof(btree_node) + 3 * (sizeof(node_slot) + 4 + SMALL_KEY_MAX) 
                "and so does that of a small node");
 
 /* The link of an inner node's slot. For a short suffix the upper five bits hold its size and the
- * others the child. For a suffix that goes on in the heap the upper bits are LINK_LONG, and the
- * others hold its size and the place of the child and the remaining bytes. */
+ * others the child. For a suffix that continues in the heap the upper bits are LINK_LONG, and the
+ * others hold its size and the heap offset of the child and the remaining bytes. */
 #define LINK_CHILD_BITS 27
 #define LINK_CHILD (((uint32_t)1 << LINK_CHILD_BITS) - 1)
 #define LINK_LONG (NODE_HEAD_SIZE + 1)
@@ -92,9 +92,9 @@ VEL_INLINE btree_node *node_at(const vel_btree *t, uint32_t ref) {
 VEL_INLINE const uint8_t *node_prefix(const btree_node *n) {
     return (const uint8_t *)n + n->size - n->prefix_size;
 }
-/* A search reads the header, the prefix at the end, a few slots and a key. It knows the place of
- * each only from the one before. Prefetching them together takes the time of one. `reads` says that
- * keys of a leaf will be read: then all of the leaf is prefetched. */
+/* A search reads the header, the prefix at the end, a few slots and a key, and each address depends
+ * on the previous load. Prefetching them together costs one cache miss. If `reads` is set, the keys
+ * of a leaf will be read, so the entire leaf is prefetched. */
 VEL_INLINE void node_prefetch(const btree_node *n, unsigned level, bool reads) {
     const uint8_t *node = (const uint8_t *)n;
     __builtin_prefetch(node + (level > 1 ? BTREE_NODE_SIZE : SMALL_SIZE) - 1);
@@ -104,11 +104,11 @@ VEL_INLINE void node_prefetch(const btree_node *n, unsigned level, bool reads) {
 #pragma GCC unroll 32
     for (size_t at = NODE_PREFETCHED; at < SMALL_SIZE - 64; at += 64) __builtin_prefetch(node + at);
 }
-/* How many keys a node's leaves have. */
+/* The number of keys in a node's subtree. */
 VEL_INLINE uint64_t node_entries(const btree_node *n) {
     return n->level || vel_unlikely(n->unloaded) ? load_u64(n->below) : n->count;
 }
-/* The same of some children of an inner node, [first, end). */
+/* The number of keys under the children [first, end) of an inner node. */
 uint64_t node_entries_of(const vel_btree *t, const btree_node *n, uint32_t first, uint32_t end);
 /* How many bytes a suffix takes in the heap. */
 VEL_INLINE uint32_t node_heap_size(unsigned level, uint32_t suffix_size) {
@@ -125,7 +125,7 @@ VEL_INLINE uint32_t node_suffix_size(const btree_node *n, uint32_t i) {
     return link_is_long(s->link) ? (s->link & LINK_CHILD) >> LINK_AT_BITS
                                  : s->link >> LINK_CHILD_BITS;
 }
-/* The place of a suffix's bytes in the heap, if it has any there. */
+/* The heap offset of a suffix. Meaningful only if the suffix is longer than its head. */
 VEL_INLINE uint32_t node_heap_at(const btree_node *n, uint32_t i) {
     return n->level ? n->slots[i].link & LINK_AT : n->slots[i].at;
 }
@@ -138,7 +138,7 @@ VEL_INLINE uint32_t node_child(const btree_node *n, uint32_t child) {
     if (vel_likely(!link_is_long(link))) return link & LINK_CHILD;
     return load_u32((const uint8_t *)n + (link & LINK_AT));
 }
-/* Name another node as a child. */
+/* Replace a child reference. */
 VEL_INLINE void node_set_child(btree_node *n, uint32_t child, uint32_t ref) {
     uint32_t *link = child ? &n->slots[child - 1].link : &n->first_child;
     if (child && link_is_long(*link)) store_u32((uint8_t *)n + (*link & LINK_AT), ref);
@@ -154,7 +154,7 @@ VEL_INLINE uint32_t node_enter(const vel_btree *t, const btree_node *n, uint32_t
 VEL_INLINE uint32_t node_key_size(const btree_node *n, uint32_t i) {
     return (uint32_t)n->prefix_size + node_suffix_size(n, i);
 }
-/* The first bytes of a suffix as a number. Numbers compare as the bytes do. */
+/* The first bytes of a suffix as a big-endian integer, so that heads compare like the bytes. */
 VEL_INLINE uint32_t suffix_head(const uint8_t *suffix, uint32_t size) {
     if (vel_likely(size >= NODE_HEAD_SIZE)) return __builtin_bswap32(load_u32(suffix));
     uint32_t head = 0;
@@ -166,9 +166,9 @@ VEL_INLINE uint32_t rest_size(uint32_t suffix_size) {
     return suffix_size > NODE_HEAD_SIZE ? suffix_size - NODE_HEAD_SIZE : 0;
 }
 
-/* memcmp for bytes that are mostly at most 16. It compares the first and the last ones, which may
+/* memcmp, optimized for up to 16 bytes. It compares the first and the last word, which may
  * overlap. */
-VEL_INLINE int few_compare(const uint8_t *a, const uint8_t *b, uint32_t size) {
+VEL_INLINE int short_compare(const uint8_t *a, const uint8_t *b, uint32_t size) {
     uint64_t x, y;
     if (size >= 8) {
         x = __builtin_bswap64(load_u64(a));
@@ -191,22 +191,22 @@ VEL_INLINE int few_compare(const uint8_t *a, const uint8_t *b, uint32_t size) {
     return (x > y) - (x < y);
 }
 
-/* Whether a reverse cursor was sought at the lower end of a gap. Then its keys come before that
- * gap. It is defined in btree_unloaded.c. */
+/* Whether the seek key of a reverse cursor is the lower bound of its unloaded range, so that all
+ * keys it will return precede that range. Defined in btree_unloaded.c. */
 bool cursor_is_below(const btree_cursor *c);
 
 /* --- btree.c, for btree_unloaded.c ------------------------------------------------------------ */
 
-enum { SMALL, LARGE };  /* the sizes of nodes, as spares are kept */
+enum { SMALL, LARGE };  /* node sizes, as indexes into vel_btree.spares */
 
 /* Take a reserved node. */
 uint32_t btree_take(vel_btree *t, int kind);
-/* Find the way to a key. Returns the leaf. */
+/* Find the path to a key. Returns the leaf. */
 uint32_t btree_path_to(const vel_btree *t, btree_path *w, const uint8_t *key, uint32_t size);
-/* Link the node that `right` names as the right neighbour of the way's node on a level. Requires:
+/* Link the child of `right` as the right sibling of the path's node on a level. Requires:
  * reserved. */
 void btree_link(vel_btree *t, btree_path *w, uint32_t level, node_entry right);
-/* Put a large node in the place of the way's small one on a level. */
+/* Replace the path's small node on a level with a large one. */
 void btree_exchange(vel_btree *t, btree_path *w, uint32_t level, uint32_t large);
 
 /* --- btree_find.c ----------------------------------------------------------------------------- */
@@ -218,31 +218,31 @@ uint32_t node_route(const btree_node *n, const uint8_t *key, uint32_t size);
 
 /* --- btree_node.c ----------------------------------------------------------------------------- */
 
-/* Write a key to out; returns its size. */
+/* Copy key i to `out`. Returns its size. */
 uint32_t node_key(const btree_node *n, uint32_t i, uint8_t *out);
-/* size: SMALL_SIZE or BTREE_NODE_SIZE, of the node's block. */
+/* `size` is the size of the node's block: SMALL_SIZE or BTREE_NODE_SIZE. */
 void node_init(btree_node *n, uint32_t size, unsigned level, const uint8_t *prefix,
                uint32_t prefix_size);
-/* Put an entry at its position. Returns false and changes nothing when the node must be split
+/* Insert an entry at a position. Returns false and changes nothing if the node must be split
  * first. */
 bool node_insert(btree_node *n, uint32_t position, const node_entry *entry);
-/* Split the node and put the entry in. The upper part goes to `right`, an uninitialised node of the
- * same size. *up gets the key between the two; its bytes are in up_key (BTREE_KEY_MAX bytes). The
- * caller sets its child, and `below` in both parts. */
+/* Split the node and insert the entry. The upper part moves to `right`, an uninitialized node of
+ * the same size. *up receives the separator; its bytes are in up_key (BTREE_KEY_MAX bytes). The
+ * caller sets its child, and `below` in both nodes. */
 void node_split(btree_node *n, btree_node *right, uint32_t position, const node_entry *entry,
                 node_entry *up, uint8_t *up_key);
 void node_remove(btree_node *n, uint32_t position);
-/* Copy a small node to `to`, an uninitialised large node. */
+/* Copy a small node to `to`, an uninitialized large node. */
 void node_enlarge(const btree_node *small, btree_node *to);
 /* Two nodes are merged into n if they take at most this many bytes: three quarters of n. */
 VEL_INLINE uint32_t node_merged_max(const btree_node *n) { return n->size * 3u / 4; }
-/* Whether two nodes are surely too full to be merged, judged by the bytes their keys take now. */
+/* Whether two nodes are certainly too full to merge, based on their current sizes. */
 VEL_INLINE bool node_merge_fails(const btree_node *n, const btree_node *right) {
     return n->used + right->used >
            node_merged_max(n) + sizeof *n + n->prefix_size + right->prefix_size;
 }
-/* Move all keys of `right` into n if there is room. `right` is the next child of the same parent,
- * and `between` is the key between the two in the parent. Returns whether it did. */
+/* Move all keys of `right` into n if they fit, and return whether they did. `right` is the next
+ * child of the same parent, and `between` is their separator in the parent. */
 bool node_merge(btree_node *n, const btree_node *right, const node_entry *between);
 
 #endif

@@ -1,5 +1,4 @@
-/* btree_unloaded.c: see btree.h. Parts of a tree that are on disk only, and bringing them into
- * memory.
+/* btree_unloaded.c: key ranges that exist only on disk, and faulting them in. See btree.h.
  */
 #include "heap/btree_node.h"
 
@@ -21,11 +20,11 @@ vel_status btree_open_unloaded(vel_btree *t, vel_slab *slab, const vel_btree *fo
     btree_begin_unloaded(t, count);
     t->keyspace = former->keyspace;
     t->write_buffer = former->write_buffer;
-    t->shape = former->shape + 1;  /* ways in that one are wrong */
+    t->shape = former->shape + 1;  /* invalidates paths into the former tree */
     return VEL_OK;
 }
 
-/* The bounds of a leaf: the nearest keys above it on both sides of the way. */
+/* The bounds of a leaf are the nearest separators on either side of its path. */
 static void unloaded_of(const vel_btree *t, const uint32_t *nodes, const uint32_t *children,
                         btree_unloaded *out) {
     uint32_t level = 1;
@@ -79,8 +78,8 @@ void btree_cursor_unloaded(const btree_cursor *c, btree_unloaded *out, const uin
     }
 }
 
-/* Part the gap that a key belongs to before that key: `left` of its keys are less. */
-static vel_status unloaded_part(vel_btree *t, const uint8_t *key, uint32_t size, uint64_t left) {
+/* Split the unloaded range that contains `key` at that key. `left` of its keys are smaller. */
+static vel_status unloaded_split(vel_btree *t, const uint8_t *key, uint32_t size, uint64_t left) {
     btree_path w;
     vel_status status = btree_reserve(t, 1);
     if (status) return status;
@@ -97,9 +96,9 @@ static vel_status unloaded_part(vel_btree *t, const uint8_t *key, uint32_t size,
     return VEL_OK;
 }
 
-/* Put a leaf in the place of the gap that a key belongs to. */
-static vel_status unloaded_end(vel_btree *t, const uint8_t *key, uint32_t size,
-                               const btree_node *leaf) {
+/* Replace the unloaded range that contains `key` with a leaf. */
+static vel_status unloaded_replace(vel_btree *t, const uint8_t *key, uint32_t size,
+                                   const btree_node *leaf) {
     btree_path w;
     vel_status status = leaf->size == SMALL_SIZE ? VEL_OK : btree_reserve(t, 1);
     if (status) return status;
@@ -114,7 +113,7 @@ static vel_status unloaded_end(vel_btree *t, const uint8_t *key, uint32_t size,
     return VEL_OK;
 }
 
-/* Fill a leaf with the first keys of a part. Returns how many. */
+/* Fill a leaf with as many of the keys as fit. Returns their number. */
 static uint64_t leaf_make(btree_node *leaf, const uint8_t **keys, uint64_t count) {
     const uint8_t *at = *keys;
     uint32_t size = SMALL_SIZE;
@@ -122,7 +121,7 @@ static uint64_t leaf_make(btree_node *leaf, const uint8_t **keys, uint64_t count
     node_init(leaf, size, 0, NULL, 0);
     for (; n < count; n++) {
         node_entry entry = {at + 4, load_u32(at), 0};
-        /* One that is too long for a small node begins one of its own. */
+        /* A key that is too long for a small node starts a new, large leaf. */
         if (entry.size > SMALL_KEY_MAX && size == SMALL_SIZE) {
             if (n) break;
             node_init(leaf, size = BTREE_NODE_SIZE, 0, NULL, 0);
@@ -134,8 +133,8 @@ static uint64_t leaf_make(btree_node *leaf, const uint8_t **keys, uint64_t count
     return n;
 }
 
-/* The size of the shortest beginning of b that is greater than a, which is less than b. */
-static uint32_t parting_size(const uint8_t *a, uint32_t a_size, const uint8_t *b) {
+/* The length of the shortest prefix of b that is greater than a. Requires: a < b. */
+static uint32_t separator_size(const uint8_t *a, uint32_t a_size, const uint8_t *b) {
     uint32_t i = 0;
     while (i < a_size && a[i] == b[i]) i++;
     return i + 1;
@@ -150,12 +149,12 @@ vel_status btree_fill(vel_btree *t, const btree_unloaded *unloaded, const btree_
     vel_assert(range->before + range->count <= unloaded->count);
     vel_status status = VEL_OK;
     if (range->before) {
-        status = unloaded_part(t, range->low, range->low_size, range->before);
+        status = unloaded_split(t, range->low, range->low_size, range->before);
         at = range->low;
         size = range->low_size;
     }
     if (!status && range->before + range->count < unloaded->count)
-        status = unloaded_part(t, range->high, range->high_size, range->count);
+        status = unloaded_split(t, range->high, range->high_size, range->count);
     while (!status) {
         const uint8_t *last = keys;
         uint64_t made = leaf_make(leaf, &keys, left);
@@ -163,10 +162,10 @@ vel_status btree_fill(vel_btree *t, const btree_unloaded *unloaded, const btree_
         uint32_t next_size = 0;
         if ((left -= made)) {
             while (last + 4 + load_u32(last) != keys) last += 4 + load_u32(last);
-            next_size = parting_size(last + 4, load_u32(last), keys + 4);
-            status = unloaded_part(t, keys + 4, next_size, made);
+            next_size = separator_size(last + 4, load_u32(last), keys + 4);
+            status = unloaded_split(t, keys + 4, next_size, made);
         }
-        if (!status) status = unloaded_end(t, at, size, leaf);
+        if (!status) status = unloaded_replace(t, at, size, leaf);
         if (!left) break;
         at = keys + 4;
         size = next_size;

@@ -1,23 +1,24 @@
 /* epoch.c: see epoch.h.
  *
- * Why it is safe. A writer (1) takes a block out of every published place and retires it. A
- * collection, later and under the same commit lock, (2) advances epoch_now from e to e + 1 and
- * stamps what was retired since the last one with e, (3) runs a barrier through every thread of the
- * process, (4) reads the pins, and frees what is stamped below all of them (no pin counts as above
- * all). Take a reader:
- *   - Its pin was not visible at (4). Then the pin's store came after the barrier in the reader,
- *     and so did every load behind it: the reader sees (1) and cannot find the block.
- *   - Its pin was visible and at most the stamp: the block stays.
- *   - Its pin was visible and above the stamp. It loaded an epoch_now written by (2) or by a later
- *     advance, and with acquire: it sees (1).
- * The stamp is set in (2), not at retirement: with several engines in one domain, epoch_now as read
- * by a retiring writer orders nothing, because another engine may advance it before this writer's
- * unlinking store is visible. Only the writer's own advance orders its unlinking. A reader may load
- * epoch_now long before its pin becomes visible. That only makes the pin older.
+ * Safety argument. A writer (1) removes every published reference to a block and retires it. Later,
+ * under the same commit lock, a reclamation (2) advances epoch_now from e to e + 1 and labels the
+ * blocks retired since the previous reclamation with e, (3) executes a barrier on every thread of
+ * the process, (4) reads the pins, and frees the blocks whose label is below all of them (an
+ * unpinned slot counts as infinity). For any reader, one of these holds:
+ *   - Its pin was not visible at (4). Then the store of the pin followed the barrier in the reader,
+ *     and so did every later load: the reader sees (1) and cannot find the block.
+ *   - Its pin was visible and at most the label: the block is not freed.
+ *   - Its pin was visible and above the label. It loaded, with acquire ordering, an epoch_now
+ *     written by (2) or by a later advance, so it sees (1).
+ * The label is set in (2), not at retirement: with several engines in one domain, the value of
+ * epoch_now that a retiring writer reads orders nothing, because another engine may advance it
+ * before this writer's unlinking store is visible. Only the writer's own advance orders its
+ * unlinking. A reader may load epoch_now long before its pin becomes visible. That only makes the
+ * pin older.
  *
- * The barrier is membarrier(2), which makes the readers' side a plain store. Where it is missing,
- * or all pins are known to fence themselves, the barrier is a fence here (the two fences order as
- * Dekker's algorithm needs). ThreadSanitizer knows no membarrier, so it gets fences.
+ * The barrier is membarrier(2), which reduces a pin to a plain store. If it is unavailable, or all
+ * pins are known to include a fence, the barrier is a local fence (the two fences provide the
+ * ordering of Dekker's algorithm). ThreadSanitizer does not model membarrier, so it uses fences.
  */
 #include "heap/epoch.h"
 
@@ -34,9 +35,9 @@
 #define MEMBARRIER_REGISTER_PRIVATE_EXPEDITED (1 << 4)
 #endif
 
-#define COLLECT_COUNT 128             /* retired blocks between collections */
-#define COLLECT_BYTES (1u << 20)      /* retired bytes between collections */
-#define RING_KEEP 1024                /* items of an empty ring worth keeping */
+#define COLLECT_COUNT 128             /* retired blocks between reclamations */
+#define COLLECT_BYTES (1u << 20)      /* retired bytes between reclamations */
+#define RING_KEEP 1024                /* an empty ring with a larger capacity is freed */
 
 uint64_t epoch_now = 1;
 bool epoch_needs_fence = true;
@@ -45,14 +46,14 @@ uint64_t fork_generation = 1;
 
 static epoch_slot slots[EPOCH_SLOTS_MAX];
 static uint32_t slots_high;           /* slots from here on were never taken */
-static __thread uint32_t slot_hint;   /* where this thread found one last */
-static __thread epoch_slot *slot_own; /* free-threaded builds: held until the thread ends */
+static __thread uint32_t slot_hint;   /* the slot that this thread took last */
+static __thread epoch_slot *slot_own; /* free-threaded builds: held until the thread exits */
 static pthread_key_t slot_own_key;
 static pthread_once_t init_once = PTHREAD_ONCE_INIT;
 
 static bool barrier_register(void) {
 #ifdef HAVE_MEMBARRIER
-    /* Tried out, too: a filter of system calls may allow the one and not the other. */
+    /* Test the barrier itself too: a system call filter may allow only the registration. */
     return syscall(SYS_membarrier, MEMBARRIER_REGISTER_PRIVATE_EXPEDITED, 0, 0) == 0 &&
            syscall(SYS_membarrier, MEMBARRIER_PRIVATE_EXPEDITED, 0, 0) == 0;
 #else
@@ -60,7 +61,7 @@ static bool barrier_register(void) {
 #endif
 }
 
-/* all_fenced: every pin that another thread may be setting fences itself. */
+/* all_fenced: every pin that another thread may be setting includes its own fence. */
 static void barrier(bool all_fenced) {
     __atomic_thread_fence(__ATOMIC_SEQ_CST);
 #ifdef HAVE_MEMBARRIER
@@ -69,7 +70,7 @@ static void barrier(bool all_fenced) {
 #endif
 }
 
-/* Only the forking thread lives on in the child: pins of others would be held for ever. */
+/* Only the forking thread survives in the child; the pins of the others would never be released. */
 static void fork_child(void) {
     for (uint32_t i = 0; i < slots_high; i++) {
         slots[i].epoch = 0;
@@ -90,8 +91,8 @@ static void init(void) {
 
 void epoch_init(void) { pthread_once(&init_once, init); }
 
-/* slots_high is raised before the slot is first pinned: a collector that misses the new bound runs
- * before that pin by the argument above. */
+/* slots_high is raised before the slot is first pinned, so by the argument above a reclamation that
+ * misses the new bound is ordered before that pin. */
 static void slots_raise(uint32_t high) {
     uint32_t seen = atomic_get_relaxed(&slots_high);
     while (seen < high && !__atomic_compare_exchange_n(&slots_high, &seen, high, false,
@@ -142,8 +143,8 @@ void epoch_pin_give(epoch_slot *slot) {
     atomic_set_release(&slot->taken, 0);
 }
 
-/* Advance, and run the barrier. Returns the new epoch: a pin of it or above sees all done
- * before. */
+/* Advance the epoch and execute the barrier. Returns the new epoch: a reader that is pinned at it
+ * or later sees all prior stores. */
 static uint64_t epoch_advance(bool all_fenced) {
     uint64_t next = __atomic_add_fetch(&epoch_now, 1, __ATOMIC_SEQ_CST);
     barrier(all_fenced);
@@ -166,8 +167,8 @@ void epoch_wait(void) {
     while (pin_oldest() < now) sched_yield();
 }
 
-/* Limbo. Stamps never fall from head to tail, so collecting stops at the first block that must
- * stay. */
+/* The limbo list. Labels never decrease from head to tail, so reclamation stops at the first block
+ * that cannot be freed. */
 
 static epoch_item *limbo_item(const epoch_limbo *limbo, uint64_t at) {
     return &limbo->items[at & (limbo->capacity - 1)];
@@ -187,7 +188,7 @@ uint64_t epoch_collect(epoch_limbo *limbo, vel_slab *slab) {
     }
     uint64_t left = limbo->tail - limbo->head;
     if (!left && limbo->capacity > RING_KEEP) epoch_limbo_free(limbo);
-    /* A reader that stays pinned must not make every retirement look again at all it holds. */
+    /* Back off, so that a long-lived pin does not make every retirement rescan the list. */
     limbo->next_collect = left + (left > COLLECT_COUNT ? left : COLLECT_COUNT);
     limbo->next_collect_bytes =
         limbo->bytes + (limbo->bytes > COLLECT_BYTES ? limbo->bytes : COLLECT_BYTES);
@@ -208,11 +209,11 @@ static bool limbo_grow(epoch_limbo *limbo) {
     return true;
 }
 
-/* Whether it is plain that nobody can hold what is unlinked by now. */
+/* Fast check that no reader can have a reference to any block that is already unlinked. */
 static bool nobody_pinned(const epoch_limbo *limbo) {
     if (vel_unlikely(!limbo->attached || limbo->head != limbo->tail)) return false;
-    /* All pins fence themselves, so a fence here shows them all. Nobody is pinned: whoever pins
-     * from now on sees that the blocks are unlinked. */
+    /* All pins include a fence, so a fence here makes them all visible. If no thread is pinned, any
+     * later pin sees that the blocks are unlinked. */
     __atomic_thread_fence(__ATOMIC_SEQ_CST);
     return pin_oldest() == UINT64_MAX;
 }

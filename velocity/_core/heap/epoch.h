@@ -1,9 +1,9 @@
-/* epoch.h: frees memory only when no reader can still use it (epochs: Fraser 2004).
+/* epoch.h: epoch-based reclamation (Fraser 2004). Memory is freed only when no reader can use it.
  *
- * A reader pins the current epoch while it follows references, and copies what it needs before it
- * unpins. While it is pinned it calls no Python code, takes no lock and does not wait for the GIL.
- * A writer first removes every published reference to a block and then retires the block. The block
- * is freed when all pins from before the retirement are gone.
+ * A reader pins the current epoch while it follows references, and copies the data it needs before
+ * it unpins. While it is pinned it calls no Python code, takes no lock and does not wait for the
+ * GIL. A writer first removes every published reference to a block and then retires the block. The
+ * block is freed when all pins that predate the retirement have been released.
  *
  * A pin is one plain store to a slot with a cache line of its own. The thread that frees memory
  * makes pins visible with membarrier(2) (PRIVATE_EXPEDITED). Without membarrier a pin is a
@@ -11,12 +11,12 @@
  *
  * All databases of an extension module share one set of slots:
  *   - GIL builds: one slot belongs to the thread that holds the GIL (epoch_slot_attached). One is
- *     enough, because no thread gives up the GIL while it is pinned.
- *   - Free-threaded builds: each thread has a slot, from its first pin until it ends.
+ *     enough, because no thread releases the GIL while it is pinned.
+ *   - Free-threaded builds: each thread has a slot, from its first pin until it exits.
  *   - Code without the GIL (batch reads, cold reads) takes any free slot (epoch_pin_take and
  *     epoch_pin_give). These pins include a fence.
  * So on a GIL build a writer that holds the GIL needs no barrier: the only slot without a fence is
- * not pinned, and the thread that pinned it last has given up the GIL since (epoch_limbo.attached).
+ * not pinned, and the thread that pinned it last has since released the GIL (epoch_limbo.attached).
  * Pins of one slot do not nest.
  */
 #ifndef VEL_EPOCH_H
@@ -34,10 +34,10 @@ typedef struct {
 } __attribute__((aligned(64))) epoch_slot;
 
 extern uint64_t epoch_now;      /* starts at 1 */
-extern bool epoch_needs_fence;  /* no membarrier, pins fence themselves; set by epoch_init */
+extern bool epoch_needs_fence;  /* no membarrier, so each pin has a fence; set by epoch_init */
 extern epoch_slot epoch_gil_slot;
 
-/* Call it at the import of the extension; further calls do no harm. Installs the fork handler. */
+/* Call when the extension is imported. Idempotent. Installs the fork handler. */
 void epoch_init(void);
 
 VEL_INLINE void epoch_pin_fenced(epoch_slot *slot) {
@@ -57,38 +57,38 @@ VEL_INLINE void epoch_pin(epoch_slot *slot) {
 }
 VEL_INLINE void epoch_unpin(epoch_slot *slot) { atomic_set_release(&slot->epoch, 0); }
 
-/* The slot of the calling thread, which is attached to the interpreter (holds the GIL on GIL
- * builds). */
+/* The slot of the calling thread. Requires: an attached thread state (on GIL builds, the GIL). */
 #ifdef VEL_FREE_THREADED
 epoch_slot *epoch_slot_attached(void);  /* never NULL: falls back to waiting for a free slot */
 #else
 VEL_INLINE epoch_slot *epoch_slot_attached(void) { return &epoch_gil_slot; }
 #endif
-/* A slot for code that runs without the GIL; pins it. Yields while all slots are in use. */
+/* Take and pin a slot, for code that runs without the GIL. Yields while all slots are in use. */
 epoch_slot *epoch_pin_take(void);
 void epoch_pin_give(epoch_slot *slot);
 
-/* What an engine has retired and not yet freed. Its commit lock guards it. Zeroed: empty. */
+/* The limbo list: an engine's retired blocks that are not freed yet. Guarded by its commit lock. A
+ * zeroed list is empty. */
 typedef struct {
     vel_ref ref;
-    uint64_t epoch;   /* 0 until the first collection after it was retired; then see epoch.c */
+    uint64_t epoch;   /* 0 until the first reclamation after its retirement; see epoch.c */
 } epoch_item;
 
 typedef struct {
-    epoch_item *items;  /* ring of `capacity`, a power of two; malloc'ed */
+    epoch_item *items;           /* ring of `capacity`, a power of two; malloc'ed */
     uint64_t head, tail, capacity;
-    uint64_t next_collect;       /* count at which to try again */
+    uint64_t next_collect;       /* length of the list that triggers the next reclamation */
     uint64_t bytes;              /* of blocks retired and not yet freed */
-    uint64_t next_collect_bytes; /* likewise */
-    bool attached;               /* GIL builds: who retires or collects now holds the GIL */
+    uint64_t next_collect_bytes; /* likewise, in bytes */
+    bool attached;               /* GIL builds: the retiring or reclaiming thread holds the GIL */
 } epoch_limbo;
 
-/* Retire a block. It is freed at once when surely nobody can hold it. Otherwise it is freed later,
- * together with others. This never fails: when there is no memory for the ring, it waits for the
- * readers and frees the block. Do not call it pinned. Cost: constant, amortised. */
+/* Retire a block. It is freed immediately if no reader can have a reference to it, and otherwise
+ * later, in a batch. Never fails: if the ring cannot grow, it waits for the readers and frees the
+ * block. Requires: not pinned. Cost: amortized constant. */
 void epoch_retire(epoch_limbo *limbo, vel_slab *slab, vel_ref ref);
-/* Blocks that are retired together cost little more than one. Start with a count of 0. Retire what
- * is left in the group before you give up the commit lock. */
+/* Retiring a group of blocks costs little more than retiring one. Start with a count of 0. Retire
+ * the remainder of the group before releasing the commit lock. */
 typedef struct {
     uint32_t count;
     vel_ref refs[16];
@@ -100,14 +100,14 @@ VEL_INLINE void epoch_group_add(epoch_group *group, epoch_limbo *limbo, vel_slab
     if (group->count == sizeof group->refs / sizeof *group->refs)
         epoch_retire_group(limbo, slab, group);
 }
-/* Free the retired blocks that no pin can hold. Returns how many are left. */
+/* Reclaim the retired blocks that no pinned reader can reach. Returns how many are left. */
 uint64_t epoch_collect(epoch_limbo *limbo, vel_slab *slab);
-/* Wait until every pin that exists at the call is gone. Closing files and freeing a collection need
- * it. Do not call it pinned. */
+/* Wait until every pin that exists at the time of the call is released. Needed before closing files
+ * and freeing a collection. Requires: not pinned. */
 void epoch_wait(void);
 void epoch_limbo_free(epoch_limbo *limbo); /* frees the ring, not the blocks */
 
-/* Each fork raises it in the child. An engine that remembers another number is not the owner. */
+/* Incremented in the child on each fork. An engine that stores another value is not the owner. */
 extern uint64_t fork_generation;
 
 #endif

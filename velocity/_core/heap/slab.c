@@ -1,10 +1,10 @@
-/* slab.c: see slab.h. Classes and blocks; slab_region.c gets the memory.
+/* slab.c: size classes and blocks. See slab.h; slab_region.c maps the memory.
  *
- * Per class there is at most one region with blocks never handed out (`fresh`), because a new
- * region is opened only when every block of the class is in use; regions with freed blocks form the
- * `partial` list. Freed blocks go first, so a class touches new pages only when it has none. A
- * region enters the list at the front when its first block is freed, which makes it the fullest of
- * the list; emptier ones drift to the back and drain.
+ * Each class has at most one region with blocks that were never allocated (`fresh`), because a new
+ * region is opened only when every block of the class is in use. Regions with freed blocks form the
+ * `partial` list. Freed blocks are reused first, so a class touches new pages only when it has
+ * none. Freeing a block moves its region to the front of the list, so the most recently freed block
+ * is reused first.
  */
 #include "heap/slab_region.h"
 
@@ -28,7 +28,7 @@ uint64_t slab_class_size(uint64_t size) {
 
 /* Regions of a class. */
 
-/* A region is full: let the kernel merge its pages when it likes. */
+/* Allow the kernel to collapse the pages of a full region into a huge page. */
 static vel_status region_becomes_huge(vel_slab *s, uint64_t number) {
     region *r = &s->p->regions[number];
     vel_status status = slab_memory_take(s, SLAB_REGION_SIZE - r->touched);
@@ -39,7 +39,7 @@ static vel_status region_becomes_huge(vel_slab *s, uint64_t number) {
     return VEL_OK;
 }
 
-/* The regions a class had before it qualified for huge pages. */
+/* Convert the regions that a class had before it qualified for huge pages. */
 static void class_becomes_huge(vel_slab *s, unsigned class) {
     struct slab_private *p = s->p;
     for (uint64_t number = 1; number <= p->numbers_high; number++) {
@@ -80,7 +80,7 @@ static void partial_remove(vel_slab *s, slab_class *c, uint32_t number) {
     if (r->next) s->p->regions[r->next].previous = r->previous;
 }
 
-/* The last block of a region was freed, or none could be opened. */
+/* Close a region after its last block was freed, or its first could not be allocated. */
 static void class_close_region(vel_slab *s, slab_class *c, uint32_t number) {
     region *r = &s->p->regions[number];
     vel_assert(r->used == 0);
@@ -91,8 +91,7 @@ static void class_close_region(vel_slab *s, slab_class *c, uint32_t number) {
     slab_region_close(s, number);
 }
 
-/* Blocks. The link to the next freed block of the region lies in a freed block's first four
- * bytes. */
+/* Blocks. The first four bytes of a freed block link to the next freed block of its region. */
 
 #define LINK_SIZE 4
 
@@ -108,7 +107,7 @@ static uint32_t block_reused(uint8_t *block, uint32_t size) {
     uint32_t link = slab_link_read(block);
     ASAN_UNPOISON_MEMORY_REGION(block, size);
 #ifdef VEL_DEBUG
-    /* Somebody wrote to it after it was freed? */
+    /* Detect a write after free. */
     for (uint32_t i = LINK_SIZE; i < size; i++) vel_assert(block[i] == 0xDD);
     memset(block, 0xCD, size);
 #endif
@@ -193,7 +192,7 @@ uint64_t slab_block_size(const vel_slab *s, vel_ref ref) {
     return r->class == CLASS_LARGE ? r->touched - LARGE_TAIL : s->p->classes[r->class].size;
 }
 
-/* Whole slabs. */
+/* Opening and closing a slab. */
 
 vel_status slab_open(vel_slab *s, uint64_t budget) {
     _Static_assert(sizeof(region) == 32, "128 regions a page");

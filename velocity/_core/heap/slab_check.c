@@ -6,7 +6,7 @@
         if (!(condition)) { *why = (text); return VEL_E_CORRUPT; }        \
     } while (0)
 
-/* Freed blocks of one region, each seen once: `seen` has a byte per block. */
+/* Check that a region's free list has no duplicates. `seen` has one byte per block. */
 static vel_status region_check_free(const vel_slab *s, uint64_t number, uint8_t *seen,
                                     const char **why) {
     const region *r = &s->p->regions[number];
@@ -42,7 +42,7 @@ static vel_status region_check(const vel_slab *s, uint64_t number, const char **
     return status;
 }
 
-/* The partial list names exactly the regions with freed blocks. */
+/* Check that the partial list contains exactly the regions with freed blocks. */
 static vel_status class_check(const vel_slab *s, unsigned class, const char **why) {
     const slab_class *c = &s->p->classes[class];
     uint64_t listed = 0, expected = 0, regions = 0;

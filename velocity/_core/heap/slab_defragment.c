@@ -1,6 +1,6 @@
 /* slab_defragment.c: moves the free blocks of each class to its end. See slab.h.
  *
- * The blocks of a class are in the order of their references, but its fresh region comes last. */
+ * The blocks of a class are ordered by reference, except that its fresh region comes last. */
 #include "heap/slab_region.h"
 
 #include <sys/mman.h>
@@ -14,8 +14,8 @@ static uint64_t position_of(const slab_class *c, vel_ref ref) {
 
 static bool has_bit(const uint64_t *bits, uint32_t at) { return bits[at / 64] >> at % 64 & 1; }
 
-/* Let a region end behind its last block in use. It is the fresh one of its class then. */
-static void region_cut(vel_slab *s, uint32_t number, const uint64_t *unused) {
+/* Truncate a region after its last used block. It becomes the fresh region of its class. */
+static void region_truncate(vel_slab *s, uint32_t number, const uint64_t *unused) {
     region *r = &s->p->regions[number];
     slab_class *c = &s->p->classes[r->class];
     while (has_bit(unused, r->opened - 1)) r->opened--;
@@ -31,8 +31,8 @@ static void region_cut(vel_slab *s, uint32_t number, const uint64_t *unused) {
     r->huge = 0;
 }
 
-/* Link the free blocks of a region in order, and put it in front of its class's list. `left`: the
- * class's free blocks that no region behind this one stands for. */
+/* Sort the free list of a region, and push the region onto its class's partial list. *left is the
+ * number of the class's free blocks that later regions have not accounted for. */
 static void region_sort(vel_slab *s, uint32_t number, uint64_t *unused, uint64_t *left) {
     region *r = &s->p->regions[number];
     slab_class *c = &s->p->classes[r->class];
@@ -44,7 +44,7 @@ static void region_sort(vel_slab *s, uint32_t number, uint64_t *unused, uint64_t
     memset(unused, 0, (r->opened + 63) / 64 * sizeof *unused);
     for (; r->free != NO_BLOCK; r->free = slab_link_read(slab_at(s, first | r->free)))
         unused[r->free / granules / 64] |= (uint64_t)1 << r->free / granules % 64;
-    if (last) region_cut(s, number, unused);
+    if (last) region_truncate(s, number, unused);
     if (last || here) c->end = position_of(c, first) + staying * granules;
     if (r->used == r->opened) return;
     for (uint32_t block = r->opened; block-- > 0;) {

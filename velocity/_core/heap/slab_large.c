@@ -1,19 +1,20 @@
-/* slab_large.c: blocks larger than a class. See slab_region.h.
+/* slab_large.c: blocks larger than the largest size class. See slab_region.h.
  *
- * Such a block has region numbers and a mapping of its own, of whole pages. The system clears each
- * page of a new mapping when it is first touched, which takes several times as long as writing a
- * document there. So the mappings of blocks freed last are spares for the next ones, cut or grown
- * to their size. They count as memory, give way to the budget, and slab_trim gives them back.
+ * Each has its own region numbers and its own mapping of full pages. The kernel zeroes each page of
+ * a new mapping on first touch, which takes several times as long as writing a document there. So
+ * the most recently freed mappings are kept as spares, and shrunk or grown on reuse. Spares count
+ * as memory in use; they are released when the budget is reached, and by slab_trim.
  *
- * A reader may hold such a block instead of copying it. The count of holds lies in the mapping, so
- * that the block can outlive the slab. What was freed in the slab is not the slab's memory.
+ * A reader may acquire a reference to a large block instead of copying it. The reference count is
+ * stored in the mapping, so that the block can outlive the slab. Once the slab has freed the block,
+ * it no longer counts towards the slab's memory.
  */
 #define _GNU_SOURCE /* mremap */
 #include "heap/slab_region.h"
 
 #include <sys/mman.h>
 
-#define SPARE_BYTES_MAX ((uint64_t)17 << 20)  /* of all together: the largest document fits */
+#define SPARE_BYTES_MAX ((uint64_t)17 << 20)  /* of all spares; the largest document fits */
 
 static uint64_t region_count(uint64_t bytes) {
     return (bytes + SLAB_REGION_SIZE - 1) / SLAB_REGION_SIZE;
@@ -47,7 +48,7 @@ bool slab_large_spare_drop(vel_slab *s) {
     return true;
 }
 
-/* The smallest spare that is large enough, else the largest; none: of 0 bytes. */
+/* Take the smallest spare that is large enough, else the largest. 0 bytes: there is none. */
 static large_spare spare_take(vel_slab *s, uint64_t bytes) {
     const large_spare *spares = s->p->large_spares;
     uint32_t best = 0;
@@ -59,7 +60,7 @@ static large_spare spare_take(vel_slab *s, uint64_t bytes) {
     return spare_remove(s, best);
 }
 
-/* A mapping of `bytes` out of a spare, which is gone then; NULL without memory. */
+/* Consume a spare and return a mapping of `bytes`, or NULL if out of memory. */
 static uint8_t *spare_fit(large_spare spare, uint64_t bytes) {
     if (!spare.bytes) return slab_map(bytes);
     ASAN_UNPOISON_MEMORY_REGION(spare.base, spare.bytes);
@@ -87,11 +88,13 @@ slab_mapping *slab_hold(const vel_slab *s, vel_ref ref) {
     return m;
 }
 
-/* Whether nobody else holds it. */
-static bool let_go(slab_mapping *m) { return !__atomic_sub_fetch(&m->holds, 1, __ATOMIC_ACQ_REL); }
+/* Drop a reference. Returns true if it was the last one. */
+static bool mapping_unref(slab_mapping *m) {
+    return !__atomic_sub_fetch(&m->holds, 1, __ATOMIC_ACQ_REL);
+}
 
 void slab_release(slab_mapping *m) {
-    if (let_go(m)) slab_unmap(m->base, m->bytes);
+    if (mapping_unref(m)) slab_unmap(m->base, m->bytes);
 }
 
 vel_status slab_large_alloc(vel_slab *s, uint64_t size, vel_ref *out) {
@@ -121,11 +124,11 @@ vel_status slab_large_alloc(vel_slab *s, uint64_t size, vel_ref *out) {
 void slab_large_free(vel_slab *s, uint32_t number) {
     struct slab_private *p = s->p;
     large_spare freed = {s->bases[number], p->regions[number].touched};
-    bool unheld = let_go(slab_hold_tail(s, number));
+    bool unreferenced = mapping_unref(slab_hold_tail(s, number));
     slab_numbers_give(s, number, region_count(freed.bytes));
     slab_used_add(s, -(int64_t)(freed.bytes - LARGE_TAIL));
     slab_memory_add(s, -(int64_t)freed.bytes);
-    if (!unheld) return;  /* its last holder unmaps it */
+    if (!unreferenced) return;  /* the last slab_release unmaps it */
     if (freed.bytes > SPARE_BYTES_MAX) {
         slab_unmap(freed.base, freed.bytes);
         return;

@@ -12,8 +12,7 @@ uint64_t slab_bookkeeping_size(uint64_t numbers_high) {
 
 void slab_advise(void *at, uint64_t size, bool huge) {
 #ifdef MADV_HUGEPAGE
-    /* Where huge pages are the system's default they must be declined, or one block would cost 2
-     * MiB. */
+    /* If huge pages are the system default, opt out explicitly, or one block would cost 2 MiB. */
     (void)madvise(at, size, huge ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
 #else
     (void)at, (void)size, (void)huge;
@@ -29,7 +28,7 @@ void *slab_map(uint64_t size) {
 static uint8_t *map_region(void) {
     const uint64_t size = SLAB_REGION_SIZE;
     uint8_t *at = slab_map(size);
-    /* Mappings are laid out side by side, so after one aligned region the next fits at once. */
+    /* Mappings are usually adjacent, so after one aligned region the next is aligned too. */
     if (!at || !((uintptr_t)at & (size - 1))) return at;
     munmap(at, size);
     at = slab_map(2 * size);
@@ -41,17 +40,17 @@ static uint8_t *map_region(void) {
 }
 
 void slab_unmap(void *at, uint64_t size) {
-    ASAN_UNPOISON_MEMORY_REGION(at, size);  /* whoever maps this address next must not inherit it */
+    ASAN_UNPOISON_MEMORY_REGION(at, size);  /* a later mapping must not inherit the poisoning */
     munmap(at, size);
 }
 
 /* Region numbers. */
 
-/* The lowest `count` free numbers in a row; 0 when there are none. */
+/* The first of the lowest `count` consecutive free numbers, or 0 if there are none. */
 static uint64_t numbers_find(const vel_slab *s, uint64_t count) {
     uint64_t run = 0;
     for (uint64_t number = s->p->numbers_low; number < SLAB_REGIONS_MAX; number++) {
-        if (number > s->p->numbers_high) {  /* nothing beyond was ever used */
+        if (number > s->p->numbers_high) {  /* all higher numbers are free */
             uint64_t first = number - run;
             return first + count <= SLAB_REGIONS_MAX ? first : 0;
         }
@@ -96,8 +95,8 @@ static uint32_t spare_remove(vel_slab *s, uint32_t at) {
     return number;
 }
 
-/* A spare for a class, 0 when none fits. Small pages already there would keep huge ones out, and a
- * small class must not take a huge one. */
+/* Take a spare with the requested page size, or return 0. Small pages that are already touched
+ * would prevent a huge page, and a small class must not take a huge one. */
 static uint32_t spare_take(vel_slab *s, bool huge) {
     struct slab_private *p = s->p;
     for (uint32_t at = p->spare_count; at-- > 0;)
@@ -105,7 +104,7 @@ static uint32_t spare_take(vel_slab *s, bool huge) {
     return 0;
 }
 
-/* Count bytes about to be touched; spares give way to them. */
+/* Spares are released to stay within the budget. */
 vel_status slab_memory_take(vel_slab *s, uint64_t bytes) {
     while (s->budget && s->memory + s->charged + bytes > s->budget) {
         if (slab_large_spare_drop(s)) continue;
@@ -135,7 +134,7 @@ void slab_uncharge(vel_slab *s, uint64_t bytes) {
 
 vel_status slab_numbers_open(vel_slab *s, uint64_t count, uint64_t bytes, uint64_t *number) {
     *number = numbers_find(s, count);
-    if (!*number) return VEL_E_MEMORY_LIMIT;  /* all that references can name is in use */
+    if (!*number) return VEL_E_MEMORY_LIMIT;  /* the reference space is exhausted */
     uint64_t high = s->p->numbers_high, last = *number + count - 1;
     uint64_t more = last > high ? slab_bookkeeping_size(last) - slab_bookkeeping_size(high) : 0;
     return slab_memory_take(s, bytes + more);
@@ -147,7 +146,7 @@ void slab_numbers_unopen(vel_slab *s, uint64_t count, uint64_t bytes, uint64_t n
     slab_memory_add(s, -(int64_t)(bytes + more));
 }
 
-/* Regions of the common size. */
+/* Regions of the standard size. */
 
 static vel_status region_map(vel_slab *s, bool huge, uint64_t *number) {
     uint64_t bytes = huge ? SLAB_REGION_SIZE : 0;
@@ -169,11 +168,11 @@ vel_status slab_region_open(vel_slab *s, bool huge, uint64_t *number) {
     *number = spare_take(s, huge);
     s->spare_needed |= huge;
     if (*number) return VEL_OK;
-    /* Clearing a huge page takes up to milliseconds. Where somebody else does that ahead of need,
-     * but was not quick enough, the region is touched page by page: by many writes, not by one. */
+    /* Zeroing a huge page can take milliseconds. If there is a preallocator but it has fallen
+     * behind, use small pages, which spreads the cost over many writes. */
     bool now = huge && !s->has_preallocator;
     vel_status status = region_map(s, now, number);
-    /* Close to the budget, too. */
+    /* Also use small pages close to the budget. */
     if (status == VEL_E_MEMORY_LIMIT && now) status = region_map(s, false, number);
     return status;
 }

@@ -1,4 +1,4 @@
-/* slab_region.h: shared by the slab's files. Nobody else includes it.
+/* slab_region.h: regions and size classes. Private to the slab's own files.
  *
  * The bookkeeping is one mapping, virtually reserved for SLAB_REGIONS_MAX regions and touched from
  * the front: `bases`, then a struct region per region number. A region number is free when its base
@@ -16,7 +16,7 @@
 #define ASAN_UNPOISON_MEMORY_REGION(at, size) ((void)(at), (void)(size))
 #endif
 
-#define ACCOUNT_PAGE ((uint64_t)4096)  /* unit of accounting, whatever the system's page */
+#define ACCOUNT_PAGE ((uint64_t)4096)  /* unit of accounting, independent of the page size */
 #define CLASS_COUNT 112
 #define CLASS_NONE 0xFF             /* region number not in use */
 #define CLASS_LARGE 0xFE            /* first region of a block that has regions of its own */
@@ -29,27 +29,27 @@
 
 typedef struct {
     uint64_t touched;      /* bytes counted in slab.memory; pages beyond were never touched */
-    uint32_t opened;       /* blocks that were handed out at least once: the first ones */
-    uint32_t used;         /* blocks handed out now */
+    uint32_t opened;       /* length of the prefix of blocks that have ever been allocated */
+    uint32_t used;         /* blocks currently allocated */
     uint32_t free;         /* granule of the first freed block, or NO_BLOCK */
-    uint32_t previous;     /* neighbours in the class's partial list, 0: none */
+    uint32_t previous;     /* links of the class's partial list, 0: none */
     uint32_t next;
     uint8_t class;
-    uint8_t huge;          /* asked for huge pages: all of it counts */
+    uint8_t huge;          /* huge pages were requested, so the entire region counts as touched */
     uint16_t _pad;
 } region;
 
 typedef struct {
-    uint32_t size;         /* bytes of a block */
-    uint32_t capacity;     /* blocks of a region */
+    uint32_t size;         /* bytes per block */
+    uint32_t capacity;     /* blocks per region */
     uint32_t regions;
-    uint32_t fresh;        /* region with blocks never handed out, 0: none */
+    uint32_t fresh;        /* region with blocks that were never allocated, 0: none */
     uint32_t partial;      /* first region with freed blocks, 0: none */
-    uint64_t end;          /* after slab_sort: where it would end without free blocks */
+    uint64_t end;          /* after slab_sort: where the class would end without free blocks */
 } slab_class;
 
 #define LARGE_TAIL sizeof(slab_mapping)  /* bytes at the end of a large block's mapping */
-/* Bytes of the mapping for a large block. */
+/* The size of the mapping for a large block. */
 VEL_INLINE uint64_t slab_large_bytes(uint64_t size) {
     return (size + LARGE_TAIL + ACCOUNT_PAGE - 1) & ~(ACCOUNT_PAGE - 1);
 }
@@ -57,15 +57,15 @@ VEL_INLINE uint64_t slab_large_bytes(uint64_t size) {
 typedef struct { uint8_t *base; uint64_t bytes; } large_spare;  /* a mapping; 0 bytes: none */
 
 struct slab_private {
-    region *regions;       /* SLAB_REGIONS_MAX, by number; behind `bases` in the same mapping */
+    region *regions;       /* SLAB_REGIONS_MAX, by number; follows `bases` in the same mapping */
     uint64_t numbers_high; /* largest region number ever used */
-    uint64_t numbers_low;  /* every number below is in use */
+    uint64_t numbers_low;  /* every lower number is in use */
     uint64_t spare_bytes;  /* touched bytes of the spares */
     uint32_t spare_count;
     uint32_t spares[SPARES_MAX];
     uint64_t large_spare_bytes;
     uint32_t large_spare_count;
-    bool large_used;       /* a large block came or went since the last slab_trim */
+    bool large_used;       /* a large block was allocated or freed since the last slab_trim */
     large_spare large_spares[LARGE_SPARES_MAX];  /* slab_large.c; the oldest first */
     slab_class classes[CLASS_COUNT];
 };
@@ -84,11 +84,11 @@ VEL_INLINE void slab_used_add(vel_slab *s, int64_t bytes) {
 
 /* Bytes of bookkeeping touched when region numbers up to numbers_high were used. */
 uint64_t slab_bookkeeping_size(uint64_t numbers_high);
-/* Count bytes before they are touched. Spare regions are freed when there is no room otherwise.
- * Returns VEL_OK or VEL_E_MEMORY_LIMIT. */
+/* Account for bytes before they are touched, freeing spares if the budget requires it. Returns
+ * VEL_OK or VEL_E_MEMORY_LIMIT. */
 vel_status slab_memory_take(vel_slab *s, uint64_t bytes);
 
-/* Map `size` bytes, not aligned to more than the page; NULL without memory. */
+/* Map `size` bytes, with page alignment only. Returns NULL if out of memory. */
 void *slab_map(uint64_t size);
 void slab_unmap(void *at, uint64_t size);
 void slab_advise(void *at, uint64_t size, bool huge);
@@ -96,12 +96,12 @@ void slab_advise(void *at, uint64_t size, bool huge);
 /* Get a region of class CLASS_SPARE, from the spares or newly mapped. Its touched bytes are
  * counted. */
 vel_status slab_region_open(vel_slab *s, bool huge, uint64_t *number);
-/* Take back an empty region. It becomes a spare or is unmapped. */
+/* Close an empty region. It becomes a spare or is unmapped. */
 void slab_region_close(vel_slab *s, uint32_t number);
 
-/* These manage region numbers in a row. slab_numbers_open finds `count` free ones, and counts
- * `bytes` and the bookkeeping; _unopen takes that back. _take assigns them to the mapping at
- * `base`, and _give frees them again. */
+/* Ranges of consecutive region numbers. slab_numbers_open finds `count` free numbers and accounts
+ * for `bytes` and the bookkeeping; _unopen rolls that back. _take assigns the numbers to the
+ * mapping at `base`, and _give frees them. */
 vel_status slab_numbers_open(vel_slab *s, uint64_t count, uint64_t bytes, uint64_t *number);
 void slab_numbers_unopen(vel_slab *s, uint64_t count, uint64_t bytes, uint64_t number);
 void slab_numbers_take(vel_slab *s, uint64_t first, uint64_t count, uint8_t *base);
@@ -111,13 +111,13 @@ void slab_numbers_give(vel_slab *s, uint64_t first, uint64_t count);
 vel_status slab_large_alloc(vel_slab *s, uint64_t size, vel_ref *out);
 void slab_large_free(vel_slab *s, uint32_t number);
 slab_mapping *slab_hold_tail(const vel_slab *s, uint64_t number);
-/* Give back the mapping that was kept longest; false: none is kept. */
+/* Unmap the oldest spare mapping. Returns false if there is none. */
 bool slab_large_spare_drop(vel_slab *s);
 
-/* Put a region with freed blocks in front of the list of its class. */
+/* Push a region with freed blocks onto the front of its class's partial list. */
 void slab_partial_push(vel_slab *s, slab_class *c, uint32_t number);
 
-/* Read or write the link in a freed block. The address sanitizer would refuse that elsewhere. */
+/* Read or write the link in a freed block, bypassing AddressSanitizer's poisoning. */
 __attribute__((no_sanitize("address")))
 static inline uint32_t slab_link_read(const uint8_t *block) {
     return *(const uint32_t *)(const void *)block;

@@ -1,4 +1,4 @@
-/* table.c: see table.h. Opening, single entries, walking; table_grow.c has all that rebuilds
+/* table.c: opening, single-entry operations and walks. See table.h; table_grow.c rebuilds
  * leaves. */
 #include "heap/table_leaf.h"
 
@@ -68,7 +68,7 @@ void table_insert(vel_table *t, uint64_t hash, vel_ref ref) {
     uint64_t *slots = leaf_slots(t, leaf);
     uint64_t mask = leaf_slot_count(leaf->log2) - 1, at = table_tag(hash) & mask;
     vel_assert(ref && !(ref & ~TABLE_REF_MASK));
-    vel_assert(leaf->used < leaf_limit(leaf->log2));  /* was it reserved? */
+    vel_assert(leaf->used < leaf_limit(leaf->log2));  /* the caller must have reserved it */
     while (slots[at] & TABLE_REF_MASK) at = (at + 1) & mask;
     if (slots[at] == TABLE_DELETED) leaf->deleted--;
     leaf->used++;
@@ -78,7 +78,7 @@ void table_insert(vel_table *t, uint64_t hash, vel_ref ref) {
     if (t->reserved) t->reserved--;
 }
 
-/* Position of the slot that names ref. */
+/* The position of the slot that refers to `ref`. */
 VEL_INLINE uint64_t slot_of(const uint64_t *slots, uint64_t mask, uint64_t hash, vel_ref ref) {
     uint64_t value = table_slot_value(hash, ref), at = table_tag(hash) & mask;
     for (uint64_t left = mask + 1; slots[at] != value; left--) {
@@ -106,7 +106,8 @@ void table_remove(vel_table *t, uint64_t hash, vel_ref old) {
         leaf->deleted++;
         atomic_set_release(&slots[at], TABLE_DELETED);
     } else {
-        /* No probe goes on past here, so none needs this slot, nor the DELETED that lead to it. */
+        /* No probe continues past here, so this slot and the DELETED ones before it are
+         * unneeded. */
         atomic_set_release(&slots[at], TABLE_EMPTY);
         for (at = (at - 1) & mask; slots[at] == TABLE_DELETED; at = (at - 1) & mask) {
             leaf->deleted--;
@@ -116,14 +117,14 @@ void table_remove(vel_table *t, uint64_t hash, vel_ref old) {
     leaf->used--;
     atomic_set_relaxed(&t->used, t->used - 1);
     if (t->reserved) return;
-    /* Between an eighth and 0.85 nothing happens, so that a rebuild is paid by many removals. */
+    /* Hysteresis: no resize between load factors 1/8 and 0.85, so rebuilds are amortized. */
     unsigned log2 = leaf->log2;
     if (log2 > TABLE_LOG2_MIN && leaf->used < count / 8) {
         log2 = table_log2_for(leaf->used + leaf->used / 2);
     } else if (leaf->deleted <= count / 4) {
         return;
     }
-    (void)table_leaf_resize(t, table_tag(hash), log2);  /* without memory: at a later removal */
+    (void)table_leaf_resize(t, table_tag(hash), log2);  /* on failure a later removal retries */
 }
 
 void table_tighten(vel_table *t, uint64_t hash) {
@@ -135,13 +136,13 @@ void table_tighten(vel_table *t, uint64_t hash) {
 
 /* Walking. */
 
-/* The tags [tag, end) of the leaf that `entry` names. Returns SIZE_MAX when out is too small. */
+/* Collect the slots with tags in [tag, end) from a leaf. Returns SIZE_MAX if `out` is too small. */
 static size_t leaf_collect(uint64_t entry, uint64_t tag, uint64_t end, uint64_t *out,
                            size_t capacity) {
     const uint64_t *slots = (const uint64_t *)(uintptr_t)(entry & ~(uint64_t)63);
     size_t count = 0;
     if (vel_likely(leaf_slot_count(entry & 63) <= capacity)) {
-        /* Which slots are in use is random: without a branch it is three times as fast. */
+        /* Occupancy is unpredictable, so the branchless loop is three times as fast. */
         for (uint64_t at = 0; at < leaf_slot_count(entry & 63); at++) {
             uint64_t slot = atomic_get_acquire(&slots[at]);
             out[count] = slot;
@@ -158,7 +159,8 @@ static size_t leaf_collect(uint64_t entry, uint64_t tag, uint64_t end, uint64_t 
     return count;
 }
 
-/* One tag alone, from *skip slots after its home on. *skip is 0 when the tag is done. */
+/* Collect the slots of one tag, starting *skip slots after its home slot. Sets *skip to the offset
+ * to resume at, or to 0 when the tag is done. */
 static size_t tag_collect(uint64_t entry, uint64_t tag, uint64_t *skip, uint64_t *out,
                           size_t capacity) {
     const uint64_t *slots = (const uint64_t *)(uintptr_t)(entry & ~(uint64_t)63);
@@ -178,7 +180,7 @@ static size_t tag_collect(uint64_t entry, uint64_t tag, uint64_t *skip, uint64_t
     return count;
 }
 
-/* A leaf with more slots than capacity: as many tags of it as fit, from *tag up to before end. */
+/* From a leaf with more slots than `capacity`, collect as many tags of [*tag, end) as fit. */
 static size_t large_leaf_collect(uint64_t entry, uint64_t *tag, uint64_t end, uint64_t *skip,
                                  uint64_t *out, size_t capacity) {
     while (!*skip) {
@@ -204,8 +206,8 @@ size_t table_walk(const vel_table *t, uint64_t *cursor, uint64_t *out, size_t ca
     vel_assert(capacity >= TABLE_WALK_MIN);
     while (tag < tags) {
         uint64_t at = directory_at(d, tag), entry = atomic_get_acquire(&d->entries[at].slots);
-        /* A split being published may show part of the range still with the old leaf, which is
-         * complete: only the tags of the part that shows it are taken from it. */
+        /* While a split is being published, part of the range may still point to the old leaf,
+         * which is complete. Take only the tags of that part from it. */
         uint64_t next = at + 1;
         while (next < directory_size(d) && atomic_get_acquire(&d->entries[next].slots) == entry)
             next++;

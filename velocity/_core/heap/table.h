@@ -1,5 +1,5 @@
-/* table.h: finds the block of an id. The table is an extendible directory of small leaves with open
- * addressing (Fagin 1979; linear probing).
+/* table.h: the hash table from ids to blocks. It uses extendible hashing (Fagin 1979): a directory
+ * of small leaves, each with open addressing and linear probing.
  *
  * A slot has 8 bytes: a 30-bit tag (the top bits of the id's hash) above a 34-bit slab reference.
  * EMPTY is 0. DELETED has reference 0 and a tag that is not 0 (the constant TABLE_DELETED). A used
@@ -13,18 +13,18 @@
  * A leaf doubles until it has 4096 slots, then it splits in two. So growth changes one leaf at a
  * time, which takes tens of microseconds. It reads no records, since tags hold all the bits it
  * needs (18 for the directory and 12 for the slot). Some leaves cannot split: their tags are equal
- * in every directory bit, or the directory would become too large for so few entries. These go on
- * doubling, so thousands of equal tags work, only slower. The directory doubles by copying
- * pointers. Replaced leaves and directories are retired by epoch.
+ * in every directory bit, or the directory would become too large for so few entries. These keep
+ * doubling, so thousands of equal tags still work, but more slowly. The directory doubles by
+ * copying pointers. Replaced leaves and directories are retired (epoch.h).
  *
- * A delete writes DELETED. If the next slot is EMPTY it writes EMPTY instead, also into the DELETED
- * slots before. A leaf with too many DELETED slots is rebuilt, in the same size or smaller. No
- * probe looks at more slots than the leaf has.
+ * A delete writes DELETED. If the next slot is EMPTY it writes EMPTY instead, and also clears the
+ * preceding DELETED slots. A leaf with too many DELETED slots is rebuilt at the same size or
+ * smaller. No probe examines more slots than the leaf has.
  *
  * Threads: writers hold the owner's commit lock. Readers take no lock: they pin an epoch, then
- * probe. Writers change only the current leaf, so a reader that still holds a replaced one sees it
- * complete, as it was at its acquire load. To update a present id, a writer stores its slot once,
- * atomically.
+ * probe. Writers change only the current leaf, so a reader that is still in a replaced leaf sees a
+ * complete one, no older than its acquire load. A writer updates an existing id with a single
+ * atomic store to its slot.
  */
 #ifndef VEL_TABLE_H
 #define VEL_TABLE_H
@@ -65,27 +65,27 @@ typedef struct {
     table_directory *directory;  /* atomic; readers load with acquire */
     vel_slab *slab;
     epoch_limbo *limbo;
-    uint64_t used;               /* slots that name a block; commit lock, read relaxed */
+    uint64_t used;               /* slots that refer to a block; commit lock, read relaxed */
     uint64_t memory;             /* bytes of leaves and directory; likewise */
     vel_ref directory_ref;       /* the directory's block; commit lock */
     uint64_t reserved;           /* inserts that are reserved but not made yet; commit lock */
     uint64_t moved;              /* entries copied by growing and shrinking so far; commit lock */
 } vel_table;
 
-/* Returns VEL_OK, VEL_E_MEMORY_LIMIT or VEL_E_NOMEM; then *t is zeroed, which table_close
+/* Returns VEL_OK, VEL_E_MEMORY_LIMIT or VEL_E_NOMEM. On failure *t is zeroed, which table_close
  * accepts. */
 vel_status table_open(vel_table *t, vel_slab *slab, epoch_limbo *limbo);
-/* Free leaves and directory at once. Requires: no reader can be inside (epoch_wait after
- * unpublishing). Blocks the slots name are the caller's. */
+/* Free the leaves and the directory immediately. Requires: no reader can reach the table (call
+ * epoch_wait after unpublishing it). The caller owns the blocks that the slots refer to. */
 void table_close(vel_table *t);
 
-/* A lookup in progress. It gives each slot whose tag matches; the caller compares the id. */
+/* A lookup in progress. It returns each slot whose tag matches; the caller compares the id. */
 typedef struct {
     const uint64_t *slots;  /* the leaf */
     uint64_t tag;
     uint32_t mask;          /* capacity - 1 */
-    uint32_t at;            /* next slot to look at */
-    uint32_t left;          /* probes left: the bound */
+    uint32_t at;            /* next slot to examine */
+    uint32_t left;          /* slots left to examine; bounds the probe */
 } table_probe;
 
 /* Start a probe. Requires: pinned, or commit lock. */
@@ -112,7 +112,7 @@ VEL_INLINE void table_prefetch(const vel_table *t, uint64_t hash) {
     __builtin_prefetch(home + 4);
 }
 
-/* Prefetch what an insert reads besides the slot. Requires: pinned, or commit lock. */
+/* Prefetch the leaf's counts, which an insert also reads. Requires: pinned, or commit lock. */
 VEL_INLINE void table_prefetch_counts(const vel_table *t, uint64_t hash) {
     const table_directory *d = atomic_get_acquire(&t->directory);
     const table_entry *entry = &d->entries[table_tag(hash) >> (TABLE_TAG_BITS - d->depth)];
@@ -136,7 +136,7 @@ VEL_INLINE vel_ref table_probe_next(table_probe *p, uint32_t *position) {
     return 0;
 }
 
-/* Whether a slot has the tag of a hash. Requires: pinned, or commit lock. */
+/* Whether any slot has the tag of `hash`. Requires: pinned, or commit lock. */
 VEL_INLINE bool table_has_tag(const vel_table *t, uint64_t hash) {
     table_probe p;
     uint32_t position;
@@ -146,10 +146,10 @@ VEL_INLINE bool table_has_tag(const vel_table *t, uint64_t hash) {
 
 /* Writers. Require: commit lock. */
 
-/* Make room, so that the next `count` table_insert calls with these hashes cannot fail.
- * table_replace and table_remove in between do not use this room. Each call first drops what an
- * earlier call reserved and nobody used. Returns VEL_OK, VEL_E_MEMORY_LIMIT or VEL_E_NOMEM. After a
- * failure the table holds what it held before. */
+/* Reserve capacity, so that the next `count` table_insert calls with these hashes cannot fail.
+ * Intervening table_replace and table_remove calls do not consume it. Each call first drops the
+ * unused part of the previous reservation. Returns VEL_OK, VEL_E_MEMORY_LIMIT or VEL_E_NOMEM. On
+ * failure the table's contents are unchanged. */
 vel_status table_reserve(vel_table *t, const uint64_t *hashes, size_t count);
 VEL_INLINE void table_unreserve(vel_table *t) { t->reserved = 0; }
 /* Insert a reference that is not in the table. Requires: reserved. */
@@ -157,31 +157,31 @@ void table_insert(vel_table *t, uint64_t hash, vel_ref ref);
 /* Replace `old` by `ref` in its slot, by one release store. Requires: `old` is in the table under
  * hash. */
 void table_replace(vel_table *t, uint64_t hash, vel_ref old, vel_ref ref);
-/* The same when a probe has just found `old`, so that its slot is known. */
+/* Like table_replace, for a slot that a probe has just returned. */
 VEL_INLINE void table_replace_found(const table_probe *p, uint32_t position, vel_ref ref) {
     uint64_t *slot = (uint64_t *)(uintptr_t)&p->slots[position];
     atomic_set_release(slot, p->tag << SLAB_REF_BITS | ref);
 }
 /* Remove a reference. Requires: `old` is in the table under hash. It may shrink a leaf, and never
- * fails: without memory, or while room is reserved, the leaf is rebuilt later. */
+ * fails: if memory is short or capacity is reserved, the rebuild is deferred. */
 void table_remove(vel_table *t, uint64_t hash, vel_ref old);
-/* Shrink the leaf of a hash if a third of it is in use, or less; table_remove waits for an eighth.
- * Requires: nothing is reserved. */
+/* Shrink the leaf of `hash` if it is at most a third full (the threshold of table_remove is an
+ * eighth). Requires: nothing is reserved. */
 void table_tighten(vel_table *t, uint64_t hash);
 /* Call `move` for each block of the table itself. */
 void table_move(vel_table *t, block_mover move, void *context);
 
-/* Prepare an empty table for `count` entries, so that it need not grow while they are inserted.
- * This only saves time: without memory, or if the table has entries, nothing changes. Requires: no
- * reader knows the table. */
+/* Presize an empty table for `count` entries, so that it need not grow while they are inserted.
+ * This is only an optimization: if memory is short or the table has entries, nothing changes.
+ * Requires: the table is not visible to readers. */
 void table_presize(vel_table *t, uint64_t count);
 
-/* Walk over all used slots, in whole leaves and in the order of the directory. Start with *cursor 0
- * and call until *done. `capacity` is at least TABLE_WALK_MIN. Returns how many slots were written
- * to out. An entry that is present during the whole walk comes exactly once, also when leaves grow
- * or split between calls. There is one exception: if more than `capacity` entries share a tag and
- * their leaf is rebuilt between calls, some of them may come twice or not at all. Requires in each
- * call: pinned, or commit lock. */
+/* Walk all used slots, leaf by leaf in directory order. Start with *cursor 0 and call until *done.
+ * `capacity` is at least TABLE_WALK_MIN. Returns the number of slots written to `out`. An entry
+ * that is present throughout the walk is returned exactly once, even if leaves grow or split
+ * between calls. There is one exception: if more than `capacity` entries share a tag and their leaf
+ * is rebuilt between calls, some of them may be repeated or skipped. Requires in each call: pinned,
+ * or commit lock. */
 #define TABLE_WALK_MIN TABLE_LEAF_SLOTS_MAX
 size_t table_walk(const vel_table *t, uint64_t *cursor, uint64_t *out, size_t capacity,
                   bool *done);

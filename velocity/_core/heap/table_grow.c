@@ -1,10 +1,10 @@
-/* table_grow.c: see table.h. Rebuilding and splitting leaves, doubling the directory, reserving
- * room.
+/* table_grow.c: rebuilding and splitting leaves, doubling the directory, reserving capacity. See
+ * table.h.
  *
- * A new leaf is filled in private and published by release stores to its directory entries. A split
- * publishes several; a reader that meets the old leaf in some of them finds in it all that was
- * there, for nothing is written between the first store and the last (the commit lock is held
- * throughout).
+ * A new leaf is filled privately and published by release stores to its directory entries. A split
+ * takes several stores. A reader that still finds the old leaf in one of the entries sees all of
+ * its contents, because no write occurs between the first store and the last (the commit lock is
+ * held throughout).
  */
 #include "heap/table_leaf.h"
 
@@ -23,11 +23,11 @@ static void retire(vel_table *t, vel_ref ref) {
     epoch_retire(t->limbo, t->slab, ref);
 }
 
-/* Private slots that entries are copied to. */
+/* Unpublished slots that entries are copied to. */
 typedef struct { uint64_t *slots, mask; } slots_new;
 
-/* Copy all entries: those whose tag has `bit` to the second of two, others to the first. bit 0: one
- * is enough. The copy starts behind an EMPTY slot, so that equal tags keep their order. */
+/* Copy all entries: those whose tag has `bit` set to to[1], the others to to[0]. If `bit` is 0,
+ * only to[0] is used. The copy starts after an EMPTY slot, so that equal tags keep their order. */
 static void slots_copy(const uint64_t *from, uint64_t from_count, uint64_t bit,
                        const slots_new *to) {
     uint64_t start = 0;
@@ -42,7 +42,7 @@ static void slots_copy(const uint64_t *from, uint64_t from_count, uint64_t bit,
     }
 }
 
-/* Point the directory entries from `at` on, `count` of them, at a leaf. */
+/* Point `count` directory entries, starting at `at`, to a leaf. */
 static void publish(vel_table *t, uint64_t at, uint64_t count, vel_ref leaf_ref) {
     table_directory *d = t->directory;
     const table_leaf *leaf = (const table_leaf *)(const void *)slab_at(t->slab, leaf_ref);
@@ -101,10 +101,10 @@ static vel_status directory_double(vel_table *t) {
     return VEL_OK;
 }
 
-/* Entries of a leaf and tags to come, and how they fall on both sides of its next bit. */
+/* How a leaf's entries and the tags being reserved would be divided by a split on the next bit. */
 typedef struct {
     uint64_t used[2];   /* entries */
-    uint64_t total[2];  /* entries and tags to come */
+    uint64_t total[2];  /* entries plus tags being reserved */
     uint64_t differ;    /* bits in which two of the tags differ */
 } leaf_census;
 
@@ -113,7 +113,7 @@ static void leaf_count(const vel_table *t, const table_leaf *leaf, const uint32_
     const uint64_t *slots = leaf_slots(t, leaf);
     unsigned shift = TABLE_TAG_BITS - 1 - leaf->depth;
     memset(c, 0, sizeof *c);
-    /* Without a branch: which slots are in use is random. */
+    /* Branchless, because occupancy is unpredictable. */
     for (uint64_t at = 0; at < leaf_slot_count(leaf->log2); at++) {
         uint64_t tag = slots[at] >> SLAB_REF_BITS, used = table_slot_ref(slots[at]) != 0;
         c->differ |= (tag ^ tags[0]) & -used;
@@ -128,9 +128,9 @@ static void leaf_count(const vel_table *t, const table_leaf *leaf, const uint32_
     }
 }
 
-/* Whether splitting would part the tags before the directory is too deep or too large. The
- * directory may have one entry per 256 of the table's (and 16 in any case). With tags as a hash
- * makes them it has one per 1,740 to 3,481; only made-up tags come near the bound. */
+/* Whether splitting would separate the tags before the directory gets too deep or too large. The
+ * directory may have 16 entries plus one per 256 table entries. With uniformly distributed tags it
+ * has one per 1,740 to 3,481; only crafted tags approach the bound. */
 static bool can_split(const vel_table *t, const table_leaf *leaf, uint64_t differ) {
     if (leaf->depth >= TABLE_DEPTH_MAX) return false;
     uint64_t below = differ & (((uint64_t)1 << (TABLE_TAG_BITS - leaf->depth)) - 1);
@@ -141,12 +141,12 @@ static bool can_split(const vel_table *t, const table_leaf *leaf, uint64_t diffe
            (uint64_t)1 << needed <= 16 + (t->used + t->reserved) / 256;
 }
 
-/* Slots for one side of a split: a quarter more than it must hold, so that it does not grow at
- * once; the side splits again if that is past TABLE_LEAF_SLOTS_MAX. */
+/* The size of one side of a split, with 25 % headroom so that it does not grow immediately. The
+ * side splits again if it needs more than TABLE_LEAF_SLOTS_MAX slots. */
 static unsigned side_log2(uint64_t used, uint64_t total) {
-    unsigned wished = table_log2_for(total + total / 4), least = table_log2_for(used);
-    if (wished > TABLE_LOG2_SPLIT) wished = TABLE_LOG2_SPLIT;
-    return wished > least ? wished : least;
+    unsigned preferred = table_log2_for(total + total / 4), least = table_log2_for(used);
+    if (preferred > TABLE_LOG2_SPLIT) preferred = TABLE_LOG2_SPLIT;
+    return preferred > least ? preferred : least;
 }
 
 /* Split the leaf of `tag` by its next bit. A side that gets every entry keeps the slots. */
@@ -195,12 +195,13 @@ static vel_status leaf_split(vel_table *t, uint64_t tag, const leaf_census *c) {
     return VEL_OK;
 }
 
-/* Give the leaf of these tags room for them, or split it (then *split: call again for each half).
+/* Resize the leaf of these tags to fit them, or split it and set *split. After a split the caller
+ * repeats the call for each half.
  */
 static vel_status leaf_reserve(vel_table *t, const uint32_t *tags, size_t count, bool *split) {
     const table_leaf *leaf = leaf_of(t, tags[0]);
     uint64_t need = leaf->used + count;
-    /* At least an eighth is DELETED: it is worth cleaning at the same size. */
+    /* At least an eighth is DELETED, so a rebuild at the same size is worthwhile. */
     if (need <= leaf_limit(leaf->log2) * 7 / 8) return table_leaf_resize(t, tags[0], leaf->log2);
     unsigned log2 = table_log2_for(need);
     if (log2 <= leaf->log2) log2 = leaf->log2 + 1u;
@@ -213,20 +214,20 @@ static vel_status leaf_reserve(vel_table *t, const uint32_t *tags, size_t count,
     return table_leaf_resize(t, tags[0], log2);
 }
 
-/* Sort tags by one bit, clear ones first. Returns how many are clear. */
-static size_t tags_part(uint32_t *tags, size_t count, uint32_t bit) {
+/* Partition tags by one bit, those with the bit clear first. Returns their number. */
+static size_t tags_partition(uint32_t *tags, size_t count, uint32_t bit) {
     size_t clear = 0;
     for (size_t i = 0; i < count; i++) {
         uint32_t tag = tags[i];
         tags[i] = tags[clear];
         tags[clear] = tag;
-        clear += !(tag & bit);  /* no branch: it would be guessed wrongly half of the time */
+        clear += !(tag & bit);  /* a branch would be mispredicted half of the time */
     }
     return clear;
 }
 
-/* Make room for tags that share their top `depth` bits. Recursion ends at TABLE_DEPTH_MAX, for no
- * leaf is deeper. */
+/* Reserve capacity for tags that share their top `depth` bits. The recursion ends at
+ * TABLE_DEPTH_MAX, because no leaf is deeper. */
 static vel_status tags_reserve(vel_table *t, uint32_t *tags, size_t count, unsigned depth) {
     if (!count) return VEL_OK;
     const table_leaf *leaf = leaf_of(t, tags[0]);
@@ -236,12 +237,12 @@ static vel_status tags_reserve(vel_table *t, uint32_t *tags, size_t count, unsig
         vel_status status = leaf_reserve(t, tags, count, &split);
         if (status || !split) return status;
     }
-    size_t clear = tags_part(tags, count, 1u << (TABLE_TAG_BITS - 1 - depth));
+    size_t clear = tags_partition(tags, count, 1u << (TABLE_TAG_BITS - 1 - depth));
     vel_status status = tags_reserve(t, tags, clear, depth + 1);
     return status ? status : tags_reserve(t, tags + clear, count - clear, depth + 1);
 }
 
-/* The usual case: every leaf has the room already. */
+/* The common case: every leaf already has enough capacity. */
 static bool has_capacity(vel_table *t, const uint64_t *hashes, size_t count) {
     size_t seen = 0;
     bool reserved = true;
@@ -271,9 +272,9 @@ vel_status table_reserve(vel_table *t, const uint64_t *hashes, size_t count) {
     return status;
 }
 
-/* --- laying out ------------------------------------------------------------------------------- */
+/* --- presizing -------------------------------------------------------------------------------- */
 
-#define PRESIZE_LEAF 3000u  /* entries of a leaf on average: its deviation fits under 0.85, too */
+#define PRESIZE_LEAF 3000u  /* mean entries per leaf; allows for variance below 85 % load */
 
 static void presize_free(vel_table *t, vel_ref directory, const table_entry *entries,
                          uint64_t count) {
@@ -286,7 +287,7 @@ static void presize_free(vel_table *t, vel_ref directory, const table_entry *ent
     table_block_free(t, directory);
 }
 
-/* Leaves for all entries of a new directory. */
+/* Allocate a leaf for each entry of a new directory. */
 static vel_status presize_leaves(vel_table *t, table_directory *d, unsigned log2) {
     memset(d->entries, 0, directory_size(d) * sizeof *d->entries);
     for (uint64_t at = 0; at < directory_size(d); at++) {
@@ -309,12 +310,12 @@ void table_presize(vel_table *t, uint64_t count) {
         return;
     while (count >> depth > PRESIZE_LEAF && depth < TABLE_DEPTH_MAX) depth++;
     uint64_t share = count >> depth;
-    /* Alone, a leaf gets just what is told; of several, each a little more or less. */
+    /* A single leaf receives exactly `count` entries; several need a margin for variance. */
     unsigned log2 = table_log2_for(depth ? share + share / 16 + 32 : share);
     uint64_t size = (uint64_t)1 << depth;
     uint64_t bytes = size * (leaf_slot_count(log2) * sizeof(uint64_t) + sizeof(table_leaf)) +
                      directory_bytes(depth);
-    /* Blocks given back after a failure would still be bound to their classes. */
+    /* Check the budget first: blocks freed after a failure would stay bound to their classes. */
     if (t->slab->budget && t->slab->memory + t->slab->charged + bytes > t->slab->budget) return;
     if (table_block_new(t, directory_bytes(depth), &ref)) return;
     table_directory *d = (table_directory *)(void *)slab_at(t->slab, ref);

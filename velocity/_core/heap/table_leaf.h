@@ -1,8 +1,8 @@
-/* table_leaf.h: shared by table.c, table_grow.c and table_check.c. Nobody else includes it.
+/* table_leaf.h: leaf metadata. Private to table.c, table_grow.c and table_check.c.
  *
  * Every leaf has a table_leaf, a small slab block for writers. All directory entries of the leaf's
- * range refer to it. A leaf of local depth k covers the 2^(depth - k) directory
- * entries that share the top k bits of the tag.
+ * range refer to it. A leaf of local depth k covers the 2^(depth - k) directory entries that share
+ * the top k bits of the tag.
  */
 #ifndef VEL_TABLE_LEAF_H
 #define VEL_TABLE_LEAF_H
@@ -13,14 +13,14 @@ typedef struct {
     vel_ref block;     /* the slots */
     uint32_t used;     /* slots that refer to a block */
     uint32_t deleted;  /* slots that hold TABLE_DELETED */
-    uint32_t pending;  /* not 0 only inside table_reserve */
+    uint32_t pending;  /* nonzero only inside table_reserve */
     uint8_t depth;     /* local depth: how many top bits of the tag all entries share */
-    uint8_t log2;      /* of the slots' number */
+    uint8_t log2;      /* log2 of the number of slots */
     uint16_t _pad;
 } table_leaf;
 
 #define TABLE_LOG2_MIN 3
-#define TABLE_LOG2_SPLIT 12  /* of TABLE_LEAF_SLOTS_MAX */
+#define TABLE_LOG2_SPLIT 12  /* log2 of TABLE_LEAF_SLOTS_MAX */
 
 VEL_INLINE uint64_t leaf_slot_count(unsigned log2) { return (uint64_t)1 << log2; }
 /* How many slots of a leaf may be used or deleted: 85 %. At least one stays EMPTY. */
@@ -41,7 +41,7 @@ VEL_INLINE uint64_t *leaf_slots(const vel_table *t, const table_leaf *leaf) {
     return (uint64_t *)(void *)slab_at(t->slab, leaf->block);
 }
 
-/* Slab blocks that count in t->memory. New slots are EMPTY. */
+/* Allocate and free slab blocks that are accounted in t->memory. New slots are EMPTY. */
 vel_status table_block_new(vel_table *t, uint64_t size, vel_ref *out);
 void table_block_free(vel_table *t, vel_ref ref);
 vel_status table_slots_new(vel_table *t, unsigned log2, vel_ref *out);

@@ -1,32 +1,32 @@
 /* write_buffer.c: see write_buffer.h. */
 #include "heap/write_buffer.h"
 
-#define PIECE_MIN 2048u
-#define PIECE_MAX 65536u
+#define CHUNK_MIN 2048u
+#define CHUNK_MAX 65536u
 
-void write_buffer_free(vel_write_buffer *j) {
-    while (j->first) {
-        write_buffer_chunk *next = j->first->next;
-        free(j->first);
-        j->first = next;
+void write_buffer_free(vel_write_buffer *b) {
+    while (b->first) {
+        write_buffer_chunk *next = b->first->next;
+        free(b->first);
+        b->first = next;
     }
-    *j = (vel_write_buffer){0};
+    *b = (vel_write_buffer){0};
 }
 
-bool write_buffer_grow(vel_write_buffer *j, uint32_t size) {
-    uint32_t capacity = j->last && 2 * j->last->capacity < PIECE_MAX ? 2 * j->last->capacity
-                    : j->last                                ? PIECE_MAX
-                                                             : PIECE_MIN;
-    write_buffer_chunk *chunk = j->lost ? NULL
+bool write_buffer_grow(vel_write_buffer *b, uint32_t size) {
+    uint32_t capacity = b->last && 2 * b->last->capacity < CHUNK_MAX ? 2 * b->last->capacity
+                    : b->last                                ? CHUNK_MAX
+                                                             : CHUNK_MIN;
+    write_buffer_chunk *chunk = b->lost ? NULL
                                         : malloc(sizeof *chunk + capacity + WRITE_BUFFER_SLACK);
-    vel_assert(size <= PIECE_MIN);
+    vel_assert(size <= CHUNK_MIN);
     if (!chunk) {
-        j->lost = true;
+        b->lost = true;
         return false;
     }
     *chunk = (write_buffer_chunk){.capacity = capacity};
-    if (j->last) j->last->next = chunk;
-    else j->first = chunk;
-    j->last = chunk;
+    if (b->last) b->last->next = chunk;
+    else b->first = chunk;
+    b->last = chunk;
     return true;
 }
