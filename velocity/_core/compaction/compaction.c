@@ -1,16 +1,20 @@
-/* compaction.c: giving back the space of dead records.
+/* compaction.c: reclaims the space of dead records.
  *
- * A pass goes over the segments from the oldest to the newest and rewrites those worth it;
- * neighbours are merged into one output, which takes their place in sequence order. What is kept
- * keeps its address, so that nobody who knows of it is touched. A put is live when its
- * collection still names its location. A tombstone is needed while an older segment
- * may hold a dead record of its id: it goes when every older segment either has no dead puts or
- * was cleaned after the tombstone was written.
+ * A compaction pass visits the segments from oldest to newest and rewrites those for which it is
+ * worthwhile. Adjacent inputs are merged into one output, which takes their position in the list.
+ * Surviving records keep their log addresses, so no log pointer needs an update. A put is live if
+ * its collection still points to its address. A tombstone is needed while an older segment may hold
+ * a dead record with its id. It is dropped once every older segment either has no dead puts or was
+ * cleaned after the tombstone was written.
  *
- * Order of a rewrite: write and sync the output; sync the log, since what made records dead must be
- * on disk before they go (an undone write must find its old record); wait for readers, who may know
- * of dead ones; exchange the segments; store the manifest; wait for readers of the inputs; delete
- * these. Where that breaks off, the inputs are left for the next pass.
+ * A rewrite takes these steps in order:
+ *   1. Write and sync the output.
+ *   2. Sync the log. The writes that made records dead must be durable before those records are
+ *      dropped, because a write that is rolled back needs its old record.
+ *   3. Wait for readers, which may have addresses of dead records.
+ *   4. Replace the inputs in the list, and store the manifest.
+ *   5. Wait for readers of the inputs, then delete their files.
+ * If this is interrupted, the inputs are left for the next pass.
  */
 #include "compaction/compaction.h"
 
@@ -28,29 +32,29 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#define DELAY_MIN ((int64_t)1000000000)       /* ns after a failure; twice that after the next */
+#define DELAY_MIN ((int64_t)1000000000)       /* ns of backoff; doubles with each failure */
 #define DELAY_MAX (16 * DELAY_MIN)
 #define REREAD_DELAY (3 * DELAY_MIN)          /* after a read error; passes skip the segment */
-#define WAY_US 100                            /* between looks at whether another still waits */
-#define WAY_LOOKS 100                         /* then it is this pass's turn again */
-#define MERGES_AT_OPEN 128                     /* see compaction_begin */
+#define YIELD_POLL_US 100                     /* interval of polling for catalog_waiters */
+#define YIELD_POLLS 100                       /* polls before the pass resumes anyway */
+#define MERGES_AT_OPEN 128                    /* see compaction_begin */
 
 typedef struct {
     vel_engine *e;
-    compaction_picker choice;
-    vel_segment *out;             /* being written; NULL between runs */
-    vel_buffer bytes;             /* the whole output segment */
-    vel_buffer compressed;            /* its file */
-    uint32_t ops;                 /* operations in it */
-    uint64_t next;                /* address behind the last one */
-    uint32_t first, last;         /* list positions of the run: inputs are [first, last) */
+    compaction_picker picker;
+    vel_segment *out;             /* the output being written; NULL between outputs */
+    vel_buffer bytes;             /* the uncompressed output segment */
+    vel_buffer compressed;        /* its compressed file */
+    uint32_t ops;                 /* operations in the output */
+    uint64_t next;                /* address after the output's last operation */
+    uint32_t first, last;         /* the inputs are the list positions [first, last) */
     int64_t started_stamp;
-    uint64_t stamp_steps;         /* when it started */
+    uint64_t stamp_steps;         /* stamps.steps when the output was started */
     vel_buffer input;
-    liveness puts;                  /* of the input */
+    liveness puts;                /* liveness of the current input's puts */
     size_t next_put;
     uint64_t reclaimed;
-    bool no_space;                 /* the last output did not fit on the disk */
+    bool no_space;                /* the last output did not fit on the disk */
     vel_error *error;
 } compaction;
 
@@ -86,7 +90,7 @@ static vel_status keep(compaction *k, const segment_op *op, uint64_t address) {
         uint8_t *to = k->bytes.data + k->bytes.size;
         memset(to + OP_HEADER_SIZE, 0, OP_SIZE_MIN - OP_HEADER_SIZE);
         store_u64(to + OP_HEADER_SIZE, gap);
-        op_seal_apart(to, OP_SKIP, 0, OP_SIZE_MIN - OP_HEADER_SIZE, 0, k->out->salt);
+        op_seal_sparse(to, OP_SKIP, 0, OP_SIZE_MIN - OP_HEADER_SIZE, 0, k->out->salt);
         k->bytes.size += OP_SIZE_MIN;
         k->ops++;
         gap = 0;
@@ -94,7 +98,7 @@ static vel_status keep(compaction *k, const segment_op *op, uint64_t address) {
     uint8_t *to = k->bytes.data + k->bytes.size;
     uint32_t payload = record_size(op->payload);
     memcpy(to + OP_HEADER_SIZE, op->payload, payload);
-    op_seal_apart(to, op->kind, op->collection, payload, (uint32_t)gap, k->out->salt);
+    op_seal_sparse(to, op->kind, op->collection, payload, (uint32_t)gap, k->out->salt);
     if (op->kind == OP_PUT) k->out->put_bytes += class_size(size_class(op->size));
     else k->out->tombstone_bytes += op->size;
     if (record_stamp(op->payload) > k->out->max_stamp)
@@ -105,7 +109,7 @@ static vel_status keep(compaction *k, const segment_op *op, uint64_t address) {
     return VEL_OK;
 }
 
-static vel_status ask_if_live(compaction *k, const segment_op *op, uint64_t address) {
+static vel_status add_liveness_query(compaction *k, const segment_op *op, uint64_t address) {
     const vel_collection *c = op->kind == OP_PUT ? catalog_by_id(k->e, op->collection) : NULL;
     if (!c) return VEL_OK;
     uint64_t hash = engine_hash(k->e, record_id(op->payload), record_id_size(op->payload));
@@ -114,16 +118,15 @@ static vel_status ask_if_live(compaction *k, const segment_op *op, uint64_t addr
 
 static vel_status keep_if_live(compaction *k, const segment_op *op, uint64_t address) {
     vel_engine *e = k->e;
-    /* The manifest that will list the output holds all names. */
+    /* The manifest that will list the output holds the complete name dictionaries. */
     if (op->kind == OP_DEFINE || op->kind == OP_SKIP) return VEL_OK;
     bool live = false;
-    /* catalog_lock keeps the list of collections as it is. */
+    /* catalog_lock keeps the set of collections stable. */
     vel_collection *c = catalog_by_id(e, op->collection);
     if (c && op->kind == OP_PUT) {
         live = liveness_is_live(&k->puts, k->next_put++);
     } else if (c) {
-        /* Those before in this run are being cleaned right now: only segments before the run
-         * count. */
+        /* Earlier inputs are cleaned by this rewrite, so only the segments before them count. */
         pthread_mutex_lock(&e->commit_lock);
         live = !compaction_older_clean(e, k->first, record_stamp(op->payload));
         pthread_mutex_unlock(&e->commit_lock);
@@ -143,7 +146,7 @@ static vel_status check_input(compaction *k, const vel_segment *s) {
     return VEL_OK;
 }
 
-/* Go through the operations of a segment that is loaded and checked. */
+/* Visit the operations of a segment that has been loaded and validated. */
 static vel_status walk_input(compaction *k, const vel_segment *s,
                              vel_status (*visit)(compaction *, const segment_op *, uint64_t)) {
     vel_status status = VEL_OK;
@@ -167,14 +170,14 @@ static vel_status copy_segment(compaction *k, vel_segment *s) {
     k->next_put = 0;
     vel_status status = segment_load(s, &k->input, k->error);
     if (!status) status = check_input(k, s);
-    if (!status) status = walk_input(k, s, ask_if_live);
+    if (!status) status = walk_input(k, s, add_liveness_query);
     if (!status) status = liveness_resolve(&k->puts, k->error);
     if (!status) status = walk_input(k, s, keep_if_live);
     liveness_free(&k->puts);
     return status;
 }
 
-/* All operations are one frame. */
+/* Seal the output as a single frame. */
 static void out_seal(compaction *k) {
     const vel_segment *s = k->out;
     segment_header h = {s->id, s->base_seq, atomic_get_relaxed(&k->e->log.durable_seq), s->salt,
@@ -207,10 +210,10 @@ static vel_status out_store(compaction *k) {
     return status;
 }
 
-/* --- taking the inputs' place ----------------------------------------------------------------- */
+/* --- replacing the inputs --------------------------------------------------------------------- */
 
-/* Put the output, or nothing when all was dead, in the place of list[first, last). */
-static vel_status replace_run(compaction *k) {
+/* Replace list[first, last) with the output, or with nothing if all records were dead. */
+static vel_status replace_inputs(compaction *k) {
     vel_engine *e = k->e;
     vel_segment *with = k->ops ? k->out : NULL;
     vel_status status = with ? out_store(k) : VEL_OK;
@@ -225,7 +228,7 @@ static vel_status replace_run(compaction *k) {
     if (status) return status;
     k->last = k->first;
     if (with) {
-        k->out = NULL;  /* the log's now */
+        k->out = NULL;  /* now owned by the log */
         k->last++;
         k->reclaimed -= with->allocated;
         segment_share(with, &e->log.files);
@@ -246,12 +249,12 @@ static void out_abandon(compaction *k) {
     k->out = NULL;
 }
 
-static vel_status compact_run(compaction *k) {
+static vel_status compact_inputs(compaction *k) {
     vel_engine *e = k->e;
     uint32_t count = k->last - k->first;
     vel_segment **inputs = malloc(count * sizeof *inputs);
     if (!inputs) return VEL_E_NOMEM;
-    pthread_mutex_lock(&e->commit_lock);  /* the list itself moves when a writer begins a segment */
+    pthread_mutex_lock(&e->commit_lock);  /* a new segment may reallocate the list */
     memcpy(inputs, e->log.list + k->first, count * sizeof *inputs);
     pthread_mutex_unlock(&e->commit_lock);
     vel_status status = out_begin(k, inputs[0]);
@@ -262,49 +265,49 @@ static vel_status compact_run(compaction *k) {
         if (unreadable) status = VEL_E_CORRUPT;  /* the pass skips it in the same way */
         if (status != VEL_E_CORRUPT) continue;
         pthread_mutex_lock(&e->commit_lock);
-        inputs[i]->corrupt = k->choice.pass;
+        inputs[i]->corrupt = k->picker.pass;
         inputs[i]->reread_at = unreadable ? clock_monotonic_ns() + REREAD_DELAY : 0;
         pthread_mutex_unlock(&e->commit_lock);
     }
-    if (!status) status = replace_run(k);
+    if (!status) status = replace_inputs(k);
     out_abandon(k);
     free(inputs);
     return status;
 }
 
-/* Others wait for catalog_lock as long as one output takes, not a whole pass. */
-static void make_way(vel_engine *e) {
+/* Yield catalog_lock, so that other threads wait for one output rather than for the entire pass. */
+static void yield_catalog_lock(vel_engine *e) {
     if (!atomic_get_relaxed(&e->catalog_waiters)) return;
     pthread_mutex_unlock(&e->catalog_lock);
-    for (int i = 0; i < WAY_LOOKS && atomic_get_relaxed(&e->catalog_waiters); i++) usleep(WAY_US);
+    for (int i = 0; i < YIELD_POLLS && atomic_get_relaxed(&e->catalog_waiters); i++)
+        usleep(YIELD_POLL_US);
     pthread_mutex_lock(&e->catalog_lock);
 }
 
-/* The list only changes in here, but for new segments at its end. Goes round a segment
- * in which it finds damage or whose output finds no room, and returns the first such error at the
- * end. */
+/* Only this function changes the list, apart from new segments at its end. It skips a segment that
+ * is corrupt or whose output does not fit on the disk, and finally returns the first such error. */
 static vel_status compact_pass(compaction *k) {
     vel_engine *e = k->e;
     vel_status status = VEL_OK;
-    vel_error passed_over = {0};
-    /* Before anything else: where this fails, the log must not be ended early again and again. */
+    vel_error skipped = {0};
+    /* Do this first, so that a persistent failure here does not roll the log on every attempt. */
     if (e->log.obsolete_bytes) status = obsolete_remove(e, &k->reclaimed, k->error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
-    k->choice.held = changes_held(e);
-    if (compaction_ends_active(&k->choice)) log_roll(&e->log);
-    compaction_pick(&k->choice);
+    k->picker.held = changes_held(e);
+    if (compaction_should_roll(&k->picker)) log_roll(&e->log);
+    compaction_pick(&k->picker);
     pthread_mutex_unlock(&e->commit_lock);
     status = log_seal(&e->log, &e->commit_lock, false, k->error);
-    if (!status) status = obsolete_remove_dead(&k->choice, &k->reclaimed, k->error);
+    if (!status) status = obsolete_remove_dead(&k->picker, &k->reclaimed, k->error);
     for (uint32_t position = 0; !status;) {
         pthread_mutex_lock(&e->commit_lock);
-        k->started_stamp = clock_wall_ns();  /* stamps may be ahead of it, and go back */
+        k->started_stamp = clock_wall_ns();  /* timestamps may be ahead of it, and later rewind */
         if (k->started_stamp > e->stamps.last) k->started_stamp = e->stamps.last;
         k->stamp_steps = e->stamps.steps;
-        k->choice.held = changes_held(e);
+        k->picker.held = changes_held(e);
         uint32_t count = e->log.count;
-        uint32_t end = position < count ? compaction_inputs_end(&k->choice, position) : count;
+        uint32_t end = position < count ? compaction_inputs_end(&k->picker, position) : count;
         pthread_mutex_unlock(&e->commit_lock);
         if (position >= count) break;
         if (end == position) {
@@ -313,20 +316,20 @@ static vel_status compact_pass(compaction *k) {
         }
         k->first = position;
         k->last = end;
-        status = compact_run(k);
-        make_way(e);
+        status = compact_inputs(k);
+        yield_catalog_lock(e);
         bool corrupt = status == VEL_E_CORRUPT;
         if (corrupt || k->no_space) {
-            if (!passed_over.status) passed_over = *k->error;
+            if (!skipped.status) skipped = *k->error;
             status = VEL_OK;
         }
-        if (!corrupt) position = k->last;  /* else once more, without the damaged one */
+        if (!corrupt) position = k->last;  /* else retry without the corrupt segment */
     }
-    if (!status && passed_over.status) *k->error = passed_over;
-    return status ? status : passed_over.status;
+    if (!status && skipped.status) *k->error = skipped;
+    return status ? status : skipped.status;
 }
 
-/* One in which damage was found, if any. Requires commit_lock. */
+/* A segment that was found corrupt, or NULL. Requires commit_lock. */
 static const vel_segment *corrupt_segment(const vel_engine *e) {
     engine_requires_lock(e);
     for (uint32_t i = 0; i < e->log.count; i++)
@@ -334,8 +337,8 @@ static const vel_segment *corrupt_segment(const vel_engine *e) {
     return NULL;
 }
 
-/* For stats and health. */
-static void note_pass(const compaction *k, vel_status status) {
+/* Record the result of a pass for stats and health, and update the backoff. */
+static void record_pass(const compaction *k, vel_status status) {
     vel_engine *e = k->e;
     char *text = e->compaction_text;
     size_t size = sizeof e->compaction_text;
@@ -343,7 +346,7 @@ static void note_pass(const compaction *k, vel_status status) {
     const vel_segment *corrupt = corrupt_segment(e);
     e->compaction_count++;
     e->compaction_reclaimed += k->reclaimed;
-    bool helped = k->reclaimed && file_error_is_disk_full(k->error), was_well = !*text;
+    bool helped = k->reclaimed && file_error_is_disk_full(k->error), was_healthy = !*text;
     bool failed = status && status != VEL_E_CLOSED && !helped;
     int64_t delay = 2 * e->compaction_delay;
     if (delay < DELAY_MIN) delay = DELAY_MIN;
@@ -356,7 +359,7 @@ static void note_pass(const compaction *k, vel_status status) {
         snprintf(text, size, "cannot read %.200s", corrupt->path);
     else if (corrupt) snprintf(text, size, "damage in synced data: %.200s", corrupt->path);
     else *text = 0;
-    if (was_well && *text)
+    if (was_healthy && *text)
         vel_report(REPORT_WARNING, e->directory->path, "compaction failed: %.250s", text);
     pthread_mutex_unlock(&e->commit_lock);
 }
@@ -379,17 +382,18 @@ void compaction_retry(vel_engine *e) {
     if (later) background_retry_later(e);
 }
 
-/* Where sessions that end before a pass does have left very many files, it is done at once. */
+/* Sessions that are too short to finish a pass can leave very many files; merge them right away. */
 void compaction_begin(vel_engine *e) {
     uint64_t reclaimed;
     vel_error error;
     if (!e->directory || e->options.read_only) return;
     pthread_mutex_lock(&e->commit_lock);
-    bool at_once = compaction_merges(&e->log) > MERGES_AT_OPEN, pays = compaction_is_worthwhile(e);
+    bool urgent = compaction_merges(&e->log) > MERGES_AT_OPEN,
+         worthwhile = compaction_is_worthwhile(e);
     pthread_mutex_unlock(&e->commit_lock);
-    /* A failure is kept for health. */
-    if (at_once) (void)engine_compact(e, COMPACT_SMALL, &reclaimed, &error);
-    else if (pays) background_wake_compactor(e);
+    /* A failure is recorded for the health check. */
+    if (urgent) (void)engine_compact(e, COMPACT_SMALL, &reclaimed, &error);
+    else if (worthwhile) background_wake_compactor(e);
 }
 
 vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclaimed,
@@ -398,21 +402,21 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     if (!e->directory) return engine_usable(e);
     vel_status status = engine_enter(e);
     if (status) return status;
-    compaction k = {.e = e, .choice = {.e = e, .extent = extent}, .error = error};
+    compaction k = {.e = e, .picker = {.e = e, .extent = extent}, .error = error};
     error_begin(error);
     pthread_mutex_lock(&e->compaction_lock);
     pthread_mutex_lock(&e->catalog_lock);
-    k.choice.pass = e->compaction_count + 1;
+    k.picker.pass = e->compaction_count + 1;
     background_notify_pass(e, PASS_BEGINS);
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = manifest_check_exists(e->directory, error);
     if (!status) status = compact_pass(&k);
     if ((int64_t)k.reclaimed < 0) k.reclaimed = 0;  /* merging alone may cost a few bytes */
-    note_pass(&k, status);
+    record_pass(&k, status);
     background_notify_pass(e, PASS_ENDS);
     pthread_mutex_unlock(&e->catalog_lock);
     pthread_mutex_unlock(&e->compaction_lock);
-    background_wake_flusher(e);  /* the runs and their list are behind now */
+    background_wake_flusher(e);  /* the runs and the run manifest need a checkpoint */
     buffer_free(&k.bytes);
     buffer_free(&k.compressed);
     buffer_free(&k.input);

@@ -1,9 +1,9 @@
-/* liveness.h: finds out which puts of a segment are still the present state of their documents.
+/* liveness.h: determines which puts of a segment are still the current version of their document.
  *
- * Tables answer for the documents that they have. The others are looked up together, in one pass
- * over each map, and do not come into memory.
+ * Resident documents are looked up in the hash tables. The others are looked up in a batch, in one
+ * pass over each collection's keydir, without faulting them in.
  *
- * Threads: requires catalog_lock, which keeps the collections as they are; not commit_lock.
+ * Threads: requires catalog_lock, which keeps the collections stable. commit_lock must not be held.
  */
 #ifndef VEL_LIVENESS_H
 #define VEL_LIVENESS_H
@@ -12,13 +12,13 @@
 
 typedef struct {
     vel_engine *e;
-    vel_buffer addresses;     /* u64, of each put in the order of asking; 0 once it is found dead */
-    vel_buffer open;          /* radix_item: collection and tag; the number of the put */
+    vel_buffer addresses;     /* u64 per put, in the order added; 0 once it is found dead */
+    vel_buffer unresolved;    /* radix_item per unresolved put: collection and tag; its number */
 } liveness;
 
-/* Ask about the next put. VEL_OK, VEL_E_NOMEM. */
+/* Add the next put. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status liveness_add(liveness *l, const vel_collection *c, uint64_t hash, uint64_t address);
-/* Answer all that was asked. VEL_OK, VEL_E_*. */
+/* Determine the liveness of all added puts. Returns VEL_OK or VEL_E_*. */
 vel_status liveness_resolve(liveness *l, vel_error *error);
 VEL_INLINE bool liveness_is_live(const liveness *l, size_t number) {
     return load_u64(l->addresses.data + number * sizeof(uint64_t)) != 0;

@@ -49,10 +49,10 @@ vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error)
         e->log.obsolete = s->next_obsolete;
         e->log.obsolete_bytes -= s->allocated;
         pthread_mutex_unlock(&e->commit_lock);
-        log_segment_drop(&e->log, s);  /* a file that stays is removed when next opened */
+        log_segment_drop(&e->log, s);  /* on failure the next open removes the file */
         background_notify_pass(e, PASS_RECLAIMED);
     }
-    (void)directory_sync(e->directory, NULL);  /* a file that comes back is removed likewise */
+    (void)directory_sync(e->directory, NULL);  /* likewise if a file reappears after a crash */
     return VEL_OK;
 }
 
@@ -65,7 +65,7 @@ vel_status obsolete_remove_dead(const compaction_picker *c, uint64_t *reclaimed,
         any |= e->log.list[i]->dead = compaction_is_dead(c, i);
     pthread_mutex_unlock(&e->commit_lock);
     if (!any) return VEL_OK;
-    /* What made them dead must be on disk, and no reader may know of a document in them. */
+    /* The writes that made them dead must be durable, and no reader may have an address in them. */
     vel_status status = log_sync_all(&e->log, &e->commit_lock, error);
     if (status) return status;
     epoch_wait();
@@ -73,6 +73,6 @@ vel_status obsolete_remove_dead(const compaction_picker *c, uint64_t *reclaimed,
     for (uint32_t i = e->log.count; !status && i-- > 0;)
         if (e->log.list[i]->dead) status = obsolete_add(e, i, i + 1, NULL);
     pthread_mutex_unlock(&e->commit_lock);
-    vel_status removed = obsolete_remove(e, reclaimed, error);  /* also if not all were added */
+    vel_status removed = obsolete_remove(e, reclaimed, error);  /* even if not all were added */
     return removed ? removed : status;
 }

@@ -3,17 +3,17 @@
 
 #include "compaction/compaction.h"
 
-#define GARBAGE_MIN ((uint64_t)1 << 20)       /* bytes: below this nobody is woken */
-#define GARBAGE_RATIO 4                       /* one part in this many of the files */
-#define MERGES_MAX 32                          /* more files than this that could be a part of the
-                                               * one before are merged */
+#define GARBAGE_MIN ((uint64_t)1 << 20)       /* bytes; less never wakes the compactor */
+#define GARBAGE_RATIO 4                       /* garbage must exceed 1/4 of the log */
+#define MERGES_MAX 32                         /* merge when more segments than this could be merged
+                                               * into their predecessor */
 
 static uint64_t dead_puts(const vel_segment *s) { return s->put_bytes - s->live_bytes; }
 
 static uint64_t garbage_of(const vel_segment *s) { return dead_puts(s) + s->tombstone_bytes; }
 
-/* What an output takes of it, at most, but for the headers of frames. */
-static uint64_t kept(const vel_segment *s) { return s->live_bytes + s->tombstone_bytes; }
+/* An upper bound on the bytes that a segment adds to an output, excluding frame headers. */
+static uint64_t surviving_bytes(const vel_segment *s) { return s->live_bytes + s->tombstone_bytes; }
 
 uint32_t compaction_merges(const vel_log *log) {
     log_requires_lock(log);
@@ -21,7 +21,8 @@ uint32_t compaction_merges(const vel_log *log) {
     uint32_t merges = 0;
     for (uint32_t i = 1; i < log->count; i++) {
         const vel_segment *a = log->list[i - 1], *b = log->list[i];
-        merges += a->sealed && b->sealed && !a->corrupt && !b->corrupt && kept(a) + kept(b) <= most;
+        merges += a->sealed && b->sealed && !a->corrupt && !b->corrupt &&
+                  surviving_bytes(a) + surviving_bytes(b) <= most;
     }
     return merges;
 }
@@ -49,12 +50,12 @@ bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stam
     return true;
 }
 
-bool compaction_ends_active(const compaction_picker *c) {
+bool compaction_should_roll(const compaction_picker *c) {
     engine_requires_lock(c->e);
     const vel_log *log = &c->e->log;
     if (!log->active || log->seq > c->held) return false;
     if (c->extent == COMPACT_ALL) return garbage_of(log->active) > 0;
-    /* Not after a failure, or each try would leave one more file. */
+    /* Not after a failure, or each retry would leave one more file. */
     return c->extent == COMPACT_WORTHWHILE && !c->e->compaction_delay &&
            garbage_of(log->active) * 4 > log->active->tail;
 }
@@ -67,12 +68,13 @@ void compaction_pick(compaction_picker *c) {
         tombstones += log->list[i]->tombstone_bytes;
         used += log->list[i]->tail;
     }
-    /* Many tombstones can only go when nothing dead is left before them. */
+    /* Tombstones can be dropped only once no dead puts precede them, so if there are many, clean
+     * every segment. */
     if (c->extent == COMPACT_WORTHWHILE && tombstones > used / 8) c->extent = COMPACT_ALL;
     c->merge = compaction_merges(log) > (c->extent == COMPACT_ALL ? 0 : MERGES_MAX);
 }
 
-static bool can_go(const compaction_picker *c, const vel_segment *s) {
+static bool is_eligible(const compaction_picker *c, const vel_segment *s) {
     if (!s->sealed || s->last_seq > c->held) return false;
     return !s->corrupt || (c->extent == COMPACT_ALL && s->corrupt != c->pass);
 }
@@ -80,12 +82,12 @@ static bool can_go(const compaction_picker *c, const vel_segment *s) {
 bool compaction_is_dead(const compaction_picker *c, uint32_t position) {
     engine_requires_lock(c->e);
     const vel_segment *s = c->e->log.list[position];
-    if (!can_go(c, s) || s->live_bytes) return false;
+    if (!is_eligible(c, s) || s->live_bytes) return false;
     return !s->tombstone_bytes || compaction_older_clean(c->e, position, s->max_stamp);
 }
 
 /* Whether the garbage of a segment is worth a rewrite. */
-static bool pays(const compaction_picker *c, uint32_t position) {
+static bool is_worthwhile(const compaction_picker *c, uint32_t position) {
     const vel_segment *s = c->e->log.list[position];
     uint64_t garbage = dead_puts(s);
     if (c->extent == COMPACT_SMALL) return false;
@@ -101,9 +103,9 @@ uint32_t compaction_inputs_end(const compaction_picker *c, uint32_t position) {
     uint32_t end = position;
     bool any = false;
     if (size > SEGMENT_SIZE_MAX / 2) size = SEGMENT_SIZE_MAX / 2;
-    for (; end < log->count && can_go(c, log->list[end]); end++) {
-        bool garbage = pays(c, end);
-        bytes += kept(log->list[end]);
+    for (; end < log->count && is_eligible(c, log->list[end]); end++) {
+        bool garbage = is_worthwhile(c, end);
+        bytes += surviving_bytes(log->list[end]);
         if (!garbage && !c->merge) break;
         if (end > position && bytes > (garbage ? size : merged)) break;
         any |= garbage;

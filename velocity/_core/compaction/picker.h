@@ -1,4 +1,4 @@
-/* picker.h: chooses the segments that a compaction rewrites. All functions require
+/* picker.h: selects the segments that a compaction pass rewrites. All functions require
  * commit_lock. */
 #ifndef VEL_PICKER_H
 #define VEL_PICKER_H
@@ -8,24 +8,24 @@
 typedef struct {
     vel_engine *e;
     uint64_t pass;            /* 1, 2, ... */
-    uint64_t held;            /* frames after it are for readers of the change feed */
+    uint64_t held;            /* later frames are retained for feed readers */
     compact_extent extent;    /* COMPACT_ALL: any garbage counts */
-    bool merge;               /* segments that are small together, too, without garbage */
+    bool merge;               /* also merge small adjacent segments that have no garbage */
 } compaction_picker;
 
-/* Whether the active segment should end early, because only then it can be rewritten. */
-bool compaction_ends_active(const compaction_picker *c);
-/* Whether nothing of list[position] is kept. */
+/* Whether to roll the active segment early, since only a sealed segment can be rewritten. */
+bool compaction_should_roll(const compaction_picker *c);
+/* Whether list[position] can be removed without keeping any of its records. */
 bool compaction_is_dead(const compaction_picker *c, uint32_t position);
-/* Whether a tombstone of that time in list[position] may be dropped while all earlier segments stay
- * as they are. */
+/* Whether a tombstone with that timestamp in list[position] may be dropped without rewriting any
+ * earlier segment. */
 bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stamp);
-/* How many segments could be merged into the one before. */
+/* The number of segments that could be merged into their predecessor. */
 uint32_t compaction_merges(const vel_log *log);
-/* Set `merge`, and `extent` to all where tombstones can go in no other way. */
+/* Set `merge`, and raise `extent` to COMPACT_ALL if tombstones cannot be dropped otherwise. */
 void compaction_pick(compaction_picker *c);
-/* The end of the run of neighbours that begins at `position`. One output has room for all that may
- * be kept of them, with the headers of its frames. Returns `position` if there is no run. */
+/* The end of the compaction inputs that start at `position`: adjacent segments whose surviving
+ * records fit in one output, frame headers included. Returns `position` if there are none. */
 uint32_t compaction_inputs_end(const compaction_picker *c, uint32_t position);
 
 #endif

@@ -4,9 +4,9 @@
 #include "base/xxh3.h"
 #include "log/segment.h"
 
-#define READ_AT_ONCE 64u  /* blocks */
-#define READ_FEW 2u       /* for so many the stack has room */
-#define PLAIN_ITEM 8u     /* bytes of an item of the table in a SEGMENT_COMPRESSED */
+#define READ_AT_ONCE 64u  /* blocks per read call */
+#define READ_ON_STACK 2u  /* up to this many blocks are read into a stack buffer */
+#define PLAIN_ITEM 8u     /* size of a table item in a SEGMENT_COMPRESSED */
 
 static uint32_t block_checksum(const uint8_t *block, size_t size, uint64_t salt, uint32_t at) {
     return (uint32_t)xxh3_64(block, size, salt + at);
@@ -15,7 +15,7 @@ static uint32_t block_checksum(const uint8_t *block, size_t size, uint64_t salt,
 VEL_INLINE uint64_t block_count(uint64_t size) {
     return (size - SEGMENT_HEADER_SIZE + COMPRESSED_BLOCK - 1) / COMPRESSED_BLOCK;
 }
-/* Where a block begins in the segment, and its size there. */
+/* The offset and the size of a block in the uncompressed segment. */
 VEL_INLINE uint64_t block_from(uint32_t i) {
     return SEGMENT_HEADER_SIZE + (uint64_t)i * COMPRESSED_BLOCK;
 }
@@ -24,9 +24,9 @@ VEL_INLINE size_t block_size(uint64_t segment_size, uint32_t i) {
     return left < COMPRESSED_BLOCK ? left : COMPRESSED_BLOCK;
 }
 
-/* Note the operations that blocks begin with. */
-static void note_operations(const uint8_t *segment, uint64_t size, uint64_t first,
-                            compressed_block *table, uint64_t count) {
+/* Record the first operation of each block in the table. */
+static void index_operations(const uint8_t *segment, uint64_t size, uint64_t first,
+                             compressed_block *table, uint64_t count) {
     segment_op op = {.at = SEGMENT_HEADER_SIZE + FRAME_HEADER_SIZE};
     uint64_t next = first, address = first;
     for (uint32_t i = 0; i <= count; i++) {
@@ -69,7 +69,7 @@ vel_status compressed_write(const uint8_t *segment, uint64_t size, uint64_t firs
     if (!status) status = buffer_reserve(out, table_size + COMPRESSED_FOOTER_SIZE);
     if (!status) {
         table[count].at = (uint32_t)(out->size - start);
-        note_operations(segment, size, first, table, count);
+        index_operations(segment, size, first, table, count);
         uint8_t *to = out->data + out->size, *footer = to + table_size;
         memcpy(to, table, table_size);
         store_u64(footer, size);
@@ -87,15 +87,16 @@ static vel_status corrupt(const char *path, uint64_t at, const char *what, vel_e
     return vel_fail(error, VEL_E_CORRUPT, 0, path, at, "damage in synced data: %s", what);
 }
 
-static vel_status read_whole(int fd, const char *path, uint64_t at, void *to, size_t size,
-                             vel_error *error) {
+static vel_status read_exactly(int fd, const char *path, uint64_t at, void *to, size_t size,
+                               vel_error *error) {
     size_t got = 0;
     vel_status status = file_read(fd, path, at, to, size, &got, error);
     return !status && got < size ? corrupt(path, at, "the file ends too early", error) : status;
 }
 
-/* Whether blocks follow one another, none larger than it may be, and end where the table begins. */
-static bool table_holds(const vel_compressed *x, uint64_t table_at) {
+/* Whether the blocks are contiguous, none exceeds its uncompressed size, and they end at the
+ * table. */
+static bool table_is_valid(const vel_compressed *x, uint64_t table_at) {
     if (x->blocks[0].at != SEGMENT_HEADER_SIZE || x->blocks[x->count].at != table_at) return false;
     for (uint32_t i = 0; i < x->count; i++) {
         const compressed_block *b = &x->blocks[i], *next = b + 1;
@@ -105,7 +106,7 @@ static bool table_holds(const vel_compressed *x, uint64_t table_at) {
     return true;
 }
 
-/* Items of a SEGMENT_COMPRESSED, read to the table's begin. */
+/* Expand in place the short items of a SEGMENT_COMPRESSED, which were read into x->blocks. */
 static void widen(vel_compressed *x) {
     for (uint64_t i = x->count + (uint64_t)1; i-- > 0;) {
         const uint8_t *from = (const uint8_t *)x->blocks + i * PLAIN_ITEM;
@@ -126,7 +127,7 @@ static vel_status read_footer(int fd, const char *path, uint64_t file_size, uint
     if (file_size < SEGMENT_HEADER_SIZE + COMPRESSED_FOOTER_SIZE)
         return corrupt(path, file_size, "the file ends too early", error);
     uint64_t at = file_size - COMPRESSED_FOOTER_SIZE;
-    vel_status status = read_whole(fd, path, at, footer, COMPRESSED_FOOTER_SIZE, error);
+    vel_status status = read_exactly(fd, path, at, footer, COMPRESSED_FOOTER_SIZE, error);
     if (status) return status;
     if (load_u64(footer + 16) != xxh3_64(footer, 16, salt) || !is_segment_size(load_u64(footer)))
         return corrupt(path, at, "the footer does not check", error);
@@ -146,17 +147,17 @@ vel_status compressed_open(int fd, const char *path, uint64_t file_size, uint32_
     vel_compressed *x = malloc(sizeof *x + (count + 1) * sizeof(compressed_block));
     if (!x) return VEL_E_NOMEM;
     *x = (vel_compressed){.salt = salt, .size = size, .count = (uint32_t)count};
-    status = read_whole(fd, path, table_at, x->blocks, table_size, error);
-    bool holds = !status && load_u64(footer + 8) == xxh3_64(x->blocks, table_size, salt);
-    if (holds && kind == SEGMENT_COMPRESSED) widen(x);
-    if (!status && !(holds && table_holds(x, table_at)))
+    status = read_exactly(fd, path, table_at, x->blocks, table_size, error);
+    bool valid = !status && load_u64(footer + 8) == xxh3_64(x->blocks, table_size, salt);
+    if (valid && kind == SEGMENT_COMPRESSED) widen(x);
+    if (!status && !(valid && table_is_valid(x, table_at)))
         status = corrupt(path, table_at, "the table of blocks does not check", error);
     if (status) free(x);
     else *out = x;
     return status;
 }
 
-/* Unpack block i, of `size` bytes in the file. */
+/* Verify and decompress block i, which has `size` bytes in the file. */
 static vel_status decompress(const vel_compressed *x, uint32_t i, const uint8_t *compressed,
                              size_t size, uint8_t *to, const char *path, vel_error *error) {
     size_t plain = block_size(x->size, i);
@@ -169,13 +170,14 @@ static vel_status decompress(const vel_compressed *x, uint32_t i, const uint8_t 
     return VEL_OK;
 }
 
-/* Read [offset, offset + size) out of blocks [from, to), which are read at once into `file`. */
+/* Read [offset, offset + size) from the blocks [from, to), using one read into the buffer
+ * `file`. */
 static vel_status read_blocks(const vel_compressed *x, int fd, const char *path, uint32_t from,
                               uint32_t to, uint64_t offset, uint8_t *out, size_t size,
                               uint8_t *file, vel_error *error) {
     uint8_t part[COMPRESSED_BLOCK];
     uint32_t start = x->blocks[from].at;
-    vel_status status = read_whole(fd, path, start, file, x->blocks[to].at - start, error);
+    vel_status status = read_exactly(fd, path, start, file, x->blocks[to].at - start, error);
     for (uint32_t i = from; i < to && !status; i++) {
         const uint8_t *compressed = file + (x->blocks[i].at - start);
         size_t compressed_size = x->blocks[i + 1].at - x->blocks[i].at,
@@ -203,16 +205,16 @@ vel_status compressed_read(const vel_compressed *x, int fd, const char *path, ui
     *got = size;
     if (size && offset < SEGMENT_HEADER_SIZE) {
         size_t head = SEGMENT_HEADER_SIZE - offset < size ? SEGMENT_HEADER_SIZE - offset : size;
-        status = read_whole(fd, path, offset, to, head, error);
+        status = read_exactly(fd, path, offset, to, head, error);
         offset += head;
         to += head;
         size -= head;
     }
     if (status || !size) return status;
-    uint8_t few[READ_FEW * COMPRESSED_BLOCK], *file = few;
+    uint8_t on_stack[READ_ON_STACK * COMPRESSED_BLOCK], *file = on_stack;
     uint32_t first = (uint32_t)((offset - SEGMENT_HEADER_SIZE) / COMPRESSED_BLOCK);
     uint32_t end = (uint32_t)((offset + size - 1 - SEGMENT_HEADER_SIZE) / COMPRESSED_BLOCK) + 1;
-    if (end - first > READ_FEW && !(file = malloc(READ_AT_ONCE * COMPRESSED_BLOCK)))
+    if (end - first > READ_ON_STACK && !(file = malloc(READ_AT_ONCE * COMPRESSED_BLOCK)))
         return VEL_E_NOMEM;
     for (uint32_t i = first; i < end && !status; i += READ_AT_ONCE) {
         uint32_t next = end - i < READ_AT_ONCE ? end : i + READ_AT_ONCE;
@@ -221,12 +223,12 @@ vel_status compressed_read(const vel_compressed *x, int fd, const char *path, ui
         status = read_blocks(x, fd, path, i, next, low, to + (low - offset), high - low, file,
                              error);
     }
-    if (file != few) free(file);
+    if (file != on_stack) free(file);
     return status;
 }
 
-/* The block in which the operation at an address begins, if it is there: the last one whose first
- * operation is not behind it. */
+/* The block in which the operation at an address starts, if it exists: the last block whose first
+ * operation has an address <= `address`. */
 static uint32_t block_of(const vel_compressed *x, uint64_t address) {
     uint32_t low = 0;
     for (uint32_t count = x->count; count > 1;) {
@@ -237,8 +239,8 @@ static uint32_t block_of(const vel_compressed *x, uint64_t address) {
     return low;
 }
 
-/* Walk from the first operation of a block to the one at an address. Returns its offset in the
- * segment, or 0. plain: the block, which ends at `end`. */
+/* Scan from the first operation of a block to the one at an address. Returns its offset in the
+ * segment, or 0 if there is none. `plain` holds the uncompressed block, at offsets [from, end). */
 static uint64_t find_op(const compressed_block *b, const uint8_t *plain, uint64_t from,
                         uint64_t end, uint64_t address) {
     uint64_t at = (uint64_t)b->op * 8, here = b->address;
@@ -248,7 +250,7 @@ static uint64_t find_op(const compressed_block *b, const uint8_t *plain, uint64_
         if (op.size < OP_SIZE_MIN) return 0;
         uint64_t next = here + op_extent(&op);
         at += op.size;
-        /* The header of the last one may end in the next block. */
+        /* The header of the block's last operation may extend into the next block. */
         here = at + OP_HEADER_SIZE <= end ? next + (load_u32(plain + (at - from) + 12) >> 8)
                                           : address;
     }
@@ -258,20 +260,20 @@ static uint64_t find_op(const compressed_block *b, const uint8_t *plain, uint64_
 vel_status compressed_read_op(vel_compressed *x, int fd, const char *path, uint64_t address,
                               uint8_t *to, size_t size, size_t *got, uint64_t *offset,
                               vel_error *error) {
-    bool keeps = !atomic_exchange_acq_rel(&x->taken, true);
-    uint8_t own[COMPRESSED_BLOCK], *plain = keeps ? x->plain : own;
+    bool uses_cache = !atomic_exchange_acq_rel(&x->taken, true);
+    uint8_t own[COMPRESSED_BLOCK], *plain = uses_cache ? x->plain : own;
     uint32_t i = block_of(x, address);
     uint64_t from = block_from(i), end = from + block_size(x->size, i);
     size_t here = 0, more = 0;
     vel_status status = VEL_OK;
-    if (!keeps || x->cached_block != i + 1)
+    if (!uses_cache || x->cached_block != i + 1)
         status = compressed_read(x, fd, path, from, plain, end - from, got, error);
-    if (keeps) x->cached_block = status ? 0 : i + 1;
+    if (uses_cache) x->cached_block = status ? 0 : i + 1;
     if (!status && (*offset = find_op(&x->blocks[i], plain, from, end, address))) {
         here = end - *offset < size ? end - *offset : size;
         memcpy(to, plain + (*offset - from), here);
     }
-    if (keeps) atomic_set_release(&x->taken, false);
+    if (uses_cache) atomic_set_release(&x->taken, false);
     if (status) return status;
     if (!*offset) return corrupt(path, x->blocks[i].at, "an operation is missing", error);
     if (here < size)
@@ -288,33 +290,33 @@ typedef struct {
     uint32_t kind;
     uint64_t salt;
     uint64_t table_at;  /* 0: the file is too short for its table */
-    uint64_t next;      /* where the last block that was read ends in the file */
+    uint64_t next;      /* file offset of the end of the last block read */
     uint8_t block[COMPRESSED_BLOCK];
-} salvaging;
+} salvage_state;
 
-/* Returns how many bytes it has read: none from a bad sector. */
-static size_t read_some(const salvaging *s, uint64_t at, void *to, size_t size) {
+/* Returns the number of bytes read, or 0 after an I/O error such as a bad sector. */
+static size_t read_some(const salvage_state *s, uint64_t at, void *to, size_t size) {
     size_t got;
     return file_read(s->fd, s->path, at, to, size, &got, NULL) ? 0 : got;
 }
 
-/* Read block i where the table says that it is. Returns its size in the file, or 0 if the checksum
- * does not confirm it. */
-static size_t read_listed(salvaging *s, uint32_t i, size_t plain) {
+/* Read block i at the offset given by the table. Returns its size in the file, or 0 if its checksum
+ * does not match. */
+static size_t read_listed(salvage_state *s, uint32_t i, size_t plain) {
     uint8_t items[2 * sizeof(compressed_block)];
     size_t item = item_size(s->kind);
-    const uint8_t *place = items + (s->kind == SEGMENT_SPARSE ? offsetof(compressed_block, at) : 0);
+    const uint8_t *entry = items + (s->kind == SEGMENT_SPARSE ? offsetof(compressed_block, at) : 0);
     if (!s->table_at || read_some(s, s->table_at + i * item, items, 2 * item) < 2 * item) return 0;
-    uint32_t at = load_u32(place), size = load_u32(place + item) - at;
+    uint32_t at = load_u32(entry), size = load_u32(entry + item) - at;
     if (!size || size > plain || read_some(s, at, s->block, size) < size ||
-        block_checksum(s->block, size, s->salt, at) != load_u32(place + 4))
+        block_checksum(s->block, size, s->salt, at) != load_u32(entry + 4))
         return 0;
     s->next = (uint64_t)at + size;
     return size;
 }
 
-/* Read the block after the last one, and find its size in the file from its own bytes. */
-static size_t read_following(salvaging *s, size_t plain) {
+/* Read the block that follows the last one, and derive its size in the file by parsing it. */
+static size_t read_following(salvage_state *s, size_t plain) {
     size_t got = read_some(s, s->next, s->block, plain);
     size_t size = lz_compressed_size(s->block, got, plain);
     memset(s->block + got, 0, plain - got);
@@ -338,8 +340,8 @@ vel_status compressed_salvage(int fd, const char *path, uint32_t kind, uint64_t 
     out->size += size;
     uint64_t count = block_count(size),
              rest = (count + 1) * item_size(kind) + COMPRESSED_FOOTER_SIZE;
-    salvaging s = {.fd = fd, .path = path, .kind = kind, .salt = salt, .next = SEGMENT_HEADER_SIZE,
-                   .table_at = length > rest ? length - rest : 0};
+    salvage_state s = {.fd = fd, .path = path, .kind = kind, .salt = salt,
+                       .next = SEGMENT_HEADER_SIZE, .table_at = length > rest ? length - rest : 0};
     for (uint32_t i = 0; i < count; i++) {
         uint8_t *to = segment + block_from(i);
         size_t plain = block_size(size, i), compressed = read_listed(&s, i, plain);

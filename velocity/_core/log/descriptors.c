@@ -10,9 +10,9 @@
 #include <sys/syscall.h>
 #endif
 
-/* Held shared from opening a descriptor until it is tracked, and from untracking it until it is
- * closed; held exclusively during a fork. It is not a mutex because closing a deleted file can be
- * slow. */
+/* The fork barrier. Held shared from opening a descriptor until it is tracked, and from untracking
+ * it until it is closed; held exclusively during a fork. It is not a mutex because closing a
+ * deleted file can be slow. */
 static pthread_rwlock_t fork_gate = PTHREAD_RWLOCK_INITIALIZER;
 static pthread_mutex_t tracked_lock = PTHREAD_MUTEX_INITIALIZER;  /* taken inside fork_gate */
 static vel_buffer tracked;  /* one byte per descriptor number; 1: it is open */
@@ -29,7 +29,7 @@ static void in_child(void) {
     }
     if (null >= 0) close(null);
     tracked.size = 0;
-    pthread_rwlock_init(&fork_gate, NULL);  /* its writer had another thread id */
+    pthread_rwlock_init(&fork_gate, NULL);  /* it was locked under another thread id */
 }
 
 static void install(void) { pthread_atfork(before_fork, in_parent, in_child); }
@@ -40,7 +40,7 @@ static void gate_enter(void) {
     pthread_rwlock_rdlock(&fork_gate);
 }
 
-/* Returns false without memory. Requires fork_gate. */
+/* Returns false if out of memory. Requires: fork_gate. */
 static bool track(int fd) {
     pthread_mutex_lock(&tracked_lock);
     size_t more = (size_t)fd < tracked.size ? 0 : (size_t)fd + 1 - tracked.size;
@@ -56,7 +56,7 @@ static bool track(int fd) {
 
 static int duplicate(int fd) { return fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1); }
 
-/* Track the result of a call that opens a descriptor, and leave fork_gate. */
+/* Track the result of a call that opens a descriptor, and release fork_gate. */
 static int adopt(int fd) {
     int e = errno;
     if (fd >= 0 && fd <= STDERR_FILENO) {
@@ -105,7 +105,7 @@ int file_duplicate(int fd) {
     return adopt(duplicate(fd));
 }
 
-/* Not retried on EINTR: the descriptor is gone either way, and may be another thread's by then. */
+/* Not retried on EINTR: the descriptor is closed anyway, and another thread may have reused it. */
 void file_close(int fd) {
     if (fd < 0) return;
     gate_enter();

@@ -17,9 +17,9 @@
 
 /* These return a descriptor, or -1 with errno. Only file_close may close it. */
 
-/* As openat; mode: O_* flags. Bypasses fault injection and watchers (faults.h). */
+/* As openat; mode: O_* flags. Bypasses fault injection and file observers (faults.h). */
 int file_open_at(int at, const char *name, int mode);
-/* A new file without a name, which is deleted when it is closed. */
+/* Create an anonymous file, which is deleted when it is closed. */
 int file_open_anonymous(void);
 /* As dup. */
 int file_duplicate(int fd);

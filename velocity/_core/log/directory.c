@@ -45,8 +45,8 @@ struct dirent *directory_next(DIR *d) {
 /* Returns 0 or an errno. */
 static int sync_entries(int fd) {
     while (fsync(fd) < 0) {
-        /* Some network file systems do not sync directories, and need not: entries go to the
-         * server. */
+        /* Some network file systems do not support syncing a directory. They do not need to,
+         * because entries are written through to the server. */
         if (errno == EINVAL) return 0;
         if (errno != EINTR) return errno;
     }
@@ -61,7 +61,7 @@ vel_status directory_sync(const vel_directory *d, vel_error *error) {
     return file_fail(error, e, d->path, "sync the directory to disk");
 }
 
-/* The directory that holds path, into `out` (VEL_PATH_MAX bytes). */
+/* Copy the parent directory of `path` to `out` (VEL_PATH_MAX bytes). */
 static void parent_of(const char *path, char *out) {
     size_t n = strlen(path);
     while (n > 1 && path[n - 1] == '/') n--;
@@ -72,19 +72,19 @@ static void parent_of(const char *path, char *out) {
     out[n] = 0;
 }
 
-/* Sync the directory `name` in `at`. */
+/* Open and sync the directory `name`, relative to the descriptor `at`. */
 static vel_status sync_opened(int at, const char *name, const char *path, vel_error *error) {
     file_call call;
     int e = call_begin(&call, FAULT_SYNC_DIRECTORY, path, NULL);
     int fd = e ? -1 : file_open_at(at, name, O_RDONLY | O_DIRECTORY);
-    bool opens = e || fd >= 0;
+    bool opened = e || fd >= 0;
     if (!e) e = fd < 0 ? errno : sync_entries(fd);
     file_close(fd);
     if (!call_end(&call, e)) return VEL_OK;
-    vel_status status = file_fail(error, e, path, opens ? "sync the directory to disk"
+    vel_status status = file_fail(error, e, path, opened ? "sync the directory to disk"
                                                         : "open the directory to sync it");
-    if (opens || !file_error_is_transient(e)) return status;
-    /* No sync was tried, so that the next one loses nothing. */
+    if (opened || !file_error_is_transient(e)) return status;
+    /* No fsync was attempted, so it is safe to retry. */
     if (error) error->status = VEL_E_FULL;
     return VEL_E_FULL;
 }
@@ -95,8 +95,8 @@ vel_status directory_sync_name(const vel_directory *d, vel_error *error) {
     return sync_opened(d->fd, "..", parent, error);
 }
 
-/* What root makes belongs to whom its parent belongs. */
-static void adopt(const char *path, const char *parent) {
+/* When running as root, give a new directory the owner and group of its parent. */
+static void inherit_owner(const char *path, const char *parent) {
     struct stat st;
     if (geteuid() == 0 && stat(parent, &st) == 0 && lchown(path, st.st_uid, st.st_gid) < 0)
         errno = 0;
@@ -114,7 +114,7 @@ vel_status directory_make(const char *path, vel_error *error) {
         made = RETRY_INTERRUPTED(mkdir(path, 0777));
     }
     if (made == 0) {
-        adopt(path, parent);
+        inherit_owner(path, parent);
         return sync_opened(AT_FDCWD, parent, parent, error);
     }
     int e = errno;

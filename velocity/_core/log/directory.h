@@ -1,10 +1,11 @@
-/* directory.h: reaches a directory by an open descriptor instead of its path.
+/* directory.h: access to a directory through an open descriptor instead of its path.
  *
- * A path may lead somewhere else later: somebody replaces the directory, or changes a symbolic
- * link. The descriptor always means the directory that was opened. So the core looks up all files
- * of a database in this descriptor, by their names. It uses paths only for messages and watchers.
+ * A path may later resolve to something else, if the directory is replaced or a symbolic link is
+ * changed. The descriptor always refers to the directory that was opened. So the core opens all
+ * files of a database by name, relative to this descriptor. Paths are used only for messages and
+ * file observers (faults.h).
  *
- * Functions fail as those of fileio.h do. Thread-safe: what was opened does not change.
+ * Errors are reported as in fileio.h. Thread-safe: an open vel_directory is immutable.
  */
 #ifndef VEL_DIRECTORY_H
 #define VEL_DIRECTORY_H
@@ -15,23 +16,23 @@
 
 typedef struct {
     int fd;                   /* -1: not open */
-    bool read_only;           /* no file in it is made, changed or removed */
+    bool read_only;           /* no file in it is created, changed or removed */
     char path[VEL_PATH_MAX];  /* the path that was opened */
 } vel_directory;
 
-/* Make the directory and its parents, and sync each into its parent. VEL_OK also if it exists. */
+/* Create the directory and its parents, syncing the parent of each. VEL_OK if it already exists. */
 vel_status directory_make(const char *path, vel_error *error);
 /* The caller closes it with directory_close. VEL_OK, VEL_E_IO, or VEL_E_INVALID: the path is too
  * long. */
 vel_status directory_open(vel_directory *d, const char *path, vel_error *error);
 void directory_close(vel_directory *d);
-/* Make the names in the directory durable. */
+/* Make the directory's entries durable. */
 vel_status directory_sync(const vel_directory *d, vel_error *error);
-/* Make the directory's own name in its parent durable. VEL_E_FULL: there was no free descriptor. */
+/* Make the directory's own entry in its parent durable. VEL_E_FULL: no descriptor was available. */
 vel_status directory_sync_name(const vel_directory *d, vel_error *error);
 /* List the directory from its first entry. The caller calls closedir. */
 vel_status directory_list(const vel_directory *d, DIR **out, vel_error *error);
-/* readdir, repeated when a signal interrupts it. */
+/* readdir, retried on EINTR. */
 struct dirent *directory_next(DIR *d);
 
 #endif

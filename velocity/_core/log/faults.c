@@ -36,7 +36,7 @@ static int fault_count(int point, int *flags) {
     *flags = atomic_get_relaxed(&f->flags);
     if (*flags & FAULT_ONCE) {
         __atomic_fetch_and(&faults_armed, ~(1u << point), __ATOMIC_ACQ_REL);
-        if (left < 0) return 0; /* another thread took the one failure */
+        if (left < 0) return 0; /* another thread consumed the single failure */
     }
     return atomic_get_relaxed(&f->sys_errno);
 }

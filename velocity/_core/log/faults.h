@@ -1,15 +1,15 @@
-/* faults.h: each call on files passes here, so that tests can make it fail, or watch it.
+/* faults.h: fault injection and observation of file system calls, for tests.
  *
- * Fault points: fault_set(point, after, sys_errno, flags) makes the call number `after` from now
- * (0: the next) to that point fail with sys_errno, and every later one until fault_clear;
- * FAULT_ONCE in flags makes it fail once. A short write fault (FAULT_SHORT, only at FAULT_WRITE)
- * makes file_write write half before it fails. VEL_E_INVALID for an unknown point or flag.
+ * Fault injection: fault_set(point, after, sys_errno, flags) lets `after` more calls at that point
+ * succeed, then makes every call fail with sys_errno until fault_clear. With FAULT_ONCE in flags
+ * only one call fails. With FAULT_SHORT (only at FAULT_WRITE) file_write writes half of its data
+ * before it fails. Returns VEL_E_INVALID for an unknown point or flag.
  *
- * Watching: file_watch(watcher) shows each call to a watcher before it is made and after it, so
- * that tests can keep what the disk would hold after a crash. Faults and watching together cost one
- * relaxed load when off.
+ * Observation: file_watch installs a file observer, which is called before and after each call, so
+ * that tests can model the disk's contents after a crash. When disabled, both features together
+ * cost one relaxed load.
  *
- * Thread-safe: the fault table and the watcher are atomic.
+ * Thread-safe: the fault table and the observer are atomic.
  */
 #ifndef VEL_FAULTS_H
 #define VEL_FAULTS_H
@@ -27,20 +27,20 @@ void fault_clear(void);
 
 typedef struct {
     fault_point point;
-    const char *path, *to;  /* to: only FAULT_RENAME; else NULL */
-    bool done;              /* the call is over */
-    int sys_errno;          /* then what it failed with, 0: success */
+    const char *path, *to;  /* `to` is NULL except for FAULT_RENAME */
+    bool done;              /* the call has returned */
+    int sys_errno;          /* if done: its errno, or 0 on success */
 } file_event;
-/* Called on the calling thread, which may hold locks of the engine. */
+/* Runs on the thread that makes the call, which may hold engine locks. */
 typedef void (*file_watcher)(const file_event *event);
-/* Set the watcher, or remove it with NULL. It may still see calls that are under way. */
+/* Set the observer, or remove it with NULL. It may still be called for calls in progress. */
 void file_watch(file_watcher watcher);
 
-/* A call on files under way. */
+/* A file system call in progress. */
 typedef struct {
-    file_watcher watcher; /* that saw it begin, or NULL */
+    file_watcher watcher; /* the observer at the start of the call, or NULL */
     file_event event;
-    int flags;            /* of its fault */
+    int flags;            /* flags of the injected fault */
 } file_call;
 
 #define WATCHED ((uint32_t)1 << FAULT_POINTS)
@@ -49,7 +49,7 @@ extern uint32_t faults_armed; /* one bit per point, and WATCHED */
 int call_begin_armed(file_call *c, uint32_t how, fault_point point, const char *path,
                      const char *to);
 
-/* The errno with which this call is to fail, or 0. */
+/* Begin a call. Returns the errno to inject, or 0. */
 VEL_INLINE int call_begin(file_call *c, fault_point point, const char *path, const char *to) {
     c->watcher = NULL;
     c->flags = 0;
@@ -57,7 +57,7 @@ VEL_INLINE int call_begin(file_call *c, fault_point point, const char *path, con
     return vel_likely(!how) ? 0 : call_begin_armed(c, how, point, path, to);
 }
 
-/* End a call that call_begin has begun. e is its errno or 0, and is returned. */
+/* End a call that call_begin started. `e` is its errno or 0, and is returned. */
 VEL_INLINE int call_end(file_call *c, int e) {
     if (vel_likely(!c->watcher)) return e;
     c->event.done = true;

@@ -1,11 +1,11 @@
-/* file_version.h: tells whether a file or directory that others write has changed since it was last
+/* file_version.h: detects whether another process has changed a file or directory since it was last
  * read.
  *
- * Clocks of file systems are coarse: a file that changes twice within a tick has the same time
- * after both changes. So a file that changed just before it was read counts as changed once more,
- * until the tick is over.
+ * File system timestamps are coarse: a file that changes twice within a clock tick has the same
+ * timestamp after both changes. So a file that changed just before it was read is reported as
+ * changed again until the tick has passed.
  *
- * Threads: a mark belongs to its caller.
+ * Threads: a file_version belongs to its caller.
  */
 #ifndef VEL_FILE_VERSION_H
 #define VEL_FILE_VERSION_H
@@ -13,20 +13,21 @@
 #include "base/base.h"
 #include "log/directory.h"
 
-/* Zeroed: nothing was read yet. */
+/* Zeroed: the file has not been read yet. */
 typedef struct {
     uint64_t inode, size;
-    int64_t changed;          /* by the file system's clock, ns */
-    bool settled;             /* it was read well after that */
+    int64_t changed;          /* modification time by the file system's clock, ns */
+    bool settled;             /* it was read more than a tick after that time */
 } file_version;
 
-/* Whether the directory must be listed again. The mark then says that it was read at this moment,
- * so call this before you read. If it cannot be found out, the answer is yes. */
+/* Whether the directory must be listed again. Updates *m to the current version, so call it before
+ * reading. Returns true if the version cannot be determined. */
 bool file_version_changed(file_version *m, const vel_directory *in);
-/* Mark an open file. False, with errno, on failure. */
+/* Get the version of an open file. On failure, returns false and sets errno. */
 bool file_version_read(file_version *m, int fd);
-/* Whether a name still refers to the marked file, with the same size and time. This is exact for a
- * file that is only appended to or replaced, while it is open: its inode is not reused then. */
+/* Whether `name` still refers to the same file, with the same size and modification time. This is
+ * exact for a file that is only appended to or replaced, provided that it is kept open, which
+ * prevents the reuse of its inode. */
 bool file_version_matches(const file_version *m, const vel_directory *in, const char *name);
 
 #endif

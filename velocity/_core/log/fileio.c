@@ -20,17 +20,17 @@
 #include "log/faults.h"
 #include "log/mapped.h"
 
-#define CALL_SIZE_MAX ((size_t)1 << 30) /* bytes per system call: macOS refuses more than INT_MAX */
+#define CALL_SIZE_MAX ((size_t)1 << 30) /* bytes per system call: macOS rejects more than INT_MAX */
 
 /* ---- errors ---- */
 
-/* strerror_r gives a pointer in glibc and a status elsewhere. */
-static inline const char *text_given(const char *text, const char *buffer) { return text; }
+/* strerror_r returns a pointer in glibc and a status elsewhere. */
+static inline const char *text_returned(const char *text, const char *buffer) { return text; }
 static inline const char *text_filled(int status, const char *buffer) {
     return status ? "unknown error" : buffer;
 }
 #define ERRNO_TEXT(e, buffer)                                                                      \
-    _Generic(strerror_r(e, buffer, sizeof buffer), char *: text_given, int: text_filled)(          \
+    _Generic(strerror_r(e, buffer, sizeof buffer), char *: text_returned, int: text_filled)(       \
         strerror_r(e, buffer, sizeof buffer), buffer)
 
 static const char *errno_advice(int e) {
@@ -64,10 +64,11 @@ static const char *name_of(const char *path) {
     return slash ? slash + 1 : path;
 }
 
-/* A new file of another user, such as root, stays open to the directory's owner: it takes owner,
- * group and mode from there. Who may not give files away gives the group and the mode. Where a
- * group may make files, it may also use those of its directory's owner. */
-static void give_to_owner(const vel_directory *in, int fd) {
+/* Keep a file that another user (such as root) creates accessible to the directory's owner, by
+ * copying the directory's owner, group and mode. A process that may not change the owner sets only
+ * the group and the mode. In a group-writable directory, the owner's own files are made readable
+ * and writable by the group. */
+static void inherit_owner(const vel_directory *in, int fd) {
     struct stat directory, file;
     if (RETRY_INTERRUPTED(fstat(in->fd, &directory)) < 0 ||
         RETRY_INTERRUPTED(fstat(fd, &file)) < 0)
@@ -90,7 +91,7 @@ vel_status file_open(const vel_directory *in, const char *path, int mode, int *f
     bool is_new = (mode & O_CREAT) && !file_exists(in, path);
     *fd = e ? -1 : file_open_at(in->fd, name_of(path), mode);
     if (!e && *fd < 0) e = errno;
-    if (!e && is_new) give_to_owner(in, *fd);
+    if (!e && is_new) inherit_owner(in, *fd);
     if (!call_end(&call, e)) return VEL_OK;
     return file_fail(error, e, path, mode & O_CREAT ? "open or create the file" : "open the file");
 }
@@ -147,7 +148,8 @@ vel_status file_write(int fd, const char *path, uint64_t offset, const void *fro
 /* Returns 0 or -1 with errno. */
 static int sync_data(int fd) {
 #ifdef __APPLE__
-    /* fsync alone leaves the data in the drive's cache; not every file system knows F_FULLFSYNC. */
+    /* fsync alone leaves the data in the drive's cache; not every file system supports
+     * F_FULLFSYNC. */
     if (fcntl(fd, F_FULLFSYNC) == 0) return 0;
     return errno == ENOTSUP || errno == EINVAL || errno == ENOTTY ? fsync(fd) : -1;
 #else
@@ -167,8 +169,8 @@ vel_status file_sync(int fd, const char *path, vel_error *error) {
 vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t size,
                             vel_error *error) {
 #ifdef __APPLE__
-    /* There F_FULLFSYNC takes only what calls have written: pages of mappings are handed on before.
-     * Linux has one cache for both. */
+    /* On macOS F_FULLFSYNC covers only data written by system calls, so mapped pages must be
+     * flushed first. Linux has a unified page cache. */
     if (map && RETRY_INTERRUPTED(msync(map, (size_t)size, MS_SYNC)) < 0)
         return file_fail(error, errno, path, "hand on what was written to the mapped file");
 #endif
@@ -187,7 +189,7 @@ static int write_zeros(int fd, uint64_t offset, uint64_t size) {
     return 0;
 }
 
-/* Let the file system reserve blocks up to offset+size and grow the file. Returns 0 or an errno. */
+/* Allocate blocks up to offset + size and grow the file. Returns 0 or an errno. */
 static int allocate_blocks(int fd, uint64_t offset, uint64_t size, uint64_t old_size) {
 #ifdef __APPLE__
     uint64_t end = offset + size;
@@ -214,11 +216,11 @@ vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t siz
     }
     if (e == EOPNOTSUPP || e == ENOTSUP || e == ENOSYS) e = write_zeros(fd, offset, size);
     if (!e) return call_end(&call, 0), VEL_OK;
-    /* Part of it may have been reserved: give that back, the disk is probably full. */
+    /* Part of the range may have been allocated. Free it, since the disk is probably full. */
     uint64_t new_size;
     if (file_size(fd, path, &new_size, NULL) == VEL_OK && new_size > old_size &&
         RETRY_INTERRUPTED(ftruncate(fd, (off_t)old_size)) < 0) {
-        /* What counts is the first failure; the rest of the file reads as zeros. */
+        /* Report the original error. The excess part of the file reads as zeros. */
     }
     call_end(&call, e);
     return file_fail(error, e, path, "grow the log by %llu bytes", (unsigned long long)size);
@@ -229,8 +231,9 @@ vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t siz
 #define EXT4_SUPER_MAGIC 0xEF53
 #define BTRFS_SUPER_MAGIC 0x9123683E
 
-/* ext4 leaves a share of the disk to root, but keeps some blocks of it for itself: one in fifty,
- * 4096 at most. f_bfree counts these. f_blocks is a little less than all blocks. */
+/* The free blocks that root can use. ext4 reserves part of the disk for root, but keeps 2 % of all
+ * blocks, at most 4096, for itself. f_bfree includes these. f_blocks is slightly less than the
+ * total, so round up. */
 static uint64_t blocks_for_root(int fd) {
     struct statfs fs;
     if (fstatfs(fd, &fs) < 0 || fs.f_type != EXT4_SUPER_MAGIC) return 0;
@@ -239,7 +242,7 @@ static uint64_t blocks_for_root(int fd) {
     return fs.f_bfree > kept ? fs.f_bfree - kept : 0;
 }
 
-/* btrfs counts room as free that is promised to others, or that extents cut short still take. */
+/* btrfs reports space as free that is already reserved, or still used by truncated extents. */
 static uint64_t blocks_miscounted(int fd) {
     struct statfs fs;
     if (fstatfs(fd, &fs) < 0 || fs.f_type != BTRFS_SUPER_MAGIC) return 0;
@@ -308,7 +311,7 @@ bool file_exists(const vel_directory *in, const char *path) {
     return RETRY_INTERRUPTED(faccessat(in->fd, name_of(path), F_OK, 0)) == 0 || errno != ENOENT;
 }
 
-/* Returns 0 or an errno. at: where, or NULL: anywhere. */
+/* Map at the address `at`, or anywhere if it is NULL. Returns 0 or an errno. */
 static int map_shared(int fd, void *at, uint64_t size, uint8_t **out) {
     int how = MAP_SHARED | (at ? MAP_FIXED : 0);
     void *map = mmap(at, (size_t)size, PROT_READ | PROT_WRITE, how, fd, 0);
@@ -342,8 +345,8 @@ vel_status file_map(int fd, const char *path, uint64_t size, uint8_t **out, vel_
     return file_fail(error, e, path, "map %llu bytes", (unsigned long long)size);
 }
 
-vel_status file_map_again(int fd, const char *path, uint64_t size, uint8_t *map,
-                          vel_error *error) {
+vel_status file_remap(int fd, const char *path, uint64_t size, uint8_t *map,
+                      vel_error *error) {
     int e = map_shared(fd, map, size, &map);
     if (e) return file_fail(error, e, path, "map %llu bytes again", (unsigned long long)size);
     mapped_restored(map);
@@ -356,7 +359,7 @@ void file_unmap(uint8_t *map, uint64_t size) {
     munmap(map, (size_t)size);
 }
 
-/* ---- whole files ---- */
+/* ---- entire files ---- */
 
 bool file_error_is_transient(int sys_errno) {
     return sys_errno == ENOSPC || sys_errno == EDQUOT || sys_errno == EMFILE ||

@@ -1,12 +1,12 @@
-/* fileio.h: makes every system call on files for the core. Tests let these calls fail.
+/* fileio.h: wrappers for the core's file system calls, with fault injection (faults.h).
  *
- * Each function returns VEL_OK or fills *error: VEL_E_IO with errno and path, and a text that says
- * what failed and what to do. Interrupted calls are repeated, and short reads and writes are
- * continued. *got tells when a read has met the end of the file. After a real failure no call is
- * repeated, least of all fsync: the kernel may have dropped the pages.
+ * Each function returns VEL_OK or fills *error with VEL_E_IO, the errno, the path, and a message
+ * that states what failed and how to fix it. Interrupted calls are retried, and short reads and
+ * writes are continued. *got is short only if a read reaches the end of the file. A call that
+ * really failed is never retried, above all fsync: the kernel may have dropped the dirty pages.
  *
- * Messages and watchers get the whole path of a file. The file itself is looked up by its name, the
- * part behind the last slash, in the open directory that the caller gives.
+ * Messages and file observers get the full path of a file. The file itself is opened by the last
+ * component of the path, relative to the open directory that the caller passes.
  *
  * Thread-safe: files are plain descriptors.
  */
@@ -17,7 +17,7 @@
 #include "log/descriptors.h"
 #include "log/directory.h"
 
-/* Repeat a system call while a signal interrupts it. NFS and FUSE can interrupt any call. */
+/* Retry a system call on EINTR. NFS and FUSE can interrupt any call. */
 #define RETRY_INTERRUPTED(call)                                                                    \
     __extension__({                                                                                \
         __typeof__(call) result_;                                                                  \
@@ -26,14 +26,14 @@
         result_;                                                                                   \
     })
 
-/* Fill *error (may be NULL): "cannot " and the format, then why, and what to do. e: an errno.
- * Returns VEL_E_IO. */
+/* Fill *error (may be NULL) with "cannot ", the formatted text, the description of the errno `e`,
+ * and a remedy. Returns VEL_E_IO. */
 vel_status file_fail(vel_error *error, int e, const char *path, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* Whether a call failed because something is used up that may soon be free again. */
+/* Whether an errno indicates resource exhaustion that may be temporary. */
 bool file_error_is_transient(int sys_errno);
-/* Whether a call failed because the disk has no room. */
+/* Whether a call failed because the disk or the quota is full. */
 VEL_INLINE bool file_error_is_disk_full(const vel_error *error) {
     return error->sys_errno == ENOSPC || error->sys_errno == EDQUOT;
 }
@@ -47,51 +47,50 @@ vel_status file_write(int fd, const char *path, uint64_t offset, const void *fro
                       vel_error *error);
 /* Make data and size durable (fdatasync; F_FULLFSYNC on macOS). */
 vel_status file_sync(int fd, const char *path, vel_error *error);
-/* The same for a file that was written through a mapping, up to `size`. */
+/* Like file_sync, for a file whose first `size` bytes were written through a mapping. */
 vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t size,
                             vel_error *error);
-/* Allocate blocks for [offset, offset + size), which then read as zeros. The file grows. Where the
- * file system cannot allocate (EOPNOTSUPP), zeros are written. Requires: the range has only zeros,
- * or lies behind the end of the file. After a failure the file has its old size. */
+/* Allocate blocks for [offset, offset + size), growing the file; they read as zeros. If the file
+ * system does not support allocation (EOPNOTSUPP), zeros are written. Requires: the range contains
+ * only zeros or is past the end of the file. On failure the file keeps its old size. */
 vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t size,
                          vel_error *error);
-/* Bytes that this process may still write on the file system of fd; UINT64_MAX: it is not known. */
+/* The bytes available to this process on the file system of `fd`; UINT64_MAX: unknown. */
 uint64_t file_system_free(int fd);
 vel_status file_truncate(int fd, const char *path, uint64_t size, vel_error *error);
 vel_status file_size(int fd, const char *path, uint64_t *size, vel_error *error);
 vel_status file_rename(const vel_directory *in, const char *from, const char *to,
                        vel_error *error);
-/* VEL_OK also if there is no such file. */
+/* Returns VEL_OK if the file does not exist. */
 vel_status file_remove(const vel_directory *in, const char *path, vel_error *error);
-/* Remove a file and ignore a failure: it does no harm if it stays. */
+/* Remove a file that is harmless if it remains, ignoring errors. */
 void file_discard(const vel_directory *in, const char *path);
-/* Open a new file that has no name, and goes when it is closed. `path` is for messages. */
+/* Create an anonymous file, which is deleted when it is closed. `path` is only for messages. */
 vel_status file_open_temporary(const char *path, int *fd, vel_error *error);
-/* Also true if this cannot be found out: opening the file will say why. */
+/* Also true if existence cannot be determined: opening the file will then report the error. */
 bool file_exists(const vel_directory *in, const char *path);
-/* Map `size` bytes shared and writable, also beyond the end of the file. Forks do not inherit the
- * mapping. mapped.h says whether a store reached the file. */
+/* Map `size` bytes shared and writable; the mapping may extend past the end of the file. Forks do
+ * not inherit it. See mapped.h for the detection of failed mapped writes. */
 vel_status file_map(int fd, const char *path, uint64_t size, uint8_t **out, vel_error *error);
-/* Map the file again in the same place, after pages of it were lost. */
-vel_status file_map_again(int fd, const char *path, uint64_t size, uint8_t *map, vel_error *error);
+/* Remap the file at the same address after a failed mapped write. */
+vel_status file_remap(int fd, const char *path, uint64_t size, uint8_t *map, vel_error *error);
 void file_unmap(uint8_t *map, uint64_t size);
 
-/* Replace a small file by a new one, which is there whole or not at all: write path.tmp, sync it,
- * rename it, sync the directory. After a failure the old file is still there. Only if the last sync
- * failed is the new one in place: then *in_place is set (it may be NULL). VEL_E_FULL: the disk is
- * full, or there is no free descriptor. */
+/* Atomically replace a small file: write path.tmp, sync it, rename it, sync the directory. On
+ * failure the old file remains, unless only the directory sync failed. *in_place (may be NULL) is
+ * set if the new file is in place. VEL_E_FULL: the disk is full, or no descriptor is available. */
 vel_status file_replace(const vel_directory *in, const char *path, const void *from, size_t size,
                         bool *in_place, vel_error *error);
-/* The same without the directory's sync: after a power cut either file may be there. */
+/* Like file_replace, without the directory sync: either version may survive a power failure. */
 vel_status file_exchange(const vel_directory *in, const char *path, const void *from, size_t size,
                          vel_error *error);
-/* Its two halves: write and sync the file with this ending, and rename it. */
+/* The two steps of file_exchange: write and sync the file with this suffix, then rename it. */
 #define FILE_STAGED ".tmp"
 vel_status file_stage(const vel_directory *in, const char *path, const void *from, size_t size,
                       vel_error *error);
 vel_status file_commit_staged(const vel_directory *in, const char *path, vel_error *error);
-/* Append a whole file to *out. VEL_E_TOO_LARGE: it has more than size_max bytes. VEL_NOT_FOUND:
- * there is none. */
+/* Append a file's contents to *out. VEL_E_TOO_LARGE: it has more than size_max bytes.
+ * VEL_NOT_FOUND: it does not exist. */
 vel_status file_load(const vel_directory *in, const char *path, uint64_t size_max, vel_buffer *out,
                      vel_error *error);
 

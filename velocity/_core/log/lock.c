@@ -13,13 +13,13 @@
 #include "base/report.h"
 #include "log/fileio.h"
 
-#define LOOKS_MAX 10 /* a millisecond apart */
-#define HOST_MAX 64  /* bytes of a host's name */
+#define RETRIES_MAX 10 /* one millisecond apart */
+#define HOST_MAX 64  /* longest host name in bytes */
 #define SYNCED " synced"
 #define OWNER_MAX (HOST_MAX + 32)
 
-/* The text of a LOCK file: the owner's pid and host, and whether its writes wait for the disk. */
-static size_t owner_write(char *text, size_t size, bool synced) {
+/* Format the contents of LOCK: the owner's pid and host, and whether its writes are synchronous. */
+static size_t owner_format(char *text, size_t size, bool synced) {
     char host[HOST_MAX + 1] = "";
     if (gethostname(host, HOST_MAX) < 0) *host = 0;
     return (size_t)snprintf(text, size, "%lld %s%s\n", (long long)getpid(), host,
@@ -33,8 +33,8 @@ static vel_status fail_open(const char *path, int64_t pid, const char *host, vel
                     (long long)pid, *host ? " on host " : "", host);
 }
 
-/* Fill the error from the file: who owns the directory. A pid says nothing alone where others have
- * the same volume: in each container the first process has the number 1. */
+/* Fill the error with the owner recorded in the file. A pid alone is ambiguous on a shared volume:
+ * the first process of every container has pid 1. */
 static vel_status fail_locked(int fd, const char *path, int64_t *holder_pid, vel_error *error) {
     char text[OWNER_MAX], host[HOST_MAX + 1] = "", own[HOST_MAX + 1] = "";
     long long pid = 0;
@@ -48,62 +48,62 @@ static vel_status fail_locked(int fd, const char *path, int64_t *holder_pid, vel
     return fail_open(path, pid, host, error);
 }
 
-/* Lock an open LOCK file. One that only looks whether there is an owner (lock_probe) has it for a
- * moment, and writes nothing. */
+/* Lock an open LOCK file. Retry if no live owner is recorded, because lock_probe holds the lock
+ * briefly without writing to the file. */
 static vel_status lock_file(int fd, const char *path, int64_t *holder_pid, vel_error *error) {
-    int looks = LOOKS_MAX;
+    int retries = RETRIES_MAX;
     while (flock(fd, LOCK_EX | LOCK_NB) < 0) {
         if (errno == EINTR) continue;
         if (errno != EWOULDBLOCK) return file_fail(error, errno, path, "lock the data directory");
         vel_status status = fail_locked(fd, path, holder_pid, error);
-        if (*holder_pid || !looks--) return status;
+        if (*holder_pid || !retries--) return status;
         usleep(1000);
     }
     return VEL_OK;
 }
 
-/* Put in who we are. */
-static vel_status owner_note(int fd, const char *path, bool synced, vel_error *error) {
+/* Record this process as the owner. */
+static vel_status owner_store(int fd, const char *path, bool synced, vel_error *error) {
     char text[OWNER_MAX];
     ssize_t left = RETRY_INTERRUPTED(pread(fd, text, sizeof text - 1, 0));
-    if (left > 1) {  /* who closes leaves nothing */
+    if (left > 1) {  /* a clean close leaves the file empty */
         text[left - 1] = 0;
         char *rest = strstr(text, SYNCED);
         if (rest) *rest = 0;
         vel_report(REPORT_WARNING, path, "taken over: its last owner, process %s, did not close "
                    "the database", text);
     }
-    size_t size = owner_write(text, sizeof text, synced);
+    size_t size = owner_format(text, sizeof text, synced);
     vel_status status = file_truncate(fd, path, 0, error);
     return status ? status : file_write(fd, path, 0, text, size, error);
 }
 
-/* Who has an flock on a file, as far as the system tells; else 0. */
+/* The pid of the process that holds an flock on a file, or 0 if the system does not report it. */
 static int64_t flock_holder(int fd) {
     struct stat st;
-    char line[256], wanted[64];
+    char line[256], file_id[64];
     long long pid = 0;
-    FILE *f = fopen("/proc/locks", "re"); /* Linux alone has it */
+    FILE *f = fopen("/proc/locks", "re"); /* Linux only */
     if (!f) return 0;
     if (fstat(fd, &st) == 0) {
-        snprintf(wanted, sizeof wanted, " %02x:%02x:%llu ", (unsigned)major(st.st_dev),
+        snprintf(file_id, sizeof file_id, " %02x:%02x:%llu ", (unsigned)major(st.st_dev),
                  (unsigned)minor(st.st_dev), (unsigned long long)st.st_ino);
         while (!pid && fgets(line, sizeof line, f))
-            if (strstr(line, wanted) && sscanf(line, "%*s FLOCK %*s %*s %lld", &pid) != 1) pid = 0;
+            if (strstr(line, file_id) && sscanf(line, "%*s FLOCK %*s %*s %lld", &pid) != 1) pid = 0;
     }
     fclose(f);
     return pid > 0 ? pid : 0;
 }
 
-/* Lock the directory itself. Where that cannot be done LOCK must do. */
+/* Lock the directory itself. If the file system does not support that, rely on LOCK alone. */
 static vel_status lock_directory(const vel_directory *in, int how, const char *path,
                                  int64_t *holder_pid, vel_error *error) {
-    int looks = LOOKS_MAX;
+    int retries = RETRIES_MAX;
     while (flock(in->fd, how | LOCK_NB) < 0) {
         if (errno == EINTR) continue;
         if (errno != EWOULDBLOCK) return VEL_OK;
-        if (!looks--) {
-            *holder_pid = flock_holder(in->fd); /* its LOCK was removed */
+        if (!retries--) {
+            *holder_pid = flock_holder(in->fd); /* the owner's LOCK was removed */
             return fail_open(path, *holder_pid, "", error);
         }
         usleep(1000);
@@ -111,7 +111,7 @@ static vel_status lock_directory(const vel_directory *in, int how, const char *p
     return VEL_OK;
 }
 
-/* Closing alone does not unlock while a child that was just started still shares the file. */
+/* close() alone does not unlock while a newly spawned child still shares the file description. */
 static void unlock_and_close(int fd) {
     if (fd >= 0) RETRY_INTERRUPTED(flock(fd, LOCK_UN));
     file_close(fd);
@@ -129,7 +129,7 @@ vel_status lock_take(const vel_directory *in, bool synced, int *fd, int64_t *hol
     vel_status status = file_open(in, path, O_RDWR | O_CREAT, &file, error);
     if (status == VEL_OK) status = lock_file(file, path, holder_pid, error);
     if (status == VEL_OK) status = lock_directory(in, LOCK_EX, path, holder_pid, error);
-    if (status == VEL_OK) status = owner_note(file, path, synced, error);
+    if (status == VEL_OK) status = owner_store(file, path, synced, error);
     if (status == VEL_OK) *fd = file;
     else unlock_and_close(file);
     return status;
@@ -166,7 +166,7 @@ bool lock_owner_syncs(const vel_directory *in) {
 
 void lock_release(const vel_directory *in, int fd) {
     if (fd < 0) return;
-    /* Leave no pid that is not the owner's; a stale one does no harm, so a failure is ignored. */
+    /* Clear the pid. A stale one is harmless, so errors are ignored. */
     if (RETRY_INTERRUPTED(ftruncate(fd, 0)) < 0) errno = 0;
     RETRY_INTERRUPTED(flock(in->fd, LOCK_UN));
     unlock_and_close(fd);

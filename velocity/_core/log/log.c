@@ -1,5 +1,4 @@
-/* log.c: the segments of a log, and syncing them; log_preallocate.c has the appending. See
- * log.h. */
+/* log.c: the segment list, syncing and sealing. See log.h; appending is in log_preallocate.c. */
 #include "log/log.h"
 
 #include <sys/mman.h>
@@ -8,7 +7,7 @@
 #include "base/report.h"
 #include "log/manifest.h"
 
-#define MAP_MIN 16u  /* segments that a map has room for */
+#define MAP_MIN 16u  /* minimum capacity of a segment map */
 
 vel_status log_open(vel_log *log, const vel_directory *directory) {
     memset(log, 0, sizeof *log);
@@ -58,7 +57,7 @@ vel_log_map *log_take_old_maps(vel_log *log) {
     return older;
 }
 
-/* A map with room for `count` segments and some more, without any. */
+/* An empty segment map with capacity for `count` segments, plus headroom. */
 static vel_log_map *map_new(vel_log *log, uint32_t count) {
     uint32_t capacity = count < MAP_MIN / 2 ? MAP_MIN : 2 * count;
     vel_log_map *map = malloc(sizeof *map + capacity * sizeof map->items[0]);
@@ -72,7 +71,7 @@ static void map_segment(vel_log *log, vel_log_map *map, uint32_t i) {
         log->compressed_end = log->list[i]->first;
 }
 
-/* Have a map of the list. */
+/* Fill a segment map from the list and publish it. */
 static void map_list(vel_log *log, vel_log_map *map) {
     for (uint32_t i = 0; i < log->count; i++) map_segment(log, map, i);
     map->count = log->count;
@@ -160,12 +159,12 @@ vel_status log_refuse(const vel_log *log, vel_error *error) {
                     log->failed_text);
 }
 
-/* After a store that may get lost without harm: those that come must reach the file. Requires
- * commit_lock. */
+/* Call after a mapped write whose failure is harmless. If it failed, remap the file so that later
+ * writes reach it. Requires commit_lock. */
 static void restore_map(vel_log *log, const vel_segment *s) {
     log_requires_lock(log);
     vel_error error;
-    if (mapped_lost(s->map) && file_map_again(s->fd, s->path, s->map_size, s->map, &error))
+    if (mapped_lost(s->map) && file_remap(s->fd, s->path, s->map_size, s->map, &error))
         log_fail(log, &error);
 }
 
@@ -180,8 +179,8 @@ void log_discard(vel_log *log) {
     }
 }
 
-/* The unsealed segments now, copied: they stay valid while we sync, for only a sealed one
- * is ever replaced. */
+/* Copy the list of unsealed segments and their tails. The segments stay valid during the sync,
+ * because only sealed segments are ever replaced. */
 static vel_status unsealed_list(vel_log *log, pthread_mutex_t *commit_lock, vel_segment ***out,
                                 uint32_t *count, uint64_t *seq, uint64_t **tails,
                                 vel_error *error) {
@@ -206,8 +205,8 @@ static vel_status unsealed_list(vel_log *log, pthread_mutex_t *commit_lock, vel_
 
 #define REMOVED "the log was removed while it was open"
 
-/* A file that was removed is synced with success, and lost. */
-static vel_status check_named(const vel_segment *s, vel_error *error) {
+/* Syncing an unlinked file succeeds, but its data is lost, so check the link count. */
+static vel_status check_linked(const vel_segment *s, vel_error *error) {
     struct stat st;
     if (fstat(s->fd, &st) < 0 || st.st_nlink) return VEL_OK;
     return vel_fail(error, VEL_E_IO, ENOENT, s->path, 0, REMOVED);
@@ -224,7 +223,7 @@ vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bo
     return status;
 }
 
-/* Requires the turn to sync. */
+/* Requires: the caller is the sync leader. */
 static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error) {
     vel_segment **list = NULL;
     uint64_t *tails = NULL, seq;
@@ -236,7 +235,7 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
         if (s->synced >= tails[i]) continue;
         created |= s->synced == 0;
         status = file_sync_mapped(s->fd, s->path, s->map, tails[i], error);
-        if (!status) status = check_named(s, error);
+        if (!status) status = check_linked(s, error);
     }
     if (!status && count) status = manifest_check_exists(log->directory, error);
     if (!status && created) status = directory_sync(log->directory, error);
@@ -251,7 +250,7 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
         if (log->unlisted) status = VEL_OK;
     }
     if (!status && count) {
-        /* Only now: what log_discard keeps must be what counts as durable. */
+        /* Set `synced` only now: log_discard must keep exactly the frames that count as durable. */
         for (uint32_t i = 0; i < count; i++) list[i]->synced = tails[i];
         pthread_mutex_lock(commit_lock);
         vel_segment *s = list[count - 1];
@@ -267,17 +266,17 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
     return status;
 }
 
-/* What came of a sync: all is well, or a failure that is latched, or one that passes, so that the
- * next sync does what is left. Requires the turn to sync. */
-static void sync_note(vel_log *log, pthread_mutex_t *commit_lock, vel_status status,
-                      const vel_error *error) {
-    bool passes = (status == VEL_E_FULL || status == VEL_E_NOMEM) && !log->writers_wait;
-    if (status && !passes) log_fail(log, error);
-    if (!passes && !log->unsynced_text[0]) return;
-    if (passes && !log->unsynced_text[0])
+/* Record the result of a sync: success, a transient failure that the next sync makes up for, or a
+ * failure that enters the failed state. Requires: the caller is the sync leader. */
+static void record_sync_result(vel_log *log, pthread_mutex_t *commit_lock, vel_status status,
+                               const vel_error *error) {
+    bool transient = (status == VEL_E_FULL || status == VEL_E_NOMEM) && !log->writers_wait;
+    if (status && !transient) log_fail(log, error);
+    if (!transient && !log->unsynced_text[0]) return;
+    if (transient && !log->unsynced_text[0])
         vel_report(REPORT_WARNING, error->path, "%s; it is tried again", error->what);
     pthread_mutex_lock(commit_lock);
-    snprintf(log->unsynced_text, sizeof log->unsynced_text, "%s", passes ? error->what : "");
+    snprintf(log->unsynced_text, sizeof log->unsynced_text, "%s", transient ? error->what : "");
     pthread_mutex_unlock(commit_lock);
 }
 
@@ -287,7 +286,7 @@ vel_status log_sync(vel_log *log, pthread_mutex_t *commit_lock, uint64_t seq, ve
         int64_t start = clock_monotonic_ns();
         vel_status status = sync_unsealed(log, commit_lock, error);
         histogram_add(&log->sync_times, clock_monotonic_ns() - start, 1);
-        sync_note(log, commit_lock, status, error);
+        record_sync_result(log, commit_lock, status, error);
         sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
         return status;
     }
@@ -303,7 +302,7 @@ void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock) {
     vel_error error;
     sync_queue_enter(&log->syncs, UINT64_MAX, &log->durable_seq, &log->failed);
     if (log->unlisted && !atomic_get_acquire(&log->failed))
-        sync_note(log, commit_lock, sync_unsealed(log, commit_lock, &error), &error);
+        record_sync_result(log, commit_lock, sync_unsealed(log, commit_lock, &error), &error);
     sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
 }
 
@@ -318,20 +317,20 @@ vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_er
         if (s == log->active) log->active = NULL;
         pthread_mutex_unlock(commit_lock);
         if (!s || atomic_get_acquire(&log->failed)) break;
-        log_prealloc_wait(log);  /* it no longer is the active one: its file grows no more */
+        log_prealloc_wait(log);  /* the segment is not active, so its file stops growing */
         if (s->synced < s->tail) status = sync_unsealed(log, commit_lock, error);
-        if (!status) sync_note(log, commit_lock, VEL_OK, NULL);
-        /* A file that cannot be shortened only wastes space: the manifest records its size. */
-        bool shortened = !status && !file_truncate(s->fd, s->path, s->tail, NULL);
+        if (!status) record_sync_result(log, commit_lock, VEL_OK, NULL);
+        /* A file that cannot be truncated only wastes space: the manifest records its size. */
+        bool truncated = !status && !file_truncate(s->fd, s->path, s->tail, NULL);
         if (!status) status = file_sync_mapped(s->fd, s->path, s->map, s->tail, error);
         if (status) {
-            sync_note(log, commit_lock, status, error);
+            record_sync_result(log, commit_lock, status, error);
             break;
         }
         pthread_mutex_lock(commit_lock);
         uint8_t *map = s->map;
         s->map = NULL;
-        if (shortened) s->allocated = s->tail;
+        if (truncated) s->allocated = s->tail;
         s->sealed = true;
         atomic_add_relaxed(&log->seal_count, 1);
         pthread_mutex_unlock(commit_lock);

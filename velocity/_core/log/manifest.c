@@ -1,4 +1,4 @@
-/* manifest.c: the bytes of a manifest; manifest_file.c has the file. See manifest.h. */
+/* manifest.c: encoding and decoding. See manifest.h; file access is in manifest_file.c. */
 #include "log/manifest.h"
 
 #include "log/segment.h"
@@ -7,7 +7,7 @@
 #define COLLECTION_SIZE_MIN 25u /* bytes of an encoded collection with empty strings */
 #define SEGMENT_ENTRY_SIZE 60u  /* bytes of an encoded segment */
 #define ENTRY_HEADER_SIZE 16u
-#define HEADER_SIZE_1 24u       /* of format 1 */
+#define HEADER_SIZE_1 24u       /* header size in format 1 */
 
 enum { ENTRY_COLLECTION = 1, ENTRY_DROPPED = 2 };
 
@@ -19,7 +19,7 @@ void manifest_free_collection(manifest_collection *c) {
     free(c->metadata);
 }
 
-/* ---- rules that hold for every manifest, written or read ---- */
+/* ---- invariants, checked when encoding and when decoding ---- */
 
 static const char *collection_check(const vel_manifest *m, const manifest_collection *c) {
     size_t used;
@@ -58,7 +58,7 @@ static uint64_t collection_size(const manifest_collection *c) {
     return COLLECTION_SIZE_MIN + (uint64_t)c->name_size + c->names_size + c->metadata_size;
 }
 
-/* The payload's size, or 0 when something in it may not be. */
+/* The payload's size, or 0 if the manifest is invalid. */
 static uint64_t payload_measure(const vel_manifest *m) {
     uint64_t size = 16 + 8 + 8 + 4 + 4 + 8 + 8 + 8 + 8 + 8 + 4 + 4;
     if (m->clean > 1 || (m->checkpoint && !m->clean) || !m->next_address) return 0;
@@ -153,10 +153,10 @@ void manifest_encode_slot(uint8_t *to, uint64_t size, uint64_t checksum) {
 
 /* ---- decode ---- */
 
-/* A bounded reader: after the first failure `status` stays set and every get gives 0. */
+/* A bounded reader: after the first failure `status` stays set and every get_* returns 0. */
 typedef struct {
     const uint8_t *at, *end;
-    const uint8_t *item; /* beginning of what is being read, for the error's place */
+    const uint8_t *item; /* start of the current item, for the error's offset */
     vel_status status;
     const char *why;
 } reader;
@@ -198,8 +198,8 @@ static void get_string(reader *r, uint8_t **out, uint32_t *size) {
     *size = n;
 }
 
-/* Zeroed room for `count` items of which each takes at least encoded_min bytes of what is left, so
- * that a forged count cannot ask for more memory than the file is long. NULL for 0. */
+/* Allocate a zeroed array of `count` items. Each must take at least encoded_min of the remaining
+ * bytes, so a forged count cannot cause an allocation out of proportion to the file. NULL for 0. */
 static void *get_list(reader *r, uint32_t count, size_t item_size, size_t encoded_min) {
     if (count == 0 || r->status) return NULL;
     if (count > (size_t)(r->end - r->at) / encoded_min) {
@@ -280,7 +280,8 @@ static void read_payload(reader *r, vel_manifest *m, uint32_t format) {
     if (r->at != r->end) reader_fail(r, VEL_E_CORRUPT, "bytes after the manifest's end");
 }
 
-/* Why the header is refused, and where; NULL when it holds. *format, *begin: of the payload. */
+/* Returns NULL if the header is valid, with the payload's format and offset in *format and *begin.
+ * Otherwise returns the reason, with the offset in *where. */
 static const char *header_check(const uint8_t *data, size_t size, uint32_t *format, size_t *begin,
                                 uint64_t *where) {
     *where = 0;
@@ -305,7 +306,7 @@ static const char *header_check(const uint8_t *data, size_t size, uint32_t *form
     return NULL;
 }
 
-/* Bytes of entries that were on disk. A slot that does not check counts for nothing. */
+/* The bytes of entries that are known to be durable. A slot with a bad checksum is ignored. */
 static uint64_t entries_durable(const uint8_t *data) {
     uint64_t most = 0;
     for (uint32_t slot = 0; slot < 2; slot++) {
@@ -316,8 +317,8 @@ static uint64_t entries_durable(const uint8_t *data) {
     return most;
 }
 
-/* The place of a collection, or of the first with a higher id. Ids rise. */
-static uint32_t place_of(const vel_manifest *m, uint32_t id) {
+/* The index of the first collection whose id is >= `id`. Collections are sorted by id. */
+static uint32_t position_of(const vel_manifest *m, uint32_t id) {
     uint32_t low = 0, high = m->collection_count;
     while (low < high) {
         uint32_t middle = (low + high) / 2;
@@ -327,9 +328,9 @@ static uint32_t place_of(const vel_manifest *m, uint32_t id) {
     return low;
 }
 
-/* Put a collection in the place of the one with its id, or a new one at the end. */
+/* Replace the collection with the same id, or append a new one. */
 static void apply_collection(reader *r, vel_manifest *m, manifest_collection *c) {
-    uint32_t i = place_of(m, c->id);
+    uint32_t i = position_of(m, c->id);
     if (i == m->collection_count) {
         manifest_collection *more = realloc(m->collections, (i + (size_t)1) * sizeof *more);
         if (!more) {
@@ -349,7 +350,7 @@ static void apply_collection(reader *r, vel_manifest *m, manifest_collection *c)
 }
 
 static void apply_dropped(reader *r, vel_manifest *m, uint32_t id) {
-    uint32_t i = place_of(m, id);
+    uint32_t i = position_of(m, id);
     if (i == m->collection_count || m->collections[i].id != id) {
         reader_fail(r, VEL_E_CORRUPT, "a collection that is not there was dropped");
         return;
@@ -359,8 +360,8 @@ static void apply_dropped(reader *r, vel_manifest *m, uint32_t id) {
             (--m->collection_count - i) * sizeof *m->collections);
 }
 
-/* Whether a whole entry is at `at`. */
-static bool entry_holds(const uint8_t *data, size_t size, size_t at) {
+/* Whether an intact entry starts at `at`. */
+static bool entry_is_valid(const uint8_t *data, size_t size, size_t at) {
     if (size - at < ENTRY_HEADER_SIZE) return false;
     uint32_t length = load_u32(data + at), kind = load_u32(data + at + 4);
     return length >= ENTRY_HEADER_SIZE && length <= size - at &&
@@ -374,7 +375,7 @@ static void read_entries(reader *r, vel_manifest *m, const uint8_t *data, size_t
     m->whole = at == size;
     r->item = data + at;
     if (m->clean && !m->whole) reader_fail(r, VEL_E_CORRUPT, "bytes after the manifest's end");
-    while (!r->status && at < size && entry_holds(data, size, at)) {
+    while (!r->status && at < size && entry_is_valid(data, size, at)) {
         uint32_t length = load_u32(data + at), kind = load_u32(data + at + 4);
         r->item = data + at;
         r->at = r->item + ENTRY_HEADER_SIZE;
@@ -408,7 +409,7 @@ void manifest_reseal(uint8_t *data, size_t size) {
     if (load_u32(data + 12) > size - begin) store_u32(data + 12, (uint32_t)(size - begin));
     uint32_t payload = load_u32(data + 12);
     uint64_t checksum = xxh3_64(data + begin, payload, payload);
-    for (size_t at = begin + payload; at < size && entry_holds(data, size, at);) {
+    for (size_t at = begin + payload; at < size && entry_is_valid(data, size, at);) {
         uint32_t length = load_u32(data + at) - ENTRY_HEADER_SIZE, kind = load_u32(data + at + 4);
         uint8_t *from = data + at + ENTRY_HEADER_SIZE;
         store_u64(data + at + 8, entry_checksum(from, length, kind, checksum, at));

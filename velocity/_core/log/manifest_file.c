@@ -3,7 +3,7 @@
 
 #include <fcntl.h>
 
-#define APPENDED_MIN ((uint64_t)64 << 10)  /* bytes of entries that a small manifest may have */
+#define APPENDED_MIN ((uint64_t)64 << 10)  /* entry bytes allowed before a small one is rewritten */
 
 vel_status manifest_path(char *out, const vel_directory *in, vel_error *error) {
     int n = snprintf(out, VEL_PATH_MAX, "%s/MANIFEST", in->path);
@@ -101,8 +101,8 @@ vel_status manifest_store(const vel_directory *in, const vel_manifest *m, manife
     vel_status status = manifest_path(path, in, error);
     if (status) return status;
     status = manifest_encode(m, &data);
-    /* A power cut may make the disk forget that the database was closed. The manifest before this
-     * one leads to the same documents. */
+    /* Skip the directory sync on a clean close. A power failure may then lose the clean flag, but
+     * the previous manifest recovers to the same documents. */
     if (status == VEL_OK && m->clean && !in_place)
         status = file_exchange(in, path, data.data, data.size, error);
     else if (status == VEL_OK)
@@ -116,7 +116,7 @@ vel_status manifest_store(const vel_directory *in, const vel_manifest *m, manife
     return status;
 }
 
-/* Write an entry and make it durable. One that was written in part never checks. */
+/* Write an entry and make it durable. A partially written entry fails its checksum. */
 static vel_status append(const vel_directory *in, const char *path, const manifest_tail *tail,
                          const vel_buffer *entry, bool *in_place, vel_error *error) {
     int fd;
@@ -130,8 +130,8 @@ static vel_status append(const vel_directory *in, const char *path, const manife
         status = file_sync(fd, path, error);
         if (status && !file_truncate(fd, path, tail->end, NULL)) *in_place = false;
     }
-    /* It reaches the disk with the next entry, or by itself. The entry is valid without it, so a
-     * full disk may refuse it. */
+    /* The slot becomes durable with the next entry, or by kernel writeback. The entry is valid
+     * without it, so a full disk is not an error here. */
     manifest_encode_slot(slot, size, tail->checksum);
     if (!status && file_write(fd, path, manifest_slot(tail->slot), slot, sizeof slot, error) &&
         !file_error_is_disk_full(error))

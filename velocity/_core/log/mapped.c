@@ -13,16 +13,16 @@ typedef struct mapped_node {
     uint8_t *map;              /* atomic */
     uint64_t size;
     uint32_t lost;             /* atomic */
-    struct mapped_node *next;  /* constant */
+    struct mapped_node *next;  /* immutable */
 } mapped_node;
 
 uint32_t mapped_losses;
 
 static mapped_node *nodes;  /* atomic */
-static pthread_mutex_t nodes_mutex = PTHREAD_MUTEX_INITIALIZER;  /* held to change them */
-static struct sigaction before;  /* the handler that was there; nodes_mutex, read by the handler */
+static pthread_mutex_t nodes_mutex = PTHREAD_MUTEX_INITIALIZER;  /* serializes writers */
+static struct sigaction previous;  /* the previous handler; nodes_mutex, read by on_bus_error */
 static uintptr_t page_size;
-static volatile sig_atomic_t passing_on;
+static volatile sig_atomic_t forwarding;
 
 static mapped_node *node_find(const uint8_t *map) {
     mapped_node *node = atomic_get_acquire(&nodes);
@@ -30,7 +30,8 @@ static mapped_node *node_find(const uint8_t *map) {
     return node;
 }
 
-/* Put a private page in the place of the one that the file does not get. */
+/* Map a private page over the faulting one. Returns false if it is in no registered mapping, or if
+ * mmap fails. */
 static bool replace_page(uintptr_t at) {
     mapped_node *node = atomic_get_acquire(&nodes);
     for (; node; node = node->next) {
@@ -47,20 +48,20 @@ static bool replace_page(uintptr_t at) {
 }
 
 static void on_bus_error(int number, siginfo_t *info, void *context) {
-    int kept_errno = errno;
-    bool met = info->si_code > 0 && replace_page((uintptr_t)info->si_addr);
-    errno = kept_errno;
-    if (met) return;
-    bool handles = before.sa_handler != SIG_DFL && before.sa_handler != SIG_IGN;
-    if (handles && !passing_on) {
-        passing_on = 1;  /* it may put this handler back and send the signal again */
-        if (before.sa_flags & SA_SIGINFO) before.sa_sigaction(number, info, context);
-        else before.sa_handler(number);
-        passing_on = 0;
+    int saved_errno = errno;
+    bool handled = info->si_code > 0 && replace_page((uintptr_t)info->si_addr);
+    errno = saved_errno;
+    if (handled) return;
+    bool handles = previous.sa_handler != SIG_DFL && previous.sa_handler != SIG_IGN;
+    if (handles && !forwarding) {
+        forwarding = 1;  /* it may reinstall this handler and raise the signal again */
+        if (previous.sa_flags & SA_SIGINFO) previous.sa_sigaction(number, info, context);
+        else previous.sa_handler(number);
+        forwarding = 0;
         return;
     }
     signal(number, SIG_DFL);
-    if (info->si_code <= 0) raise(number);  /* sent by somebody; a bad access comes again */
+    if (info->si_code <= 0) raise(number);  /* sent by a process; a real fault recurs by itself */
 }
 
 /* Requires: nodes_mutex. */
@@ -69,7 +70,7 @@ static void handler_install(void) {
                                  .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_RESTART};
     page_size = (uintptr_t)sysconf(_SC_PAGESIZE);
     if (sigaction(SIGBUS, NULL, &now) || now.sa_sigaction == on_bus_error) return;
-    before = now;
+    previous = now;
     sigemptyset(&own.sa_mask);
     sigaction(SIGBUS, &own, NULL);
 }

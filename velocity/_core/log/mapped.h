@@ -1,35 +1,35 @@
-/* mapped.h: files written through mappings, on disks that refuse at the last moment.
+/* mapped.h: recovery from failed writes to memory-mapped files.
  *
- * Some file systems write each change to a new place: btrfs always does so, and XFS does it after a
- * copy that shares blocks. Preallocation promises nothing there. When such a disk is full, a store
- * into a mapped page fails, and the system sends SIGBUS, which ends the process. The signal also
- * comes when another program cuts the file short, or when the disk fails.
+ * Copy-on-write file systems write each change to a new block: btrfs always does, and XFS does
+ * after a reflink copy. Preallocation guarantees nothing there. When such a disk is full, a store
+ * to a mapped page fails and the kernel raises SIGBUS, which terminates the process. The signal is
+ * also raised if another program truncates the file, or if the disk fails.
  *
- * A handler meets the signal here. It puts a private page in the place of the lost one, so that the
- * store returns, and notes the loss. A writer asks mapped_lost before it relies on what it wrote.
- * That costs one relaxed load while nothing is lost. mapped_restore gives the file's pages back.
+ * This module handles the signal. It maps a private page over the failed one, so that the store
+ * completes, and flags the mapping. A writer checks mapped_lost before it relies on its writes,
+ * which costs one relaxed load in the normal case. file_remap (fileio.h) restores the file's pages.
  *
- * Signals that are not about such a mapping go to the handler that was there before. If a program
- * installs a handler later, this one is put in front of it when the next file is mapped.
+ * Signals for other addresses are forwarded to the previous handler. If the program installs a
+ * handler later, this one is reinstalled in front of it when the next file is mapped.
  *
- * Thread-safe; one thread at a time writes to a mapping and asks about it.
+ * Thread-safe; only one thread at a time may write to a mapping and check it.
  */
 #ifndef VEL_MAPPED_H
 #define VEL_MAPPED_H
 
 #include "base/base.h"
 
-/* Watch a mapping. VEL_OK or VEL_E_NOMEM. Before it is unmapped: mapped_end. */
+/* Register a mapping. VEL_OK or VEL_E_NOMEM. Call mapped_end before unmapping it. */
 vel_status mapped_begin(uint8_t *map, uint64_t size);
 void mapped_end(const uint8_t *map);
 
-extern uint32_t mapped_losses; /* atomic: of all mappings, not yet restored */
+extern uint32_t mapped_losses; /* atomic: mappings with a failed write, not yet restored */
 bool mapped_is_lost(const uint8_t *map);
-/* Whether a store into this mapping did not reach its file. */
+/* Whether a write to this mapping failed to reach its file. */
 VEL_INLINE bool mapped_lost(const uint8_t *map) {
     return vel_unlikely(atomic_get_relaxed(&mapped_losses)) && mapped_is_lost(map);
 }
-/* Note that the mapping has the file's pages again, so that nothing of it is lost. */
+/* Clear the flag after the file has been remapped. */
 void mapped_restored(const uint8_t *map);
 
 #endif

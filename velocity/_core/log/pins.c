@@ -43,8 +43,7 @@ void pin_move(int pin, uint64_t seq) {
 
 uint64_t pins_lowest(const vel_directory *in, uint64_t from) {
     int fd = file_open_at(in->fd, NAME, O_RDONLY);
-    if (fd < 0) return file_error_is_transient(errno) ? from : UINT64_MAX; /* unknown for now: keep
-                                                                            * it all */
+    if (fd < 0) return file_error_is_transient(errno) ? from : UINT64_MAX; /* unknown: keep all */
     uint64_t lowest = UINT64_MAX;
     /* The kernel reports any one lock in the range, so search again below it. */
     while (lowest > from) {

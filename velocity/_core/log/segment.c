@@ -8,7 +8,7 @@
 
 static const char SEGMENT_MAGIC[8] = {'V', 'E', 'L', 'S', 'E', 'G', '0', '1'};
 
-static vel_status refuse(const char **why, const char *reason) {
+static vel_status reject(const char **why, const char *reason) {
     *why = reason;
     return VEL_E_CORRUPT;
 }
@@ -55,19 +55,19 @@ bool segment_header_torn(const uint8_t *from, size_t size) {
 
 vel_status segment_header_read(const uint8_t *from, size_t size, segment_header *out,
                                const char **why) {
-    if (size < SEGMENT_HEADER_SIZE) return refuse(why, "the segment's header is cut off");
-    if (memcmp(from, SEGMENT_MAGIC, 8) != 0) return refuse(why, "not a segment: wrong magic");
+    if (size < SEGMENT_HEADER_SIZE) return reject(why, "the segment's header is cut off");
+    if (memcmp(from, SEGMENT_MAGIC, 8) != 0) return reject(why, "not a segment: wrong magic");
     if (segment_header_torn(from, size))
-        return refuse(why, "the segment header's checksum does not match");
+        return reject(why, "the segment header's checksum does not match");
     uint32_t format = load_u32(from + 8);
     if (format < 1 || format > SEGMENT_FORMAT)
-        return refuse(why, "the segment has another format version: open it with the version "
+        return reject(why, "the segment has another format version: open it with the version "
                            "of VelocityDB that wrote it");
     out->kind = load_u32(from + 12);
     if (!segment_kind_known(out->kind))
-        return refuse(why, "the segment is of unknown kind: written by a newer version");
+        return reject(why, "the segment is of unknown kind: written by a newer version");
     if ((format == 1 && load_u64(from + 56)) || !all_zero(from + 96, from + SEGMENT_HEADER_SIZE))
-        return refuse(why, "bytes of the segment's header that must be zero are not");
+        return reject(why, "bytes of the segment's header that must be zero are not");
     out->id = load_u64(from + 16);
     out->base_seq = load_u64(from + 24);
     out->durable_seq = load_u64(from + 32);
@@ -84,32 +84,32 @@ vel_status segment_header_read(const uint8_t *from, size_t size, segment_header 
 
 /* ---- operations ---- */
 
-/* Of everything behind the checksum itself; the size counts as the length of that. */
+/* Covers all bytes after the checksum field. The size is covered as the length of the input. */
 static uint32_t op_checksum(const uint8_t *p, uint32_t size, uint64_t salt) {
     return (uint32_t)xxh3_64(p + 8, size - 8, salt);
 }
 
 vel_status define_check(const uint8_t *payload, size_t size, size_t *used, const char **why) {
-    if (size < 8) return refuse(why, "the field names are cut off");
+    if (size < 8) return reject(why, "the field names are cut off");
     uint32_t first = load_u32(payload), count = load_u32(payload + 4);
     if (first == 0 || first > NAMES_MAX || count > NAMES_MAX + 1 - first)
-        return refuse(why, "the numbers of the field names are not in 1..65535");
+        return reject(why, "the numbers of the field names are not in 1..65535");
     const uint8_t *p = payload + 8, *end = payload + size;
     for (uint32_t i = 0; i < count; i++) {
-        if (p == end || (size_t)(end - p) <= *p) return refuse(why, "the field names are cut off");
+        if (p == end || (size_t)(end - p) <= *p) return reject(why, "the field names are cut off");
         p += 1 + *p;
     }
     *used = (size_t)(p - payload);
     return VEL_OK;
 }
 
-/* A whole payload with its padding: what it holds fills it to the last 7 bytes, which are zero. */
+/* Validate a payload and its padding, which must be at most 7 bytes, all zero. */
 static vel_status payload_check(const segment_op *op, const char **why) {
     size_t used;
     vel_status status;
     if (op->kind == OP_SKIP) {
         if (op->payload_size != OP_SIZE_MIN - OP_HEADER_SIZE || load_u64(op->payload + 8))
-            return refuse(why, "an operation that skips addresses holds more than that");
+            return reject(why, "an operation that skips addresses holds more than that");
         return VEL_OK;
     }
     if (op->kind == OP_DEFINE) {
@@ -120,36 +120,36 @@ static vel_status payload_check(const segment_op *op, const char **why) {
             used = record_size(op->payload);
             bool tombstone = record_flags(op->payload) & RECORD_TOMBSTONE;
             if (tombstone != (op->kind == OP_DELETE))
-                return refuse(why, tombstone ? "a put of a tombstone"
+                return reject(why, tombstone ? "a put of a tombstone"
                                              : "a delete whose record is no tombstone");
         }
     }
     if (status) return status;
     if (vel_align8(used) != op->payload_size)
-        return refuse(why, "the operation is larger than what it holds");
+        return reject(why, "the operation is larger than what it holds");
     if (!all_zero(op->payload + used, op->payload + op->payload_size))
-        return refuse(why, "the operation's padding is not zero");
+        return reject(why, "the operation's padding is not zero");
     return VEL_OK;
 }
 
 vel_status op_read(const uint8_t *p, const uint8_t *end, uint64_t salt, segment_op *out,
                    const char **why) {
     size_t left = (size_t)(end - p);
-    if (left < OP_HEADER_SIZE) return refuse(why, "the operation's header is cut off");
+    if (left < OP_HEADER_SIZE) return reject(why, "the operation's header is cut off");
     uint32_t size = load_u32(p);
     if (size < OP_SIZE_MIN || size > OP_SIZE_MAX || size % 8)
-        return refuse(why, "the operation's size is impossible");
-    if (size > left) return refuse(why, "the operation runs past the end of its frame");
+        return reject(why, "the operation's size is impossible");
+    if (size > left) return reject(why, "the operation runs past the end of its frame");
     op_view(p, out);
     if (out->checksum != op_checksum(p, size, salt))
-        return refuse(why, "the operation's checksum does not match");
+        return reject(why, "the operation's checksum does not match");
     if (out->kind < OP_PUT || out->kind > OP_SKIP)
-        return refuse(why, "the operation is of unknown kind: written by a newer version");
+        return reject(why, "the operation is of unknown kind: written by a newer version");
     return payload_check(out, why);
 }
 
-void op_seal_apart(uint8_t *to, uint8_t kind, uint32_t collection, uint32_t payload_size,
-                   uint32_t gap, uint64_t salt) {
+void op_seal_sparse(uint8_t *to, uint8_t kind, uint32_t collection, uint32_t payload_size,
+                    uint32_t gap, uint64_t salt) {
     uint32_t size = op_size(payload_size);
     memset(to + OP_HEADER_SIZE + payload_size, 0, size - OP_HEADER_SIZE - payload_size);
     store_u32(to, size);
@@ -163,7 +163,7 @@ void op_seal_apart(uint8_t *to, uint8_t kind, uint32_t collection, uint32_t payl
 /* A frame's length is written and read in place by different threads. */
 typedef uint32_t __attribute__((may_alias)) shared_u32;
 
-/* Images in tests may lie anywhere; a mapped file is aligned. */
+/* A mapped file is aligned, but test buffers may not be. */
 static uint32_t length_get(const uint8_t *p) {
     if (vel_unlikely((uintptr_t)p % sizeof(shared_u32))) return load_u32(p);
     return atomic_get_acquire((const shared_u32 *)p);
@@ -198,10 +198,10 @@ void frame_seal(uint8_t *to, uint32_t length, uint64_t seq, uint32_t count, uint
     frame_seal_end(to, length, checksum);
 }
 
-static vel_status refuse_at(segment_frame *out, uint64_t at, const char **why,
+static vel_status reject_at(segment_frame *out, uint64_t at, const char **why,
                             const char *reason) {
     out->bad_at = at;
-    return refuse(why, reason);
+    return reject(why, reason);
 }
 
 vel_status frame_read(const uint8_t *data, uint64_t size, uint64_t at, uint64_t salt,
@@ -209,32 +209,32 @@ vel_status frame_read(const uint8_t *data, uint64_t size, uint64_t at, uint64_t 
     memset(out, 0, sizeof *out);
     out->at = at;
     if (at >= size) return VEL_END;
-    if (at % 8) return refuse_at(out, at, why, "a frame at an offset that is no multiple of 8");
+    if (at % 8) return reject_at(out, at, why, "a frame at an offset that is no multiple of 8");
     const uint8_t *frame = data + at;
     if (size - at < FRAME_HEADER_SIZE) {
         if (all_zero(frame, data + size)) return VEL_END;
-        return refuse_at(out, at, why, "the frame's header is cut off");
+        return reject_at(out, at, why, "the frame's header is cut off");
     }
     uint32_t length = length_get(frame);
     if (length == 0) return VEL_END;
     if (length < FRAME_HEADER_SIZE || length % 8)
-        return refuse_at(out, at, why, "the frame's length is impossible");
-    if (length > size - at) return refuse_at(out, at, why, "the frame runs past the end");
+        return reject_at(out, at, why, "the frame's length is impossible");
+    if (length > size - at) return reject_at(out, at, why, "the frame runs past the end");
     uint32_t count = load_u32(frame + 16), lag = load_u32(frame + 20);
     uint64_t seq = load_u64(frame + 8), h = checksum_begin(frame, salt);
     const uint8_t *p = frame + FRAME_HEADER_SIZE, *end = frame + length;
     segment_op op;
     for (uint32_t i = 0; i < count; i++) {
         if (op_read(p, end, salt, &op, why) != VEL_OK)
-            return refuse_at(out, (uint64_t)(p - data), why, *why);
+            return reject_at(out, (uint64_t)(p - data), why, *why);
         h = frame_seal_add(h, load_u64(p));
         p += op.size;
     }
-    if (p != end) return refuse_at(out, at, why, "the frame is longer than its operations");
+    if (p != end) return reject_at(out, at, why, "the frame is longer than its operations");
     if (load_u32(frame + 4) != (uint32_t)h)
-        return refuse_at(out, at, why, "the frame's checksum does not match");
+        return reject_at(out, at, why, "the frame's checksum does not match");
     if (lag != FRAME_LAG_MAX && lag > seq)
-        return refuse_at(out, at, why, "the frame's lag is larger than its sequence");
+        return reject_at(out, at, why, "the frame's lag is larger than its sequence");
     out->seq = seq;
     out->durable_seq = lag == FRAME_LAG_MAX ? 0 : seq - lag;
     out->length = length;
@@ -242,7 +242,7 @@ vel_status frame_read(const uint8_t *data, uint64_t size, uint64_t at, uint64_t 
     return VEL_OK;
 }
 
-/* What the header and the operations' sizes alone can tell, before any payload is read. */
+/* A cheap prefilter that reads only the frame header and the operations' sizes and checksums. */
 static bool frame_plausible(const uint8_t *frame, uint64_t left, uint64_t salt, uint64_t seq) {
     uint32_t length = load_u32(frame);
     if (length < FRAME_HEADER_SIZE || length % 8 || length > left) return false;

@@ -6,19 +6,19 @@
 
 #include "log/segment.h"
 
-#define PART 8u          /* of the files that a process may have open, one in so many is ours */
+#define LIMIT_DIVISOR 8u  /* the cache uses 1/8 of the process's limit on open files */
 #define OPEN_MIN 4u
 #define OPEN_MAX 128u
-#define OTHERS 24u       /* files that are left to others where all are kept */
+#define RESERVED_FILES 24u  /* descriptors left for other uses by open_files_raise_limit */
 
 static uint64_t files_allowed(void) {
     struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) < 0) return PART * OPEN_MIN;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0) return LIMIT_DIVISOR * OPEN_MIN;
     return limit.rlim_cur;  /* RLIM_INFINITY is large */
 }
 
 void open_files_begin(vel_open_files *f, const vel_directory *directory) {
-    uint64_t limit = files_allowed() / PART;
+    uint64_t limit = files_allowed() / LIMIT_DIVISOR;
     f->directory = directory;
     f->limit = limit < OPEN_MIN ? OPEN_MIN : limit > OPEN_MAX ? OPEN_MAX : (uint32_t)limit;
     pthread_mutex_init(&f->lock, NULL);
@@ -33,12 +33,12 @@ void open_files_end(vel_open_files *f) {
 void open_files_raise_limit(vel_open_files *f) {
     uint64_t allowed = files_allowed();
     if (allowed > UINT32_MAX) allowed = UINT32_MAX;
-    if (allowed > OTHERS + f->limit) f->limit = (uint32_t)allowed - OTHERS;
+    if (allowed > RESERVED_FILES + f->limit) f->limit = (uint32_t)allowed - RESERVED_FILES;
 }
 
 /* --- closing ---------------------------------------------------------------------------------- */
 
-/* Requires: nobody can hold it any more. */
+/* Requires: no thread can acquire a reference. */
 static void close_file(vel_segment *s) {
     if (s->fd >= 0) file_close(s->fd);
     s->fd = -1;
@@ -46,16 +46,16 @@ static void close_file(vel_segment *s) {
     s->compressed = NULL;
 }
 
-/* Close one that nobody reads, if possible one that was not read lately. Requires the lock. */
+/* Close one file that has no readers, preferring one not read recently. Requires: f->lock. */
 static bool close_one(vel_open_files *f) {
-    for (uint32_t looked = 0; looked < 2 * f->count; looked++) {
+    for (uint32_t examined = 0; examined < 2 * f->count; examined++) {
         if (f->next >= f->count) f->next = 0;
         vel_segment *s = f->open[f->next];
         uint32_t idle = SEGMENT_OPEN;
-        bool closes = !atomic_get_relaxed(&s->read_lately) &&
+        bool closes = !atomic_get_relaxed(&s->recently_read) &&
                       __atomic_compare_exchange_n(&s->holds, &idle, 0, false, __ATOMIC_ACQUIRE,
                                                   __ATOMIC_RELAXED);
-        atomic_set_relaxed(&s->read_lately, 0);
+        atomic_set_relaxed(&s->recently_read, 0);
         if (!closes) {
             f->next++;
             continue;
@@ -67,11 +67,11 @@ static bool close_one(vel_open_files *f) {
     return false;
 }
 
-/* Count an open file in. Requires the lock. */
+/* Add an open file to the cache. Requires: f->lock. */
 static void add(vel_open_files *f, vel_segment *s) {
     while (f->count >= f->limit && close_one(f)) {}
     if (array_reserve(f->open, f->count, f->capacity, 1, 16))
-        return;  /* it stays open until the segment goes */
+        return;  /* the file stays open until the segment is freed */
     f->open[f->count++] = s;
 }
 
@@ -98,7 +98,7 @@ void segment_free(vel_segment *s) {
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
-/* Requires the lock. */
+/* Requires: s->files->lock. */
 static vel_status open_file(vel_segment *s, vel_error *error) {
     vel_open_files *f = s->files;
     uint8_t bytes[SEGMENT_HEADER_SIZE];
@@ -126,7 +126,7 @@ static vel_status open_file(vel_segment *s, vel_error *error) {
     return status;
 }
 
-/* Hold one whose file is open. */
+/* Acquire a reference if the file is open. */
 VEL_INLINE bool hold_open(vel_segment *s) {
     uint32_t holds = atomic_get_relaxed(&s->holds);
     while (holds & SEGMENT_OPEN)
@@ -148,7 +148,7 @@ vel_status segment_hold(vel_segment *s, vel_error *error) {
         pthread_mutex_unlock(&f->lock);
         if (status) return status;
     }
-    if (!atomic_get_relaxed(&s->read_lately)) atomic_set_relaxed(&s->read_lately, 1);
+    if (!atomic_get_relaxed(&s->recently_read)) atomic_set_relaxed(&s->recently_read, 1);
     return VEL_OK;
 }
 

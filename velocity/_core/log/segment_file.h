@@ -1,11 +1,11 @@
-/* segment_file.h: a segment of the log in an open database, and reading from its file.
+/* segment_file.h: a log segment of an open database, and reads from its file.
  *
- * The file of a sealed segment is opened when it is read. It stays open until other files are read
- * more often, because a process may open only few files, and a log has hundreds. The file of a
- * segment that is written stays open.
+ * The file of a sealed segment is opened on demand and kept in a cache with clock eviction, because
+ * descriptors are limited and a log can have hundreds of segments. The file of an unsealed segment
+ * stays open.
  *
  * Threads: segment_hold and segment_release take no lock while the file is open. The lock of
- * vel_open_files is the innermost one.
+ * vel_open_files is the innermost lock.
  */
 #ifndef VEL_SEGMENT_FILE_H
 #define VEL_SEGMENT_FILE_H
@@ -18,67 +18,68 @@ typedef struct vel_segment vel_segment;
 typedef struct {
     const vel_directory *directory;
     pthread_mutex_t lock;
-    vel_segment **open;       /* those that may be closed when nobody reads them */
+    vel_segment **open;       /* open files that may be closed when they have no readers */
     uint32_t count, capacity;
-    uint32_t limit;           /* more are open only while they are read */
-    uint32_t next;            /* where the search for one to close goes on */
+    uint32_t limit;           /* exceeded only while files are being read */
+    uint32_t next;            /* clock hand for eviction */
 } vel_open_files;
 
 struct vel_segment {
     uint64_t id, salt, base_seq, last_seq;
-    uint64_t first;           /* address of its first byte (log.h) */
+    uint64_t first;           /* log address of its first byte (log.h) */
     uint32_t kind;
     int fd;                   /* see segment_hold */
     uint8_t *map;             /* NULL once it is sealed */
-    uint64_t map_size;        /* also the most it may grow to */
-    uint64_t allocated;       /* bytes of blocks in the file */
-    vel_compressed *compressed;       /* owned, as long as the file is open; NULL: that is plain */
-    uint64_t ready;           /* bytes written, with zeros or frames: storing there is cheap */
-    uint32_t chunk;           /* bytes that one write of zeros makes ready */
+    uint64_t map_size;        /* also the maximum size of the segment */
+    uint64_t allocated;       /* bytes allocated to the file */
+    vel_compressed *compressed;  /* owned while the file is open; NULL: not compressed */
+    uint64_t ready;           /* bytes initialized with zeros or frames; cheap to store to */
+    uint32_t chunk;           /* bytes per zero-filling write */
     uint64_t tail;            /* bytes in use; the size once sealed */
-    uint64_t synced;          /* bytes known to be on disk; who is `syncing` */
-    bool sealed;              /* cut and on disk: never changes again */
+    uint64_t synced;          /* bytes known to be durable; owned by the sync leader */
+    bool sealed;              /* truncated, durable and immutable */
     bool on_disk;             /* header and directory entry are synced: the manifest may list it */
-    bool dead;                /* compaction takes it out of the list. catalog_lock */
-    vel_segment *next_obsolete; /* the next one that is not in the list any more; catalog_lock */
-    uint64_t corrupt;         /* the compaction that found damage in it; 0: none. commit_lock */
-    int64_t reread_at;        /* ns: when compaction tries again after a read error; likewise */
-    /* Bytes of operations: all puts, the puts that are documents now (both as class_size says),
-     * deletes. commit_lock. */
+    bool dead;                /* marked for removal by compaction; catalog_lock */
+    vel_segment *next_obsolete; /* link in the log's `obsolete` list; catalog_lock */
+    uint64_t corrupt;         /* compaction pass that found it corrupt; 0: none. commit_lock */
+    int64_t reread_at;        /* ns: when compaction retries after a read error; likewise */
+    /* Bytes of all puts, of live puts (both rounded up by class_size), and of deletes.
+     * commit_lock. */
     uint64_t put_bytes, live_bytes, tombstone_bytes;
     uint64_t live_count;
-    int64_t max_stamp;        /* newest record in it */
-    int64_t cleaned_stamp;    /* it has no dead records older than this; 0: not known */
-    uint32_t holds;           /* atomic: segment_hold; SEGMENT_OPEN in it: the file is open */
-    uint32_t read_lately;     /* atomic */
-    vel_open_files *files;    /* that its file is one of; NULL: it stays open */
+    int64_t max_stamp;        /* commit timestamp of its newest record */
+    int64_t cleaned_stamp;    /* it has no dead record older than this timestamp; 0: unknown */
+    uint32_t holds;           /* atomic reference count, | SEGMENT_OPEN while the file is open */
+    uint32_t recently_read;   /* atomic: the reference bit for clock eviction */
+    vel_open_files *files;    /* the cache that manages its file; NULL: the file stays open */
     char path[VEL_PATH_MAX];
 };
 
 #define SEGMENT_OPEN ((uint32_t)1 << 31)
 
-/* Requires: no segment is in use before or after. */
+/* Requires: no segment is in use before open_files_begin or after open_files_end. */
 void open_files_begin(vel_open_files *f, const vel_directory *directory);
 void open_files_end(vel_open_files *f);
-/* Keep as many files open as the process may, because they may be removed while in use. */
+/* Keep as many files open as the process limit allows, because they may be unlinked while in
+ * use. */
 void open_files_raise_limit(vel_open_files *f);
 
-/* The segment was just given an open file, which only this thread knows. */
+/* Call after opening the segment's file, before sharing it. The caller holds one reference. */
 VEL_INLINE void segment_opened(vel_segment *s) { s->holds = SEGMENT_OPEN | 1; }
-/* Call it when the segment is sealed. It ends that hold, so the file may be closed when others are
- * needed. */
+/* Call when the segment is sealed. Releases that reference and adds the file to the cache, which
+ * may then close it. */
 void segment_share(vel_segment *s, vel_open_files *f);
-/* Close the file and free the segment. Requires: only its maker holds it. */
+/* Close the file and free the segment. Requires: no reference other than its creator's. */
 void segment_free(vel_segment *s);
 
-/* Keep its file open until segment_release. Meanwhile `fd` and `compressed` are valid. VEL_E_IO or
- * VEL_E_CORRUPT: the file is gone, or it is another one. */
+/* Acquire a reference that keeps the file open, and `fd` and `compressed` valid, until
+ * segment_release. VEL_E_IO or VEL_E_CORRUPT: the file was removed or replaced. */
 vel_status segment_hold(vel_segment *s, vel_error *error);
 void segment_release(vel_segment *s);
-/* Read bytes of a segment, packed or not. As file_read; damage is VEL_E_CORRUPT. */
+/* Like file_read, at an uncompressed offset of a segment. Corruption is VEL_E_CORRUPT. */
 vel_status segment_read(vel_segment *s, uint64_t offset, void *to, size_t size, size_t *got,
                         vel_error *error);
-/* The same for the operation at an address. *offset: its own, in the segment. */
+/* Like segment_read, for the operation at an address. Sets *offset to its offset in the segment. */
 vel_status segment_read_op(vel_segment *s, uint64_t address, void *to, size_t size, size_t *got,
                            uint64_t *offset, vel_error *error);
 

@@ -1,8 +1,8 @@
 /* sync_queue.c: see sync_queue.h. */
 #include "log/sync_queue.h"
 
-/* A binary semaphore; who waits may destroy it at once, though who posts has not returned yet. With
- * a mutex and a condition, who is woken often finds the mutex still held. */
+/* A binary semaphore that the waiter may destroy immediately, even before the post has returned.
+ * With a mutex and a condition variable, the woken thread would often find the mutex still held. */
 #ifdef __APPLE__
 #include <dispatch/dispatch.h>
 typedef dispatch_semaphore_t semaphore;
@@ -17,15 +17,15 @@ static void semaphore_open(semaphore *s) { sem_init(s, 0, 0); }
 static void semaphore_close(semaphore *s) { sem_destroy(s); }
 static void semaphore_post(semaphore *s) { sem_post(s); }
 static void semaphore_wait(semaphore *s) {
-    while (sem_wait(s)) { }  /* a signal came */
+    while (sem_wait(s)) { }  /* interrupted by a signal */
 }
 #endif
 
 struct sync_waiter {
     semaphore woken;
-    bool has_turn;         /* when it is woken: it syncs; else there is nothing left to do */
+    bool is_leader;        /* on waking: true if it must sync, false if it is done */
     uint64_t seq;
-    sync_waiter *next;     /* in line; of those who are done, the one to wake */
+    sync_waiter *next;     /* next in the queue; once done, the next waiter to wake */
 };
 
 void sync_queue_open(vel_sync_queue *q) {
@@ -42,17 +42,17 @@ static bool is_done(uint64_t seq, const uint64_t *durable_seq, const uint32_t *f
            (atomic_get_acquire(durable_seq) >= seq || atomic_get_acquire(failed));
 }
 
-static void stand_in_line(vel_sync_queue *q, sync_waiter *w) {
+static void enqueue(vel_sync_queue *q, sync_waiter *w) {
     if (q->first) q->last->next = w;
     else q->first = w;
     q->last = w;
 }
 
-static bool sleep_in_line(sync_waiter *w) {
+static bool wait_in_queue(sync_waiter *w) {
     semaphore_wait(&w->woken);
     semaphore_close(&w->woken);
-    if (!w->has_turn && w->next) semaphore_post(&w->next->woken);
-    return w->has_turn;
+    if (!w->is_leader && w->next) semaphore_post(&w->next->woken);
+    return w->is_leader;
 }
 
 bool sync_queue_enter(vel_sync_queue *q, uint64_t seq, const uint64_t *durable_seq,
@@ -62,12 +62,12 @@ bool sync_queue_enter(vel_sync_queue *q, uint64_t seq, const uint64_t *durable_s
     bool done = is_done(seq, durable_seq, failed), waits = !done && q->taken;
     if (waits) {
         semaphore_open(&w.woken);
-        stand_in_line(q, &w);
+        enqueue(q, &w);
     } else if (!done) {
         q->taken = true;
     }
     pthread_mutex_unlock(&q->lock);
-    return waits ? sleep_in_line(&w) : !done;
+    return waits ? wait_in_queue(&w) : !done;
 }
 
 void sync_queue_leave(vel_sync_queue *q, const uint64_t *durable_seq, const uint32_t *failed) {
@@ -84,13 +84,13 @@ void sync_queue_leave(vel_sync_queue *q, const uint64_t *durable_seq, const uint
         } else if (!next) {
             next = w;
         } else {
-            stand_in_line(q, w);
+            enqueue(q, w);
         }
     }
     q->taken = next != NULL;
     pthread_mutex_unlock(&q->lock);
     if (next) {
-        next->has_turn = true;
+        next->is_leader = true;
         semaphore_post(&next->woken);
     }
     if (done) semaphore_post(&done->woken);
