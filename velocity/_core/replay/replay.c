@@ -10,16 +10,16 @@
 #include "replay/tail.h"
 #include "write/ids.h"
 
-/* One document that changes. */
+/* The change of one document. */
 typedef struct {
     vel_engine *e;
     vel_write write;
     write_plan plan;
-    const uint8_t *before;    /* its record until now; NULL: there is none */
+    const uint8_t *before;    /* the previous record; NULL: there is none */
     vel_error *error;
 } replayed;
 
-/* Find the present document, in memory or on disk. */
+/* Find the current document, in memory or on disk. */
 static vel_status find_before(replayed *x) {
     vel_engine *e = x->e;
     const vel_write *w = &x->write;
@@ -53,7 +53,7 @@ static vel_status plan_indexes(replayed *x) {
     return status ? status : index_reserve(x->e);
 }
 
-/* Make sure that nothing after this can fail. */
+/* Reserve resources, so that publish cannot fail. */
 static vel_status reserve(replayed *x) {
     vel_engine *e = x->e;
     vel_collection *c = x->write.collection;
@@ -77,7 +77,7 @@ static void publish(replayed *x) {
     vel_collection *c = x->write.collection;
     const write_plan *p = &x->plan;
     vel_published with = {p->ref, p->record.size, p->record.expiry};
-    if (e->index_batch->count) (void)index_publish(e, 0);  /* nothing is undone */
+    if (e->index_batch->count) (void)index_publish(e, 0);  /* never rolled back */
     if (p->deletes) publish_delete(e, c, x->write.hash, &p->old);
     else publish_put(e, c, x->write.hash, &p->old, &with);
     ids_publish(&x->write, p, x->before != NULL);
@@ -124,7 +124,7 @@ vel_status replay_operation(vel_engine *e, uint64_t address, const segment_op *o
     return status;
 }
 
-static void count_in(vel_engine *e, vel_segment *s, const segment_op *op) {
+static void update_stats(vel_engine *e, vel_segment *s, const segment_op *op) {
     if (op->kind == OP_DEFINE) return;
     int64_t stamp = record_stamp(op->payload);
     if (op->kind == OP_PUT) s->put_bytes += class_size(size_class(op->size));
@@ -152,7 +152,7 @@ vel_status replay_frame(vel_engine *e, vel_segment *s, uint64_t frame_at, const 
         if (i >= *done) {
             vel_status status = replay_operation(e, log_address(s, frame_at + at), &op, error);
             if (status) return status;
-            count_in(e, s, &op);
+            update_stats(e, s, &op);
             ++*done;
         }
         at += op.size;
@@ -160,7 +160,7 @@ vel_status replay_frame(vel_engine *e, vel_segment *s, uint64_t frame_at, const 
     return VEL_OK;
 }
 
-/* --- at opening ------------------------------------------------------------------------------- */
+/* --- at open ---------------------------------------------------------------------------------- */
 
 static vel_status replay_loaded(vel_engine *e, vel_segment *s, const uint8_t *data, uint64_t from,
                                 vel_error *error) {
@@ -178,9 +178,9 @@ static vel_status replay_loaded(vel_engine *e, vel_segment *s, const uint8_t *da
             op_at += op.size;
             uint64_t address = op_address(s->kind, s->first, &op, &next);
             if (op.kind == OP_SKIP) continue;
-            count_in(e, s, &op);
+            update_stats(e, s, &op);
             vel_status status = replay_operation(e, address, &op, error);
-            if (status && status != VEL_NOT_FOUND) return status;  /* that is of a dropped one */
+            if (status && status != VEL_NOT_FOUND) return status;  /* a dropped collection */
         }
         at += frame.length;
     }

@@ -4,7 +4,7 @@
 #include <sys/mman.h>
 
 #define SLOTS_MIN 1024u
-#define HUGE_MIN ((size_t)4 << 20)  /* bytes: it is all cache misses, huge pages halve them */
+#define HUGE_MIN ((size_t)4 << 20)  /* bytes; from here on huge pages halve the cost of misses */
 
 static size_t bytes_of(const vel_seen *s) { return (s->mask + 1) * sizeof *s->slots; }
 
@@ -39,7 +39,7 @@ void seen_prefetch(const vel_seen *s, uint32_t collection, uint64_t hash) {
     __builtin_prefetch(&s->slots[home_of(s, collection, hash)], 1);
 }
 
-/* The place of an id, or the empty one where it would go. */
+/* The slot of an id, or the empty slot where it would be inserted. */
 static seen_slot *find(const vel_seen *s, const seen_slot *id) {
     uint64_t at = home_of(s, id->collection, id->hash);
     for (;; at = (at + 1) & s->mask) {

@@ -27,10 +27,10 @@ void tail_free(runs_tail *t) {
     free(t);
 }
 
-/* --- noting ----------------------------------------------------------------------------------- */
+/* --- recording -------------------------------------------------------------------------------- */
 
-/* The place of a document, or the empty one where it belongs. */
-static uint32_t *place_of(const runs_tail *t, uint32_t collection, uint64_t hash, uint32_t check) {
+/* The slot of a document, or the empty slot where it would be inserted. */
+static uint32_t *slot_of(const runs_tail *t, uint32_t collection, uint64_t hash, uint32_t check) {
     size_t at = (hash ^ check) & t->mask;
     for (;; at = (at + 1) & t->mask) {
         const tail_document *d = t->slots[at] ? &t->documents[t->slots[at] - 1] : NULL;
@@ -50,12 +50,12 @@ static vel_status grow(runs_tail *t) {
     t->mask = 2 * capacity - 1;
     for (size_t i = 0; i < t->count; i++) {
         const tail_document *d = &t->documents[i];
-        *place_of(t, d->collection, d->hash, d->check) = (uint32_t)i + 1;
+        *slot_of(t, d->collection, d->hash, d->check) = (uint32_t)i + 1;
     }
     return VEL_OK;
 }
 
-static vel_status keep_record(runs_tail *t, const uint8_t *record, size_t *at) {
+static vel_status copy_record(runs_tail *t, const uint8_t *record, size_t *at) {
     *at = 0;
     if (!record) return VEL_OK;
     vel_status status = buffer_reserve(&t->records, record_size(record));
@@ -69,15 +69,15 @@ static vel_status keep_record(runs_tail *t, const uint8_t *record, size_t *at) {
 vel_status tail_record(runs_tail *t, const vel_write *w, const uint8_t *before,
                        const uint8_t *after) {
     uint32_t check = (uint32_t)xxh3_64(w->id, w->id_size, w->hash), collection = w->collection->id;
-    uint32_t found = *place_of(t, collection, w->hash, check);
-    if (found) return keep_record(t, after, &t->documents[found - 1].after);
+    uint32_t found = *slot_of(t, collection, w->hash, check);
+    if (found) return copy_record(t, after, &t->documents[found - 1].after);
     vel_status status = t->count == t->capacity ? grow(t) : VEL_OK;
     tail_document d = {w->hash, collection, check, 0, 0};
-    if (!status) status = keep_record(t, before, &d.before);
-    if (!status) status = keep_record(t, after, &d.after);
+    if (!status) status = copy_record(t, before, &d.before);
+    if (!status) status = copy_record(t, after, &d.after);
     if (status) return status;
     t->documents[t->count++] = d;
-    *place_of(t, collection, w->hash, check) = (uint32_t)t->count;
+    *slot_of(t, collection, w->hash, check) = (uint32_t)t->count;
     return VEL_OK;
 }
 
@@ -92,9 +92,9 @@ void tail_sort(runs_tail *t) {
     t->slots = NULL;
 }
 
-/* --- what is lacking -------------------------------------------------------------------------- */
+/* --- changes missing from the runs ------------------------------------------------------------ */
 
-/* The documents of a collection: [first, *end). */
+/* The documents of a collection, from the returned one up to *end. */
 static const tail_document *documents_of(const runs_tail *t, uint32_t collection,
                                          const tail_document **end) {
     size_t low = 0, high = t->count;
@@ -114,49 +114,49 @@ typedef struct {
     index_keys before, after;
     uint64_t *count;
     vel_error *error;
-} lacking;
+} index_diff;
 
-static vel_status keys_of(lacking *l, size_t at, index_keys *k) {
+static vel_status keys_of(index_diff *x, size_t at, index_keys *k) {
     vel_record r;
     k->count = k->lists = 0;
     if (!at) return VEL_OK;
-    record_read(l->e->keyspaces.tail->records.data + at - 1, &r);
-    return index_keys_of(l->ix, r.body, r.body_size, k, l->error);
+    record_read(x->e->keyspaces.tail->records.data + at - 1, &r);
+    return index_keys_of(x->ix, r.body, r.body_size, k, x->error);
 }
 
-static vel_status add_entry(lacking *l, const tail_document *d, const uint8_t *key, uint32_t size,
-                            bool inserted) {
-    vel_btree *t = &l->ix->tree;
+static vel_status add_entry(index_diff *x, const tail_document *d, const uint8_t *key,
+                            uint32_t size, bool inserted) {
+    vel_btree *t = &x->ix->tree;
     uint8_t entry[INDEX_ENTRY_MAX];
     vel_record r;
     index_collision other = {0};
-    if (!inserted) {  /* another document of the hash may keep the entry */
-        record_read(l->e->keyspaces.tail->records.data + d->before - 1, &r);
-        const index_write w = {.collection = l->ix->collection, .hash = d->hash, .id = r.id,
+    if (!inserted) {  /* a hash collision may still need the entry */
+        record_read(x->e->keyspaces.tail->records.data + d->before - 1, &r);
+        const index_write w = {.collection = x->ix->collection, .hash = d->hash, .id = r.id,
                                .id_size = r.id_size, .in_table = d->after != 0};
         vel_status status =
-            index_find_collision(l->e, l->ix, &w, key, size, INT64_MIN, false, &other, l->error);
+            index_find_collision(x->e, x->ix, &w, key, size, INT64_MIN, false, &other, x->error);
         buffer_free(&other.cold);
         if (status || other.id) return status;
     }
     memcpy(entry, key, size);
     index_store_hash(entry + size, d->hash);
     write_buffer_add(t->write_buffer, t->keyspace, entry, size + INDEX_HASH_SIZE, inserted);
-    *l->count += inserted ? 1 : UINT64_MAX;
+    *x->count += inserted ? 1 : UINT64_MAX;
     return VEL_OK;
 }
 
-/* Both sets are in order. */
-static vel_status add_difference(lacking *l, const tail_document *d) {
-    const index_keys *before = &l->before, *after = &l->after;
+/* Merge the two sorted key sets, and record the keys that are in only one of them. */
+static vel_status add_difference(index_diff *x, const tail_document *d) {
+    const index_keys *before = &x->before, *after = &x->after;
     vel_status status = VEL_OK;
     for (size_t i = 0, j = 0; !status && (i < before->count || j < after->count);) {
-        const index_key_span *x = &index_keys_spans(before)[i], *y = &index_keys_spans(after)[j];
+        const index_key_span *a = &index_keys_spans(before)[i], *b = &index_keys_spans(after)[j];
         int order = i == before->count ? 1 : j == after->count ? -1
-                    : bytes_order(before->bytes.data + x->at, x->size, after->bytes.data + y->at,
-                                  y->size);
-        if (order < 0) status = add_entry(l, d, before->bytes.data + x->at, x->size, false);
-        else if (order > 0) status = add_entry(l, d, after->bytes.data + y->at, y->size, true);
+                    : bytes_order(before->bytes.data + a->at, a->size, after->bytes.data + b->at,
+                                  b->size);
+        if (order < 0) status = add_entry(x, d, before->bytes.data + a->at, a->size, false);
+        else if (order > 0) status = add_entry(x, d, after->bytes.data + b->at, b->size, true);
         i += order <= 0;
         j += order >= 0;
     }
@@ -166,20 +166,20 @@ static vel_status add_difference(lacking *l, const tail_document *d) {
 vel_status tail_index(vel_engine *e, vel_index *ix, uint64_t *count, vel_error *error) {
     engine_requires_lock(e);
     const tail_document *end, *d = documents_of(e->keyspaces.tail, ix->collection->id, &end);
-    lacking l = {.e = e, .ix = ix, .count = count, .error = error};
+    index_diff x = {.e = e, .ix = ix, .count = count, .error = error};
     vel_status status = VEL_OK;
-    index_keys_open(&l.before);
-    index_keys_open(&l.after);
+    index_keys_open(&x.before);
+    index_keys_open(&x.after);
     for (; d < end && !status; d++) {
-        status = keys_of(&l, d->before, &l.before);
-        if (!status) status = keys_of(&l, d->after, &l.after);
-        if (!status) status = add_difference(&l, d);
+        status = keys_of(&x, d->before, &x.before);
+        if (!status) status = keys_of(&x, d->after, &x.after);
+        if (!status) status = add_difference(&x, d);
         if (status) break;
-        if (l.before.lists) index_multikey_remove(ix);
-        if (l.after.lists) index_multikey_add(ix, l.after.lists);
+        if (x.before.lists) index_multikey_remove(ix);
+        if (x.after.lists) index_multikey_add(ix, x.after.lists);
     }
-    index_keys_free(&l.before);
-    index_keys_free(&l.after);
+    index_keys_free(&x.before);
+    index_keys_free(&x.after);
     return status;
 }
 
