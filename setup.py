@@ -86,7 +86,7 @@ def compile_flags():
         return flags, []
     # The core is many small files: a put is a fifth faster when calls between them are inlined.
     # Lines for a debugger would be half of a wheel; symbols, which perf needs, stay.
-    lto = "-flto" if sys.platform == "darwin" else "-flto=auto"  # on all processors
+    lto = "-flto" if sys.platform == "darwin" else "-flto=auto"  # on all cores
     return [*flags, lto, "-fno-plt"], [lto, "-O3", "-Wl,-S"]
 
 

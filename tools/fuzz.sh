@@ -3,7 +3,7 @@
 #
 #   tools/fuzz.sh [SECONDS [TARGET...]]
 #
-# SECONDS  of processor time for each target (60), so that a busy machine makes no run shorter
+# SECONDS  of CPU time for each target (60), so that a busy machine makes no run shorter
 # TARGET   a file of tests/fuzz without its .c (all but canary)
 #
 # Environment: CLANG (clang), PYTHON (.venv/bin/python; `decode` has it inside), JOBS: targets at a
@@ -69,7 +69,7 @@ build() {
         -o "$out/$target"
 }
 
-# Runs a target with arguments of libFuzzer's until it has used so many seconds of processor time.
+# Runs a target with arguments of libFuzzer's until it has used so many seconds of CPU time.
 bounded() (
     ulimit -S -t "$1"
     exec "$out/$2" -print_final_stats=1 "${@:3}" > "$out/$2.log" 2>&1

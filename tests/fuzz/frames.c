@@ -1,6 +1,6 @@
-/* frames.c: a stream of frames, in pieces of any size.
+/* frames.c: a stream of wire frames, in chunks of any size.
  *
- * Input: u8 size of the pieces, then the stream. Whatever the pieces, the same messages come out.
+ * Input: u8 chunk size, then the stream. The same messages must come out for every chunk size.
  */
 #include "serve/frame.h"
 #include "base/xxh3.h"

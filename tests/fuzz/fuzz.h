@@ -16,8 +16,8 @@ static inline void check_failed(const char *what, const char *file, int line) {
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* tools/fuzz.sh bounds a run by its processor time. The kernel tells with SIGXCPU, and libFuzzer ends
- * in good order on SIGUSR1. */
+/* tools/fuzz.sh limits a run by its CPU time. The kernel then sends SIGXCPU, and libFuzzer shuts
+ * down gracefully on SIGUSR1. */
 static void end_in_order(int number) {
     (void)number;
     raise(SIGUSR1);

@@ -142,13 +142,15 @@ def seed_wire():
             "delete_many": names.delete_many(["c", "none"]),
         }
         for name, call in calls.items():
-            kept.add("hot", name, bytes([call.kind % 2, 2]) + call.payload)
+            kept.add("fast_path", name, bytes([call.kind % 2, 2]) + call.payload)
             kept.add(
                 "mailbox", name, struct.pack("<BI", call.kind, len(call.payload)) + call.payload
             )
             answer = answers.answer(call.kind, call.payload)
             kept.add(
-                "hot", f"answer-{name}", bytes([128 + (3 if name == "get_many" else 1), 2]) + answer
+                "fast_path",
+                f"answer-{name}",
+                bytes([128 + (3 if name == "get_many" else 1), 2]) + answer,
             )
             kept.add(
                 "frames", name, b"\7" + frames_of((1, call.kind, [call.payload]), (2, 6, [b""]))
@@ -181,7 +183,7 @@ def seed_sent():
     from velocity.py.wire.values import spelled
 
     for name, fields in {"put": {"n0": [1.5, "é"]}, "delete": None, "no-fields": 3}.items():
-        kept.add("sent", name, spelled(["é", 1 << 60, "n2", 3, 1 << 59, 0, fields]))
+        kept.add("write_codec", name, spelled(["é", 1 << 60, "n2", 3, 1 << 59, 0, fields]))
 
 
 def seed_runs(directory):

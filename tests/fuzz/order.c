@@ -17,7 +17,7 @@ typedef struct {
 
 static int sign(int order) { return (order > 0) - (order < 0); }
 
-/* The key; none that is cut off where there is no room for it. */
+/* Encode the key. A size limit that is too low must give an error, not a truncated key. */
 static void make_key(item *x, const vel_names *names) {
     vel_status status = value_key(x->at, x->end, names, SIZE_MAX, &x->key);
     CHECK(status == VEL_OK || (status == VEL_E_CORRUPT && !x->valid && !x->key.size));

@@ -1,7 +1,7 @@
-/* run.c: the pages of a run, searched and walked; or the file RUNS.
+/* run.c: the pages of a sorted run (SSTable), searched and iterated; or the run manifest (RUNS).
  *
- * Input: u8 kind. An even one: u8 size and a key to seek; then up to PAGES_MAX pages, each as u16
- * size and the bytes behind its checksum, the root last but for those of a filter. An odd one:
+ * Input: u8 kind. If even: u8 size and a key to seek; then up to PAGES_MAX pages, each as u16 size
+ * and the bytes after its checksum, with the root last except for the Bloom filter's pages. If odd:
  * RUNS without its checksum. The target adds the checksums, and writes the file.
  */
 #include "runs/run_manifest.h"
@@ -67,7 +67,7 @@ static run_info write_pages(FILE *file, const uint8_t *at, const uint8_t *end) {
         info.root = info.pages;
         info.height = page[4] % RUN_HEIGHT_MAX + 1;
     }
-    if (info.pages == 1) info.pages++;  /* a list names no run without a root */
+    if (info.pages == 1) info.pages++;  /* a run manifest lists no run without a root */
     fflush(file);
     return info;
 }

@@ -60,7 +60,7 @@ static void add_fields(vel_schema *s, vel_names *names, const document *values, 
     }
 }
 
-/* What is stored is valid, and fits as it is. */
+/* The stored form is valid, and conforms to the schema unchanged. */
 static void check_stored(const vel_schema *s, const document *d, int mode, uint32_t name_count,
                          const vel_buffer *out) {
     vel_error error = {0};

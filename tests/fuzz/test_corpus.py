@@ -163,7 +163,7 @@ def rfc3339(data):
         assert time == datetime.fromisoformat(text.upper().replace("Z", "+00:00"))
 
 
-def packed(data):
+def compressed(data):
     plain = storage.block_decompress(data[2:], int.from_bytes(data[:2], "little"))
     assert storage.block_decompress(storage.block_compress(plain), len(plain)) == plain
 
@@ -183,7 +183,7 @@ def backup(data):
 
 
 TARGETS = [
-    backup, segment, packed, manifest, run, record, body, decode, names, id, path, order, schema, rfc3339, *OF_WIRE,
+    backup, segment, compressed, manifest, run, record, body, decode, names, id, path, order, schema, rfc3339, *OF_WIRE,
 ]  # fmt: skip
 
 

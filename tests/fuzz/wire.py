@@ -32,7 +32,7 @@ def frames(data):
             pass
 
 
-def hot(data):
+def fast_path(data):
     """A request is answered or refused, and the database stays readable. An answer is understood or refused."""
     kind, payload = data[0], data[2:]
     if kind > 127:
@@ -87,7 +87,7 @@ def call(data):
         assert node.db["c"]["a"].version == 2 and node.db["c"]["a"].fields.items() >= fields.items()
 
 
-def sent(data):
+def write_codec(data):
     """A node stores the write that the bytes are decoded to, and its note."""
     with velocity.open(storage_mode="memory-only") as db:
         documents, notes = db.create_collection("documents"), db.create_collection("notes")
@@ -99,4 +99,4 @@ def sent(data):
         )
 
 
-TARGETS = [frames, hot, mailbox, call, sent]
+TARGETS = [frames, fast_path, mailbox, call, write_codec]

@@ -1,6 +1,6 @@
-/* core_queries.c: reading that is not by id, for core_threads.c: indexes, which are also built and
- * dropped meanwhile, ordered ids, scans with a filter, columns, changes, and documents that are
- * chosen by a query and written in one step.
+/* core_queries.c: the reads of core_threads.c that are not by id: indexes, which are also built and
+ * dropped concurrently, ordered ids, filtered scans, columns, the change feed, and claims
+ * (documents selected by a query and written atomically).
  */
 #include "query/column_cache.h"
 #include "query/column_scan.h"
@@ -299,8 +299,8 @@ static vel_status scanned(worker *w) {
     return status;
 }
 
-/* A row is of one document, at one moment. With the ids it is read from the documents, without them
- * from cached columns, which are now and then given back. */
+/* A row is a consistent read of one document. With the ids it is read from the documents, without
+ * them from cached columns, which are occasionally evicted. */
 static vel_status columns_read(worker *w) {
     vel_error error;
     vel_column_scan s = {.filter = rand_r(&w->chance) % 2 ? &w->scene->filter : NULL};
@@ -365,7 +365,7 @@ vel_status query_any(worker *w) {
 
 /* --- changes ---------------------------------------------------------------------------------- */
 
-/* Where a reader of changes is. */
+/* The position of a feed reader. */
 typedef struct {
     uint64_t seq;
     uint32_t position;
@@ -385,7 +385,7 @@ static void change_seen(watched *at, const change_item *item, const uint8_t *rec
     *version = r.version;
 }
 
-/* Every change comes once, in order, unless the reader is told that it was too slow. */
+/* Every change arrives once, in order, unless the feed reports that the reader fell behind. */
 void *watch(void *argument) {
     scene *s = argument;
     vel_changes changes;

@@ -2,17 +2,17 @@
  *
  *   core_threads DIRECTORY [ROUNDS]
  *
- * With the GIL, Python's calls mostly follow one another; here they run at once, as on a
- * free-threaded interpreter (built with VEL_FREE_THREADED). In each storage mode: threads that put,
- * merge, compare and swap, delete and read in every way, beside flushing, compaction, expiry,
- * collections that come and go, readers of other kinds (core_queries.c), and at the end closing
- * while they are inside.
+ * With the GIL, Python's calls mostly follow one another; here they run in parallel, as on a
+ * free-threaded interpreter (built with VEL_FREE_THREADED). In each storage mode, threads put,
+ * merge, compare and swap, delete and read in every way. They run concurrently with syncs,
+ * compaction, expiry, the creation and dropping of collections, other kinds of readers
+ * (core_queries.c), and finally a close while calls are active.
  *
- * With CANARY one read is not atomic that must be: ThreadSanitizer has to report it.
+ * With CANARY, one read that must be atomic is not: ThreadSanitizer has to report it.
  *
- * Laws: a document is never half a write; a counter raised by compare-and-swap adds up; whoever is
- * inside when the engine closes is told so; what is left on disk verifies. Built with VEL_DEBUG, so
- * that closing compares indexes and ordered ids with the documents.
+ * Invariants: no document is torn; a counter incremented by compare-and-swap adds up; a call that
+ * is active when the engine closes reports it; the files left on disk verify. Built with VEL_DEBUG,
+ * so that closing compares indexes and ordered ids with the documents.
  */
 #include "core_threads.h"
 #include "checkpoint/index_build.h"
@@ -82,7 +82,7 @@ static const char *any_id(worker *w, char *id) {
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
-/* As a thread of a free-threaded interpreter does it: attached and trying first, then waiting. */
+/* Like a thread of a free-threaded interpreter: first non-blocking and attached, then blocking. */
 static vel_status apply(const scene *s, vel_write *writes, size_t count) {
     vel_engine *e = s->engine;
     vel_outcome outcome = {0};
@@ -241,7 +241,7 @@ static void come_and_go(vel_engine *e, int turn) {
     collection_release(c);
 }
 
-/* What runs beside them. */
+/* The background activity that runs concurrently with them. */
 static void maintain(scene *s) {
     vel_engine *e = s->engine;
     vel_error error;

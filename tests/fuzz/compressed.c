@@ -1,4 +1,4 @@
-/* packed.c: a packed block, and a block that is packed. */
+/* compressed.c: decompresses an arbitrary block, and round-trips the input through compression. */
 #include "base/lz.h"
 #include "fuzz.h"
 

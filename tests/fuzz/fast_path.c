@@ -1,7 +1,7 @@
-/* hot.c: reads and writes of documents as clients send them, and their answers.
+/* fast_path.c: fast path requests (reads and writes of documents) and their replies.
  *
- * Input: u8 kind (even: ids, odd: operations; above 127 an answer to as many ids as the rest of it
- * says), u8 count of names, then the payload.
+ * Input: u8 kind (even: ids, odd: operations; above 127: a reply, with the number of ids in the
+ * remaining bits), u8 count of names, then the payload.
  */
 #include "serve/fast_path.h"
 #include "fuzz.h"
@@ -16,7 +16,7 @@ static vel_names *some_names(uint8_t count) {
     return names;
 }
 
-/* What is accepted is written as it was. */
+/* An accepted request encodes to the same bytes. */
 static void check_operation(const uint8_t *from, const uint8_t *to, const vel_write *w) {
     vel_buffer out = {0};
     CHECK(w->id >= from && w->expected + w->expected_size == to);
