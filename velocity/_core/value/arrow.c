@@ -31,21 +31,21 @@ static double read_half(uint16_t bits) {
     return value;
 }
 
-#define SPELLED_MAX 40  /* bytes of a date or a UUID as text */
+#define FORMATTED_MAX 40  /* bytes of a date or a UUID as text */
 #define DAY_MS (DAY_US / 1000)
 
-/* As 2024-02-29. Returns the size; 0 for a date beyond the years 1 to 9999. */
-static size_t spell_date(const column *c, int64_t value, char *text) {
+/* Format a date as 2024-02-29. Returns the size, or 0 if the year is outside 1..9999. */
+static size_t format_date(const column *c, int64_t value, char *text) {
     int64_t days = c->width == 4 ? value : value / DAY_MS - (value % DAY_MS < 0);
     if (days < TIME_MIN_US / DAY_US || days > TIME_MAX_US / DAY_US) return 0;
     time_t seconds = days * (DAY_MS / 1000);
     struct tm day;
     gmtime_r(&seconds, &day);
-    return (size_t)snprintf(text, SPELLED_MAX, "%04d-%02d-%02d", day.tm_year + 1900,
+    return (size_t)snprintf(text, FORMATTED_MAX, "%04d-%02d-%02d", day.tm_year + 1900,
                             day.tm_mon + 1, day.tm_mday);
 }
 
-static size_t spell_uuid(const uint8_t *bytes, char *text) {
+static size_t format_uuid(const uint8_t *bytes, char *text) {
     size_t size = 0;
     for (int i = 0; i < 16; i++) {
         if (i == 4 || i == 6 || i == 8 || i == 10) text[size++] = '-';
@@ -55,20 +55,21 @@ static size_t spell_uuid(const uint8_t *bytes, char *text) {
     return size;
 }
 
-/* The bytes of a text or of bytes. Those of a date or a UUID are made in `spelled`. */
+/* The contents of a string or bytes value. Dates and UUIDs are formatted into `formatted`. */
 static const uint8_t *read_bytes(const column *c, const struct ArrowArray *a, int64_t at,
-                                 char spelled[SPELLED_MAX], size_t *size) {
+                                 char formatted[FORMATTED_MAX], size_t *size) {
     if (c->kind == COLUMN_DATE || c->kind == COLUMN_UUID) {
         *size = c->kind == COLUMN_DATE
-                    ? spell_date(c, read_int(a->buffers[1], at, c->width, true), spelled)
-                    : spell_uuid((const uint8_t *)a->buffers[1] + at * 16, spelled);
-        return (const uint8_t *)spelled;
+                    ? format_date(c, read_int(a->buffers[1], at, c->width, true), formatted)
+                    : format_uuid((const uint8_t *)a->buffers[1] + at * 16, formatted);
+        return (const uint8_t *)formatted;
     }
     if (c->kind == COLUMN_FIXED) {
         *size = (size_t)c->size;
         return (const uint8_t *)a->buffers[1] + at * c->size;
     }
-    if (c->kind == COLUMN_VIEW) {  /* 4 bytes of size; up to 12 of text, or a prefix and a place */
+    if (c->kind == COLUMN_VIEW) {  /* 4-byte size, then up to 12 bytes inline, or a prefix, a buffer
+                                    * index and an offset */
         const uint8_t *view = (const uint8_t *)a->buffers[1] + at * 16;
         *size = load_u32(view);
         if (*size <= 12) return view + 4;
@@ -82,15 +83,15 @@ static const uint8_t *read_bytes(const column *c, const struct ArrowArray *a, in
 static vel_status write_bytes(const column *c, const struct ArrowArray *a, int64_t at,
                               vel_buffer *out, vel_error *error) {
     size_t size;
-    char spelled[SPELLED_MAX];
-    const uint8_t *data = read_bytes(c, a, at, spelled, &size);
+    char formatted[FORMATTED_MAX];
+    const uint8_t *data = read_bytes(c, a, at, formatted, &size);
     if (!size && c->kind == COLUMN_DATE)
-        return wrong(error, c, "a date beyond the years 1 to 9999");
-    if (size > BODY_SIZE_MAX) return wrong(error, c, "a document takes at most 16 MiB");
+        return reject(error, c, "a date beyond the years 1 to 9999");
+    if (size > BODY_SIZE_MAX) return reject(error, c, "a document takes at most 16 MiB");
     if (buffer_reserve(out, size + 8)) return VEL_E_NOMEM;
     uint8_t *p = out->data + out->size;
     bool ascii = c->text && ascii_valid(data, size);
-    if (c->text && !ascii && !utf8_valid(data, size)) return wrong(error, c, "not UTF-8");
+    if (c->text && !ascii && !utf8_valid(data, size)) return reject(error, c, "not UTF-8");
     if (ascii && size <= SHORT_SIZE_MAX) {
         *p++ = (uint8_t)(TAG_SHORT + size);
     } else {
@@ -111,15 +112,15 @@ static vel_status write_bytes(const column *c, const struct ArrowArray *a, int64
 static vel_status write_value(const column *c, const struct ArrowArray *a, int64_t index,
                               vel_buffer *out, vel_error *error);
 
-/* backoff: the column that is no field; -1: none. */
+/* skipped: the index of a column that is not written as a field, or -1. */
 static vel_status write_fields(const column *c, const struct ArrowArray *a, int64_t at,
-                               int64_t backoff, vel_buffer *out, vel_error *error) {
+                               int64_t skipped, vel_buffer *out, vel_error *error) {
     if (buffer_reserve(out, 5)) return VEL_E_NOMEM;
-    uint8_t *p = varint_write(out->data + out->size, c->count - (uint32_t)(backoff >= 0));
+    uint8_t *p = varint_write(out->data + out->size, c->count - (uint32_t)(skipped >= 0));
     out->size = (size_t)(p - out->data);
     for (uint32_t i = 0; i < c->count; i++) {
         const column *field = &c->inner[i];
-        if (i == backoff) continue;
+        if (i == skipped) continue;
         size_t inlined = field->number ? 0 : strlen(field->name);
         if (buffer_reserve(out, 10 + inlined)) return VEL_E_NOMEM;
         p = varint_write(out->data + out->size, field->number);
@@ -142,7 +143,7 @@ static vel_status write_items(const column *c, const struct ArrowArray *a, int64
         from = read_int(a->buffers[1], at, c->width, true);
         to = read_int(a->buffers[1], at + 1, c->width, true);
     }
-    if (to - from > BODY_SIZE_MAX) return wrong(error, c, "a document takes at most 16 MiB");
+    if (to - from > BODY_SIZE_MAX) return reject(error, c, "a document takes at most 16 MiB");
     if (buffer_reserve(out, 5)) return VEL_E_NOMEM;
     out->size = (size_t)(varint_write(out->data + out->size, (uint32_t)(to - from)) - out->data);
     for (int64_t i = from; i < to; i++) {
@@ -152,7 +153,7 @@ static vel_status write_items(const column *c, const struct ArrowArray *a, int64
     return VEL_OK;
 }
 
-/* A list or an object behind its tag and its size in 4 bytes. */
+/* Write a list or an object, preceded by its tag and a 4-byte size. */
 static vel_status write_container(const column *c, const struct ArrowArray *a, int64_t at,
                                   vel_buffer *out, vel_error *error) {
     size_t begin = out->size;
@@ -162,7 +163,7 @@ static vel_status write_container(const column *c, const struct ArrowArray *a, i
                                                  : write_items(c, a, at, out, error);
     size_t size = out->size - begin - 5;
     if (!status && size > BODY_SIZE_MAX)
-        return wrong(error, c, "a document takes at most 16 MiB");
+        return reject(error, c, "a document takes at most 16 MiB");
     if (!status) store_u32(out->data + begin + 1, (uint32_t)size);
     return status;
 }
@@ -171,16 +172,16 @@ static vel_status write_time(const column *c, int64_t value, uint8_t **p, vel_er
     int64_t us = value / c->per_us - (value % c->per_us < 0);
     if (__builtin_mul_overflow(us, c->us_per, &us) ||
         __builtin_sub_overflow(us, c->east_us, &us) || !time_valid(us, 0))
-        return wrong(error, c, "a time beyond the years 1 to 9999");
+        return reject(error, c, "a time beyond the years 1 to 9999");
     *(*p)++ = TAG_TIME;
     store_i64(*p, us);
     *p += 8;
     return VEL_OK;
 }
 
-#define EXACT_DIGITS 1000000000000000  /* 10^15: below it a float keeps each digit */
+#define EXACT_DIGITS 1000000000000000  /* 10^15: below it, a float keeps every digit */
 
-/* A whole number as an int, others as a float, if that is the same number. */
+/* Write a decimal as an int if it is integral, otherwise as a float if no digit is lost. */
 static vel_status write_decimal(const column *c, const void *data, uint8_t **p, vel_error *error) {
     __int128 value;
     int64_t scale = c->size;
@@ -191,8 +192,8 @@ static vel_status write_decimal(const column *c, const void *data, uint8_t **p, 
         return VEL_OK;
     }
     if (value <= -EXACT_DIGITS || value >= EXACT_DIGITS || scale > 22)
-        return wrong(error, c, "a decimal with more digits than an int or a float keeps: cast it "
-                     "first");
+        return reject(error, c, "a decimal with more digits than an int or a float keeps: cast it "
+                      "first");
     double real = (double)(int64_t)value, power = 1;
     while (scale--) power *= 10;  /* exact up to 10^22, so that the quotient is the nearest float */
     real /= power;
@@ -202,7 +203,7 @@ static vel_status write_decimal(const column *c, const void *data, uint8_t **p, 
     return VEL_OK;
 }
 
-/* index: as the array's parent counts, before its offset. */
+/* index: relative to the parent array, before this array's offset is added. */
 static vel_status write_value(const column *c, const struct ArrowArray *a, int64_t index,
                               vel_buffer *out, vel_error *error) {
     int64_t at = index + a->offset;
@@ -223,7 +224,7 @@ static vel_status write_value(const column *c, const struct ArrowArray *a, int64
     case COLUMN_INT: {
         int64_t number = read_int(a->buffers[1], at, c->width, c->is_signed);
         if (!c->is_signed && number < 0)
-            return wrong(error, c, "an int is at most 2**63-1");
+            return reject(error, c, "an int is at most 2**63-1");
         out->size = (size_t)(int_write(p, number) - out->data);
         return VEL_OK;
     }
@@ -264,7 +265,7 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
              a->offset;
         c = c->inner;
     }
-    if (c->kind == COLUMN_NULL || is_null(a, at)) return wrong(error, c, "null is no id");
+    if (c->kind == COLUMN_NULL || is_null(a, at)) return reject(error, c, "null is no id");
     if (buffer_reserve(out, ID_SIZE_MAX)) return VEL_E_NOMEM;
     char *text = (char *)out->data + out->size;
     if (c->kind == COLUMN_INT) {
@@ -273,12 +274,12 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
                                            : sprintf(text, "%llu", (unsigned long long)number));
         return VEL_OK;
     }
-    if (!c->text) return wrong(error, c, "an id is a text or a whole number");
+    if (!c->text) return reject(error, c, "an id is a text or a whole number");
     size_t size;
-    char spelled[SPELLED_MAX];
-    const uint8_t *data = read_bytes(c, a, at, spelled, &size);
+    char formatted[FORMATTED_MAX];
+    const uint8_t *data = read_bytes(c, a, at, formatted, &size);
     if (!size || size > ID_SIZE_MAX || !utf8_valid(data, size))
-        return wrong(error, c, "an id is 1 to 1024 bytes of UTF-8");
+        return reject(error, c, "an id is 1 to 1024 bytes of UTF-8");
     memcpy(text, data, size);
     out->size += size;
     return VEL_OK;
@@ -287,10 +288,10 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
 vel_status arrow_body(const arrow_plan *plan, const struct ArrowArray *array, int64_t row,
                       vel_buffer *out, vel_error *error) {
     size_t begin = out->size;
-    int64_t backoff = plan->keep_id ? -1 : (int64_t)plan->id_column;
+    int64_t skipped = plan->keep_id ? -1 : (int64_t)plan->id_column;
     vel_status status =
-        write_fields(&plan->row, array, row + array->offset, backoff, out, error);
+        write_fields(&plan->row, array, row + array->offset, skipped, out, error);
     if (!status && out->size - begin > BODY_SIZE_MAX)
-        return wrong(error, &plan->row.inner[0], "a document takes at most 16 MiB");
+        return reject(error, &plan->row.inner[0], "a document takes at most 16 MiB");
     return status;
 }

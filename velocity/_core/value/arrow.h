@@ -1,9 +1,9 @@
-/* arrow.h: rows of Arrow arrays as document bodies, without a Python object per value.
+/* arrow.h: converts rows of Arrow arrays to document bodies, without a Python object per value.
  *
- * The structs are those of Arrow's C data interface, which promises never to change them:
+ * The structs are those of Arrow's C data interface, whose layout is frozen:
  * https://arrow.apache.org/docs/format/CDataInterface.html
  *
- * Threads: a plan may be used by one thread at a time; names.h says what adding names needs.
+ * Threads: a plan may be used by one thread at a time. See names.h for the rules on adding names.
  */
 #ifndef VEL_ARROW_H
 #define VEL_ARROW_H
@@ -34,13 +34,13 @@ struct ArrowArrayStream {
     void *private_data;
 };
 
-/* How the columns of a table become fields. */
+/* The mapping from the columns of a table to fields. */
 typedef struct arrow_plan arrow_plan;
 
-/* Plan for a table's schema, whose column `id_field` gives the ids; keep_id: it is a field as well.
- * east_us: the offset from UTC of times whose column names no zone; NULL: such columns are refused.
- * The caller frees the plan with arrow_plan_free. Returns VEL_OK, VEL_E_NOMEM, or VEL_E_INVALID
- * with what does not fit in *error. */
+/* Create a plan for a table's schema. Column `id_field` supplies the ids; with keep_id it is also
+ * stored as a field. east_us is the UTC offset for time columns without a zone; if NULL, such
+ * columns are rejected. The caller frees the plan with arrow_plan_free. Returns VEL_OK,
+ * VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
 vel_status arrow_plan_new(const struct ArrowSchema *schema, const char *id_field, bool keep_id,
                           const int64_t *east_us, vel_names *names, arrow_plan **out,
                           vel_error *error);
@@ -50,7 +50,7 @@ void arrow_plan_free(arrow_plan *plan);
  * VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
 vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int64_t row,
                     vel_buffer *out, vel_error *error);
-/* Append the body of a row to *out; else as arrow_id. */
+/* Append the body of a row to *out. Requirements and results are those of arrow_id. */
 vel_status arrow_body(const arrow_plan *plan, const struct ArrowArray *array, int64_t row,
                       vel_buffer *out, vel_error *error);
 

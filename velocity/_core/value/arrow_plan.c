@@ -3,7 +3,8 @@
 
 #include "value/value.h"
 
-static vel_status refuse(vel_error *error, const char *name, const char *format, const char *why) {
+static vel_status bad_type(vel_error *error, const char *name, const char *format,
+                           const char *why) {
     snprintf(error->what, sizeof(error->what), "column '%.100s' (Arrow type '%.40s'): %s", name,
              format, why);
     return error->status = VEL_E_INVALID;
@@ -22,13 +23,13 @@ static vel_status plan_inner(column *c, const struct ArrowSchema *s, vel_names *
         if (status) return status;
         for (uint32_t k = 0; c->kind == COLUMN_OBJECT && k < i; k++)
             if (strcmp(c->inner[k].name, c->inner[i].name) == 0)
-                return refuse(error, c->inner[i].name, s->children[i]->format,
-                              "another column has the same name");
+                return bad_type(error, c->inner[i].name, s->children[i]->format,
+                                "another column has the same name");
     }
     return VEL_OK;
 }
 
-/* Units of a time: "tsu:UTC" are microseconds, "tsu:" those of a column that names no zone. Dates
+/* Parse a time format: "tsu:UTC" is in microseconds, and "tsu:" is the same without a zone. Dates
  * count days ("tdD") or milliseconds. */
 static vel_status plan_time(column *c, const struct ArrowSchema *s, vel_error *error) {
     const char *unit = s->format + 2;
@@ -39,8 +40,8 @@ static vel_status plan_time(column *c, const struct ArrowSchema *s, vel_error *e
         return VEL_OK;
     }
     if (s->format[1] != 's' || !unit[0] || unit[1] != ':')
-        return refuse(error, c->name, s->format, "times of day and durations cannot be stored: "
-                      "make them texts or numbers");
+        return bad_type(error, c->name, s->format, "times of day and durations cannot be stored: "
+                        "make them texts or numbers");
     c->kind = COLUMN_TIME;
     c->zoneless = !unit[2];
     c->per_us = unit[0] == 'n' ? 1000 : 1;
@@ -48,11 +49,11 @@ static vel_status plan_time(column *c, const struct ArrowSchema *s, vel_error *e
     return VEL_OK;
 }
 
-/* "d:10,2" has ten digits, two of them behind the point, in 128 bits; a third number: in others. */
+/* "d:10,2" has ten digits, two after the point, in 128 bits. A third number is the bit width. */
 static vel_status plan_decimal(column *c, const struct ArrowSchema *s, vel_error *error) {
     int digits, scale, bits = 128;
     if (sscanf(s->format, "d:%d,%d,%d", &digits, &scale, &bits) < 2 || bits != 128 || scale < 0)
-        return refuse(error, c->name, s->format, "it cannot be stored: cast it first");
+        return bad_type(error, c->name, s->format, "it cannot be stored: cast it first");
     c->kind = COLUMN_DECIMAL;
     c->size = scale;
     return VEL_OK;
@@ -65,9 +66,9 @@ static vel_status plan_nested(column *c, const struct ArrowSchema *s, vel_names 
     case 'l': c->kind = COLUMN_LIST; c->width = 4; break;
     case 'L': c->kind = COLUMN_LIST; c->width = 8; break;
     case 'w': c->kind = COLUMN_FIXED_LIST; c->size = strtoll(s->format + 3, NULL, 10); break;
-    default: return refuse(error, c->name, s->format, "it cannot be stored: cast it first");
+    default: return bad_type(error, c->name, s->format, "it cannot be stored: cast it first");
     }
-    if (depth == VALUE_DEPTH_MAX) return refuse(error, c->name, s->format, "nested too deeply");
+    if (depth == VALUE_DEPTH_MAX) return bad_type(error, c->name, s->format, "nested too deeply");
     return plan_inner(c, s, names, depth, error);
 }
 
@@ -75,8 +76,8 @@ static bool is_text(const uint8_t *sized, const char *text) {
     return load_u32(sized) == strlen(text) && memcmp(sized + 4, text, strlen(text)) == 0;
 }
 
-/* The name of a column's extension type behind its size, or NULL. Metadata is a count of pairs, and
- * then each key and value behind its size. */
+/* The size-prefixed name of a column's extension type, or NULL. Metadata is a count of pairs,
+ * followed by size-prefixed keys and values. */
 static const uint8_t *extension_of(const struct ArrowSchema *s) {
     const uint8_t *p = (const uint8_t *)s->metadata;
     if (!p) return NULL;
@@ -94,9 +95,9 @@ static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names 
     c->name = s->name ? s->name : "";
     size_t size = strlen(c->name);
     if (!utf8_valid((const uint8_t *)c->name, size))
-        return refuse(error, c->name, s->format, "its name is not UTF-8");
+        return bad_type(error, c->name, s->format, "its name is not UTF-8");
     if (depth == 1 && c->name[0] == '$')
-        return wrong(error, c, "the name of a document's field may not begin with $");
+        return reject(error, c, "the name of a document's field may not begin with $");
     const uint8_t *extension = extension_of(s);
     vel_status status = names_add(names, (const uint8_t *)c->name, size, &c->number);
     if (status) return status;
@@ -115,8 +116,8 @@ static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names 
             c->kind = (column_kind)plain[i].kind;
             c->width = (uint8_t)plain[i].width;
             if (extension && c->kind == COLUMN_INT)  /* such as the periods of pandas */
-                return refuse(error, c->name, s->format, "its numbers stand for other values: "
-                              "cast it first");
+                return bad_type(error, c->name, s->format, "its numbers stand for other values: "
+                                "cast it first");
             if (!s->dictionary) return VEL_OK;
             if (c->kind != COLUMN_INT) break;
             c->kind = COLUMN_CODES;
@@ -138,18 +139,18 @@ static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names 
     if (s->format[0] == 't') return plan_time(c, s, error);
     if (s->format[0] == 'd') return plan_decimal(c, s, error);
     if (s->format[0] == '+') return plan_nested(c, s, names, depth, error);
-    return refuse(error, c->name, s->format, "it cannot be stored: cast it first");
+    return bad_type(error, c->name, s->format, "it cannot be stored: cast it first");
 }
 
-/* Without a zone nobody knows which moment a time is. */
-static vel_status give_zone(column *c, const int64_t *east_us, vel_error *error) {
+/* Set the UTC offset of time columns without a zone, whose values are ambiguous otherwise. */
+static vel_status apply_zone(column *c, const int64_t *east_us, vel_error *error) {
     if (c->zoneless && !east_us)
-        return wrong(error, c, "its times do not say their time zone: say it with timezone, such "
-                     "as timezone=\"UTC\"");
+        return reject(error, c, "its times do not say their time zone: say it with timezone, such "
+                      "as timezone=\"UTC\"");
     if (c->zoneless) c->east_us = *east_us;
     vel_status status = VEL_OK;
     for (uint32_t i = 0; !status && i < c->count; i++)
-        status = give_zone(&c->inner[i], east_us, error);
+        status = apply_zone(&c->inner[i], east_us, error);
     return status;
 }
 
@@ -162,7 +163,7 @@ vel_status arrow_plan_new(const struct ArrowSchema *schema, const char *id_field
     plan->row.name = "";
     plan->keep_id = keep_id;
     vel_status status = plan_inner(&plan->row, schema, names, 0, error);
-    if (!status) status = give_zone(&plan->row, east_us, error);
+    if (!status) status = apply_zone(&plan->row, east_us, error);
     while (!status && plan->id_column < plan->row.count &&
            strcmp(plan->row.inner[plan->id_column].name, id_field) != 0)
         plan->id_column++;

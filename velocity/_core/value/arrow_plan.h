@@ -1,4 +1,4 @@
-/* arrow_plan.h: what a plan holds. arrow_plan.c makes it of a schema, and arrow.c follows it.
+/* arrow_plan.h: the layout of a plan. arrow_plan.c builds it from a schema; arrow.c executes it.
  *
  * Threads: see arrow.h.
  */
@@ -18,15 +18,15 @@ typedef struct column {
     uint8_t width;          /* bytes of an int, a code, a date, or an offset */
     bool text;              /* text, not bytes */
     bool is_signed;         /* of ints and codes */
-    uint32_t number;        /* of the name; 0: inline */
-    const char *name;       /* of the schema */
-    int64_t size;           /* of COLUMN_FIXED in bytes, of COLUMN_FIXED_LIST in items, of
-                             * COLUMN_DECIMAL in digits behind the point */
-    int64_t per_us, us_per; /* of times: how many units a microsecond has, or the other way */
-    int64_t east_us;        /* of times that name no zone: how far theirs is before UTC */
+    uint32_t number;        /* name number; 0: inline */
+    const char *name;       /* points into the Arrow schema */
+    int64_t size;           /* COLUMN_FIXED: bytes; COLUMN_FIXED_LIST: items; COLUMN_DECIMAL: digits
+                             * after the point */
+    int64_t per_us, us_per; /* times: units per microsecond, and microseconds per unit */
+    int64_t east_us;        /* times without a zone: the UTC offset to assume */
     bool zoneless;
     uint32_t count;         /* of inner columns */
-    struct column *inner;   /* of lists one, of codes their values */
+    struct column *inner;   /* an object's fields, a list's items, or a dictionary's values */
 } column;
 
 struct arrow_plan {
@@ -35,7 +35,7 @@ struct arrow_plan {
     bool keep_id;
 };
 
-static inline vel_status wrong(vel_error *error, const column *c, const char *why) {
+static inline vel_status reject(vel_error *error, const column *c, const char *why) {
     snprintf(error->what, sizeof(error->what), "column '%.100s': %s", c->name, why);
     return error->status = VEL_E_INVALID;
 }

@@ -34,7 +34,7 @@ vel_names *names_new(void) {
     }
     pthread_mutex_init(&n->lock, NULL);
     n->memory = sizeof *n + table_memory(n->table);
-    /* Different for each collection and run, so that names cannot be chosen to collide. */
+    /* Differs per collection and process, so that names cannot be chosen to collide. */
     n->seed = (uint64_t)(uintptr_t)n * 0x9E3779B97F4A7C15u ^ (uint64_t)clock_monotonic_ns();
     return n;
 }
@@ -99,7 +99,7 @@ static vel_status table_grow(vel_names *n) {
     return VEL_OK;
 }
 
-/* Requires: lock; the name is new, at most NAME_SIZE_MAX bytes, and there is a number for it. */
+/* Requires: lock; the name is new and at most NAME_SIZE_MAX bytes; a number is available. */
 static vel_status append(vel_names *n, const uint8_t *name, size_t size, uint64_t hash) {
     uint32_t number = n->count + 1;
     uint32_t position = number - 1 + (1u << NAMES_CHUNK_BITS);
@@ -117,7 +117,7 @@ static vel_status append(vel_names *n, const uint8_t *name, size_t size, uint64_
     vel_name *entry = names_entry(n, number);
     entry->bytes = bytes;
     entry->size = (uint32_t)size;
-    /* 16: what malloc takes for itself, about. */
+    /* 16 approximates malloc's overhead. */
     atomic_set_relaxed(&n->memory, n->memory + size + 16);
     atomic_set_release(&n->count, number);
     table_put(n->table, hash, number);

@@ -1,7 +1,7 @@
 /* path.c: see path.h. */
 #include "value/path.h"
 
-/* A part that is a number in its only form: no sign, no leading zero. */
+/* Parse a part as a list index. Only the canonical form counts: no sign, no leading zero. */
 static uint32_t part_position(const uint8_t *s, size_t size) {
     uint64_t position = 0;
     if (size > 10 || (size > 1 && *s == '0')) return PATH_NO_POSITION;
@@ -51,7 +51,7 @@ void path_resolve_more(vel_path *p, const vel_names *n) {
     for (uint32_t i = 0; i < p->count; i++) {
         path_part *part = &p->parts[i];
         if (atomic_get_relaxed(&part->number)) continue;
-        /* Only what is found: another thread may have found it after this one looked. */
+        /* Never store 0: another thread may have resolved the name since this lookup. */
         uint32_t number = names_find(n, part->name, part->size);
         if (number) atomic_set_relaxed(&part->number, number);
     }
@@ -65,7 +65,7 @@ static const uint8_t *find_part(const path_part *part, const uint8_t *body, size
                               : body_find_inline(body, size, part->name, part->size, end);
 }
 
-/* What an object holds after its tag and size, or a list; their bytes end with the value. */
+/* The contents of an object or a list, after the tag and size; NULL for any other type. */
 static const uint8_t *object_body(const uint8_t *value) {
     return *value == TAG_OBJECT8 ? value + 2 : *value == TAG_OBJECT32 ? value + 5 : NULL;
 }
@@ -103,7 +103,8 @@ static bool visit_body(const visitor *v, uint32_t i, const uint8_t *body, size_t
 static bool visit_list(const visitor *v, uint32_t i, const uint8_t *p, const uint8_t *end,
                        unsigned flags);
 
-/* Go on from a value with part i; the path ends before the part that is not there. */
+/* Apply parts i and later to a value. The visitor is called at the end of the path, or with NULL at
+ * the first missing part. */
 static bool visit_value(const visitor *v, uint32_t i, const uint8_t *value, const uint8_t *end,
                         unsigned flags) {
     if (!value || i == v->path->count) return v->visit(v->context, value, end, flags);

@@ -1,11 +1,11 @@
-/* record.h: one document as one immutable run of bytes, the same in memory and in the log.
+/* record.h: a document as an immutable byte string, identical in memory and in the log.
  *
  *   offset  size  field
  *   0       4     size: bytes of the whole record, header included
  *   4       2     id_size: 1..1024
- *   6       1     flags: RECORD_*; unknown flags are refused
+ *   6       1     flags: RECORD_*; unknown flags are rejected
  *   7       1     version, 1..255; 0 when RECORD_WIDE_VERSION
- *   8       8     modified: i64 ns since 1970, the record's stamp: rising in one database (stamp.h)
+ *   8       8     modified: i64 ns since 1970, the commit timestamp, strictly increasing (stamp.h)
  *   16      8     created: i64 ns, when RECORD_CREATED (else it is `modified`)
  *   +       8     expiry: i64 ns, when RECORD_EXPIRY
  *   +       8     version: u64 > 255, when RECORD_WIDE_VERSION
@@ -58,7 +58,7 @@ VEL_INLINE bool record_has_id(const uint8_t *r, const uint8_t *id, size_t id_siz
     return record_id_size(r) == id_size && bytes_equal(record_id(r), id, id_size);
 }
 
-/* Fill *out from a record that is surely whole: its log checksum was right, or we made it. */
+/* Fill *out from a trusted record: one whose log checksum matched, or that this process built. */
 VEL_INLINE void record_read(const uint8_t *r, vel_record *out) {
     out->size = load_u32(r);
     out->id_size = load_u16(r + 4);
@@ -76,8 +76,8 @@ VEL_INLINE void record_read(const uint8_t *r, vel_record *out) {
     out->body_size = out->size - (uint32_t)(out->body - r);
 }
 
-/* How many bytes record_write will write for these fields. Sets r->size and r->flags; of the flags
- * only RECORD_TOMBSTONE is an input. If `created` equals `modified` it takes no room. */
+/* The number of bytes that record_write will write. Sets r->size and r->flags; RECORD_TOMBSTONE is
+ * the only input flag. `created` is omitted if it equals `modified`. */
 VEL_INLINE uint32_t record_measure(vel_record *r) {
     uint8_t flags = r->flags & RECORD_TOMBSTONE;
     if (r->created != r->modified) flags |= RECORD_CREATED;
@@ -88,7 +88,7 @@ VEL_INLINE uint32_t record_measure(vel_record *r) {
     return r->size;
 }
 
-/* Write a record that was measured before. `to` has room for r->size bytes. */
+/* Write a record. Requires: record_measure was called, and `to` has space for r->size bytes. */
 VEL_INLINE void record_write(const vel_record *r, uint8_t *to) {
     uint64_t version = r->flags & RECORD_WIDE_VERSION ? 0 : r->version;
     store_u64(to, r->size | (uint64_t)r->id_size << 32 | (uint64_t)r->flags << 48 | version << 56);
@@ -111,10 +111,10 @@ VEL_INLINE vel_status record_append(vel_buffer *to, const uint8_t *r) {
     return VEL_OK;
 }
 
-/* Check a record from outside: sizes, flags, version, the UTF-8 of the id, and that each value is
- * encoded in the one way allowed. `size` is how many bytes there are. The record may be shorter, as
- * padding follows it in the log. body_validate checks the body. Returns VEL_OK, or VEL_E_CORRUPT
- * with a static text in *why. */
+/* Validate an untrusted record: sizes, flags, version, the UTF-8 of the id, and that each header
+ * field has its canonical encoding. `size` is the number of bytes available; the record may be
+ * shorter, since padding follows it in the log. Use body_validate for the body. Returns VEL_OK, or
+ * VEL_E_CORRUPT with a static string in *why. */
 vel_status record_validate(const uint8_t *r, size_t size, const char **why);
 
 #endif

@@ -19,7 +19,7 @@ static void expect(text *t, uint8_t a, uint8_t b) {
     if (!next_is(t, a, b)) t->failed = true;
 }
 
-/* Exactly `digits` of them, a number of low to high. */
+/* Parse exactly `digits` digits as a number in low..high. */
 static int64_t number(text *t, int digits, int low, int high) {
     int n = 0;
     for (int i = 0; i < digits; i++, t->at++) {
@@ -43,8 +43,7 @@ static int64_t fraction_us(text *t) {
     return us;
 }
 
-/* Days since 1970 of a day in the Gregorian calendar; years begin in March, so that the leap day is
- * their last. */
+/* Days since 1970 of a Gregorian date. Years are counted from March, so the leap day is last. */
 static int64_t days_of(int64_t year, int64_t month, int64_t day) {
     int64_t y = month > 2 ? year : year - 1, m = month > 2 ? month - 3 : month + 9;
     return 365 * y + y / 4 - y / 100 + y / 400 + (153 * m + 2) / 5 + day - 1 - 719468;

@@ -1,4 +1,4 @@
-/* rfc3339.h: times written as text, as RFC 3339 has them: 2026-01-31T23:59:59.25+01:00.
+/* rfc3339.h: parses RFC 3339 times, such as 2026-01-31T23:59:59.25+01:00.
  *
  * Thread-safe: no state.
  */
@@ -7,10 +7,10 @@
 
 #include "base/base.h"
 
-/* Read a whole text as a time: microseconds since 1970 UTC, and microseconds east of UTC. Small
- * letters `t` and `z` are accepted, and so is a space instead of the T. Digits beyond microseconds
- * are cut off. -00:00 is UTC. Returns false for anything else: no zone, a leap second, a day that
- * does not exist, a year outside 1..9999. */
+/* Parse an entire string as a time, giving microseconds since 1970 UTC and the offset east of UTC
+ * in microseconds. Accepts lowercase `t` and `z`, and a space in place of the T. Digits beyond
+ * microseconds are truncated. -00:00 is UTC. Returns false for anything else, including a missing
+ * zone, a leap second, a nonexistent day and a year outside 1..9999. */
 bool rfc3339_read(const uint8_t *text, size_t size, int64_t *utc_us, int64_t *east_us);
 
 #endif

@@ -6,38 +6,38 @@
 
 #include <math.h>
 
-/* Types of values: those of fields, and null. */
+/* Value types: the field types, plus these. */
 enum { TYPE_NULL = SCHEMA_TYPES, TYPE_UNKNOWN };
 
 typedef struct {
     uint8_t type;            /* schema_type */
     bool required;
-    bool wanted;             /* looked for when it is missing: required, or with a default */
+    bool expected;           /* its absence matters: it is required or has a default */
     uint32_t name_size;
     uint8_t *name;           /* owned */
-    uint8_t *fill;           /* the field as it stands in a body, with the default; owned or NULL */
+    uint8_t *fill;           /* the encoded field with its default value; owned, or NULL */
     uint32_t fill_size;
 } schema_field;
 
-/* What looking at a body needs of a field, in one word. */
+/* The attributes of a field that validation reads, packed into one word. */
 typedef struct {
-    uint16_t place;          /* position + 1 in fields, 0: none */
+    uint16_t ordinal;        /* index in `fields` + 1; 0: none */
     uint8_t type;
-    uint8_t wanted;
+    uint8_t expected;
 } schema_slot;
 
 struct vel_schema {
     vel_names *names;        /* the collection's; not owned */
     bool strict;
     bool has_inline;         /* some field has no number */
-    uint32_t count, capacity, wanted;
+    uint32_t count, capacity, expected;
     uint32_t number_count;   /* entries of by_number */
-    schema_slot *by_number;  /* of a name's number */
+    schema_slot *by_number;  /* indexed by name number */
     schema_field *fields;
     size_t fill_size;        /* bytes of all defaults */
 };
 
-/* ---- making ---- */
+/* ---- construction ---- */
 
 vel_schema *schema_new(vel_names *names, bool strict) {
     vel_schema *s = calloc(1, sizeof *s);
@@ -58,7 +58,7 @@ void schema_free(vel_schema *s) {
     free(s);
 }
 
-static vel_status make_room(vel_schema *s, uint32_t number) {
+static vel_status reserve_field(vel_schema *s, uint32_t number) {
     if (array_reserve(s->fields, s->count, s->capacity, 1, 8)) return VEL_E_NOMEM;
     if (number < s->number_count) return VEL_OK;
     uint32_t count = number + 1;
@@ -80,13 +80,13 @@ vel_status schema_add(vel_schema *s, const uint8_t *name, size_t name_size, sche
                       bool required, const uint8_t *default_body, size_t default_size) {
     uint32_t number;
     vel_status status = names_add(s->names, name, name_size, &number);
-    if (!status) status = make_room(s, number);
+    if (!status) status = reserve_field(s, number);
     if (status) return status;
     schema_field f = {.type = (uint8_t)type, .required = required,
-                      .wanted = required || default_body, .name_size = (uint32_t)name_size};
+                      .expected = required || default_body, .name_size = (uint32_t)name_size};
     f.name = copy_of(name, name_size);
     if (default_body) {
-        /* Without the count in front, which is one byte: 1. */
+        /* Skip the leading field count, which is the single byte 1. */
         f.fill_size = (uint32_t)(default_size - 1);
         f.fill = copy_of(default_body + 1, f.fill_size);
     }
@@ -96,14 +96,14 @@ vel_status schema_add(vel_schema *s, const uint8_t *name, size_t name_size, sche
         return VEL_E_NOMEM;
     }
     s->fields[s->count++] = f;
-    s->wanted += f.wanted;
+    s->expected += f.expected;
     s->fill_size += f.fill_size;
-    if (number) s->by_number[number] = (schema_slot){(uint16_t)s->count, f.type, f.wanted};
+    if (number) s->by_number[number] = (schema_slot){(uint16_t)s->count, f.type, f.expected};
     else s->has_inline = true;
     return VEL_OK;
 }
 
-/* ---- looking ---- */
+/* ---- lookup and conversion ---- */
 
 VEL_INLINE uint8_t type_of(uint8_t tag) {
     static const uint8_t types[256] = {
@@ -119,11 +119,11 @@ static schema_slot find_inline(const vel_schema *s, const vel_field *f) {
     for (uint32_t i = 0; s->has_inline && i < s->count; i++)
         if (s->fields[i].name_size == f->name_size &&
             memcmp(s->fields[i].name, f->name, f->name_size) == 0)
-            return (schema_slot){(uint16_t)(i + 1), s->fields[i].type, s->fields[i].wanted};
+            return (schema_slot){(uint16_t)(i + 1), s->fields[i].type, s->fields[i].expected};
     return (schema_slot){0};
 }
 
-/* What the schema says of a body's field; place 0: nothing. */
+/* The schema's slot for a field of a body. Its ordinal is 0 if the field is undeclared. */
 VEL_INLINE schema_slot slot_of(const vel_schema *s, const vel_field *f) {
     if (vel_unlikely(!f->number)) return find_inline(s, f);
     return f->number < s->number_count ? s->by_number[f->number] : (schema_slot){0};
@@ -141,8 +141,8 @@ static int64_t int_of(const uint8_t *v) {
 
 #define TWO_63 9223372036854775808.0
 
-/* Write a value as a field of this type stores it; the byte after it, or NULL when it cannot be. At
- * most 17 bytes. Requires: the value is of another type. */
+/* Write a value converted to `type`, in at most 17 bytes. Returns the byte after it, or NULL if it
+ * cannot be converted. Requires: the value has a different type. */
 static uint8_t *convert(uint8_t type, const vel_field *f, uint8_t *to) {
     uint8_t given = type_of(*f->value);
     if (type == SCHEMA_INT && given == SCHEMA_FLOAT) {
@@ -153,7 +153,7 @@ static uint8_t *convert(uint8_t type, const vel_field *f, uint8_t *to) {
     if (type == SCHEMA_FLOAT && given == SCHEMA_INT) {
         int64_t v = int_of(f->value);
         double d = (double)v;
-        if (d >= TWO_63 || (int64_t)d != v) return NULL;  /* not a float exactly */
+        if (d >= TWO_63 || (int64_t)d != v) return NULL;  /* not exactly representable */
         *to = TAG_F64;
         store_f64(to + 1, d);
         return to + 9;
@@ -167,68 +167,68 @@ static uint8_t *convert(uint8_t type, const vel_field *f, uint8_t *to) {
     return to + (east ? 16 : 8);
 }
 
-/* ---- refusing ---- */
+/* ---- errors ---- */
 
 static const char *const type_names[] = {"STRING", "INT", "FLOAT", "BOOL", "TIME", "BYTES",
                                          "ARRAY", "OBJECT"};
 static const char *const value_names[] = {"str", "int", "float", "bool", "datetime", "bytes",
                                           "list", "dict", "None", "an unknown type"};
 
-/* `field '<name>'<text>`, in which the name is cut. */
-static vel_status refuse(vel_error *error, const uint8_t *name, uint32_t size, const char *before,
-                         const char *wanted, const char *after, const char *value) {
-    int most = size < 200 ? (int)size : 200;
-    return vel_fail(error, VEL_E_SCHEMA, 0, NULL, 0, "field '%.*s'%s%s%s%s", most,
-                    (const char *)name, before, wanted, after, value);
+/* Set the error `field '<name>'<text>`, truncating a long name. */
+static vel_status reject(vel_error *error, const uint8_t *name, uint32_t size, const char *before,
+                         const char *expected, const char *after, const char *value) {
+    int shown = size < 200 ? (int)size : 200;
+    return vel_fail(error, VEL_E_SCHEMA, 0, NULL, 0, "field '%.*s'%s%s%s%s", shown,
+                    (const char *)name, before, expected, after, value);
 }
 
-static vel_status refuse_unknown(const vel_schema *s, const vel_field *f, vel_error *error) {
+static vel_status reject_unknown(const vel_schema *s, const vel_field *f, vel_error *error) {
     const uint8_t *name = f->name;
     uint32_t size = f->name_size;
     if (f->number > names_count(s->names)) return body_unreadable(error);
     if (f->number) name = names_bytes(s->names, f->number, &size);
-    return refuse(error, name, size, " is not in the schema, which is strict",
+    return reject(error, name, size, " is not in the schema, which is strict",
                   "; its value is of type ", value_names[type_of(*f->value)], "");
 }
 
-static vel_status refuse_missing(const schema_field *field, vel_error *error) {
-    return refuse(error, field->name, field->name_size, " is required and wants ",
+static vel_status reject_missing(const schema_field *field, vel_error *error) {
+    return reject(error, field->name, field->name_size, " is required and wants ",
                   type_names[field->type], ", but is ", "missing");
 }
 
-static vel_status refuse_value(const schema_field *field, const vel_field *f, vel_error *error) {
+static vel_status reject_value(const schema_field *field, const vel_field *f, vel_error *error) {
     uint8_t given = type_of(*f->value);
-    const char *why = value_names[given], *wants = " wants ";
-    if (given == TYPE_NULL) wants = " is required and wants ";
+    const char *why = value_names[given], *verb = " wants ";
+    if (given == TYPE_NULL) verb = " is required and wants ";
     if (field->type == SCHEMA_INT && given == SCHEMA_FLOAT) why = "float that is no 64-bit int";
     if (field->type == SCHEMA_FLOAT && given == SCHEMA_INT) why = "int that no float is equal to";
     if (field->type == SCHEMA_TIME && given == SCHEMA_STRING)
         why = "str that is no RFC 3339 time with a zone, such as 2026-01-31T12:00:00Z";
-    return refuse(error, field->name, field->name_size, wants, type_names[field->type], ", not ",
+    return reject(error, field->name, field->name_size, verb, type_names[field->type], ", not ",
                   why);
 }
 
-/* ---- writing as it is stored ---- */
+/* ---- validation and rewriting ---- */
 
 typedef struct {
     const vel_schema *s;
     int mode;
-    uint32_t converted;      /* fields that are stored otherwise than given */
-    uint32_t met;            /* wanted fields that are there */
-} verdict;
+    uint32_t converted;      /* fields whose values must be converted */
+    uint32_t seen;           /* expected fields that are present */
+} validation;
 
-/* Which fields of the schema a body has: a bit for each. */
+/* Set a bit in `present` for each schema field that the body has. */
 static void mark_present(const vel_schema *s, const uint8_t *body, size_t size, uint8_t *present) {
     vel_fields it;
     vel_field f;
     if (fields_begin(&it, body, size)) return;
     while (fields_next(&it, &f) == VEL_OK) {
-        uint32_t place = slot_of(s, &f).place;
-        if (place--) present[place >> 3] |= (uint8_t)(1 << (place & 7));
+        uint32_t ordinal = slot_of(s, &f).ordinal;
+        if (ordinal--) present[ordinal >> 3] |= (uint8_t)(1 << (ordinal & 7));
     }
 }
 
-static vel_status write_filled(const verdict *v, const uint8_t *body, size_t size,
+static vel_status write_filled(const validation *v, const uint8_t *body, size_t size,
                                const uint8_t *present, uint32_t fills, vel_buffer *out) {
     const vel_schema *s = v->s;
     vel_fields it;
@@ -236,22 +236,22 @@ static vel_status write_filled(const verdict *v, const uint8_t *body, size_t siz
     uint8_t *to = out->data + out->size;
     vel_status status = fields_begin(&it, body, size);
     if (status) return status;
-    const uint8_t *kept = it.at;
+    const uint8_t *pending = it.at;
     to = varint_write(to, it.left + fills);
     while (fields_next(&it, &f) == VEL_OK) {
         uint8_t stored[17];
         schema_slot slot = slot_of(s, &f);
         uint8_t given = type_of(*f.value);
-        if (!slot.place || given == TYPE_NULL || given == slot.type) continue;
+        if (!slot.ordinal || given == TYPE_NULL || given == slot.type) continue;
         size_t stored_size = (size_t)(convert(slot.type, &f, stored) - stored);
-        memcpy(to, kept, (size_t)(f.value - kept));
-        to += f.value - kept;
+        memcpy(to, pending, (size_t)(f.value - pending));
+        to += f.value - pending;
         memcpy(to, stored, stored_size);
         to += stored_size;
-        kept = f.next;
+        pending = f.next;
     }
-    memcpy(to, kept, (size_t)(it.end - kept));
-    to += it.end - kept;
+    memcpy(to, pending, (size_t)(it.end - pending));
+    to += it.end - pending;
     for (uint32_t i = 0; fills && i < s->count; i++) {
         const schema_field *field = &s->fields[i];
         if (!field->fill || present[i >> 3] & 1 << (i & 7)) continue;
@@ -265,25 +265,25 @@ static vel_status write_filled(const verdict *v, const uint8_t *body, size_t siz
     return VEL_E_TOO_LARGE;
 }
 
-/* A body that is not whole, or not as it is stored. */
-static vel_status complete(const verdict *v, const uint8_t *body, size_t size, vel_buffer *out,
+/* Handle a body that lacks expected fields or has values to convert. */
+static vel_status complete(const validation *v, const uint8_t *body, size_t size, vel_buffer *out,
                            vel_error *error) {
     const vel_schema *s = v->s;
     uint8_t present[SCHEMA_FIELDS_MAX / 8 + 1] = {0};
     uint32_t fills = 0;
-    bool whole = v->mode == SCHEMA_PARTIAL || v->met == s->wanted;
-    if (!whole) mark_present(s, body, size, present);
-    for (uint32_t i = 0; !whole && i < s->count; i++) {
+    bool all_seen = v->mode == SCHEMA_PARTIAL || v->seen == s->expected;
+    if (!all_seen) mark_present(s, body, size, present);
+    for (uint32_t i = 0; !all_seen && i < s->count; i++) {
         const schema_field *field = &s->fields[i];
-        if (!field->wanted || present[i >> 3] & 1 << (i & 7)) continue;
+        if (!field->expected || present[i >> 3] & 1 << (i & 7)) continue;
         if (field->fill && v->mode == SCHEMA_FILL) fills++;
-        else if (field->required) return refuse_missing(field, error);
+        else if (field->required) return reject_missing(field, error);
     }
     if (!fills && !v->converted) return VEL_OK;
     if (!out) return VEL_MISMATCH;
-    /* A stored time takes less than its text, an int or a float at most 8 bytes more. */
-    size_t room = size + 8 * (size_t)v->converted + (fills ? s->fill_size : 0) + 8;
-    vel_status status = buffer_reserve(out, room);
+    /* An encoded time is smaller than its string; an int or a float grows by at most 8 bytes. */
+    size_t needed = size + 8 * (size_t)v->converted + (fills ? s->fill_size : 0) + 8;
+    vel_status status = buffer_reserve(out, needed);
     if (!status) status = write_filled(v, body, size, present, fills, out);
     if (status == VEL_E_TOO_LARGE)
         return vel_fail(error, status, 0, NULL, 0,
@@ -292,34 +292,35 @@ static vel_status complete(const verdict *v, const uint8_t *body, size_t size, v
     return status;
 }
 
-/* A value of another type than its field's: null, one that is stored otherwise, or refused. */
-static vel_status validate_other(verdict *v, const schema_field *field, const vel_field *f,
+/* Validate a value whose type differs from its field's: allow null, count a conversion, or fail. */
+static vel_status validate_other(validation *v, const schema_field *field, const vel_field *f,
                                  vel_error *error) {
     uint8_t unused[17];
     if (type_of(*f->value) == TYPE_NULL && !field->required) return VEL_OK;
-    if (!convert(field->type, f, unused)) return refuse_value(field, f, error);
+    if (!convert(field->type, f, unused)) return reject_value(field, f, error);
     v->converted++;
     return VEL_OK;
 }
 
 vel_status schema_fit(const vel_schema *s, const uint8_t *body, size_t size, int mode,
                       vel_buffer *out, vel_error *error) {
-    verdict v = {s, mode, 0, 0};
+    validation v = {s, mode, 0, 0};
     vel_fields it;
     vel_field f;
     vel_status status = fields_begin(&it, body, size);
     while (!status && !(status = fields_next(&it, &f))) {
         schema_slot slot = slot_of(s, &f);
-        if (vel_unlikely(!slot.place)) {
-            if (s->strict) return refuse_unknown(s, &f, error);
+        if (vel_unlikely(!slot.ordinal)) {
+            if (s->strict) return reject_unknown(s, &f, error);
             continue;
         }
-        v.met += slot.wanted;
+        v.seen += slot.expected;
         if (vel_unlikely(type_of(*f.value) != slot.type))
-            status = validate_other(&v, &s->fields[slot.place - 1], &f, error);
+            status = validate_other(&v, &s->fields[slot.ordinal - 1], &f, error);
     }
     if (vel_unlikely(status == VEL_E_CORRUPT)) return body_unreadable(error);
     if (status != VEL_END) return status;
-    if (vel_likely(!v.converted && (mode == SCHEMA_PARTIAL || v.met == s->wanted))) return VEL_OK;
+    if (vel_likely(!v.converted && (mode == SCHEMA_PARTIAL || v.seen == s->expected)))
+        return VEL_OK;
     return complete(&v, body, size, out, error);
 }

@@ -1,10 +1,10 @@
-/* schema.h: checks encoded bodies against a schema: fields, types and defaults. It needs neither
- * Python nor a lock.
+/* schema.h: validates encoded bodies against a schema of fields, types and defaults. It needs
+ * neither Python nor a lock.
  *
- * A schema is compiled for the names of its collection (names.h), so fields are found by number and
- * no names are compared. It describes the fields at the top of a document.
+ * A schema is compiled against its collection's name dictionary (names.h), so fields are found by
+ * number without comparing names. It describes top-level fields only.
  *
- * Thread-safe: a schema does not change after it is made.
+ * Thread-safe: a schema is immutable once built.
  */
 #ifndef VEL_SCHEMA_H
 #define VEL_SCHEMA_H
@@ -15,7 +15,7 @@
 
 #define SCHEMA_FIELDS_MAX 1000u
 
-/* Types of fields. They never change: Python's FieldType has the same order. */
+/* Field types. The values never change: Python's FieldType has the same order. */
 typedef enum {
     SCHEMA_STRING, SCHEMA_INT, SCHEMA_FLOAT, SCHEMA_BOOL, SCHEMA_TIME, SCHEMA_BYTES, SCHEMA_ARRAY,
     SCHEMA_OBJECT, SCHEMA_TYPES
@@ -23,8 +23,8 @@ typedef enum {
 
 typedef struct vel_schema vel_schema;
 
-/* The caller frees it with schema_free, before `names`. strict: other fields are refused. NULL: no
- * memory. */
+/* With `strict`, undeclared fields are rejected. Returns NULL if out of memory. The caller frees
+ * the schema with schema_free, before `names`. */
 vel_schema *schema_new(vel_names *names, bool strict);
 void schema_free(vel_schema *s);
 /* Add a field. default_body is a body that has only this field, with its default value, encoded
@@ -33,19 +33,19 @@ void schema_free(vel_schema *s);
 vel_status schema_add(vel_schema *s, const uint8_t *name, size_t name_size, schema_type type,
                       bool required, const uint8_t *default_body, size_t default_size);
 
-/* What a body is. */
+/* Modes of schema_fit. */
 enum {
-    SCHEMA_FULL = 0,  /* a whole document */
-    SCHEMA_FILL = 1,   /* a whole document; missing fields get their defaults */
-    SCHEMA_PARTIAL = 2    /* some fields of a document */
+    SCHEMA_FULL = 0,   /* a complete document */
+    SCHEMA_FILL = 1,   /* a complete document; missing fields get their defaults */
+    SCHEMA_PARTIAL = 2 /* some fields of a document */
 };
 
-/* Check whether a body fits. Some fields are stored differently from what was given: an INT takes a
- * whole float, a FLOAT an int, a TIME a text. Others are filled in. Then the body to be stored is
- * appended to *out. `out` may be NULL if only the verdict matters. Works on any bytes. Returns:
- *   VEL_OK        the body fits as it is
- *   VEL_MISMATCH  the body that was appended to *out fits
- *   VEL_E_SCHEMA  error->what names the field, the type wanted and the value's type
+/* Validate a body. Some values are converted: an INT accepts an integral float, a FLOAT an int, and
+ * a TIME a string. If a value is converted or a default is filled in, the body to store is appended
+ * to *out. `out` may be NULL if only the status is needed. Safe on arbitrary bytes. Returns:
+ *   VEL_OK        the body conforms as it is
+ *   VEL_MISMATCH  the body that was appended to *out conforms
+ *   VEL_E_SCHEMA  error->what has the field, the expected type and the actual type
  *   VEL_E_TOO_LARGE, VEL_E_NOMEM, VEL_E_CORRUPT
  * *out changes only with VEL_MISMATCH. */
 vel_status schema_fit(const vel_schema *s, const uint8_t *body, size_t size, int mode,

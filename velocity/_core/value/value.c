@@ -1,5 +1,5 @@
-/* value.c: walking values and bodies. Checking is in value_check.c, comparing in value_compare.c,
- * merging in value_merge.c. See value.h. */
+/* value.c: traversal of values and bodies. Validation is in value_check.c, equality in
+ * value_compare.c and merging in value_merge.c. See value.h. */
 #include "value/value.h"
 
 bool ascii_valid(const uint8_t *s, size_t size) {
@@ -13,7 +13,7 @@ bool ascii_valid(const uint8_t *s, size_t size) {
     return !(high & 0x8080808080808080u);
 }
 
-/* The bytes of the character at s, which is not ASCII; 0 when it is not UTF-8. */
+/* The length of the non-ASCII character at s, or 0 if it is not valid UTF-8. */
 static size_t utf8_character(const uint8_t *s, size_t left) {
     uint8_t a = s[0];
     if (a < 0xC2 || a > 0xF4) return 0;

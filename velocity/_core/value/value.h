@@ -1,4 +1,4 @@
-/* value.h: how values and document bodies are encoded, and how to read them without Python.
+/* value.h: the encoding of values and document bodies, and readers that need no Python.
  *
  * A body holds the fields of a document:
  *
@@ -6,10 +6,10 @@
  *   field  := varint number, [varint size, name bytes  when number is 0], value
  *   value  := tag byte, payload
  *
- * A number above 0 stands for a name of the collection (names.h). Number 0 is followed by the name
- * itself: the collection has no number left, or the name is longer than 255 bytes. Fields keep the
- * order of the dict. No name occurs twice in one body. Varints are LEB128 in their shortest form,
- * at most 5 bytes.
+ * A number above 0 refers to the collection's name dictionary (names.h). Number 0 is followed by
+ * the name itself (an inline name), used when the dictionary is full or the name is longer than 255
+ * bytes. Fields keep the order of the dict. No name occurs twice in one body. Varints are LEB128 in
+ * their shortest form, at most 5 bytes.
  *
  *   tag        payload                                tag        payload
  *   0x01       none: null                             0x0B/0x0C  bytes: u8 / u32 size, bytes
@@ -23,11 +23,11 @@
  *                                                     0x80..FF   the int tag-0x90, -16..111
  *
  * Strings and bytes use the shortest tag that fits, so equal strings have equal bytes. Lists and
- * objects may use either width. They nest at most VALUE_DEPTH_MAX deep, without the body itself.
- * The local date of a time is in the years 1..9999, and its zone is less than a day away from UTC.
+ * objects may use either width. They nest at most VALUE_DEPTH_MAX deep, not counting the body. The
+ * local date of a time is in the years 1..9999, and its zone is less than a day away from UTC.
  *
  * Thread-safe: the functions read the memory they are given and write only their outputs. No reader
- * reads beyond `end`, whatever the bytes are.
+ * reads beyond `end`, even on malformed input.
  */
 #ifndef VEL_VALUE_H
 #define VEL_VALUE_H
@@ -48,7 +48,7 @@ enum {
     TAG_SHORT = 0x40, TAG_FIXINT = 0x80, FIXINT_ZERO = 0x90
 };
 
-#define SHORT_SIZE_MAX 63  /* bytes of an ASCII string inside its tag's range */
+#define SHORT_SIZE_MAX 63  /* the longest ASCII string whose size is encoded in the tag */
 #define FIXINT_MIN (-16)
 #define FIXINT_MAX 111
 
@@ -61,7 +61,7 @@ VEL_INLINE bool time_valid(int64_t utc_us, int64_t east_us) {
            utc_us + east_us <= TIME_MAX_US;
 }
 
-/* Read a varint. Returns the byte after it, or NULL if it is cut off, too long or not in its
+/* Read a varint. Returns the byte after it, or NULL if it is truncated, too long or not in its
  * shortest form. */
 VEL_INLINE const uint8_t *varint_read(const uint8_t *p, const uint8_t *end, uint32_t *out) {
     if (vel_likely(p < end && *p < 0x80)) { *out = *p; return p + 1; }
@@ -85,10 +85,10 @@ VEL_INLINE uint8_t *varint_write(uint8_t *p, uint32_t v) {
 bool utf8_valid(const uint8_t *s, size_t size);
 bool ascii_valid(const uint8_t *s, size_t size);
 
-/* The size of a value in bytes, by tags below TAG_SHORT. 0: the value holds its size, or there is
- * no such tag. */
+/* The encoded size of a value in bytes, indexed by tags below TAG_SHORT. 0 if the value has a size
+ * prefix or the tag is invalid. */
 extern const uint8_t value_sizes[TAG_SHORT];
-/* value_skip for a value that holds its own size. */
+/* value_skip for a value with a size prefix. */
 const uint8_t *value_skip_sized(const uint8_t *p, const uint8_t *end);
 /* The byte after the value at p, or NULL if the value is malformed or goes beyond `end`. A list or
  * an object is skipped by its size; nothing inside it is checked. */
@@ -131,7 +131,7 @@ VEL_INLINE bool field_same_name(const vel_field *a, const vel_field *b) {
                           memcmp(a->name, b->name, a->name_size) == 0));
 }
 
-/* field_read for callers that skip most fields. It gives only the number and the value. */
+/* field_read for callers that skip most fields. Returns only the number and the value. */
 VEL_INLINE const uint8_t *field_skim(const uint8_t *p, const uint8_t *end, uint32_t *number,
                                      const uint8_t **value) {
     if (vel_likely(p < end && *p && *p < 0x80)) {
@@ -146,7 +146,7 @@ VEL_INLINE const uint8_t *field_skim(const uint8_t *p, const uint8_t *end, uint3
     return next;
 }
 
-/* Walk over the fields of a body. fields_next returns VEL_OK, VEL_END after the last field, or
+/* Iterate over the fields of a body. fields_next returns VEL_OK, VEL_END after the last field, or
  * VEL_E_CORRUPT. */
 VEL_INLINE vel_status fields_begin(vel_fields *it, const uint8_t *body, size_t size) {
     it->end = body + size;
@@ -164,23 +164,23 @@ VEL_INLINE vel_status fields_next(vel_fields *it, vel_field *out) {
 
 /* Check everything: bounds, tags, counts, shortest forms, UTF-8, depth, no trailing bytes, name
  * numbers in 1..name_count, no name twice. Returns VEL_OK, or VEL_E_CORRUPT with the byte offset in
- * *where and a static text in *why. With VEL_OK *where is 0 unless a name is written out. */
+ * *where and a static string in *why. With VEL_OK *where is 0 unless a name is inline. */
 vel_status body_validate(const uint8_t *body, size_t size, uint32_t name_count, size_t *where,
                          const char **why);
 
-/* Fill *error for a body that body_validate would refuse. Returns VEL_E_CORRUPT. */
+/* Fill *error for a body that body_validate would reject. Returns VEL_E_CORRUPT. */
 vel_status body_unreadable(vel_error *error);
 
-/* The value of a field by number, or by inline name; NULL when absent (or malformed). *end gets the
- * byte after it. */
+/* Find a field's value by name number or by inline name, and set *end to the byte after it. Returns
+ * NULL if the field is absent or the body is malformed. */
 const uint8_t *body_find(const uint8_t *body, size_t size, uint32_t number, const uint8_t **end);
 const uint8_t *body_find_inline(const uint8_t *body, size_t size, const uint8_t *name,
                                 size_t name_size, const uint8_t **end);
 
-/* Whether two values are equal, as filters and compare-and-swap mean it. An int and a float are
+/* Whether two values are equal, as defined for filters and compare-and-swap. An int and a float are
  * equal if they are exactly the same number. A bool is not a number. NaN equals NaN. The order of
  * an object's fields does not matter. Times are equal if they are the same instant. Malformed
- * values are unequal. Both values must use the same name numbers: they come from one collection. */
+ * values are unequal. Both values must use the same name dictionary. */
 bool value_equal(const uint8_t *a, const uint8_t *a_end, const uint8_t *b, const uint8_t *b_end);
 
 /* Whether every field of `expected` equals the same field of `body`. A missing field equals null.
@@ -188,8 +188,8 @@ bool value_equal(const uint8_t *a, const uint8_t *a_end, const uint8_t *b, const
 bool body_matches(const uint8_t *body, size_t size, const uint8_t *expected, size_t expected_size);
 
 /* Append to *out the body `base` with the fields of `changes` set. A field that exists keeps its
- * place; a new one comes last. Returns VEL_OK, VEL_E_NOMEM, VEL_E_TOO_LARGE above BODY_SIZE_MAX, or
- * VEL_E_CORRUPT. After a failure *out is as it was. */
+ * position; a new one is appended. Returns VEL_OK, VEL_E_NOMEM, VEL_E_TOO_LARGE above
+ * BODY_SIZE_MAX, or VEL_E_CORRUPT. On failure *out is unchanged. */
 vel_status body_merge(const uint8_t *base, size_t base_size, const uint8_t *changes,
                       size_t changes_size, vel_buffer *out);
 

@@ -1,5 +1,5 @@
-/* value_check.c: body_validate, every byte of a body checked: by verify, and for whoever takes
- * bodies from strangers. Opening does without: readers stay in bounds whatever the bytes are. */
+/* value_check.c: body_validate, which checks every byte of a body, for verify and for untrusted
+ * input. Opening a database skips it, because readers stay in bounds on any bytes. */
 #include "value/value_lookup.h"
 
 typedef struct {
@@ -90,7 +90,7 @@ static const uint8_t *check_value(checker *c, const uint8_t *p, const uint8_t *e
     }
 }
 
-/* The same, without a call for small ints and short strings. */
+/* check_value with an inline fast path for small ints and short strings. */
 VEL_INLINE const uint8_t *check_field_value(checker *c, const uint8_t *p, const uint8_t *end,
                                             int depth) {
     const uint8_t *next = p < end && *p >= TAG_SHORT ? value_skip(p, end) : NULL;
@@ -118,7 +118,7 @@ static bool names_unique(checker *c, const uint8_t *body, const uint8_t *end) {
 static const uint8_t *check_body(checker *c, const uint8_t *p, const uint8_t *end, int depth) {
     const uint8_t *body = p;
     uint32_t count, last = 0;
-    bool ascending = true;  /* then no number can be there twice */
+    bool ascending = true;  /* if so, no number occurs twice */
     p = varint_read(p, end, &count);
     if (!p || count > BODY_FIELDS_MAX) return reject(c, body, "a bad count of fields");
     for (; count; count--) {

@@ -20,12 +20,12 @@ static bool lists_equal(const value_parts *a, const value_parts *b, int depth) {
     return p == a_end && q == b_end;
 }
 
-/* Fields mostly stand in the same order: the lookup is made at the first that does not. */
+/* Fields are usually in the same order, so the lookup is built only at the first mismatch. */
 static bool objects_equal(const value_parts *a, const value_parts *b, int depth) {
     vel_fields a_it, b_it;
     vel_field f, g;
     vel_lookup others;
-    bool looking = false, equal = false;
+    bool has_lookup = false, equal = false;
     if (fields_begin(&a_it, a->data, a->size) != VEL_OK ||
         fields_begin(&b_it, b->data, b->size) != VEL_OK || a_it.left != b_it.left)
         return false;
@@ -34,14 +34,14 @@ static bool objects_equal(const value_parts *a, const value_parts *b, int depth)
         if (a_status == VEL_END && b_status == VEL_END) equal = true;
         if (a_status != VEL_OK || b_status != VEL_OK) break;
         if (!field_same_name(&f, &g)) {
-            bool opened = looking || lookup_open(&others, b->data, b->size) == VEL_OK;
-            looking = true;
+            bool opened = has_lookup || lookup_open(&others, b->data, b->size) == VEL_OK;
+            has_lookup = true;
             if (!opened) break;
             if (lookup_find(&others, &f, &g) < 0) break;
         }
         if (!values_equal(f.value, f.next, g.value, g.next, depth + 1)) break;
     }
-    if (looking) lookup_close(&others);
+    if (has_lookup) lookup_close(&others);
     return equal;
 }
 
@@ -65,7 +65,7 @@ static bool values_equal(const uint8_t *a, const uint8_t *a_end, const uint8_t *
     case KIND_LIST:
         return depth <= VALUE_DEPTH_MAX && lists_equal(&x, &y, depth);
     default:
-        /* One level more than values have, so that a whole body may be compared as an object. */
+        /* Allow one extra level, so that an entire body can be compared as an object. */
         return depth <= VALUE_DEPTH_MAX && objects_equal(&x, &y, depth);
     }
 }
@@ -78,15 +78,15 @@ bool body_matches(const uint8_t *body, size_t size, const uint8_t *expected,
                   size_t expected_size) {
     vel_lookup fields;
     vel_fields it;
-    vel_field want, have;
+    vel_field sought, actual;
     bool matches = lookup_open(&fields, body, size) == VEL_OK &&
                    fields_begin(&it, expected, expected_size) == VEL_OK;
     while (matches) {
-        vel_status status = fields_next(&it, &want);
+        vel_status status = fields_next(&it, &sought);
         if (status == VEL_END) break;
         if (status != VEL_OK) matches = false;
-        else if (lookup_find(&fields, &want, &have) < 0) matches = *want.value == TAG_NULL;
-        else matches = value_equal(want.value, want.next, have.value, have.next);
+        else if (lookup_find(&fields, &sought, &actual) < 0) matches = *sought.value == TAG_NULL;
+        else matches = value_equal(sought.value, sought.next, actual.value, actual.next);
     }
     lookup_close(&fields);
     return matches;

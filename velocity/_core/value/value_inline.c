@@ -1,7 +1,7 @@
 /* value_inline.c: see value_inline.h. */
 #include "value/value_inline.h"
 
-#define MARK 1         /* the name of a marker's field */
+#define MARKER_NAME 1  /* the name of a marker's field */
 #define VARINT_MAX 5u  /* bytes */
 #define HEAD_WIDE 5u   /* bytes of a container's tag and size */
 #define HEAD_NARROW 2u
@@ -18,15 +18,15 @@ static bool add_varint(vel_buffer *out, uint32_t v) {
     return true;
 }
 
-/* What is copied from one form to the other. */
+/* The state of a conversion. */
 typedef struct {
     const vel_names *names;
     vel_buffer *out;
-    bool spells;  /* names are written out; else they get their numbers */
+    bool to_inline;  /* write names inline; otherwise write their numbers */
 } copy;
 
 static bool add_number(const copy *c, const vel_field *f) {
-    if (f->number || !f->name_size || *f->name == MARK || *f->name == '$') return false;
+    if (f->number || !f->name_size || *f->name == MARKER_NAME || *f->name == '$') return false;
     uint32_t number = names_find(c->names, f->name, f->name_size);
     return number && add_varint(c->out, number);
 }
@@ -34,7 +34,7 @@ static bool add_number(const copy *c, const vel_field *f) {
 static bool add_name(const copy *c, const vel_field *f) {
     uint32_t size = f->name_size;
     const uint8_t *name = f->number ? names_bytes(c->names, f->number, &size) : f->name;
-    if ((size && *name == MARK) || !add_varint(c->out, 0) || !add_varint(c->out, size) ||
+    if ((size && *name == MARKER_NAME) || !add_varint(c->out, 0) || !add_varint(c->out, size) ||
         buffer_reserve(c->out, size))
         return false;
     memcpy(c->out->data + c->out->size, name, size);
@@ -50,7 +50,7 @@ static bool add_fields(const copy *c, const uint8_t *p, const uint8_t *end, int 
     vel_status status = fields_begin(&it, p, (size_t)(end - p));
     if (status || !add_varint(c->out, it.left)) return false;
     while (!(status = fields_next(&it, &f)))
-        if (!(c->spells ? add_name : add_number)(c, &f) || !add_value(c, f.value, f.next, depth))
+        if (!(c->to_inline ? add_name : add_number)(c, &f) || !add_value(c, f.value, f.next, depth))
             return false;
     return status == VEL_END;
 }
@@ -84,7 +84,7 @@ bool container_end(bool list, size_t at, vel_buffer *out) {
     return true;
 }
 
-/* Add a list or an object, whose inside is [p, end). */
+/* Append a list or an object whose contents are [p, end). */
 static bool add_container(const copy *c, bool list, const uint8_t *p, const uint8_t *end,
                           int depth) {
     size_t at = c->out->size;
@@ -92,7 +92,7 @@ static bool add_container(const copy *c, bool list, const uint8_t *p, const uint
            container_end(list, at, c->out);
 }
 
-/* Requires: [p, end) is one value, as value_skip has it. */
+/* Requires: [p, end) is one value, as delimited by value_skip. */
 static bool add_value(const copy *c, const uint8_t *p, const uint8_t *end, int depth) {
     if (is_container(*p))
         return depth < VALUE_DEPTH_MAX &&

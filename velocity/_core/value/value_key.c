@@ -1,7 +1,7 @@
 /* value_key.c: see value_key.h. */
 #include "value/value_key.h"
 
-#define FIELDS_FEW 16u   /* fields of an object that are sorted without an allocation */
+#define STACK_FIELDS 16u  /* fields of an object that are sorted without an allocation */
 
 typedef struct {
     const vel_names *names;
@@ -9,13 +9,13 @@ typedef struct {
     vel_buffer *out;
 } writer;
 
-VEL_INLINE vel_status stack(writer *w, size_t more) {
+VEL_INLINE vel_status reserve(writer *w, size_t more) {
     if (vel_unlikely(w->limit - w->out->size < more)) return VEL_E_TOO_LARGE;
     return buffer_reserve(w->out, more);
 }
 
-/* Take over what was written behind out->size, into room that there was for it. */
-VEL_INLINE vel_status put_until(writer *w, const uint8_t *end) {
+/* Extend out->size over the bytes written into reserved capacity, up to `end`. */
+VEL_INLINE vel_status advance_to(writer *w, const uint8_t *end) {
     size_t size = (size_t)(end - w->out->data);
     if (vel_unlikely(size > w->limit)) return VEL_E_TOO_LARGE;
     w->out->size = size;
@@ -23,12 +23,12 @@ VEL_INLINE vel_status put_until(writer *w, const uint8_t *end) {
 }
 
 static vel_status put_byte(writer *w, uint8_t byte) {
-    vel_status status = stack(w, 1);
+    vel_status status = reserve(w, 1);
     if (!status) w->out->data[w->out->size++] = byte;
     return status;
 }
 
-/* The last `bytes` (1 to 8) of a number, the highest first. Requires: room for 8. */
+/* Store the low `bytes` (1 to 8) bytes of v, big-endian. Requires: space for 8 bytes. */
 VEL_INLINE uint8_t *store_big(uint8_t *p, uint64_t v, unsigned bytes) {
     store_u64(p, __builtin_bswap64(v << (64 - 8 * bytes)));
     return p + bytes;
@@ -40,9 +40,9 @@ static uint64_t ordered_double(double d) {
     return bits >> 63 ? ~bits : bits | (uint64_t)1 << 63;
 }
 
-/* x = 2 * floor + fraction never leaves 65 bits: its sign is floor's, the rest fits 64. Requires:
- * room for 9 bytes. */
-VEL_INLINE uint8_t *write_whole(uint8_t *p, int64_t floor, bool fraction) {
+/* x = 2 * floor + fraction fits in 65 bits: the sign of floor, and 64 more. Requires: space for 9
+ * bytes. */
+VEL_INLINE uint8_t *write_integer(uint8_t *p, int64_t floor, bool fraction) {
     uint64_t twice = (uint64_t)floor << 1 | fraction, size = floor < 0 ? ~twice : twice;
     unsigned n = (71u - (unsigned)__builtin_clzll(size | 1)) / 8;
     *p = (uint8_t)(floor < 0 ? KEY_NUMBER_NEGATIVE - n : KEY_NUMBER + n);
@@ -52,12 +52,12 @@ VEL_INLINE uint8_t *write_whole(uint8_t *p, int64_t floor, bool fraction) {
 static vel_status put_number(writer *w, int64_t floor, bool fraction, double d) {
     vel_status status = buffer_reserve(w->out, 17);
     if (status) return status;
-    uint8_t *p = write_whole(w->out->data + w->out->size, floor, fraction);
-    return put_until(w, fraction ? store_big(p, ordered_double(d), 8) : p);
+    uint8_t *p = write_integer(w->out->data + w->out->size, floor, fraction);
+    return advance_to(w, fraction ? store_big(p, ordered_double(d), 8) : p);
 }
 
 static vel_status put_wide(writer *w, uint8_t type, uint64_t payload) {
-    vel_status status = stack(w, 9);
+    vel_status status = reserve(w, 9);
     if (status) return status;
     uint8_t *p = w->out->data + w->out->size;
     *p = type;
@@ -93,7 +93,7 @@ VEL_INLINE bool has_escapes(const uint8_t *text, size_t size) {
 static vel_status put_escaped(writer *w, const uint8_t *text, size_t size) {
     size_t escapes = 0;
     for (size_t i = 0; i < size; i++) escapes += text[i] <= 1;
-    vel_status status = stack(w, size + escapes);
+    vel_status status = reserve(w, size + escapes);
     if (status) return status;
     uint8_t *p = w->out->data + w->out->size;
     for (size_t i = 0; i < size; i++) {
@@ -104,9 +104,9 @@ static vel_status put_escaped(writer *w, const uint8_t *text, size_t size) {
     return VEL_OK;
 }
 
-/* The type, the text escaped, and the 00 at its end. */
+/* Append the type byte, the escaped text and the terminating 00. */
 static vel_status put_text(writer *w, uint8_t type, const uint8_t *text, size_t size) {
-    vel_status status = stack(w, size + 2);
+    vel_status status = reserve(w, size + 2);
     if (status) return status;
     uint8_t *p = w->out->data + w->out->size;
     *p++ = type;
@@ -123,10 +123,10 @@ static vel_status put_text(writer *w, uint8_t type, const uint8_t *text, size_t 
 
 static vel_status put_other(writer *w, const uint8_t *p, const uint8_t *end, int depth);
 
-#define FEW_TEXT 16u  /* bytes of a short string: two words */
-#define FEW_SIZE (FEW_TEXT + 2)
+#define SHORT_TEXT 16u  /* bytes of a short string: two words */
+#define SHORT_KEY_SIZE (SHORT_TEXT + 2)
 
-/* Copy up to FEW_TEXT bytes; returns whether none of them has to be escaped. */
+/* Copy up to SHORT_TEXT bytes; returns whether none of them has to be escaped. */
 VEL_INLINE bool copy_plain(uint8_t *to, const uint8_t *text, size_t size) {
     if (size >= 8) {
         uint64_t first = load_u64(text), last = load_u64(text + size - 8);
@@ -145,45 +145,45 @@ VEL_INLINE bool copy_plain(uint8_t *to, const uint8_t *text, size_t size) {
     return plain;
 }
 
-/* The keys of most values: short strings, whole numbers, times, missing ones. Returns the byte
- * behind it; NULL: put_other has it. Requires: room for FEW_SIZE bytes. */
-VEL_INLINE uint8_t *write_few(uint8_t *to, const uint8_t *p, const uint8_t *end) {
+/* Fast path for short strings, integers, times and missing values. Returns the byte after the key,
+ * or NULL if the value needs put_other. Requires: space for SHORT_KEY_SIZE bytes. */
+VEL_INLINE uint8_t *write_common(uint8_t *to, const uint8_t *p, const uint8_t *end) {
     if (vel_unlikely(!p)) {
         *to = KEY_NULL;
         return to + 1;
     }
-    int64_t whole;
+    int64_t integer;
     if (*p >= TAG_FIXINT) {
-        whole = *p - FIXINT_ZERO;
+        integer = *p - FIXINT_ZERO;
     } else if (*p >= TAG_SHORT) {
         size_t size = (size_t)(end - p - 1);
-        if (vel_unlikely(size > FEW_TEXT || !copy_plain(to + 1, p + 1, size))) return NULL;
+        if (vel_unlikely(size > SHORT_TEXT || !copy_plain(to + 1, p + 1, size))) return NULL;
         *to = KEY_STRING;
         to[size + 1] = 0;
         return to + size + 2;
     } else if (*p == TAG_I64) {
-        whole = load_i64(p + 1);
+        integer = load_i64(p + 1);
     } else if (*p == TAG_I32) {
-        whole = load_i32(p + 1);
+        integer = load_i32(p + 1);
     } else if (*p == TAG_I16) {
-        whole = load_i16(p + 1);
+        integer = load_i16(p + 1);
     } else if (*p == TAG_I8) {
-        whole = (int8_t)p[1];
+        integer = (int8_t)p[1];
     } else if (*p == TAG_TIME || *p == TAG_TIME_TZ) {
         *to = KEY_TIME;
         return store_big(to + 1, load_u64(p + 1) ^ (uint64_t)1 << 63, 8);
     } else {
         return NULL;
     }
-    return write_whole(to, whole, false);
+    return write_integer(to, integer, false);
 }
 
-/* A value that value_skip has found to be one; NULL: missing. */
+/* Requires: value_skip accepted the value, or p is NULL (missing). */
 VEL_INLINE vel_status put_value(writer *w, const uint8_t *p, const uint8_t *end, int depth) {
-    vel_status status = buffer_reserve(w->out, FEW_SIZE);
+    vel_status status = buffer_reserve(w->out, SHORT_KEY_SIZE);
     if (vel_unlikely(status)) return status;
-    const uint8_t *to = write_few(w->out->data + w->out->size, p, end);
-    return vel_likely(to) ? put_until(w, to) : put_other(w, p, end, depth);
+    const uint8_t *to = write_common(w->out->data + w->out->size, p, end);
+    return vel_likely(to) ? advance_to(w, to) : put_other(w, p, end, depth);
 }
 
 static vel_status put_list(writer *w, const uint8_t *p, const uint8_t *end, int depth) {
@@ -199,7 +199,7 @@ static vel_status put_list(writer *w, const uint8_t *p, const uint8_t *end, int 
     return status ? status : put_byte(w, 0);
 }
 
-/* A field whose name is bytes, numbered or not. */
+/* Compare fields by name. Requires: `name` is set, even for numbered fields. */
 static int compare_fields(const void *a, const void *b) {
     const vel_field *f = a, *g = b;
     size_t shorter = f->name_size < g->name_size ? f->name_size : g->name_size;
@@ -207,7 +207,7 @@ static int compare_fields(const void *a, const void *b) {
     return order ? order : (f->name_size > g->name_size) - (f->name_size < g->name_size);
 }
 
-/* Objects are equal whatever the order of their fields: names give one order. */
+/* Read the fields sorted by name, so that equal objects have equal keys in any field order. */
 static vel_status read_sorted(const writer *w, vel_fields *it, vel_field *fields, uint32_t count) {
     bool sorted = true;
     for (uint32_t i = 0; i < count; i++) {
@@ -234,15 +234,15 @@ static vel_status put_fields(writer *w, const vel_field *fields, uint32_t count,
 
 static vel_status put_object(writer *w, const uint8_t *p, const uint8_t *end, int depth) {
     vel_fields it;
-    vel_field few[FIELDS_FEW], *fields = few;
+    vel_field on_stack[STACK_FIELDS], *fields = on_stack;
     if (fields_begin(&it, p, (size_t)(end - p)) != VEL_OK || it.left > (size_t)(end - p))
         return VEL_E_CORRUPT;
     uint32_t count = it.left;
     if (w->limit - w->out->size < (size_t)count * 3) return VEL_E_TOO_LARGE;  /* before sorting */
-    if (count > FIELDS_FEW && !(fields = malloc(count * sizeof *fields))) return VEL_E_NOMEM;
+    if (count > STACK_FIELDS && !(fields = malloc(count * sizeof *fields))) return VEL_E_NOMEM;
     vel_status status = read_sorted(w, &it, fields, count);
     if (!status) status = put_fields(w, fields, count, depth);
-    if (fields != few) free(fields);
+    if (fields != on_stack) free(fields);
     return status;
 }
 
@@ -278,7 +278,7 @@ static vel_status put_other(writer *w, const uint8_t *p, const uint8_t *end, int
     }
 }
 
-/* Begin after *out as it is; on failure it is that again. */
+/* Append to *out, and restore its size on failure. */
 #define WRITE_OR_RESTORE(w, call)                                                                  \
     size_t start = (w).out->size;                                                                  \
     vel_status status = start <= (w).limit ? (call) : VEL_E_TOO_LARGE;                             \
@@ -292,12 +292,12 @@ static __attribute__((noinline)) vel_status any_key(const uint8_t *value, const 
     WRITE_OR_RESTORE(w, put_value(&w, value, end, 0));
 }
 
-/* Most keys are written without a call, so that nothing has to be put aside. */
+/* Most keys are written without a function call, which avoids saving registers. */
 vel_status value_key(const uint8_t *value, const uint8_t *end, const vel_names *names,
                      size_t limit, vel_buffer *out) {
-    if (vel_unlikely(out->capacity - out->size < FEW_SIZE))
+    if (vel_unlikely(out->capacity - out->size < SHORT_KEY_SIZE))
         return any_key(value, end, names, limit, out);
-    const uint8_t *to = write_few(out->data + out->size, value, end);
+    const uint8_t *to = write_common(out->data + out->size, value, end);
     if (vel_unlikely(!to || (size_t)(to - out->data) > limit))
         return any_key(value, end, names, limit, out);
     out->size = (size_t)(to - out->data);

@@ -1,9 +1,9 @@
-/* value_key.h: turns values into bytes that memcmp puts in order. Indexes, sorts and groups use
- * these keys.
+/* value_key.h: encodes values as keys whose memcmp order is the value order. Indexes, sorts and
+ * groups use these keys.
  *
  * The order of types is: null and missing, numbers, strings, objects, lists, bytes, bools, times.
- * Two values have the same key exactly when value_equal calls them equal. No key is the beginning
- * of another, so keys can be put one behind the other.
+ * Two values have the same key exactly when value_equal is true. No key is a prefix of another, so
+ * keys can be concatenated.
  *
  *   null, missing   10
  *   NaN             18
@@ -24,8 +24,8 @@
  * when it is negative, else with the sign bit set. A key begins with 10..70, and with 8F..EF when
  * all its bytes are inverted (descending): never with 00 or FF.
  *
- * Runs have such keys on disk (runs/run.h): a change of the format takes another KEY_FORMAT, and
- * indexes are then built anew. Thread-safe: no state.
+ * Sorted runs (SSTables, runs/run.h) store these keys on disk. A format change requires a new
+ * KEY_FORMAT, which causes indexes to be rebuilt. Thread-safe: no state.
  */
 #ifndef VEL_VALUE_KEY_H
 #define VEL_VALUE_KEY_H
@@ -42,13 +42,13 @@ enum {
     KEY_LIST = 0x58, KEY_BYTES = 0x60, KEY_FALSE = 0x68, KEY_TRUE = 0x69, KEY_TIME = 0x70
 };
 
-/* Append the key of one value to *out. value_skip has accepted the value before; NULL: it is
- * missing. limit: out->size may not exceed it. names: those of the value's body. Returns VEL_OK,
- * VEL_E_TOO_LARGE above the limit, VEL_E_CORRUPT or VEL_E_NOMEM. After a failure out->size is as it
- * was. */
+/* Append the key of one value to *out. `value` must have been accepted by value_skip, or be NULL
+ * for a missing value. `names` is the dictionary of the value's body. Returns VEL_OK,
+ * VEL_E_TOO_LARGE if out->size would exceed `limit`, VEL_E_CORRUPT or VEL_E_NOMEM. On failure
+ * out->size is unchanged. */
 vel_status value_key(const uint8_t *value, const uint8_t *end, const vel_names *names,
                      size_t limit, vel_buffer *out);
-/* The same for values that are not encoded. Limit and errors are as above. */
+/* Like value_key, for values that are not encoded. */
 vel_status value_key_int(int64_t value, size_t limit, vel_buffer *out);
 vel_status value_key_float(double value, size_t limit, vel_buffer *out);
 /* For a string or bytes. type: KEY_STRING or KEY_BYTES. */

@@ -33,7 +33,7 @@ static vel_status lookup_fill(vel_lookup *l, vel_fields *it) {
         uint32_t offset = (uint32_t)(it->at - l->body);
         vel_status status = fields_next(it, &f);
         if (status != VEL_OK) return status == VEL_END ? VEL_OK : status;
-        /* Only the first of two: one name a million times would make one run of a million slots. */
+        /* Insert only the first of duplicate names, or they would form one long probe chain. */
         if (lookup_find_many(l, &f, &found) >= 0) continue;
         uint32_t at = lookup_hash(l, &f) & l->mask;
         while (l->slots[at]) at = (at + 1) & l->mask;
@@ -57,7 +57,7 @@ vel_status lookup_open(vel_lookup *l, const uint8_t *body, size_t size) {
     if (!l->slots) return VEL_OK;
     l->offsets = l->slots + slots;
     l->mask = (uint32_t)slots - 1;
-    /* Addresses differ from run to run: inline names cannot be chosen to collide. */
+    /* The address differs per process, so inline names cannot be chosen to collide. */
     l->seed = (uint64_t)(uintptr_t)l->slots * 0x9E3779B97F4A7C15u;
     return lookup_fill(l, &l->rest);
 }

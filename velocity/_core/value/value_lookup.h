@@ -2,15 +2,15 @@
  *
  * Most bodies have few fields. These are scanned, and each field is read once. Larger bodies get a
  * temporary hash table, so that the time to compare or merge documents with thousands of fields
- * stays linear. Without memory for the table they are scanned, too, which is slow but right. Not
- * thread-safe: a lookup belongs to one call.
+ * stays linear. If the table cannot be allocated they are scanned as well, which is slow but
+ * correct. Not thread-safe: a lookup belongs to one call.
  */
 #ifndef VEL_VALUE_LOOKUP_H
 #define VEL_VALUE_LOOKUP_H
 
 #include "value/value.h"
 
-#define LOOKUP_SCAN_MAX 16u  /* up to so many fields are scanned, not hashed */
+#define LOOKUP_SCAN_MAX 16u  /* up to this many fields are scanned, not hashed */
 
 typedef struct {
     const uint8_t *body, *end;
@@ -24,8 +24,8 @@ typedef struct {
     uint64_t seed;
 } vel_lookup;
 
-/* Returns VEL_OK or VEL_E_CORRUPT. Call lookup_close in both cases. The body must stay until then.
- */
+/* Returns VEL_OK or VEL_E_CORRUPT. Call lookup_close in both cases; the body must remain valid
+ * until then. */
 vel_status lookup_open(vel_lookup *l, const uint8_t *body, size_t size);
 void lookup_close(vel_lookup *l);
 

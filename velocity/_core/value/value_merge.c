@@ -1,16 +1,17 @@
-/* value_merge.c: body_merge, the update of a document without decoding it. See value.h. */
+/* value_merge.c: body_merge, which updates a document without decoding it. See value.h. */
 #include "value/value_lookup.h"
 
 typedef struct {
     vel_lookup changes;
-    uint8_t *used;                    /* a bit per field of changes: it replaced one of base */
+    uint8_t *used;                    /* a bit per change, set if it replaced a field of base */
     uint8_t used_few[LOOKUP_SCAN_MAX / 8];
-    uint32_t replaced;                /* how many */
-    vel_field coming;                 /* the change behind the one found last, for fields come in */
-    uint32_t position;                /* one order, nearly always; its position; number 0: none */
-    vel_fields ahead;                 /* those behind it */
-    uint64_t numbers;                 /* of changes' names: a bit for each, modulo 64 */
-    vel_buffer *out;                  /* has room for everything: sizes only add up */
+    uint32_t replaced;                /* bits set in `used` */
+    vel_field predicted;              /* the next change, since both bodies usually have the same
+                                       * field order; number 0: none */
+    uint32_t position;                /* index of `predicted` in changes */
+    vel_fields rest;                  /* the changes after `predicted` */
+    uint64_t numbers;                 /* a bit for each name number in changes, modulo 64 */
+    vel_buffer *out;                  /* has capacity for both inputs, which bounds the result */
 } merge;
 
 VEL_INLINE void emit(merge *m, const uint8_t *from, const uint8_t *to) {
@@ -19,28 +20,28 @@ VEL_INLINE void emit(merge *m, const uint8_t *from, const uint8_t *to) {
     m->out->size += (size_t)(to - from);
 }
 
-VEL_INLINE void look_ahead(merge *m) {
-    if (fields_next(&m->ahead, &m->coming) != VEL_OK) m->coming.number = 0;
+VEL_INLINE void predict_next(merge *m) {
+    if (fields_next(&m->rest, &m->predicted) != VEL_OK) m->predicted.number = 0;
 }
 
 static vel_status read_numbers(merge *m, const uint8_t *changes, size_t size) {
     m->numbers = m->position = 0;
-    if (fields_begin(&m->ahead, changes, size) != VEL_OK) return VEL_E_CORRUPT;
-    const uint8_t *p = m->ahead.at, *value;
-    for (uint32_t left = m->ahead.left, number; left; left--) {
-        if (!(p = field_skim(p, m->ahead.end, &number, &value))) return VEL_E_CORRUPT;
+    if (fields_begin(&m->rest, changes, size) != VEL_OK) return VEL_E_CORRUPT;
+    const uint8_t *p = m->rest.at, *value;
+    for (uint32_t left = m->rest.left, number; left; left--) {
+        if (!(p = field_skim(p, m->rest.end, &number, &value))) return VEL_E_CORRUPT;
         m->numbers |= (uint64_t)1 << (number & 63);
     }
-    look_ahead(m);
+    predict_next(m);
     return p == changes + size ? VEL_OK : VEL_E_CORRUPT;
 }
 
-/* The change of the field of base at p: its position, or -1. */
+/* Find the change for the field of base at p. Returns its position, or -1. */
 VEL_INLINE int64_t find_change(merge *m, uint32_t number, const uint8_t *p, const uint8_t *end,
                                vel_field *change) {
-    if (vel_likely(number && number == m->coming.number)) {
-        *change = m->coming;
-        look_ahead(m);
+    if (vel_likely(number && number == m->predicted.number)) {
+        *change = m->predicted;
+        predict_next(m);
         return m->position++;
     }
     vel_field f;
@@ -48,14 +49,15 @@ VEL_INLINE int64_t find_change(merge *m, uint32_t number, const uint8_t *p, cons
     return lookup_find(&m->changes, &f, change);
 }
 
-/* Base in its order, each field from changes where it is there. Runs of kept fields go as one, and
- * so do runs of changes; nothing is looked at behind the last that changes. */
+/* Emit the fields of base in order, replacing those that have a change. Consecutive retained fields
+ * are copied at once, as are consecutive changes. Fields after the last replaced one are not
+ * parsed. */
 static vel_status merge_base(merge *m, const uint8_t *base, size_t size) {
     vel_fields it;
     vel_field change;
     if (fields_begin(&it, base, size) != VEL_OK) return VEL_E_CORRUPT;
-    const uint8_t *kept = it.at, *p = it.at, *next, *value;
-    const uint8_t *run = NULL, *run_end = NULL;  /* of changes, to go before what is kept */
+    const uint8_t *retained = it.at, *p = it.at, *next, *value;
+    const uint8_t *span = NULL, *span_end = NULL;  /* pending changes, emitted before `retained` */
     for (; it.left && m->replaced < m->changes.count; it.left--, p = next) {
         uint32_t number;
         next = field_skim(p, it.end, &number, &value);
@@ -68,17 +70,17 @@ static vel_status merge_base(merge *m, const uint8_t *base, size_t size) {
         m->used[position >> 3] |= bit;
         m->replaced++;
         const uint8_t *from = change.value - (value - p);  /* one name has one encoding */
-        if (from != run_end || kept != p) {
-            emit(m, run, run_end);
-            emit(m, kept, p);
-            run = from;
+        if (from != span_end || retained != p) {
+            emit(m, span, span_end);
+            emit(m, retained, p);
+            span = from;
         }
-        run_end = change.next;
-        kept = next;
+        span_end = change.next;
+        retained = next;
     }
     if (!it.left && p != it.end) return VEL_E_CORRUPT;
-    emit(m, run, run_end);
-    emit(m, kept, it.end);
+    emit(m, span, span_end);
+    emit(m, retained, it.end);
     return VEL_OK;
 }
 
@@ -94,7 +96,8 @@ static vel_status merge_new(merge *m, const uint8_t *changes, size_t size) {
     }
 }
 
-/* The count of fields is known only at the end; its varint is nearly always of the size guessed. */
+/* The field count is known only at the end; the guessed size of its varint is nearly always
+ * right. */
 static vel_status merge_write(merge *m, const uint8_t *base, size_t base_size,
                               const uint8_t *changes, size_t changes_size, uint32_t count) {
     uint8_t varint[5];

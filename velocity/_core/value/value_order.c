@@ -1,7 +1,7 @@
 /* value_order.c: see value_order.h. */
 #include "value/value_order.h"
 
-#define FIELDS_FEW 16u  /* fields of an object that are put in order on the stack */
+#define STACK_FIELDS 16u  /* fields of an object that are sorted on the stack */
 
 static int values_order(const vel_names *names, const uint8_t *a, const uint8_t *a_end,
                         const uint8_t *b, const uint8_t *b_end, int depth);
@@ -41,15 +41,15 @@ static int named_order(const void *a, const void *b) {
     return bytes_order(x->name, x->name_size, y->name, y->name_size);
 }
 
-/* The fields of an object in the order of their names. When there is no memory to sort them, each
- * is looked for: slow, but right. */
+/* Iterates over the fields of an object in name order. If there is no memory to sort them, each
+ * step scans for the next name, which is slow but correct. */
 typedef struct {
     const vel_names *names;
     const value_parts *object;
     uint32_t count, at;
-    named last;            /* when they are looked for */
-    named *fields;         /* NULL: they are */
-    named few[FIELDS_FEW];
+    named last;            /* the previous result, when scanning */
+    named *fields;         /* sorted; NULL when scanning */
+    named on_stack[STACK_FIELDS];
 } ordered_fields;
 
 static bool named_next(const vel_names *names, vel_fields *it, named *out) {
@@ -73,7 +73,7 @@ static bool ordered_open(ordered_fields *o, const vel_names *names, const value_
     if (fields_begin(&it, object->data, object->size) != VEL_OK) return false;
     o->count = it.left;
     if (o->count > object->size) return false;
-    o->fields = o->count <= FIELDS_FEW ? o->few : malloc(o->count * sizeof *o->fields);
+    o->fields = o->count <= STACK_FIELDS ? o->on_stack : malloc(o->count * sizeof *o->fields);
     if (!o->fields) return true;
     for (uint32_t i = 0; i < o->count; i++)
         if (!named_next(names, &it, &o->fields[i])) return false;
@@ -82,7 +82,7 @@ static bool ordered_open(ordered_fields *o, const vel_names *names, const value_
 }
 
 static void ordered_close(ordered_fields *o) {
-    if (o->fields != o->few) free(o->fields);
+    if (o->fields != o->on_stack) free(o->fields);
 }
 
 /* The next field; NULL after the last. */

@@ -1,4 +1,4 @@
-/* value_order.h: compares encoded values. All values have one order:
+/* value_order.h: compares encoded values. The total order is:
  *
  *   null < numbers < strings < objects < arrays < bytes < bools < times
  *
@@ -7,7 +7,7 @@
  * element by element, and a shorter one comes first. Objects are compared field by field, first the
  * name, then the value; the fields are taken in the order of their names' bytes, and an object with
  * fewer fields comes first. Times are compared by instant. Values are equal here exactly when
- * value_equal calls them equal.
+ * value_equal is true.
  *
  * Thread-safe: it only reads the memory it is given.
  */
@@ -17,7 +17,7 @@
 #include "value/names.h"
 #include "value/value_parts.h"
 
-/* The types in their order. Comparison operators compare only values of one type. */
+/* The types, in sort order. Comparison operators match only values of the same class. */
 typedef enum { CLASS_NULL, CLASS_NUMBER, CLASS_STRING, CLASS_OBJECT, CLASS_LIST, CLASS_BYTES,
                CLASS_BOOL, CLASS_TIME } value_class;
 
@@ -31,7 +31,7 @@ VEL_INLINE value_class value_class_of(value_kind kind) {
 }
 
 /* Returns less than 0, 0 or more than 0. Both values come from bodies with these names. Malformed
- * values are safe to compare, but have no order. */
+ * values are safe to compare, but their order is unspecified. */
 int value_order(const vel_names *names, const uint8_t *a, const uint8_t *a_end, const uint8_t *b,
                 const uint8_t *b_end);
 

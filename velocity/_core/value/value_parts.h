@@ -1,4 +1,4 @@
-/* value_parts.h: takes one encoded value apart, for code that compares values without Python.
+/* value_parts.h: unpacks one encoded value, for code that compares values without Python.
  *
  * Thread-safe: no state.
  */
@@ -10,12 +10,12 @@
 typedef enum { KIND_NULL, KIND_BOOL, KIND_INT, KIND_FLOAT, KIND_TIME, KIND_BYTES, KIND_STRING,
                KIND_LIST, KIND_OBJECT } value_kind;
 
-/* The parts of a value. Its bytes are all there: value_skip has accepted it. */
+/* An unpacked value. parts_read requires that value_skip has accepted the value. */
 typedef struct {
     value_kind kind;
     int64_t number;        /* bool, int, time (UTC) */
     double real;
-    const uint8_t *data;   /* of bytes, string, list, object: what comes after the size */
+    const uint8_t *data;   /* bytes, string, list, object: the payload after the size */
     size_t size;
 } value_parts;
 
@@ -51,7 +51,7 @@ VEL_INLINE value_parts parts_read(const uint8_t *p) {
 /* Compare an int and a float exactly: -1, 0 or 1. NaN comes before all numbers. */
 VEL_INLINE int int_order_float(int64_t i, double f) {
     if (f != f) return 1;
-    /* Both bounds are exact doubles. Between them the conversion only cuts off the fraction. */
+    /* Both bounds are exact doubles. Between them the conversion only truncates the fraction. */
     if (f >= 9223372036854775808.0) return -1;
     if (f < -9223372036854775808.0) return 1;
     int64_t whole = (int64_t)f;
