@@ -6,20 +6,20 @@
 uint32_t gil_waiters;
 
 static pthread_mutex_t lock;   /* guards `turns` */
-static pthread_cond_t turned;
+static pthread_cond_t handed_off;
 static uint32_t waiting;       /* atomic: threads in gil_wait_turn */
 
-static void begin(void) {
+static void reset(void) {
     gil_waiters = waiting = 0;
     mutex_begin(&lock);
-    cond_init(&turned);
+    cond_init(&handed_off);
 }
 
-/* A fork has none of the threads that wanted it or waited. */
+/* The state is reset in a forked child, which has none of the waiting threads. */
 void gil_init(void) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    if (pthread_once(&once, begin)) return;
-    pthread_atfork(NULL, NULL, begin);
+    if (pthread_once(&once, reset)) return;
+    pthread_atfork(NULL, NULL, reset);
 }
 
 #ifdef VEL_FREE_THREADED
@@ -31,17 +31,17 @@ void gil_block_calls(void) { __atomic_fetch_add(&gil_waiters, 1, __ATOMIC_SEQ_CS
 void gil_unblock_calls(void) {
     pthread_mutex_lock(&lock);
     __atomic_fetch_sub(&gil_waiters, 1, __ATOMIC_SEQ_CST);
-    pthread_cond_broadcast(&turned);
+    pthread_cond_broadcast(&handed_off);
     pthread_mutex_unlock(&lock);
 }
 
 void gil_wait_turn(void) {
     pthread_mutex_lock(&lock);
-    while (atomic_get_seq(&gil_waiters)) pthread_cond_wait(&turned, &lock);
+    while (atomic_get_seq(&gil_waiters)) pthread_cond_wait(&handed_off, &lock);
     pthread_mutex_unlock(&lock);
 }
 #else
-static uint64_t turns;  /* how often one got it while others waited for that */
+static uint64_t handoffs;  /* acquisitions by a waiter while a thread was in gil_wait_turn */
 
 void gil_request(void) { __atomic_fetch_add(&gil_waiters, 1, __ATOMIC_SEQ_CST); }
 
@@ -49,8 +49,8 @@ void gil_acquired(void) {
     __atomic_fetch_sub(&gil_waiters, 1, __ATOMIC_SEQ_CST);
     if (!atomic_get_seq(&waiting)) return;
     pthread_mutex_lock(&lock);
-    turns++;
-    pthread_cond_broadcast(&turned);
+    handoffs++;
+    pthread_cond_broadcast(&handed_off);
     pthread_mutex_unlock(&lock);
 }
 
@@ -60,10 +60,10 @@ void gil_unblock_calls(void) {}
 void gil_wait_turn(void) {
     int64_t left = WAIT_NS, end = clock_monotonic_ns() + left;
     pthread_mutex_lock(&lock);
-    uint64_t before = turns;
+    uint64_t before = handoffs;
     __atomic_fetch_add(&waiting, 1, __ATOMIC_SEQ_CST);
-    while (turns == before && atomic_get_seq(&gil_waiters) && left > 0) {
-        cond_wait_ns(&turned, &lock, left);
+    while (handoffs == before && atomic_get_seq(&gil_waiters) && left > 0) {
+        cond_wait_ns(&handed_off, &lock, left);
         left = end - clock_monotonic_ns();
     }
     __atomic_fetch_sub(&waiting, 1, __ATOMIC_SEQ_CST);

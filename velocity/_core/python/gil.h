@@ -1,7 +1,7 @@
-/* gil.h: lets a thread that comes back from a wait have the GIL at once.
+/* gil.h: hands the GIL promptly to a thread that returns from a wait.
  *
- * Python hands the GIL over to such a thread only after 5 ms, unless its holder lets go of it. So
- * the thread announces that it wants the GIL, and calls that keep the GIL check for such threads.
+ * CPython forces a switch to such a thread only after 5 ms, unless the holder releases the GIL. So
+ * the thread registers as a waiter, and calls that keep the GIL check for waiters and yield.
  *
  * Threads: any.
  */
@@ -10,17 +10,17 @@
 
 #include "base/base.h"
 
-extern uint32_t gil_waiters;  /* atomic: threads that have said so and not got it yet */
+extern uint32_t gil_waiters;  /* atomic: threads between gil_request and gil_acquired */
 
-/* Once, before the others. */
+/* Call once, before any other function here. */
 void gil_init(void);
-/* Say that the thread is about to take the GIL, and then that it has it. */
+/* Call these immediately before and after acquiring the GIL. */
 void gil_request(void);
 void gil_acquired(void);
-/* Wait until somebody who wanted the GIL has got it, at most a millisecond. Without the GIL. */
+/* Wait until a waiter has acquired the GIL, for at most a millisecond. Call it without the GIL. */
 void gil_wait_turn(void);
-/* Free-threaded builds only: make gil_wait_turn block between these two, which keeps new calls out
- * as holding the GIL does elsewhere. */
+/* Free-threaded builds only: gil_wait_turn blocks between these two calls. This excludes new calls,
+ * as holding the GIL does on other builds. */
 void gil_block_calls(void);
 void gil_unblock_calls(void);
 

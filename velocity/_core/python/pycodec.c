@@ -10,28 +10,28 @@
 #define ALLOWED "None, bool, int (64-bit signed), float, str, bytes, aware datetime, list, tuple " \
                 "and dict with str keys; `default` makes others into these"
 
-/* Room that is made for one field at once: number and tag and the widest fixed payload. */
+/* Bytes reserved at once for a field: its number, its tag and the widest fixed payload. */
 #define FIELD_RESERVE 32
 
 static PyObject *schema_error;
 static PyObject *mapping_type;  /* collections.abc.Mapping */
 
-/* A container being encoded, on the C stack: the path for error texts. */
+/* A container being encoded. The frames, on the C stack, form the path for error messages. */
 typedef struct frame {
     struct frame *up;
     PyObject *key;     /* of the value being encoded; NULL in a list */
-    Py_ssize_t index;  /* likewise, in a list */
+    Py_ssize_t index;  /* of the value being encoded, in a list */
 } frame;
 
 typedef struct {
-    uint8_t *p, *end;    /* where to write, and where the buffer's allocation ends */
+    uint8_t *p, *end;    /* the write position, and the end of the buffer's capacity */
     vel_buffer *out;
     vel_names *names;
     frame *top;
-    size_t start;        /* of the body in out, bytes */
-    uint32_t last;       /* number written last */
+    size_t start;        /* byte offset of the body in `out` */
+    uint32_t last;       /* the name number written last */
     int depth;
-    bool ran_python;     /* other code may have changed a dict while it was walked */
+    bool ran_python;     /* other code may have changed a dict during iteration */
 } encoder;
 
 static int encode_value(encoder *e, PyObject *value);
@@ -53,7 +53,7 @@ int pycodec_init(PyObject *error) {
 
 /* ---- errors ---- */
 
-/* `a.b[3]`, and '' for a name without characters; new reference. */
+/* Format the path as `a.b[3]`, with '' for an empty name. Returns a new reference. */
 static PyObject *path_text(const frame *f) {
     if (!f) return PyUnicode_FromString("");
     PyObject *up = path_text(f->up), *text = NULL;
@@ -69,8 +69,8 @@ static PyObject *path_text(const frame *f) {
     return text;
 }
 
-/* Raise SchemaError: the path, then what is wrong. Returns -1. */
-static int refuse(const encoder *e, const char *format, ...) {
+/* Raise SchemaError with the message prefixed by the path. Returns -1. */
+static int reject(const encoder *e, const char *format, ...) {
     va_list args;
     va_start(args, format);
     PyObject *what = PyUnicode_FromFormatV(format, args);
@@ -86,21 +86,21 @@ static int refuse(const encoder *e, const char *format, ...) {
     return -1;
 }
 
-static int refuse_type(const encoder *e, PyObject *value) {
-    if (pytime_is_missing(value)) return refuse(e, "%S stands for no value: store None", value);
+static int reject_type(const encoder *e, PyObject *value) {
+    if (pytime_is_missing(value)) return reject(e, "%S stands for no value: store None", value);
     if (pytime_check(value))
-        return refuse(e, "a datetime must say its time zone: add one, such as timezone.utc");
-    return refuse(e, "a value of type '%.100s' cannot be stored; allowed are " ALLOWED,
+        return reject(e, "a datetime must say its time zone: add one, such as timezone.utc");
+    return reject(e, "a value of type '%.100s' cannot be stored; allowed are " ALLOWED,
                   Py_TYPE(value)->tp_name);
 }
 
 /* ---- writing ---- */
 
-static int make_room(encoder *e, size_t more) {
+static int grow(encoder *e, size_t more) {
     vel_buffer *out = e->out;
     out->size = (size_t)(e->p - out->data);
     if (out->size - e->start > BODY_SIZE_MAX || more > BODY_SIZE_MAX + FIELD_RESERVE)
-        return refuse(&(encoder){0}, "a document may take at most %u bytes, and this takes more",
+        return reject(&(encoder){0}, "a document may take at most %u bytes, and this takes more",
                       BODY_SIZE_MAX);
     if (buffer_reserve(out, more) != VEL_OK) {
         PyErr_NoMemory();
@@ -111,23 +111,23 @@ static int make_room(encoder *e, size_t more) {
     return 0;
 }
 
-VEL_INLINE int need(encoder *e, size_t more) {
-    return vel_likely((size_t)(e->end - e->p) >= more) ? 0 : make_room(e, more);
+VEL_INLINE int ensure(encoder *e, size_t more) {
+    return vel_likely((size_t)(e->end - e->p) >= more) ? 0 : grow(e, more);
 }
 
 static int encode_int(encoder *e, PyObject *value) {
     int overflow;
     int64_t v = PyLong_AsLongLongAndOverflow(value, &overflow);
     if (overflow)
-        return refuse(e, "an int must be from -2**63 to 2**63-1; store a larger one as a str");
+        return reject(e, "an int must be from -2**63 to 2**63-1; store a larger one as a str");
     if (v == -1 && PyErr_Occurred()) return -1;
     e->p = int_write(e->p, v);
     return 0;
 }
 
-/* Tag and size of bytes or a string, then room for it. */
+/* Write the tag and size of bytes or a string, and reserve space for the contents. */
 static int begin_sized(encoder *e, size_t size, uint8_t tag8, uint8_t tag32) {
-    if (vel_unlikely(need(e, size + FIELD_RESERVE) < 0)) return -1;
+    if (vel_unlikely(ensure(e, size + FIELD_RESERVE) < 0)) return -1;
     if (size <= 255) {
         *e->p++ = tag8;
         *e->p++ = (uint8_t)size;
@@ -146,7 +146,7 @@ static int encode_bytes(encoder *e, const void *data, size_t size, uint8_t tag8,
     return 0;
 }
 
-/* Not PyUnicode_AsUTF8: that would keep a second copy of the text in the caller's str. */
+/* Avoids PyUnicode_AsUTF8, which would cache a second copy of the text in the caller's str. */
 static int encode_wide_text(encoder *e, PyObject *value) {
     int kind = PyUnicode_KIND(value);
     const void *data = PyUnicode_DATA(value);
@@ -155,7 +155,7 @@ static int encode_wide_text(encoder *e, PyObject *value) {
     for (Py_ssize_t i = 0; i < length; i++) {
         uint32_t c = PyUnicode_READ(kind, data, i);
         if (c >= 0xD800 && c <= 0xDFFF)
-            return refuse(e, "a str must be valid Unicode; it has a lone surrogate at position %zd",
+            return reject(e, "a str must be valid Unicode; it has a lone surrogate at position %zd",
                           i);
         size += 1u + (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
     }
@@ -176,7 +176,7 @@ VEL_INLINE int encode_text(encoder *e, PyObject *value) {
     size_t size = (size_t)PyUnicode_GET_LENGTH(value);
     if (vel_unlikely(size > SHORT_SIZE_MAX))
         return encode_bytes(e, PyUnicode_DATA(value), size, TAG_ASCII8, TAG_ASCII32);
-    if (vel_unlikely(need(e, 1 + SHORT_SIZE_MAX) < 0)) return -1;
+    if (vel_unlikely(ensure(e, 1 + SHORT_SIZE_MAX) < 0)) return -1;
     e->p = short_text_write(e->p, value, size);
     return 0;
 }
@@ -185,7 +185,7 @@ static int encode_time(encoder *e, PyObject *value) {
     int64_t utc, east;
     int aware = pytime_read(value, &utc, &east, &e->ran_python);
     if (aware < 0) return -1;
-    if (!aware) return refuse_type(e, value);
+    if (!aware) return reject_type(e, value);
     *e->p++ = east ? TAG_TIME_TZ : TAG_TIME;
     store_i64(e->p, utc);
     e->p += 8;
@@ -198,8 +198,8 @@ static int encode_time(encoder *e, PyObject *value) {
 
 /* ---- containers ---- */
 
-/* The size of what is inside stands in one byte until it is known to need four. `inside` is the
- * offset of the first byte inside from the buffer's. */
+/* Write a container's size, widening it from one byte to four if necessary. `inside` is the buffer
+ * offset of the contents. */
 static int close_container(encoder *e, size_t inside, uint8_t tag32) {
     size_t size = (size_t)(e->p - e->out->data) - inside;
     uint8_t *at = e->out->data + inside;
@@ -207,7 +207,7 @@ static int close_container(encoder *e, size_t inside, uint8_t tag32) {
         at[-1] = (uint8_t)size;
         return 0;
     }
-    if (need(e, 3) < 0) return -1;
+    if (ensure(e, 3) < 0) return -1;
     at = e->out->data + inside;
     memmove(at + 3, at, size);
     at[-2] = tag32;
@@ -219,23 +219,23 @@ static int close_container(encoder *e, size_t inside, uint8_t tag32) {
 static int encode_items(encoder *e, PyObject *list) {
     frame here = {.up = e->top};
     Py_ssize_t count = PySequence_Fast_GET_SIZE(list);
-    if ((uint64_t)count > BODY_SIZE_MAX) return make_room(e, SIZE_MAX);
+    if ((uint64_t)count > BODY_SIZE_MAX) return grow(e, SIZE_MAX);
     e->p = varint_write(e->p, (uint32_t)count);
     e->top = &here;
-    /* The size is read anew each time: encoding an element may run code that changes the list. */
+    /* Reread the size each time: encoding an element may run code that changes the list. */
     for (; here.index < PySequence_Fast_GET_SIZE(list) && here.index < count; here.index++) {
         PyObject *item = Py_NewRef(PySequence_Fast_GET_ITEM(list, here.index));
-        int failed = need(e, FIELD_RESERVE) < 0 || encode_value(e, item) < 0;
+        int failed = ensure(e, FIELD_RESERVE) < 0 || encode_value(e, item) < 0;
         Py_DECREF(item);
         if (failed) return -1;
     }
     if (here.index != count || PySequence_Fast_GET_SIZE(list) != count)
-        return refuse(e, "the list was changed while it was being stored");
+        return reject(e, "the list was changed while it was being stored");
     e->top = here.up;
     return 0;
 }
 
-/* Any Mapping by way of a dict of its own: its code may do anything, and give a key twice. */
+/* Copy a Mapping into a private dict first: it runs arbitrary code and may yield a key twice. */
 static int encode_mapping(encoder *e, PyObject *mapping) {
     e->ran_python = true;
     PyObject *dict = PyDict_New();
@@ -248,10 +248,10 @@ static int encode_object(encoder *e, PyObject *value) {
     return PyDict_CheckExact(value) ? encode_fields(e, value) : encode_mapping(e, value);
 }
 
-/* Run one container's encoder inside its tag and size. Requires: room. */
+/* Encode a container, preceded by its tag and size. Requires: FIELD_RESERVE bytes reserved. */
 static int encode_nested(encoder *e, PyObject *value, bool list) {
     if (e->depth == VALUE_DEPTH_MAX)
-        return refuse(e, "lists and dicts may be nested at most %d deep (is one inside itself?)",
+        return reject(e, "lists and dicts may be nested at most %d deep (is one inside itself?)",
                       VALUE_DEPTH_MAX);
     e->depth++;
     *e->p = list ? TAG_LIST8 : TAG_OBJECT8;
@@ -259,7 +259,7 @@ static int encode_nested(encoder *e, PyObject *value, bool list) {
     size_t inside = (size_t)(e->p - e->out->data);
     int failed;
 #ifdef Py_GIL_DISABLED
-    /* Waiting for an inner lock lets go of the outer ones: look for names twice at the end. */
+    /* Blocking on an inner lock releases the outer ones, so check for duplicate names later. */
     e->ran_python = true;
 #endif
     if (list && PyList_Check(value)) {
@@ -273,9 +273,9 @@ static int encode_nested(encoder *e, PyObject *value, bool list) {
     return failed ? -1 : close_container(e, inside, list ? TAG_LIST32 : TAG_OBJECT32);
 }
 
-/* Write a value as most are: a short ASCII string or a small int. It runs no code of the program's
- * and needs no room but FIELD_RESERVE and SHORT_SIZE_MAX. Returns the byte after it; NULL for any
- * other value. */
+/* Fast path for a short ASCII string or a small int. Runs no user code and needs at most
+ * FIELD_RESERVE + SHORT_SIZE_MAX bytes. Returns the byte after the value, or NULL for any other
+ * value. */
 VEL_INLINE uint8_t *plain_write(uint8_t *p, PyObject *value) {
     PyTypeObject *type = Py_TYPE(value);
     if (type == &PyUnicode_Type) {
@@ -287,7 +287,7 @@ VEL_INLINE uint8_t *plain_write(uint8_t *p, PyObject *value) {
     return int_write(p, int_compact_value(value));
 }
 
-/* Types are asked for in the order of how often they are met. Requires: FIELD_RESERVE. */
+/* Types are tested in order of frequency. Requires: FIELD_RESERVE bytes reserved. */
 static int encode_value(encoder *e, PyObject *value) {
     PyTypeObject *type = Py_TYPE(value);
     if (type == &PyUnicode_Type) return encode_text(e, value);
@@ -313,37 +313,37 @@ static int encode_value(encoder *e, PyObject *value) {
     e->ran_python = true;
     int mapping = PyObject_IsInstance(value, mapping_type);
     if (mapping < 0) return -1;
-    return mapping ? encode_nested(e, value, false) : refuse_type(e, value);
+    return mapping ? encode_nested(e, value, false) : reject_type(e, value);
 }
 
-static int refuse_name(encoder *e, PyObject *key) {
+static int reject_name(encoder *e, PyObject *key) {
     if (e->top) e->top = e->top->up;  /* the path ends at the dict that holds the name */
     if (!PyUnicode_Check(key))
-        return refuse(e, "field names must be str, not '%.100s'", Py_TYPE(key)->tp_name);
+        return reject(e, "field names must be str, not '%.100s'", Py_TYPE(key)->tp_name);
     if (!PyErr_ExceptionMatches(PyExc_UnicodeEncodeError)) return -1;
     PyErr_Clear();
-    return refuse(e, "the field name %R is not valid Unicode: it has a lone surrogate", key);
+    return reject(e, "the field name %R is not valid Unicode: it has a lone surrogate", key);
 }
 
-/* A name not met before as this str, or one to be written inline. Names that begin with $ never
- * get a number, so that all of them come by here. */
+/* Encode a name whose str is not cached yet, or that is written inline. Names that begin with $
+ * never get a number, so all of them pass through here. */
 static int encode_new_name(encoder *e, PyObject *key) {
     const uint8_t *bytes;
     size_t size;
-    if (!PyUnicode_Check(key)) return refuse_name(e, key);
-    if (!PyUnicode_CheckExact(key)) e->ran_python = true;  /* equal texts may be two keys */
+    if (!PyUnicode_Check(key)) return reject_name(e, key);
+    if (!PyUnicode_CheckExact(key)) e->ran_python = true;  /* equal strings may be distinct keys */
     bool dollar = PyUnicode_GET_LENGTH(key) && PyUnicode_READ_CHAR(key, 0) == '$';
     if (dollar && !e->depth) {
         e->top = NULL;
-        return refuse(e, "%.200U: the name of a document's field may not begin with $; only "
+        return reject(e, "%.200U: the name of a document's field may not begin with $; only "
                       "`update` takes operators", key);
     }
 #ifdef Py_GIL_DISABLED
-    e->ran_python = true;  /* interning may wait, and so let go of the dict */
+    e->ran_python = true;  /* interning may block, which releases the dict's lock */
 #endif
     if (pynames_number(e->names, key, !dollar, &e->last, &bytes, &size) < 0)
-        return refuse_name(e, key);
-    if (need(e, size + 2 * FIELD_RESERVE) < 0) return -1;
+        return reject_name(e, key);
+    if (ensure(e, size + 2 * FIELD_RESERVE) < 0) return -1;
     e->p = varint_write(e->p, e->last);
     if (e->last) return 0;
     e->p = varint_write(e->p, (uint32_t)size);
@@ -352,8 +352,8 @@ static int encode_new_name(encoder *e, PyObject *key) {
     return 0;
 }
 
-/* Write a field as most are: its name is known, mostly as the one that followed the last one
- * before, too, and its value is plain. Returns the byte after it; NULL when it is another. */
+/* Fast path for a field with a cached name, usually the successor of the previous number, and a
+ * plain value. Returns the byte after the field, or NULL if the slow path is needed. */
 VEL_INLINE uint8_t *plain_field_write(const encoder *e, uint8_t *p, uint32_t *last, PyObject *key,
                                       PyObject *value) {
     if ((size_t)(e->end - p) < FIELD_RESERVE + SHORT_SIZE_MAX || !PyUnicode_CheckExact(key))
@@ -369,7 +369,7 @@ VEL_INLINE uint8_t *plain_field_write(const encoder *e, uint8_t *p, uint32_t *la
 static int encode_field(encoder *e, PyObject *key, PyObject *value) {
     uint32_t number =
         vel_likely(PyUnicode_CheckExact(key)) ? pynames_known(e->names, key, e->last + 1) : 0;
-    if (vel_unlikely(need(e, 2 * FIELD_RESERVE) < 0)) return -1;
+    if (vel_unlikely(ensure(e, 2 * FIELD_RESERVE) < 0)) return -1;
     if (vel_unlikely(!number)) {
         if (encode_new_name(e, key) < 0) return -1;
     } else {
@@ -382,7 +382,7 @@ static int encode_field(encoder *e, PyObject *key, PyObject *value) {
 static int walk_fields(encoder *e, PyObject *dict, frame *here) {
     PyObject *key, *value;
     Py_ssize_t position = 0, written = 0, count = PyDict_GET_SIZE(dict);
-    if ((uint64_t)count > BODY_SIZE_MAX) return make_room(e, SIZE_MAX);
+    if ((uint64_t)count > BODY_SIZE_MAX) return grow(e, SIZE_MAX);
     uint8_t *p = varint_write(e->p, (uint32_t)count);
     uint32_t last = e->last;
     pydict_view view = pydict_view_of(dict);
@@ -394,7 +394,7 @@ static int walk_fields(encoder *e, PyObject *dict, frame *here) {
         }
         e->p = p;
         e->last = last;
-        /* Encoding may run code that changes the dict and drops what it held. */
+        /* Encoding may run code that changes the dict and drops its references. */
         here->key = Py_NewRef(key);
         Py_INCREF(value);
         int failed = encode_field(e, key, value);
@@ -409,7 +409,7 @@ static int walk_fields(encoder *e, PyObject *dict, frame *here) {
     e->last = last;
     e->top = here->up;
     if (vel_unlikely(written != count || PyDict_GET_SIZE(dict) != count))
-        return refuse(e, "the dict was changed while it was being stored");
+        return reject(e, "the dict was changed while it was being stored");
     return 0;
 }
 
@@ -423,13 +423,13 @@ static int encode_fields(encoder *e, PyObject *dict) {
     return failed;
 }
 
-/* Requires: FIELD_RESERVE bytes of room. */
+/* Requires: FIELD_RESERVE bytes reserved. */
 static int encode_top(encoder *e, PyObject *fields) {
     if (PyDict_CheckExact(fields)) return encode_fields(e, fields);
     int mapping = PyDict_Check(fields) ? 1 : PyObject_IsInstance(fields, mapping_type);
     if (mapping < 0) return -1;
     if (!mapping)
-        return refuse(e, "the fields of a document must be a dict or another Mapping, not '%.100s'",
+        return reject(e, "the fields of a document must be a dict or another Mapping, not '%.100s'",
                       Py_TYPE(fields)->tp_name);
     return encode_mapping(e, fields);
 }
@@ -450,11 +450,11 @@ static int encode_end(encoder *e, int failed) {
     const char *why;
     if (!failed) {
         out->size = (size_t)(e->p - out->data);
-        if (out->size - start > BODY_SIZE_MAX) failed = make_room(e, 0);
+        if (out->size - start > BODY_SIZE_MAX) failed = grow(e, 0);
     }
     if (!failed && e->ran_python && body_validate(out->data + start, out->size - start,
                                                   names_count(e->names), &where, &why))
-        failed = refuse(&(encoder){0},
+        failed = reject(&(encoder){0},
                         "it has a field twice, or was changed while it was being stored");
     if (failed) out->size = start;
     return failed;
@@ -467,12 +467,12 @@ int body_encode(PyObject *fields, vel_names *names, vel_buffer *out) {
 }
 
 int value_encode(PyObject *value, vel_names *names, vel_buffer *out) {
-    /* As a body of one field whose name is empty and inline, so that it is checked as one. */
+    /* Encode a body of one field with an empty inline name, so that encode_end can validate it. */
     static const uint8_t head[] = {1, 0, 0};
     encoder e;
     if (encode_begin(&e, names, out) < 0) return -1;
     for (size_t i = 0; i < sizeof head; i++) *e.p++ = head[i];
-    if (need(&e, FIELD_RESERVE) < 0 || encode_end(&e, encode_value(&e, value)) < 0) return -1;
+    if (ensure(&e, FIELD_RESERVE) < 0 || encode_end(&e, encode_value(&e, value)) < 0) return -1;
     memmove(out->data + e.start, out->data + e.start + sizeof head,
             out->size - e.start - sizeof head);
     out->size -= sizeof head;

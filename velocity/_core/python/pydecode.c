@@ -29,7 +29,7 @@ VEL_INLINE PyObject *decode_ascii(const uint8_t *p, size_t size) {
 static PyObject *decode_list(decoder *d, const uint8_t *p, const uint8_t *end) {
     uint32_t count;
     p = varint_read(p, end, &count);
-    /* An element takes a byte or more: a false count cannot ask for much memory. */
+    /* An element takes at least one byte, so a corrupt count cannot cause a large allocation. */
     if (!p || count > (size_t)(end - p)) return malformed("a bad count of elements");
     PyObject *list = PyList_New(count);
     if (!list) return NULL;
@@ -44,7 +44,8 @@ static PyObject *decode_list(decoder *d, const uint8_t *p, const uint8_t *end) {
     return list;
 }
 
-/* The name of the field at *p: a new reference, *p at its value; NULL with an exception. */
+/* Decode the name of the field at *p and advance *p to its value. Returns a new reference, or NULL
+ * with an exception. */
 static PyObject *decode_name(decoder *d, const uint8_t **p, const uint8_t *end) {
     uint32_t number, size;
     const uint8_t *at = varint_read(*p, end, &number);
@@ -76,8 +77,8 @@ static PyObject *decode_many(decoder *d, const uint8_t *p, const uint8_t *end, u
     return dict;
 }
 
-/* Few fields, all numbered: find them all first, then decode them into a dict of their shape.
- * Returns 1 with *out, 0 when decode_many has to do it, -1 with an exception. */
+/* Fast path for a few numbered fields: locate them all, then decode them into a dict of their
+ * shape. Returns 1 with *out, 0 to fall back to decode_many, or -1 with an exception. */
 static int decode_shaped(decoder *d, const uint8_t *p, const uint8_t *end, uint32_t count,
                          PyObject **out) {
     uint32_t numbers[SHAPE_FIELDS_MAX];
@@ -124,7 +125,7 @@ static PyObject *decode_nested(decoder *d, const uint8_t *p, const uint8_t *end,
     return value;
 }
 
-/* Requires: value_skip went from p to next. */
+/* Requires: value_skip(p) returned `next`. */
 static PyObject *decode_sized(decoder *d, const uint8_t *p, const uint8_t *next) {
     switch (*p) {
     case TAG_BYTES8:
@@ -146,7 +147,7 @@ static PyObject *decode_sized(decoder *d, const uint8_t *p, const uint8_t *next)
     }
 }
 
-/* The value from p, known to be one, to next. New reference; NULL with an exception. */
+/* Decode [p, next), as delimited by value_skip. New reference, or NULL with an exception. */
 static PyObject *decode_other(decoder *d, const uint8_t *p, const uint8_t *next) {
     switch (*p) {
     case TAG_NULL:
@@ -180,7 +181,7 @@ VEL_INLINE PyObject *decode_known(decoder *d, const uint8_t *p, const uint8_t *n
     return decode_other(d, p, next);
 }
 
-/* The value at *at, which moves behind it. New reference; NULL with an exception. */
+/* Decode the value at *at and advance past it. New reference, or NULL with an exception. */
 static PyObject *decode_value(decoder *d, const uint8_t **at, const uint8_t *end) {
     const uint8_t *p = *at, *next = value_skip(p, end);
     if (vel_unlikely(!next)) return malformed("an unknown tag or a value cut off");

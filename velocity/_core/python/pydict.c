@@ -3,8 +3,8 @@
 
 bool pydict_layout_holds;
 
-/* Whether a dict of these entries is walked as PyDict_Next does it. */
-static bool walks(PyObject *dict) {
+/* Whether pydict_next yields the same entries as PyDict_Next for this dict. */
+static bool layout_works(PyObject *dict) {
     Py_ssize_t at = 0, expected_at = 0;
     PyObject *key, *value, *expected_key, *expected_value;
     pydict_view view = pydict_view_of(dict);
@@ -26,7 +26,7 @@ int pydict_check(void) {
     }
     if (!failed) failed = PyDict_DelItemString(dict, "field 3");
     pydict_layout_holds = !failed;
-    if (!failed) pydict_layout_holds = walks(dict);
+    if (!failed) pydict_layout_holds = layout_works(dict);
     Py_XDECREF(dict);
     return failed;
 }

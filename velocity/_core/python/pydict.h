@@ -1,8 +1,8 @@
-/* pydict.h: walks over an exact dict without a call for each entry.
+/* pydict.h: iterates over an exact dict without a function call per entry.
  *
- * Since CPython 3.11 a dict whose keys are all str has its entries in one array, in order. The
- * interpreter's own header describes this array for the version that we compile for. Other dicts
- * and other versions are walked by PyDict_Next (five fields take 290 instructions instead of 60).
+ * Since CPython 3.11, a dict whose keys are all str stores its entries in one array, in order. The
+ * interpreter's internal header describes this array for the version being compiled for. Other
+ * dicts and other versions use PyDict_Next (290 instructions instead of 60 for five fields).
  *
  * Requires: the GIL, or the dict's critical section.
  */
@@ -15,7 +15,7 @@
 
 #if PY_VERSION_HEX >= 0x030B0000 && PY_VERSION_HEX < 0x030F0000 && !defined(PYPY_VERSION)
 #define PYDICT_LAYOUT_KNOWN 1
-#undef _PyGC_FINALIZED  /* of 3.12's public header: its internal one has a function of this name */
+#undef _PyGC_FINALIZED  /* a macro in 3.12's public header, but a function in its internal one */
 #ifndef Py_BUILD_CORE
 #define Py_BUILD_CORE 1
 #include "internal/pycore_dict.h"
@@ -25,7 +25,7 @@
 #endif
 #endif
 
-/* Without a GIL, other threads must be kept out of a container while we walk over it. */
+/* On free-threaded builds, a container must be locked during iteration. */
 #ifdef Py_GIL_DISABLED
 #define LOCK_CONTAINER(object) Py_BEGIN_CRITICAL_SECTION(object)
 #define UNLOCK_CONTAINER() Py_END_CRITICAL_SECTION()
@@ -34,18 +34,18 @@
 #define UNLOCK_CONTAINER() ((void)0)
 #endif
 
-/* Whether this interpreter has the layout that we were compiled for. Dicts are walked by
- * PyDict_Next until pydict_check has found it so. */
+/* Whether the running interpreter has the compiled-in layout. Until pydict_check confirms it, dicts
+ * are iterated with PyDict_Next. */
 extern bool pydict_layout_holds;
-/* Try the layout on a dict. Call it at import. Returns 0, or -1 with an exception. */
+/* Test the layout on a sample dict. Call it at import. Returns 0, or -1 with an exception. */
 int pydict_check(void);
 
-/* Where the entries of a dict are. Look again after other code may have run: it can change the
+/* The location of a dict's entries. Refresh it after running any code that could change the
  * dict. */
 typedef struct {
     PyObject *dict;
 #ifdef PYDICT_LAYOUT_KNOWN
-    const PyDictUnicodeEntry *entries;  /* NULL: PyDict_Next knows */
+    const PyDictUnicodeEntry *entries;  /* NULL: use PyDict_Next */
     Py_ssize_t count;                   /* deleted ones included */
 #endif
 } pydict_view;
@@ -86,17 +86,18 @@ VEL_INLINE int pydict_next(const pydict_view *view, Py_ssize_t *position, PyObje
     return more;
 }
 
-/* The fields of the pair (id, fields) at a place of a list; NULL: there is something else, or
- * nothing. */
+/* The `fields` of the pair (id, fields) at index `at` of a list, or NULL if there is no such
+ * pair. */
 VEL_INLINE PyObject *pairs_fields(PyObject *pairs, Py_ssize_t at) {
     PyObject *pair = at < PyList_GET_SIZE(pairs) ? PyList_GET_ITEM(pairs, at) : NULL;
     if (!pair || !PyTuple_CheckExact(pair) || PyTuple_GET_SIZE(pair) != 2) return NULL;
     return PyTuple_GET_ITEM(pair, 1);
 }
 
-/* Fetch ahead what the pairs behind `at` consist of: of the farthest its dict, then the entries,
- * then the values. Each is a cache miss that waits for the one before. Without a GIL it would have
- * to lock the dicts, so it does nothing. pairs: a list that no other thread has. */
+/* Prefetch the pairs after `at` in stages: the dict of the farthest, the entries of a nearer one,
+ * and the values of the nearest. Each stage is a cache miss that depends on the previous one. Does
+ * nothing on free-threaded builds, where it would have to lock the dicts. `pairs` must be a list
+ * that is private to this thread. */
 VEL_INLINE void pairs_prefetch(PyObject *pairs, Py_ssize_t at) {
 #if defined(PYDICT_LAYOUT_KNOWN) && !defined(Py_GIL_DISABLED)
     PyObject *fields, *key, *value;

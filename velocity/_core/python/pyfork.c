@@ -53,7 +53,7 @@ static void in_parent(void) {
     pthread_mutex_unlock(&lock);
 }
 
-/* Also in a child, which has none of the threads. */
+/* Also runs in a forked child, which has none of the threads. */
 static void reset(void) {
     busy = forks = 0;
     pthread_setspecific(is_busy, NULL);

@@ -1,4 +1,4 @@
-/* pyint.h: reads ints of one digit, the usual ones, without a call. Thread-safe: no state. */
+/* pyint.h: reads single-digit ints without a function call. Thread-safe: no state. */
 #ifndef VEL_PYINT_H
 #define VEL_PYINT_H
 
@@ -6,7 +6,7 @@
 
 #include "base/base.h"
 
-/* Whether an exact int has one digit. int_compact_value then gives its value. */
+/* Whether an exact int has one digit. int_compact_value then returns its value. */
 VEL_INLINE bool int_is_compact(PyObject *value) {
 #if PY_VERSION_HEX >= 0x030C0000
     return PyUnstable_Long_IsCompact((PyLongObject *)value);

@@ -4,8 +4,7 @@
 #include "python/pycodec.h"
 #include "python/pytime.h"
 
-/* Names of the fields of objects, for values that are encoded on the way; as every collection's,
- * they stay. */
+/* The name dictionary for values that append_encoded encodes. Names are never removed. */
 static vel_names *key_names;
 static PyObject *field_name;
 
@@ -18,13 +17,13 @@ int pykey_init(void) {
     return 0;
 }
 
-/* By way of a document of one field. */
+/* General case: encode the value as a document of one field and take that field's key. */
 static vel_status append_encoded(PyObject *value, size_t limit, vel_buffer *out) {
-    uint8_t few[512];
+    uint8_t on_stack[512];
     vel_buffer body;
     vel_fields it;
     vel_field f;
-    buffer_borrow(&body, few, sizeof few);
+    buffer_borrow(&body, on_stack, sizeof on_stack);
     PyObject *fields = PyDict_New();
     vel_status status = VEL_E_PYTHON;
     if (fields && PyDict_SetItem(fields, field_name, value) == 0 &&
@@ -69,21 +68,21 @@ int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out
 }
 
 PyObject *pykey_bytes(PyObject *value, bool descending) {
-    uint8_t few[256];
+    uint8_t on_stack[256];
     vel_buffer key;
     PyObject *result = NULL;
-    buffer_borrow(&key, few, sizeof few);
+    buffer_borrow(&key, on_stack, sizeof on_stack);
     if (pykey_append(value, descending, SIZE_MAX, &key) == 0)
         result = PyBytes_FromStringAndSize((const char *)key.data, (Py_ssize_t)key.size);
     buffer_free(&key);
     return result;
 }
 
-/* --- back to values -------------------------------------------------------------------------- */
+/* --- decoding -------------------------------------------------------------------------------- */
 
 typedef struct {
     const uint8_t *at, *end;
-    uint8_t flip;            /* FF: the key was turned around */
+    uint8_t flip;            /* FF if the key is inverted */
 } reader;
 
 static int malformed(void) {
@@ -94,7 +93,7 @@ static int malformed(void) {
 /* The next byte, or -1 with an exception. */
 static int take(reader *r) { return r->at < r->end ? *r->at++ ^ r->flip : malformed(); }
 
-/* `bytes` bytes, big-endian, into *out. */
+/* Read a big-endian number of `bytes` bytes into *out. */
 static int take_big(reader *r, int bytes, uint64_t *out) {
     *out = 0;
     while (bytes--) {
@@ -140,10 +139,10 @@ static int take_text(reader *r, vel_buffer *out) {
 }
 
 static PyObject *read_text(reader *r, bool is_string) {
-    uint8_t few[256];
+    uint8_t on_stack[256];
     vel_buffer text;
     PyObject *result = NULL;
-    buffer_borrow(&text, few, sizeof few);
+    buffer_borrow(&text, on_stack, sizeof on_stack);
     if (take_text(r, &text) == 0) {
         const char *data = (const char *)text.data;
         result = is_string ? PyUnicode_DecodeUTF8(data, (Py_ssize_t)text.size, NULL)

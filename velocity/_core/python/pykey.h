@@ -1,4 +1,4 @@
-/* pykey.h: makes order keys (value_key.h) from Python values.
+/* pykey.h: converts between Python values and order keys (value_key.h).
  *
  * All functions require an attached thread state, and that pycodec_init and pykey_init were called.
  * Thread-safe.
@@ -14,17 +14,17 @@
 int pykey_init(void);
 
 /* Append the key of a value to *out. Returns 0, or -1 with an exception: SchemaError for a value
- * that no document can hold, ValueError if out->size would exceed the limit, MemoryError. After a
- * failure *out is as it was. */
+ * that no document can hold, ValueError if out->size would exceed the limit, MemoryError. On
+ * failure *out is unchanged. */
 int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out);
 
 /* The key as bytes: a new reference, or NULL with an exception. */
 PyObject *pykey_bytes(PyObject *value, bool descending);
 
-/* The values of several keys, one behind the other, each ascending or descending. Returns a new
- * tuple, or NULL with an exception (ValueError if a key is malformed). Keys of equal values are the
- * same. So a whole float comes back as int, a time in UTC, an object with its fields in the order
- * of their names, and a missing field as None. */
+/* Decode concatenated keys, each ascending or descending. Returns a new tuple, or NULL with an
+ * exception (ValueError if a key is malformed). Equal values have the same key, so an integral
+ * float decodes as an int, a time as UTC, an object with its fields in name order, and a missing
+ * field as None. */
 PyObject *pykey_values(const uint8_t *key, size_t size);
 
 #endif

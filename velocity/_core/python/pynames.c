@@ -32,7 +32,8 @@ static void table_put(pynames_table *t, PyObject *object, uint32_t hash, uint32_
     atomic_set_release(&t->slots[at].object, object);
 }
 
-/* Requires: lock. `used` slots are taken. Returns the table to put into, NULL: no memory. */
+/* The table to insert into, grown if `used` slots fill it; NULL if out of memory. Requires:
+ * lock. */
 static pynames_table *table_for_put(vel_names *n, size_t used) {
     pynames_table *t = n->objects;
     if (t && (used + 1) * 2 <= t->mask) return t;
@@ -56,7 +57,7 @@ PyObject *pynames_make(vel_names *n, uint32_t number) {
     const uint8_t *bytes = names_bytes(n, number, &size);
     PyObject *object = PyUnicode_DecodeUTF8((const char *)bytes, size, "strict");
     if (!object) return NULL;
-    /* Interned, so that the keys a program writes in its source are this very object. */
+    /* Interned, so that string literals in the program are this same object. */
     PyUnicode_InternInPlace(&object);
     uint32_t hash = (uint32_t)PyObject_Hash(object);
     vel_name *entry = names_entry(n, number);
@@ -88,7 +89,7 @@ static bool same_text(PyObject *a, PyObject *b) {
 uint32_t pynames_known_equal(const vel_names *n, PyObject *name) {
     const pynames_table *t = atomic_get_acquire(&n->objects);
     if (!t) return 0;
-    /* The key of a dict has its hash at hand; an exact str cannot fail to hash. */
+    /* A dict key has its hash cached, and hashing an exact str cannot fail. */
     Py_hash_t known = atomic_get_relaxed(&((PyASCIIObject *)name)->hash);
     uint32_t hash = (uint32_t)(vel_likely(known != -1) ? known : PyObject_Hash(name));
     for (size_t at = hash & t->mask;; at = (at + 1) & t->mask) {
@@ -116,7 +117,7 @@ int pynames_number(vel_names *n, PyObject *name, bool add, uint32_t *number,
         PyErr_NoMemory();
         return -1;
     }
-    /* From now on the str is known by its address. */
+    /* Cache the str, so that later lookups take the fast path. */
     return *number && !pynames_object(n, *number) ? -1 : 0;
 }
 

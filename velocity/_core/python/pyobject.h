@@ -1,4 +1,4 @@
-/* pyobject.h: allocates and frees objects quickly. Every read makes one.
+/* pyobject.h: fast object allocation and deallocation, since every read creates an object.
  *
  * Requires an attached thread state.
  */
@@ -7,13 +7,13 @@
 
 #include <Python.h>
 
-/* Make an object with `more` bytes than its type asks for; `more` may be negative. The memory is
- * not cleared. */
+/* Allocate an object of the type's basic size plus `more` bytes; `more` may be negative. The memory
+ * is not cleared. */
 static inline PyObject *pyobject_new(PyTypeObject *type, Py_ssize_t more) {
     PyObject *o = (PyObject *)PyObject_Malloc((size_t)(type->tp_basicsize + more));
     return o ? PyObject_Init(o, type) : PyErr_NoMemory();
 }
-/* Pass a new reference to Cython, which then does not count it again. */
+/* Pass a new reference to Cython without incrementing its count again. */
 static inline PyObject *pyobject_steal(PyObject *o) { return o; }
 /* Use this instead of __dealloc__. Cython would save and restore a pending exception around each
  * __dealloc__. */
@@ -21,7 +21,7 @@ static inline void pyobject_set_dealloc(PyTypeObject *type, destructor dealloc) 
     type->tp_dealloc = dealloc;
 }
 /* Make `match` treat the type's objects as mappings. Mapping.register does that only for classes
- * made in Python. Call it before the type is used. */
+ * defined in Python. Call it before the type is used. */
 static inline void pyobject_set_mapping(PyTypeObject *type) {
     type->tp_flags |= Py_TPFLAGS_MAPPING;
     PyType_Modified(type);

@@ -26,7 +26,7 @@ VEL_INLINE bool add_value(query_shape *s, PyObject *value) {
 
 static bool add_count(query_shape *s, Py_ssize_t size) {
     PyObject *count = size <= QUERY_VALUES_MAX ? PyLong_FromSsize_t(size) : NULL;
-    bool added = count && add_part(s, count);  /* a small int is there already: that never fails */
+    bool added = count && add_part(s, count);  /* small ints are cached: this cannot fail */
     Py_XDECREF(count);
     return added;
 }
@@ -55,7 +55,7 @@ static bool add_list(query_shape *s, PyObject *list) {
     return simple;
 }
 
-/* Add an operator, or a condition within one. An argument that is not a number is no bound. */
+/* Add an operator, or a condition within one. NaN is rejected, because it cannot be a bound. */
 static bool add_operator(query_shape *s, PyObject *name, PyObject *argument) {
     if (!PyUnicode_CheckExact(name) || !add_part(s, name)) return false;
     if (PyList_CheckExact(argument)) return add_list(s, argument);
@@ -64,8 +64,8 @@ static bool add_operator(query_shape *s, PyObject *name, PyObject *argument) {
     return add_item(s, argument);
 }
 
-/* Add every entry of a dict. Without a GIL, waiting for an inner container's lock lets go of this
- * one's: the value is held, and the entries are looked up again. */
+/* Add every entry of a dict. On free-threaded builds, blocking on an inner container's lock
+ * releases this one's, so hold a reference to the value and refresh the view after each entry. */
 static bool add_entries(query_shape *s, PyObject *dict,
                         bool (*add)(query_shape *s, PyObject *key, PyObject *value)) {
     bool simple = true;
@@ -82,9 +82,9 @@ static bool add_entries(query_shape *s, PyObject *dict,
     return simple;
 }
 
-static bool add_condition(query_shape *s, PyObject *path, PyObject *wanted) {
+static bool add_condition(query_shape *s, PyObject *path, PyObject *condition) {
     if (!PyUnicode_CheckExact(path) || !add_part(s, path)) return false;
-    return PyList_CheckExact(wanted) ? add_list(s, wanted) : add_item(s, wanted);
+    return PyList_CheckExact(condition) ? add_list(s, condition) : add_item(s, condition);
 }
 
 static bool add_sort(query_shape *s, PyObject *sort) {
@@ -118,7 +118,7 @@ void query_shape_close(query_shape *s) {
 uint32_t query_shape_hash(const query_shape *s) {
     uint64_t hash = s->part_count;
     for (uint32_t i = 0; i < s->part_count; i++) {
-        PyObject *part = s->parts[i];  /* a str knows its hash once it was a key */
+        PyObject *part = s->parts[i];  /* a str that was a dict key has its hash cached */
         uint64_t own = PyUnicode_CheckExact(part) ? (uint64_t)PyObject_Hash(part) : (uintptr_t)part;
         hash = (hash ^ own) * 0x9E3779B97F4A7C15u;
         hash ^= hash >> 32;

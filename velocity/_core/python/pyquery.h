@@ -1,15 +1,14 @@
-/* pyquery.h: reads the shape of a query: its filter and sort without the filter's values.
+/* pyquery.h: extracts the shape of a query: its filter and sort without the filter's values.
  *
- * Queries of one shape share one plan. So one walk recognises a frequent query and takes out its
- * values, without making an object. The parts of a shape are:
+ * Queries of the same shape share a cached plan, so one traversal recognizes a frequent query and
+ * extracts its values without creating an object. The parts of a shape are:
  *   - whether there is no limit;
- *   - each name of the filter, and of the objects in it: paths, operators, and fields of values;
- *   - in front of an object's names their number, and of a list's items Ellipsis and their number;
- *   - NotImplemented in front of each None, since null is equal to missing and is no bound;
- *   - None;
+ *   - each name in the filter and its nested objects: paths, operators, and fields of values;
+ *   - before an object's names, their count; before a list's items, Ellipsis and their count;
+ *   - NotImplemented before each None, since null equals missing and cannot be a bound;
+ *   - None, as a separator;
  *   - the fields of the sort.
- * Only the form is checked here. Whoever keeps a plan for a shape has checked its paths and
- * operators.
+ * Only the structure is checked here. Paths and operators are validated before a plan is cached.
  *
  * All functions require an attached thread state. Thread-safe: a shape belongs to one call.
  */
@@ -31,12 +30,11 @@ typedef struct {
 
 /* Fill *s. Returns whether the query is simple: its values are str, int, float, bool, bytes,
  * datetime or None, in objects and lists, no operator has NaN, and there are not too many parts and
- * values. Call
- * query_shape_close in both cases. */
+ * values. Call query_shape_close in both cases. */
 bool query_shape_read(query_shape *s, PyObject *filter, PyObject *sort, bool all);
 void query_shape_close(query_shape *s);
 
-/* A hash below 256, so that Python has the int already. Equal shapes have equal hashes. */
+/* A hash below 256, so that it is one of Python's cached ints. Equal shapes have equal hashes. */
 uint32_t query_shape_hash(const query_shape *s);
 /* The parts as a new tuple, or NULL with an exception. */
 PyObject *query_shape_parts(const query_shape *s);

@@ -3,7 +3,7 @@
 
 #include "python/pynames.h"
 
-#define SHAPES 16  /* kept per collection, by hash of their numbers */
+#define SHAPES 16  /* cached per collection, indexed by the hash of their numbers */
 
 #if defined(Py_GIL_DISABLED) || defined(PYPY_VERSION) || PY_VERSION_HEX >= 0x030F0000
 #define SHAPES_USED 0
@@ -16,16 +16,16 @@ typedef struct vel_shape {
     size_t offset;        /* of the first value's slot from the dict's keys, bytes */
     size_t stride;
     uint32_t count;
-    uint32_t seen;        /* hash met last without a shape: made when it comes twice in a row */
+    uint32_t seen;        /* hash of the last miss; a shape is built on its second miss in a row */
     uint32_t numbers[SHAPE_FIELDS_MAX];
 } vel_shape;
 
 #if SHAPES_USED
 
-/* A dict of a shape, about: the object and its keys at two thirds full. */
+/* Approximate size of a template dict: the object, and its keys at two-thirds load. */
 #define DICT_MEMORY(count) (sizeof(PyDictObject) + 64 + 32 * (uint64_t)(count))
 
-/* Set when a dict turned out to be laid out otherwise, which is for good: try no more. */
+/* Set permanently once a dict has had an unexpected layout; no more shapes are built. */
 static bool layout_unknown;
 
 static uint8_t *keys_of(PyObject *dict) { return (uint8_t *)((PyDictObject *)dict)->ma_keys; }
@@ -56,8 +56,9 @@ static vel_shape *shapes_make(vel_names *names) {
     return names->shapes;
 }
 
-/* Whether the values of `dict` are, in order, what stands from offset on. */
-static bool slots_hold(PyObject *dict, const vel_shape *s, PyObject *values) {
+/* Whether the slots from s->offset on contain `values` in order, or all None if `values` is
+ * None. */
+static bool slots_match(PyObject *dict, const vel_shape *s, PyObject *values) {
     for (uint32_t i = 0; i < s->count; i++) {
         PyObject *expected = values == Py_None ? Py_None : PyList_GET_ITEM(values, i);
         if (word_at(keys_of(dict) + s->offset + i * s->stride) != expected) return false;
@@ -65,27 +66,27 @@ static bool slots_hold(PyObject *dict, const vel_shape *s, PyObject *values) {
     return ((PyDictObject *)dict)->ma_values == NULL;
 }
 
-/* Find the slots of a dict whose values are those of the list, each known by its address. */
+/* Locate the value slots of a dict by searching for the addresses of `values`. */
 static bool slots_find(PyObject *dict, vel_shape *s, PyObject *values) {
-    /* Keys have a header and at least five pairs of pointers, or as many as there are. */
+    /* A keys object has a header and a pair of pointers per entry, for at least five entries. */
     size_t inside = 16 + 16 * (size_t)(s->count > 5 ? s->count : 5);
     PyObject *first = PyList_GET_ITEM(values, 0), *last = PyList_GET_ITEM(values, s->count - 1);
     for (s->offset = 0; s->offset < inside; s->offset += sizeof(void *)) {
         if (word_at(keys_of(dict) + s->offset) != first) continue;
         for (s->stride = 16; s->stride <= 24; s->stride += 8) {
             size_t end = s->offset + (s->count - 1) * s->stride;
-            if (word_at(keys_of(dict) + end) == last && slots_hold(dict, s, values)) return true;
+            if (word_at(keys_of(dict) + end) == last && slots_match(dict, s, values)) return true;
         }
         return false;
     }
     return false;
 }
 
-/* Write into a copy as decoding will, and see through the public functions that it is right. */
-static int shape_try(const vel_shape *s, PyObject *values, PyObject *names) {
+/* Fill a copy as decoding would, and verify the result through the public API. */
+static int shape_verify(const vel_shape *s, PyObject *values, PyObject *names) {
     PyObject *copy = PyDict_Copy(s->dict);
     if (!copy) return -1;
-    int works = keys_of(copy) != keys_of(s->dict) && slots_hold(copy, s, Py_None);
+    int works = keys_of(copy) != keys_of(s->dict) && slots_match(copy, s, Py_None);
     vel_shaped out = {.dict = copy, .slot = keys_of(copy) + s->offset, .stride = s->stride};
     for (uint32_t i = 0; works && i < s->count; i++) {
         shaped_set(&out, Py_NewRef(PyList_GET_ITEM(values, i)));
@@ -97,7 +98,7 @@ static int shape_try(const vel_shape *s, PyObject *values, PyObject *names) {
     return PyErr_Occurred() ? -1 : works;
 }
 
-/* Fill s for its numbers. Returns 1, 0 when the dict is not laid out as expected, -1. */
+/* Build the template of s. Returns 1, 0 if the layout is unexpected, or -1 with an exception. */
 static int shape_fill(vel_shape *s, vel_names *all, PyObject *values, PyObject *names) {
     for (uint32_t i = 0; i < s->count; i++) {
         PyObject *name = pynames_object(all, s->numbers[i]);
@@ -113,7 +114,7 @@ static int shape_fill(vel_shape *s, vel_names *all, PyObject *values, PyObject *
     for (uint32_t i = 0; i < s->count; i++) {
         if (PyDict_SetItem(s->dict, PyList_GET_ITEM(names, i), Py_None) < 0) return -1;
     }
-    int works = slots_hold(s->dict, s, Py_None) ? shape_try(s, values, names) : 0;
+    int works = slots_match(s->dict, s, Py_None) ? shape_verify(s, values, names) : 0;
     layout_unknown = works == 0;
     return works;
 }
@@ -151,7 +152,7 @@ int shape_copy(vel_names *names, const uint32_t *numbers, uint32_t count, vel_sh
         int made = shape_make(s, names, numbers, count);
         if (made <= 0) return made;
     }
-    /* Copying may run the garbage collector, and that code which drops this shape for another. */
+    /* Copying may run the garbage collector, and with it code that replaces this shape. */
     PyObject *dict = Py_NewRef(s->dict);
     size_t offset = s->offset;
     out->stride = s->stride;

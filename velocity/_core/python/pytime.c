@@ -42,7 +42,7 @@ static void date_from_days(int64_t days, int *year, int *month, int *day) {
     *year = era * 400 + of_era + (*month <= 2);
 }
 
-/* As pytime_read. */
+/* Read the UTC offset. Returns as pytime_read does. */
 static int read_offset(PyObject *value, int64_t *east_us, bool *ran_python) {
     PyObject *zone = PyDateTime_DATE_GET_TZINFO(value);
     *east_us = 0;

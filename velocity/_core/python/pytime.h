@@ -14,22 +14,22 @@
 int pytime_init(void);
 
 bool pytime_check(PyObject *value);
-/* Whether a datetime is the later of two with the same local time. Python calls both equal. */
+/* Whether a datetime is the later of two with the same local time, which compare equal in
+ * Python. */
 bool pytime_is_folded(PyObject *value);
-/* Make a datetime of an instant, in UTC if datetime has that year. */
+/* Create a datetime for an instant, in UTC unless that year is out of datetime's range. */
 PyObject *pytime_make_instant(int64_t utc_us);
 
-/* Take a datetime apart into microseconds since 1970 UTC and microseconds east of UTC. Returns 1, 0
- * if it is naive, or -1 with an exception. Sets *ran_python if its tzinfo may have run Python
- * code. */
+/* Split a datetime into microseconds since 1970 UTC and microseconds east of UTC. Returns 1, 0 if
+ * it is naive, or -1 with an exception. Sets *ran_python if its tzinfo may have run Python code. */
 int pytime_read(PyObject *value, int64_t *utc_us, int64_t *east_us, bool *ran_python);
 
-/* Make a datetime. Requires: time_valid(utc_us, east_us). Returns a new reference, or NULL with an
- * exception. */
+/* Create a datetime. Requires: time_valid(utc_us, east_us). Returns a new reference, or NULL with
+ * an exception. */
 PyObject *pytime_make(int64_t utc_us, int64_t east_us);
 
-/* Whether a value that was refused stands for no time, or for nothing at all: NaT and NA of pandas,
- * and numpy's NaT and masked. Other times of numpy were converted before. */
+/* Whether a rejected value is a missing-value marker: pandas' NaT and NA, or numpy's NaT and
+ * masked. Other numpy times have already been converted. */
 bool pytime_is_missing(PyObject *value);
 
 #endif
