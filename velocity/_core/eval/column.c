@@ -3,11 +3,11 @@
 
 #include <sys/mman.h>
 
-#define ROWS_AHEAD 24              /* records being fetched ahead of the one that is read */
-#define HUGE_BYTES ((size_t)4 << 20)       /* from here on huge pages, as numpy does */
+#define PREFETCH_DISTANCE 24       /* records prefetched ahead of the current one */
+#define HUGE_BYTES ((size_t)4 << 20)       /* use huge pages from this size on, as numpy does */
 #define HUGE_PAGE ((uintptr_t)2 << 20)
 #define CHARACTER_MAX 0x10FFFFu
-#define CHARACTER_REPLACED 0xFFFDu         /* stands for one that is none, in damage */
+#define REPLACEMENT_CHARACTER 0xFFFDu      /* substituted for a corrupt character */
 
 /* --- building --------------------------------------------------------------------------------- */
 
@@ -26,9 +26,9 @@ void columns_close(vel_columns *x) {
     memset(x, 0, sizeof *x);
 }
 
-/* A first touch of fresh memory costs more than filling it; huge pages make it rare. A help
- * only. */
-static void ask_huge_pages(const vel_buffer *b) {
+/* Page faults on fresh memory cost more than filling it, and huge pages make them rare. This is
+ * only a hint. */
+static void advise_huge_pages(const vel_buffer *b) {
 #ifdef MADV_HUGEPAGE
     uintptr_t from = ((uintptr_t)b->data + HUGE_PAGE - 1) & ~(HUGE_PAGE - 1);
     uintptr_t to = ((uintptr_t)b->data + b->capacity) & ~(HUGE_PAGE - 1);
@@ -38,32 +38,32 @@ static void ask_huge_pages(const vel_buffer *b) {
 #endif
 }
 
-static vel_status make_room(vel_buffer *b, size_t more) {
+static vel_status reserve(vel_buffer *b, size_t more) {
     if (b->capacity - b->size >= more) return VEL_OK;
     vel_status status = buffer_grow(b, more);
-    if (!status) ask_huge_pages(b);
+    if (!status) advise_huge_pages(b);
     return status;
 }
 
-/* Room for a column's rows up to x->reserved; those of the slice are not found yet. */
+/* Reserve a column's rows up to x->reserved, and mark those of the slice as not found. */
 static vel_status column_begin(const vel_columns *x, vel_column *c) {
     size_t rows = x->reserved - c->types.size;
     if (!c->values.size) {
         if (x->expected > rows) rows = x->expected;
-        vel_status status = make_room(&c->values, (rows + 1) * sizeof(int64_t));
+        vel_status status = reserve(&c->values, (rows + 1) * sizeof(int64_t));
         if (status) return status;
         store_i64(c->values.data, 0);
         c->values.size = sizeof(int64_t);
     }
-    vel_status status = make_room(&c->types, rows);
-    if (!status) status = make_room(&c->values, rows * sizeof(int64_t));
+    vel_status status = reserve(&c->types, rows);
+    if (!status) status = reserve(&c->values, rows * sizeof(int64_t));
     if (status) return status;
     if (x->reserved > c->types.size)
         memset(c->types.data + c->types.size, 0, x->reserved - c->types.size);
     return VEL_OK;
 }
 
-/* A column that is met in the middle: nulls until here. */
+/* Start a column that is discovered midway, with nulls for all earlier rows. */
 static vel_status column_begin_late(const vel_columns *x, vel_column *c) {
     vel_status status = column_begin(x, c);
     if (status) return status;
@@ -93,7 +93,7 @@ vel_status columns_open(vel_columns *x, const uint8_t *dotted, size_t size) {
 
 /* --- slices ----------------------------------------------------------------------------------- */
 
-static vel_status grow_places(vel_columns *x, uint32_t names) {
+static vel_status grow_positions(vel_columns *x, uint32_t names) {
     if (x->position_count > names) return VEL_OK;
     uint32_t *positions = realloc(x->positions, (names + 1) * sizeof *positions);
     if (!positions) return VEL_E_NOMEM;
@@ -110,7 +110,7 @@ static void map_column(vel_columns *x, uint32_t index, uint32_t number) {
 }
 
 vel_status columns_begin(vel_columns *x, const vel_names *names, size_t rows) {
-    vel_status status = grow_places(x, names_count(names));
+    vel_status status = grow_positions(x, names_count(names));
     x->reserved = x->from + rows;
     x->other_count = 0;
     for (uint32_t i = 0; i < x->count && !status; i++) {
@@ -127,8 +127,8 @@ vel_status columns_begin(vel_columns *x, const vel_names *names, size_t rows) {
     return status;
 }
 
-/* Types of the rows, or'ed; whether some have none yet. */
-static uint32_t types_met(const uint8_t *types, size_t count, bool *missing) {
+/* The bitwise OR of the rows' types. Sets *missing if a row has no type yet. */
+static uint32_t types_seen(const uint8_t *types, size_t count, bool *missing) {
     uint8_t met = 0, none = 0;
     for (size_t i = 0; i < count; i++) {
         met |= types[i];
@@ -142,14 +142,14 @@ void columns_end(vel_columns *x) {
     for (uint32_t i = 0; i < x->count; i++) {
         vel_column *c = &x->columns[i];
         bool missing;
-        c->met |= types_met(c->types.data + x->from, x->rows - x->from, &missing);
+        c->met |= types_seen(c->types.data + x->from, x->rows - x->from, &missing);
         if (missing) {
             int64_t *values = (int64_t *)(void *)c->values.data;
             c->met |= COLUMN_NULL;
             for (size_t row = x->from; row < x->rows; row++) {
                 if (c->types.data[row]) continue;
                 c->types.data[row] = COLUMN_NULL;
-                values[row + 1] = values[row];  /* among strings: it ends where it begins */
+                values[row + 1] = values[row];  /* an empty range, in a string column */
             }
         }
         c->types.size = x->rows;
@@ -195,7 +195,7 @@ static vel_status set_other(vel_column *c, size_t row, const uint8_t *value, con
     int64_t bits;
     uint8_t type = column_type(&parts, &bits);
     switch (type) {
-    case COLUMN_NULL: return VEL_OK;  /* as if it was not there */
+    case COLUMN_NULL: return VEL_OK;  /* treated as missing */
     case COLUMN_STRING: return set_string(c, row, parts.data, parts.size);
     case COLUMN_BYTES: return set_text(c, row, COLUMN_BYTES, parts.data, parts.size);
     case COLUMN_OTHER: return set_text(c, row, COLUMN_OTHER, value, (size_t)(end - value));
@@ -216,7 +216,7 @@ vel_status column_set(vel_column *c, size_t row, const uint8_t *value, const uin
 
 typedef struct { const uint8_t *value, *end; } found_value;
 
-/* Stops at the first value that positions alone lead to. */
+/* Stop at the first value that is reached by list positions alone. */
 static bool take_at_position(void *context, const uint8_t *value, const uint8_t *end,
                              unsigned flags) {
     if (flags & PATH_THROUGH_LIST) return false;
@@ -224,8 +224,8 @@ static bool take_at_position(void *context, const uint8_t *value, const uint8_t 
     return true;
 }
 
-/* A column that no number leads to: ids, longer paths, names that stand in the documents. Through
- * the elements of a list a path leads to many values, which are no row. */
+/* Fill a column that is not mapped by number: ids, longer paths and inline names. A path through
+ * the elements of a list selects many values, which do not make a row. */
 static vel_status set_along_path(vel_column *c, size_t row, const uint8_t *id, const uint8_t *body,
                                  const uint8_t *end) {
     bool list;
@@ -237,7 +237,7 @@ static vel_status set_along_path(vel_column *c, size_t row, const uint8_t *id, c
     return found.value ? set_value(c, row, found.value, found.end) : VEL_OK;
 }
 
-/* As path_compile, but of one name, which may have dots in it. */
+/* Like path_compile, for a single name that may contain dots. */
 static vel_status path_of_name(vel_path *p, const uint8_t *name, uint32_t size) {
     *p = (vel_path){.count = 1, .text_size = size};
     p->text = malloc(size + 1u);
@@ -258,9 +258,9 @@ static bool is_known(const vel_columns *x, const vel_field *field) {
     return false;
 }
 
-/* Make a column for the top-level field at `at` that none is mapped to, unless its name stands in
- * the documents and was met before. */
-static vel_status meet_field(vel_columns *x, const uint8_t *at, const uint8_t *end) {
+/* Create a column for the unmapped top-level field at `at`, unless it has an inline name that
+ * already has a column. */
+static vel_status discover_field(vel_columns *x, const uint8_t *at, const uint8_t *end) {
     vel_field field;
     if (!field_read(at, end, &field) || is_known(x, &field)) return VEL_OK;
     if (x->count == COLUMNS_MAX) return VEL_E_TOO_LARGE;
@@ -277,7 +277,7 @@ static vel_status meet_field(vel_columns *x, const uint8_t *at, const uint8_t *e
     return status ? status : column_begin_late(x, c);
 }
 
-/* As field_read, with nothing in memory for the usual field, whose number is one byte. */
+/* Like field_read, but stays in registers in the common case of a one-byte number. */
 VEL_INLINE const uint8_t *read_field(const uint8_t *at, const uint8_t *end, uint32_t *number,
                                      const uint8_t **value) {
     if (vel_likely(at < end && (uint8_t)(*at - 1) < 0x7F)) {
@@ -304,15 +304,15 @@ VEL_INLINE vel_status add_row(vel_columns *x, const uint8_t *record) {
         const uint8_t *field = at, *value;
         at = read_field(field, end, &number, &value);
         if (vel_unlikely(!at)) break;
-        if (vel_unlikely(number >= x->position_count)) continue;  /* damage: a name that is none */
-        uint32_t place = x->positions[number];
-        if (!place && x->all) {
-            status = meet_field(x, field, end);
+        if (vel_unlikely(number >= x->position_count)) continue;  /* corrupt name number */
+        uint32_t ordinal = x->positions[number];
+        if (!ordinal && x->all) {
+            status = discover_field(x, field, end);
             if (status) return status;
-            place = x->positions[number];
+            ordinal = x->positions[number];
         }
-        if (!place) continue;
-        status = set_value(&x->columns[place - 1], row, value, at);
+        if (!ordinal) continue;
+        status = set_value(&x->columns[ordinal - 1], row, value, at);
         if (status) return status;
         left--;
     }
@@ -325,9 +325,9 @@ VEL_INLINE vel_status add_row(vel_columns *x, const uint8_t *record) {
 vel_status columns_add(vel_columns *x, const uint8_t *const *records, size_t count) {
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status; i++) {
-        if (i + ROWS_AHEAD < count) {
-            __builtin_prefetch(records[i + ROWS_AHEAD]);
-            __builtin_prefetch(records[i + ROWS_AHEAD] + 64);
+        if (i + PREFETCH_DISTANCE < count) {
+            __builtin_prefetch(records[i + PREFETCH_DISTANCE]);
+            __builtin_prefetch(records[i + PREFETCH_DISTANCE] + 64);
         }
         int64_t expiry = record_expiry(records[i]);
         if (vel_unlikely(expiry) && expiry <= x->now) continue;
@@ -345,7 +345,7 @@ static const uint8_t *read_character(const uint8_t *p, const uint8_t *end, uint3
     int more = first >= 0xF0 ? 3 : first >= 0xE0 ? 2 : 1;
     *out = first & (0x3Fu >> more);
     for (; more && p < end; more--) *out = *out << 6 | (*p++ & 0x3F);
-    if (vel_unlikely(*out > CHARACTER_MAX)) *out = CHARACTER_REPLACED;
+    if (vel_unlikely(*out > CHARACTER_MAX)) *out = REPLACEMENT_CHARACTER;
     return p;
 }
 

@@ -1,14 +1,14 @@
-/* column.h: gathers one field of many documents, in the layout of numpy and Arrow.
+/* column.h: collects one field of many documents, in the layout of numpy and Arrow.
  *
- * A column has a row for each document. A row has one byte for the type and eight bytes for the
- * value. These hold an int, the bits of a float, 0 or 1 for a bool, or a time in microseconds since
- * 1970 UTC. For all other values they say where the row's bytes end in `text`. `text` holds strings
- * and bytes as they are, and lists and objects as they are encoded. So ints, floats and times are
- * ready arrays. There is a zero before the first row, so the ends of strings are Arrow's offsets.
+ * A column has a row for each document: one byte for the type and eight for the value. The value is
+ * an int, the bits of a float, 0 or 1 for a bool, or a time in microseconds since 1970 UTC. For all
+ * other types it is the end offset of the row's bytes in `text`, which holds raw strings and bytes,
+ * and encoded lists and objects. Columns of ints, floats and times are thus directly usable as
+ * arrays. A zero precedes the first row, so the end offsets of strings are Arrow's offsets.
  *
- * Rows are added in slices. columns_begin makes room for a slice, columns_add fills it, and
- * columns_end writes nulls where nothing was found. Each body is walked once for all columns that
- * are top-level fields.
+ * Rows are added in slices. columns_begin reserves space for a slice, columns_add fills it, and
+ * columns_end writes nulls for missing values. Each body is traversed once for all columns that are
+ * top-level fields.
  *
  * Not thread-safe: a vel_columns belongs to one call.
  */
@@ -20,7 +20,7 @@
 #include "value/record.h"
 #include "value/value_parts.h"
 
-#define COLUMNS_MAX 10000u         /* at most so many with `all` */
+#define COLUMNS_MAX 10000u         /* the column limit with `all` */
 #define COLUMN_LONGEST UINT32_MAX  /* the strings do not fit a fixed width */
 
 enum {
@@ -47,11 +47,12 @@ VEL_INLINE uint8_t column_type(const value_parts *v, int64_t *bits) {
 }
 
 typedef struct {
-    vel_path path;         /* parts NULL: the ids, or a field known by its number alone */
-    uint32_t number;       /* of a top-level field; 0: ids, a longer path, or not known yet */
-    uint32_t met;          /* the types of all rows, combined by or */
+    vel_path path;         /* parts NULL: the id column, or a field identified only by its number */
+    uint32_t number;       /* name number of a top-level field; 0: ids, a longer path, or
+                            * unresolved */
+    uint32_t met;          /* bitwise OR of the types of all rows */
     uint32_t longest;      /* characters of the longest string; COLUMN_LONGEST: one ends in NUL */
-    vel_buffer types;      /* u8 each: COLUMN_*; 0, only in the current slice: nothing found */
+    vel_buffer types;      /* u8 each: COLUMN_*; 0 (current slice only): no value found */
     vel_buffer values;     /* i64: a zero, and one for each row */
     vel_buffer text;
 } vel_column;
@@ -60,14 +61,14 @@ typedef struct {
 typedef struct {
     vel_column *columns;
     uint32_t count, capacity;
-    bool all;              /* make a column for each top-level field that occurs */
-    uint64_t expected;     /* at most so many rows will come; 0: not known */
-    int64_t now;           /* ns: documents that have expired by then are left out */
+    bool all;              /* create a column for each top-level field that occurs */
+    uint64_t expected;     /* upper bound on the number of rows; 0: unknown */
+    int64_t now;           /* ns: documents that have expired by then are skipped */
     size_t rows;           /* filled */
-    size_t from, reserved;     /* rows before the current slice, and with it */
-    uint32_t *positions;      /* by number of a name: the index of its column + 1; 0: none */
-    uint32_t position_count, mapped;      /* how many names have a place; how many columns do */
-    uint32_t *others;      /* the columns that are not found by a number */
+    size_t from, reserved;     /* row counts before and including the current slice */
+    uint32_t *positions;      /* indexed by name number: column index + 1; 0: none */
+    uint32_t position_count, mapped;      /* entries in `positions`; columns mapped there */
+    uint32_t *others;      /* the columns that are not in `positions` */
     uint32_t other_count;
 } vel_columns;
 
@@ -76,18 +77,18 @@ void columns_close(vel_columns *x);
  * VEL_E_INVALID (not a path) or VEL_E_NOMEM. */
 vel_status columns_open(vel_columns *x, const uint8_t *dotted, size_t size);
 
-/* Make room for `rows` more rows. Their documents were found before. VEL_OK or VEL_E_NOMEM. */
+/* Reserve `rows` more rows, after their documents have been found. VEL_OK or VEL_E_NOMEM. */
 vel_status columns_begin(vel_columns *x, const vel_names *names, size_t rows);
-/* Add a row for each record that has not expired, at most as many as columns_begin made room for.
- * The records must stay in place during the call. Returns VEL_OK, VEL_E_NOMEM, or VEL_E_TOO_LARGE
- * above COLUMNS_MAX. */
+/* Add a row for each record that has not expired, at most as many as columns_begin reserved. The
+ * records must remain valid during the call. Returns VEL_OK, VEL_E_NOMEM, or VEL_E_TOO_LARGE above
+ * COLUMNS_MAX. */
 vel_status columns_add(vel_columns *x, const uint8_t *const *records, size_t count);
-/* Fill a row without a record. The caller then counts x->rows itself. Returns as columns_add. */
+/* Fill a row without a record. The caller increments x->rows. Returns as columns_add does. */
 vel_status column_set(vel_column *c, size_t row, const uint8_t *value, const uint8_t *end);
 void columns_end(vel_columns *x);
 
-/* Write strings as numpy has them: `width` characters of 4 bytes each, filled up with zeros. `to`
- * has room for count * width characters. Requires: the column has only strings and nulls, none
+/* Write strings in numpy's layout: `width` characters of 4 bytes each, padded with zeros. `to` has
+ * space for `width` characters per row. Requires: the column has only strings and nulls, none
  * longer than `width`. */
 void column_characters(const vel_column *c, uint32_t width, uint32_t *to);
 

@@ -3,7 +3,7 @@
 
 #include "base/xxh3.h"
 
-#define SLOTS_MIN 64u  /* twice as many as there are values, at least */
+#define SLOTS_MIN 64u  /* the table is kept at most half full */
 
 void codes_free(column_codes *x) {
     buffer_free(&x->bytes);

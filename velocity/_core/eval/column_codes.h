@@ -1,7 +1,7 @@
-/* column_codes.h: numbers the distinct values of a column, so that a row holds only a number.
+/* column_codes.h: dictionary encoding of a column, so that a row holds only a code.
  *
- * It is used for encoded values that are neither numbers nor times. Codes count from 0 and are
- * never taken back.
+ * It is used for encoded values that are neither numbers nor times. Codes start at 0 and are never
+ * reclaimed.
  *
  * Threads: any number of readers, or one writer.
  */
@@ -11,18 +11,18 @@
 #include "base/base.h"
 
 #define COLUMN_CODES_MAX 65536u  /* distinct values */
-#define COLUMN_CODED_MAX 255u    /* bytes of one of them */
+#define COLUMN_CODED_MAX 255u    /* bytes of one value */
 
-/* A zeroed one has no values. */
+/* A zeroed struct is an empty dictionary. */
 typedef struct {
-    vel_buffer bytes;          /* the values, one behind the other */
+    vel_buffer bytes;          /* the values, concatenated */
     uint32_t *starts;          /* [count + 1] the start of each value, and the end; owned */
     uint32_t *slots;           /* [mask + 1] code + 1 by hash, 0: none; owned */
     uint32_t count, mask;
 } column_codes;
 
 void codes_free(column_codes *x);
-/* How many bytes of memory it holds. */
+/* Memory used, in bytes. */
 uint64_t codes_memory(const column_codes *x);
 /* Find a value or add it. Returns VEL_OK, VEL_E_NOMEM, or VEL_E_TOO_LARGE: the value is too long,
  * or there are too many. */

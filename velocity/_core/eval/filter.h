@@ -1,17 +1,17 @@
-/* filter.h: compiles a filter once and tells which encoded documents match it.
+/* filter.h: compiles a filter once and evaluates it on encoded documents.
  *
- * A filter is a tree. A leaf has a path and a condition on the values that the path leads to. AND
- * and OR join nodes, and every node may be negated ($ne, $nin, $not, $nor). filter_add builds the
- * tree node by node, and filter_seal closes it. A sealed filter never changes, except the numbers
- * of the names in its paths: filter_resolve looks them up when the collection has new names.
+ * A filter is a tree. A leaf has a path and a condition on the values that the path selects. AND
+ * and OR combine nodes, and every node may be negated ($ne, $nin, $not, $nor). filter_add builds
+ * the tree node by node, and filter_seal finalizes it. A sealed filter never changes, except the
+ * numbers of the names in its paths: filter_resolve looks them up when the collection has new
+ * names.
  *
- * Some conditions need Python (FILTER_TEXT, FILTER_DOCUMENT). Without the GIL their answer is
- * FILTER_MAYBE.
- * If the result depends on one of them, the filter answers FILTER_MAYBE, too. filter_decide asks
- * Python.
+ * Some conditions need Python (FILTER_TEXT, FILTER_DOCUMENT). Without the GIL they evaluate to
+ * FILTER_MAYBE (undecided), and so does a filter whose result depends on one of them. filter_decide
+ * calls Python to resolve them.
  *
- * The leaves of a top-level AND that name top-level fields are fused: one walk over the body
- * answers them all. Of the other conditions the cheap ones are tested first.
+ * The leaves of a top-level AND that name top-level fields are fused: one pass over the body
+ * evaluates them all. The other conditions are tested cheapest first.
  *
  * Threads: one thread builds a filter. Any number of threads may use it once it is sealed.
  */
@@ -36,25 +36,26 @@ typedef enum {
     FILTER_EQ, FILTER_LT, FILTER_LTE, FILTER_GT, FILTER_GTE,  /* value */
     FILTER_IN,                  /* values */
     FILTER_STARTS, FILTER_CONTAINS,    /* value: a string */
-    FILTER_ELEMENT,             /* an element of a list meets all children, which are conditions on
-                                 * its fields */
+    FILTER_ELEMENT,             /* an element of a list matches all children, which are conditions
+                                 * on its fields */
     FILTER_ELEMENT_VALUE,       /* likewise, but conditions on the element itself, without a path */
-    FILTER_FIELDS,              /* the fields of an object meet all children */
-    FILTER_TEXT,                /* text: the number of the condition in Python */
-    FILTER_BITS,                /* value: bytes, least first. any: one of its bits is `set` in the
-                                 * number, or in the bytes, at the path; otherwise all are */
-    FILTER_ORDER,               /* the value at the path, lists as they are, is less than, equal to
-                                 * or greater than another: order.signs has a bit for each. That
-                                 * is at order.path, or `value`. Where a list is on the way, Python
-                                 * answers: condition order.text */
-    FILTER_DOCUMENT             /* the whole document meets the condition number `text` in Python */
+    FILTER_FIELDS,              /* the fields of an object match all children */
+    FILTER_TEXT,                /* text: the index of a condition that Python evaluates */
+    FILTER_BITS,                /* value: a mask, least significant byte first. Tests whether `any`
+                                 * (or else all) of its bits equal `set` in the number or the bytes
+                                 * at the path */
+    FILTER_ORDER,               /* compares the value at the path, without expanding lists, with the
+                                 * one at order.path or with `value`. order.signs has a bit for each
+                                 * accepted outcome. If a path crosses a list, Python evaluates
+                                 * condition order.text */
+    FILTER_DOCUMENT             /* Python evaluates condition `text` on the entire document */
 } filter_op;
 
 typedef enum { FILTER_NO, FILTER_YES, FILTER_MAYBE } filter_result;
 
 typedef struct { const uint8_t *at, *end; } filter_value;
 
-/* A quick test for common values. */
+/* A fast test for common values. */
 typedef enum {
     SHORTCUT_NONE,
     SHORTCUT_RANGE,                /* an int is tested against `range` */
@@ -64,7 +65,7 @@ typedef enum {
 typedef struct {
     uint8_t op;                 /* filter_op */
     bool negated;
-    uint8_t shortcut;              /* filter_shortcut, once sealed */
+    uint8_t shortcut;           /* filter_shortcut, once sealed */
     uint32_t path;              /* index in paths + 1; 0: none, the current value itself */
     uint32_t first, last, next; /* children and next sibling: indexes in nodes, 0: none */
     uint32_t value, value_count;       /* in values; IN: sorted */
@@ -74,7 +75,7 @@ typedef struct {
         uint64_t size;
         uint32_t text;
         struct { int64_t divisor, remainder; } mod;
-        struct { int64_t low, high; } range;  /* SHORTCUT_RANGE; both included */
+        struct { int64_t low, high; } range;  /* SHORTCUT_RANGE; inclusive */
         struct { bool any, set; } bits;
         struct { uint32_t path, text; uint8_t signs; } order;
     };
@@ -83,31 +84,31 @@ typedef struct {
 /* A fused condition. */
 typedef struct {
     uint32_t node;
-    uint32_t number;            /* of the name; 0: not known yet, or inline. atomic */
+    uint32_t number;            /* name number; 0: unresolved, or inline. Atomic */
 } filter_fused;
 
 typedef struct vel_filter vel_filter;
 
-/* Whether a text meets condition number `text`. Called with an attached thread state. Returns 1, 0,
- * or -1 with an exception. */
+/* Whether a string matches condition number `text`. Called with an attached thread state. Returns
+ * 1, 0, or -1 with an exception. */
 typedef int (*filter_text)(void *context, uint32_t text, const uint8_t *bytes, size_t size);
 
 struct vel_filter {
-    const vel_names *names;     /* of the collection; the caller keeps them */
+    const vel_names *names;     /* the collection's; borrowed */
     filter_node *nodes;         /* nodes[0] is the root: an AND */
     vel_path *paths;
     filter_value *values;
     uint32_t node_count, path_count, value_count;
     uint32_t node_capacity, path_capacity, value_capacity;
     vel_buffer bytes;           /* of the values */
-    uint32_t names_seen;        /* how many names there were when the paths were resolved; atomic */
-    bool needs_python;          /* it may have to ask Python */
+    uint32_t names_seen;        /* the name count when the paths were resolved; atomic */
+    bool needs_python;          /* evaluation may have to call Python */
     uint32_t fused_count;
     filter_fused fused[FILTER_FUSED_MAX];
     uint64_t fused_mask;        /* bit (number % 64) of each name fused so far; atomic */
     filter_text text;
-    filter_text document;       /* the same of a body */
-    void *context;              /* of text and document */
+    filter_text document;       /* like `text`, but receives a body */
+    void *context;              /* passed to `text` and `document` */
 };
 
 /* Start with an AND without children: node 0. Returns VEL_OK or VEL_E_NOMEM. */
@@ -119,13 +120,13 @@ enum { ORDER_LESS = 1, ORDER_EQUAL = 2, ORDER_GREATER = 4 };  /* of order.signs 
 /* Add a node as the last child of `parent`. *out gets its index. Returns VEL_OK, VEL_E_NOMEM, or
  * VEL_E_TOO_LARGE above FILTER_NODES_MAX. */
 vel_status filter_add(vel_filter *f, uint32_t parent, filter_op op, uint32_t *out);
-/* Add a path. *out gets the number for the `path` of nodes. Returns as path_compile, and
+/* Add a path. *out gets the number for the `path` of nodes. Returns as path_compile does, or
  * VEL_E_TOO_LARGE above FILTER_NODES_MAX. */
 vel_status filter_add_path(vel_filter *f, const uint8_t *dotted, size_t size, uint32_t *out);
 /* Add a value to a node. The value is what was appended to f->bytes since `start`. Add all values
  * of a node before those of another. VEL_E_TOO_LARGE above FILTER_VALUES_MAX. */
 vel_status filter_add_value(vel_filter *f, uint32_t node, size_t start);
-/* End the building: sort values, order conditions, choose the fused ones. Never fails. */
+/* Finalize the filter: sort values, order conditions and choose the fused ones. Never fails. */
 void filter_seal(vel_filter *f);
 
 /* The path of fused[i]. It has one part. */
@@ -133,8 +134,8 @@ VEL_INLINE const vel_path *filter_fused_path(const vel_filter *f, uint32_t i) {
     return &f->paths[f->nodes[f->fused[i].node].path - 1];
 }
 
-/* filter_resolve looks up the names of paths if there are new names. Call it after you have found
- * the body and before you test it. filter_resolve_new is its slow part. */
+/* filter_resolve looks up the names in the paths if the dictionary has grown. Call it after finding
+ * a body and before testing it. filter_resolve_new is its slow path. */
 void filter_resolve_new(vel_filter *f);
 VEL_INLINE void filter_resolve(vel_filter *f) {
     if (vel_unlikely(atomic_get_acquire(&f->names_seen) != names_count(f->names)))
@@ -144,7 +145,7 @@ VEL_INLINE void filter_resolve(vel_filter *f) {
 /* Whether a body matches, without Python. Requires: sealed, resolved. Safe on any bytes; malformed
  * values count as missing. */
 filter_result filter_try(const vel_filter *f, const uint8_t *body, size_t size);
-/* Whether a value meets the condition fused[i]. value NULL: it is missing. */
+/* Whether a value matches the condition fused[i]. value NULL: it is missing. */
 filter_result filter_try_fused(const vel_filter *f, uint32_t i, const uint8_t *value,
                                const uint8_t *end);
 /* filter_try without the fused conditions. */
@@ -152,7 +153,7 @@ filter_result filter_try_rest(const vel_filter *f, const uint8_t *body, size_t s
 /* filter_try with Python: 1, 0, -1 with an exception. Requires: an attached thread state, no lock,
  * not pinned. */
 int filter_decide(const vel_filter *f, const uint8_t *body, size_t size);
-/* The same for one value. The filter's conditions have no path. */
+/* Like filter_decide, for one value. The filter's conditions have no path. */
 int filter_decide_value(const vel_filter *f, const uint8_t *value, const uint8_t *end);
 
 /* Requires: resolved, !needs_python. */

@@ -27,11 +27,11 @@ vel_status filter_add(vel_filter *f, uint32_t parent, filter_op op, uint32_t *ou
     vel_status status = array_reserve(f->nodes, f->node_count, f->node_capacity, 1, 4);
     if (status) return status;
     uint32_t i = f->node_count++;
-    filter_node *above = &f->nodes[parent];
+    filter_node *owner = &f->nodes[parent];
     f->nodes[i] = (filter_node){.op = (uint8_t)op};
-    if (above->last) f->nodes[above->last].next = i;
-    else above->first = i;
-    above->last = i;
+    if (owner->last) f->nodes[owner->last].next = i;
+    else owner->first = i;
+    owner->last = i;
     f->needs_python |= op == FILTER_TEXT || op == FILTER_DOCUMENT;
     *out = i;
     return VEL_OK;
@@ -54,7 +54,7 @@ vel_status filter_add_value(vel_filter *f, uint32_t node, size_t start) {
     if (!n->value_count) n->value = f->value_count;
     vel_assert(n->value + n->value_count == f->value_count);
     n->value_count++;
-    /* Offsets, until the bytes move no more. */
+    /* Store offsets until sealing, since the buffer may still move. */
     f->values[f->value_count++] = (filter_value){.at = (const uint8_t *)start,
                                                  .end = (const uint8_t *)f->bytes.size};
     return VEL_OK;
@@ -66,7 +66,7 @@ static int compare_values(const vel_filter *f, const filter_value *a, const filt
     return value_order(f->names, a->at, a->end, b->at, b->end);
 }
 
-/* Heap sort: in place, without recursion, and with what the order needs at hand. */
+/* Heapsort: in place, without recursion, and able to pass the filter to the comparison. */
 static void sift(const vel_filter *f, filter_value *values, uint32_t at, uint32_t count) {
     for (uint32_t child; (child = 2 * at + 1) < count; at = child) {
         if (child + 1 < count && compare_values(f, &values[child], &values[child + 1]) < 0) child++;
@@ -87,10 +87,10 @@ static void sort_values(const vel_filter *f, filter_value *values, uint32_t coun
     }
 }
 
-/* Classes of cost: how long an answer takes, roughly. */
+/* The number of cost classes, which roughly rank evaluation time. */
 enum { COSTS = 5 };
 
-/* Whether a node looks at one top-level field, and at nothing else. */
+/* Whether a node depends on exactly one top-level field. */
 static bool on_field(const vel_filter *f, const filter_node *n) {
     return n->path && f->paths[n->path - 1].count == 1 && n->op != FILTER_ORDER;
 }
@@ -101,12 +101,12 @@ static unsigned node_cost(const vel_filter *f, const filter_node *n) {
         return COSTS - 1;
     case FILTER_AND: case FILTER_OR: case FILTER_ELEMENT: case FILTER_ELEMENT_VALUE:
     case FILTER_FIELDS: {
-        unsigned most = 2;
+        unsigned highest = 2;
         for (uint32_t i = n->first; i; i = f->nodes[i].next) {
             unsigned cost = node_cost(f, &f->nodes[i]);
-            if (cost > most) most = cost;
+            if (cost > highest) highest = cost;
         }
-        return most;
+        return highest;
     }
     case FILTER_IN: case FILTER_CONTAINS:
         return n->path && !on_field(f, n) ? 3 : 1;
@@ -115,7 +115,7 @@ static unsigned node_cost(const vel_filter *f, const filter_node *n) {
     }
 }
 
-/* Put the children of a node in the order of their costs; those of one cost stay in theirs. */
+/* Sort the children of a node by cost. The sort is stable. */
 static void order_children(vel_filter *f, filter_node *n) {
     uint32_t first[COSTS] = {0}, last[COSTS] = {0};
     for (uint32_t i = n->first, next; i; i = next) {
@@ -135,10 +135,10 @@ static void order_children(vel_filter *f, filter_node *n) {
     }
 }
 
-/* Take the conditions on top-level fields out of the root, to be answered in one walk. */
+/* Move the conditions on top-level fields out of the root, to be evaluated in one pass. */
 static void fuse(vel_filter *f) {
     filter_node *root = &f->nodes[0];
-    uint32_t kept = 0, first = 0;
+    uint32_t tail = 0, first = 0;
     for (uint32_t i = root->first, next; i; i = next) {
         const filter_node *n = &f->nodes[i];
         next = n->next;
@@ -146,16 +146,16 @@ static void fuse(vel_filter *f) {
             f->fused[f->fused_count++] = (filter_fused){.node = i};
             continue;
         }
-        if (kept) f->nodes[kept].next = i;
+        if (tail) f->nodes[tail].next = i;
         else first = i;
-        kept = i;
+        tail = i;
     }
-    if (kept) f->nodes[kept].next = 0;
+    if (tail) f->nodes[tail].next = 0;
     root->first = first;
-    root->last = kept;
+    root->last = tail;
 }
 
-/* Find the short way of a comparison with an int, a string or a bool. */
+/* Choose the shortcut for a comparison with an int, a string or a bool. */
 static void seal_shortcut(filter_node *n) {
     if ((n->parts.kind == KIND_STRING || n->parts.kind == KIND_BOOL) && n->op == FILTER_EQ)
         n->shortcut = SHORTCUT_SAME;

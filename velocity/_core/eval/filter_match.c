@@ -6,22 +6,22 @@
 /* One evaluation. */
 typedef struct {
     const vel_filter *f;
-    bool python;   /* attached: Python may be asked */
-    bool failed;   /* it raised; whatever is answered then does not count */
+    bool python;   /* the thread state is attached, so Python may be called */
+    bool failed;   /* Python raised an exception; the result is meaningless */
 } evaluation;
 
-/* What conditions are about: a body, for those with a path; a value, for those without. A list
- * inside of a list is a value for both: its positions are the names of its fields. */
+/* The input of a condition: a body for conditions with a path, a value for those without. A list
+ * nested in a list is a value for both, with its positions as field names. */
 typedef struct {
     const uint8_t *body;
     size_t size;
     const uint8_t *value, *end;
 } subject;
 
-static filter_result joined(evaluation *e, uint32_t first, const subject *on,
-                            filter_result decides);
+static filter_result combine(evaluation *e, uint32_t first, const subject *on,
+                             filter_result decisive);
 
-VEL_INLINE filter_result answer_of(bool yes) { return yes ? FILTER_YES : FILTER_NO; }
+VEL_INLINE filter_result result_of(bool yes) { return yes ? FILTER_YES : FILTER_NO; }
 VEL_INLINE filter_result negate(const filter_node *n, filter_result a) {
     if (!n->negated || a == FILTER_MAYBE) return a;
     return a == FILTER_YES ? FILTER_NO : FILTER_YES;
@@ -35,10 +35,10 @@ static bool is_equal(const vel_filter *f, const filter_node *n, const uint8_t *v
     if (!v) return n->parts.kind == KIND_NULL;
     size_t size = (size_t)(want->end - want->at);
     if ((size_t)(end - v) == size && memcmp(v, want->at, size) == 0) return true;
-    /* Strings have one encoding each, and ints are equal to nothing else but a float. */
+    /* A string has only one encoding, and an int can otherwise equal only a float. */
     if (n->parts.kind == KIND_STRING) return false;
     if (n->parts.kind == KIND_INT && *v != TAG_F64) return false;
-    /* A name that the filter has inline may have got a number since. */
+    /* A name that is inline in the filter may have been assigned a number since. */
     if (f->names->read_only) return value_order(f->names, v, end, want->at, want->end) == 0;
     return value_equal(v, end, want->at, want->end);
 }
@@ -86,7 +86,7 @@ static bool is_among(const vel_filter *f, const filter_node *n, const uint8_t *v
 static bool has_remainder(const filter_node *n, const value_parts *x) {
     int64_t number = x->number;
     if (x->kind == KIND_FLOAT) {
-        /* Cut to a whole number, if a 64-bit one holds it. */
+        /* Truncate to an integer, if it fits in 64 bits. */
         if (!(x->real >= -9223372036854775808.0 && x->real < 9223372036854775808.0)) return false;
         number = (int64_t)x->real;
     } else if (x->kind != KIND_INT) {
@@ -102,24 +102,24 @@ static bool has_size(const filter_node *n, const value_parts *x) {
            count == n->size;
 }
 
-static filter_result fits_text(evaluation *e, const filter_node *n, const value_parts *x) {
+static filter_result test_text(evaluation *e, const filter_node *n, const value_parts *x) {
     const value_parts *want = &n->parts;
     if (x->kind != KIND_STRING) return FILTER_NO;
     switch (n->op) {
     case FILTER_STARTS:
-        return answer_of(x->size >= want->size && memcmp(x->data, want->data, want->size) == 0);
+        return result_of(x->size >= want->size && memcmp(x->data, want->data, want->size) == 0);
     case FILTER_CONTAINS:
-        return answer_of(memmem(x->data, x->size, want->data, want->size) != NULL);
+        return result_of(memmem(x->data, x->size, want->data, want->size) != NULL);
     default: {
         if (!e->python || e->failed) return FILTER_MAYBE;
-        int fits = e->f->text(e->f->context, n->text, x->data, x->size);
-        e->failed = fits < 0;
-        return answer_of(fits > 0);
+        int matches = e->f->text(e->f->context, n->text, x->data, x->size);
+        e->failed = matches < 0;
+        return result_of(matches > 0);
     }
     }
 }
 
-/* Byte i of a number in two's complement, or of bytes, behind which there are zeros. */
+/* Byte i of a sign-extended two's complement number, or of zero-extended bytes. */
 VEL_INLINE uint8_t byte_at(const value_parts *x, size_t i) {
     if (x->kind == KIND_BYTES) return i < x->size ? x->data[i] : 0;
     return (uint8_t)(x->number >> (i < 8 ? 8 * i : 63));
@@ -134,15 +134,15 @@ static bool has_bits(const filter_node *n, value_parts x) {
         return false;
     }
     for (size_t i = 0; i < n->parts.size; i++) {
-        uint8_t wanted = n->parts.data[i], there = byte_at(&x, i);
-        uint8_t found = wanted & (n->bits.set ? there : (uint8_t)~there);
+        uint8_t mask_byte = n->parts.data[i], byte = byte_at(&x, i);
+        uint8_t found = mask_byte & (n->bits.set ? byte : (uint8_t)~byte);
         if (n->bits.any && found) return true;
-        if (!n->bits.any && found != wanted) return false;
+        if (!n->bits.any && found != mask_byte) return false;
     }
     return !n->bits.any;
 }
 
-/* An object as what conditions on fields are about; false for any other value. */
+/* Make an object the subject of conditions on fields. Returns false for any other value. */
 static bool object_subject(const uint8_t *v, const uint8_t *end, subject *out) {
     if (*v != TAG_OBJECT8 && *v != TAG_OBJECT32) return false;
     out->body = v + (*v == TAG_OBJECT8 ? 2 : 5);
@@ -150,7 +150,7 @@ static bool object_subject(const uint8_t *v, const uint8_t *end, subject *out) {
     return true;
 }
 
-/* Whether an element of a list meets all conditions. */
+/* Whether an element of a list matches all conditions. */
 static filter_result any_element(evaluation *e, const filter_node *n, const value_parts *list) {
     uint32_t count;
     if (list->kind != KIND_LIST) return FILTER_NO;
@@ -163,25 +163,25 @@ static filter_result any_element(evaluation *e, const filter_node *n, const valu
         subject element = {.value = p, .end = next};
         bool list = *p == TAG_LIST8 || *p == TAG_LIST32;
         if (n->op == FILTER_ELEMENT && !list && !object_subject(p, next, &element)) continue;
-        filter_result all = joined(e, n->first, &element, FILTER_NO);
+        filter_result all = combine(e, n->first, &element, FILTER_NO);
         if (all == FILTER_YES) return FILTER_YES;
         if (all == FILTER_MAYBE) found = FILTER_MAYBE;
     }
     return found;
 }
 
-/* Whether a value (NULL: missing), taken as it is, meets the condition of a leaf. */
+/* Whether a value (NULL: missing) matches a leaf's condition, without expanding lists. */
 static filter_result test_value(evaluation *e, const filter_node *n, const uint8_t *v,
                                 const uint8_t *end) {
     switch ((filter_op)n->op) {
     case FILTER_EQ:
-        return answer_of(is_equal(e->f, n, v, end));
+        return result_of(is_equal(e->f, n, v, end));
     case FILTER_LT: case FILTER_LTE: case FILTER_GT: case FILTER_GTE:
-        return answer_of(in_range(e->f, n, v, end));
+        return result_of(in_range(e->f, n, v, end));
     case FILTER_IN:
-        return answer_of(is_among(e->f, n, v, end));
+        return result_of(is_among(e->f, n, v, end));
     case FILTER_EXISTS:
-        return answer_of(v != NULL);
+        return result_of(v != NULL);
     default:
         break;
     }
@@ -189,29 +189,29 @@ static filter_result test_value(evaluation *e, const filter_node *n, const uint8
     value_parts x = parts_read(v);
     switch ((filter_op)n->op) {
     case FILTER_TYPE:
-        return answer_of(n->types >> x.kind & 1);
+        return result_of(n->types >> x.kind & 1);
     case FILTER_SIZE:
-        return answer_of(has_size(n, &x));
+        return result_of(has_size(n, &x));
     case FILTER_MOD:
-        return answer_of(has_remainder(n, &x));
+        return result_of(has_remainder(n, &x));
     case FILTER_BITS:
-        return answer_of(has_bits(n, x));
+        return result_of(has_bits(n, x));
     case FILTER_ELEMENT: case FILTER_ELEMENT_VALUE:
         return any_element(e, n, &x);
     case FILTER_FIELDS: {
         subject fields;
         if (!object_subject(v, end, &fields)) return FILTER_NO;
-        return joined(e, n->first, &fields, FILTER_NO);
+        return combine(e, n->first, &fields, FILTER_NO);
     }
     default:
-        return fits_text(e, n, &x);
+        return test_text(e, n, &x);
     }
 }
 
-/* --- what a path leads to --------------------------------------------------------------------- */
+/* --- paths ------------------------------------------------------------------------------------ */
 
-/* Whether a condition looks at the elements of the list that its path ends in, too. */
-VEL_INLINE bool looks_into_lists(const filter_node *n) {
+/* Whether a condition also applies to the elements of a list at the end of its path. */
+VEL_INLINE bool expands_lists(const filter_node *n) {
     return n->op != FILTER_EXISTS && n->op != FILTER_SIZE && n->op != FILTER_ELEMENT &&
            n->op != FILTER_ELEMENT_VALUE;
 }
@@ -229,14 +229,14 @@ static filter_result test_elements(evaluation *e, const filter_node *n, const ui
         if (one == FILTER_YES) return one;
         if (one == FILTER_MAYBE) found = one;
     }
-    filter_result whole = test_value(e, n, v, end);
-    return whole == FILTER_NO ? found : whole;
+    filter_result of_list = test_value(e, n, v, end);
+    return of_list == FILTER_NO ? found : of_list;
 }
 
-/* The value that a path ends in. */
+/* Test the value at the end of a path. */
 VEL_INLINE filter_result test_leaf(evaluation *e, const filter_node *n, const uint8_t *v,
                                    const uint8_t *end) {
-    if (v && vel_unlikely(*v == TAG_LIST8 || *v == TAG_LIST32) && looks_into_lists(n))
+    if (v && vel_unlikely(*v == TAG_LIST8 || *v == TAG_LIST32) && expands_lists(n))
         return test_elements(e, n, v, end);
     return test_value(e, n, v, end);
 }
@@ -258,14 +258,14 @@ static filter_result along_path(evaluation *e, const filter_node *n, const subje
     return at.answer;
 }
 
-/* --- whole documents -------------------------------------------------------------------------- */
+/* --- entire documents ------------------------------------------------------------------------- */
 
-static filter_result fits_document(evaluation *e, uint32_t condition, const subject *on) {
+static filter_result test_document(evaluation *e, uint32_t condition, const subject *on) {
     if (!on->body) return FILTER_NO;
     if (!e->python || e->failed) return FILTER_MAYBE;
-    int fits = e->f->document(e->f->context, condition, on->body, on->size);
-    e->failed = fits < 0;
-    return answer_of(fits > 0);
+    int matches = e->f->document(e->f->context, condition, on->body, on->size);
+    e->failed = matches < 0;
+    return result_of(matches > 0);
 }
 
 static filter_result is_ordered(evaluation *e, const filter_node *n, const subject *on) {
@@ -280,9 +280,9 @@ static filter_result is_ordered(evaluation *e, const filter_node *n, const subje
         b = f->values[n->value].at;
         b_end = f->values[n->value].end;
     }
-    if (list || other_list) return fits_document(e, n->order.text, on);
+    if (list || other_list) return test_document(e, n->order.text, on);
     int order = !a || !b ? (a != NULL) - (b != NULL) : value_order(f->names, a, a_end, b, b_end);
-    return answer_of(n->order.signs & (order < 0 ? ORDER_LESS : order ? ORDER_GREATER
+    return result_of(n->order.signs & (order < 0 ? ORDER_LESS : order ? ORDER_GREATER
                                                                       : ORDER_EQUAL));
 }
 
@@ -290,48 +290,48 @@ static filter_result is_ordered(evaluation *e, const filter_node *n, const subje
 
 static filter_result evaluate(evaluation *e, const filter_node *n, const subject *on);
 
-/* Siblings joined by AND, which NO decides, or by OR, which YES does. */
-static filter_result joined(evaluation *e, uint32_t first, const subject *on,
-                            filter_result decides) {
-    filter_result all = decides == FILTER_NO ? FILTER_YES : FILTER_NO;
+/* Combine siblings, stopping at the `decisive` result: FILTER_NO for AND, FILTER_YES for OR. */
+static filter_result combine(evaluation *e, uint32_t first, const subject *on,
+                             filter_result decisive) {
+    filter_result all = decisive == FILTER_NO ? FILTER_YES : FILTER_NO;
     for (uint32_t i = first; i; i = e->f->nodes[i].next) {
         filter_result one = evaluate(e, &e->f->nodes[i], on);
-        if (one == decides) return one;
+        if (one == decisive) return one;
         if (one == FILTER_MAYBE) all = one;
     }
     return all;
 }
 
 static filter_result evaluate(evaluation *e, const filter_node *n, const subject *on) {
-    if (n->op == FILTER_AND) return negate(n, joined(e, n->first, on, FILTER_NO));
-    if (n->op == FILTER_OR) return negate(n, joined(e, n->first, on, FILTER_YES));
+    if (n->op == FILTER_AND) return negate(n, combine(e, n->first, on, FILTER_NO));
+    if (n->op == FILTER_OR) return negate(n, combine(e, n->first, on, FILTER_YES));
     if (n->op == FILTER_ORDER) return negate(n, is_ordered(e, n, on));
-    if (n->op == FILTER_DOCUMENT) return negate(n, fits_document(e, n->text, on));
+    if (n->op == FILTER_DOCUMENT) return negate(n, test_document(e, n->text, on));
     return negate(n, n->path ? along_path(e, n, on) : test_value(e, n, on->value, on->end));
 }
 
-/* --- the top ---------------------------------------------------------------------------------- */
+/* --- top level -------------------------------------------------------------------------------- */
 
-/* test_leaf of a value of a field, by the short way when there is one. */
+/* test_leaf for a top-level field, using the node's shortcut if it applies. */
 VEL_INLINE filter_result test_top(evaluation *e, const filter_node *n, const uint8_t *v,
                                   const uint8_t *end) {
     if (n->shortcut == SHORTCUT_RANGE && *v >= TAG_FIXINT) {
         int64_t number = (int64_t)*v - FIXINT_ZERO;
-        return answer_of(number >= n->range.low && number <= n->range.high);
+        return result_of(number >= n->range.low && number <= n->range.high);
     }
     if (n->shortcut == SHORTCUT_RANGE && *v >= TAG_I8 && *v <= TAG_I64) {
         int64_t number = parts_read(v).number;
-        return answer_of(number >= n->range.low && number <= n->range.high);
+        return result_of(number >= n->range.low && number <= n->range.high);
     }
     if (n->shortcut == SHORTCUT_SAME && (*v >= TAG_SHORT || *v <= TAG_TRUE)) {
         const filter_value *want = &e->f->values[n->value];
-        return answer_of(*v == *want->at && want->end - want->at == end - v &&
+        return result_of(*v == *want->at && want->end - want->at == end - v &&
                          memcmp(v, want->at, (size_t)(end - v)) == 0);
     }
     return test_leaf(e, n, v, end);
 }
 
-/* Answer the conditions of one field; `left` has a bit for each condition not yet answered. */
+/* Evaluate the fused conditions on one field. `left` has a bit for each one not yet evaluated. */
 VEL_INLINE filter_result test_field(evaluation *e, const vel_field *field, uint32_t *left) {
     const vel_filter *f = e->f;
     filter_result all = FILTER_YES;
@@ -377,7 +377,7 @@ static filter_result test_fused(evaluation *e, const uint8_t *body, size_t size)
 VEL_INLINE filter_result test_rest(evaluation *e, const uint8_t *body, size_t size) {
     uint32_t first = e->f->nodes[0].first;
     subject on = {.body = body, .size = size};
-    return first ? joined(e, first, &on, FILTER_NO) : FILTER_YES;
+    return first ? combine(e, first, &on, FILTER_NO) : FILTER_YES;
 }
 
 static filter_result answer(evaluation *e, const uint8_t *body, size_t size) {
@@ -413,6 +413,6 @@ int filter_decide(const vel_filter *f, const uint8_t *body, size_t size) {
 int filter_decide_value(const vel_filter *f, const uint8_t *value, const uint8_t *end) {
     evaluation e = {.f = f, .python = true};
     subject on = {.value = value, .end = end};
-    filter_result a = joined(&e, f->nodes[0].first, &on, FILTER_NO);
+    filter_result a = combine(&e, f->nodes[0].first, &on, FILTER_NO);
     return e.failed ? -1 : a == FILTER_YES;
 }

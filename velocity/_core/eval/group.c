@@ -9,7 +9,7 @@
 #include "base/xxh3.h"
 
 #define GROUP_CAPACITY_MIN 64u
-#define GROUP_KEY_OTHER 0x00    /* before the order key of a list or object inside a key */
+#define GROUP_KEY_OTHER 0x00    /* precedes the order key of a list or object inside a key */
 
 vel_status group_open(vel_group *g, const vel_names *names, uint32_t path_count,
                       uint32_t key_count, bool compound, uint32_t field_count) {
@@ -61,7 +61,7 @@ static bool is_direct(const vel_group *g, uint32_t i) {
     return number && number < GROUP_DIRECT_MAX && g->direct[number] == i + 1;
 }
 
-/* Fill g->found. Returns false when a list is on the way. */
+/* Fill g->found. Returns false if a path crosses a list. */
 static bool find_values(vel_group *g, const uint8_t *body, size_t size) {
     memset(g->found, 0, g->path_count * sizeof *g->found);
     vel_fields it;
@@ -96,29 +96,29 @@ static vel_status append(vel_buffer *out, const void *bytes, size_t size) {
     return VEL_OK;
 }
 
-/* Append one part of a key so that equal values, and only they, give equal bytes, and no part is
- * the beginning of another. */
+/* Append one part of a key in a prefix-free form whose bytes are equal exactly if the values
+ * are. */
 static vel_status append_part(const vel_group *g, group_value v, vel_buffer *out) {
-    uint8_t reserved[9], *end = reserved;
+    uint8_t scratch[9], *end = scratch;
     switch (*v.at) {
     case TAG_F64: {
         double d = load_f64(v.at + 1);
         if (d >= -9223372036854775808.0 && d < 9223372036854775808.0 && d == (double)(int64_t)d)
-            end = int_write(reserved, (int64_t)d);
+            end = int_write(scratch, (int64_t)d);
         else {
-            reserved[0] = TAG_F64;
-            store_f64(reserved + 1, d == d ? d : (double)NAN);
-            end = reserved + 9;
+            scratch[0] = TAG_F64;
+            store_f64(scratch + 1, d == d ? d : (double)NAN);
+            end = scratch + 9;
         }
-        return append(out, reserved, (size_t)(end - reserved));
+        return append(out, scratch, (size_t)(end - scratch));
     }
     case TAG_TIME_TZ:
-        reserved[0] = TAG_TIME;
-        memcpy(reserved + 1, v.at + 1, 8);
-        return append(out, reserved, 9);
+        scratch[0] = TAG_TIME;
+        memcpy(scratch + 1, v.at + 1, 8);
+        return append(out, scratch, 9);
     case TAG_LIST8: case TAG_LIST32: case TAG_OBJECT8: case TAG_OBJECT32:
-        reserved[0] = GROUP_KEY_OTHER;
-        if (append(out, reserved, 1)) return VEL_E_NOMEM;
+        scratch[0] = GROUP_KEY_OTHER;
+        if (append(out, scratch, 1)) return VEL_E_NOMEM;
         return value_key(v.at, v.end, g->names, SIZE_MAX, out);
     default:
         return append(out, v.at, (size_t)(v.end - v.at));
@@ -133,8 +133,8 @@ static bool is_plain(const uint8_t *value) {
 static const uint8_t null_value[1] = {TAG_NULL};
 static const uint8_t missing_value[1] = {GROUP_MISSING};
 
-/* The key of the document at hand, in the body itself when that will do, else in g->key; and the
- * id, which is kept when the group is new. */
+/* Compute the key of the current document, pointing into the body if possible and otherwise into
+ * g->key, and the id, which is stored if the group is new. */
 static vel_status make_key(vel_group *g, group_value *key, group_value *id) {
     if (g->key_count == 0) {
         *key = *id = (group_value){null_value, null_value + 1};
@@ -187,7 +187,7 @@ static vel_status grow(vel_group *g) {
     return VEL_OK;
 }
 
-/* Append the id of the document at hand: for a compound key the values of its parts. */
+/* Append the id of the current document; for a compound key, the values of its parts. */
 static vel_status append_id(vel_group *g, group_value id) {
     if (id.at) return append(&g->bytes, id.at, (size_t)(id.end - id.at));
     for (uint32_t i = 0; i < g->key_count; i++) {
@@ -238,14 +238,14 @@ vel_status group_find(vel_group *g, uint32_t *group) {
 
 /* --- accumulators ----------------------------------------------------------------------------- */
 
-/* high + error becomes the sum with v, as if exact. */
+/* Add v to the compensated sum high + error. */
 static void add_finite(double *high, double *error, double v) {
     double sum = *high + v, shadow = sum - *high;
     *error += (*high - (sum - shadow)) + (v - shadow);
     *high = sum;
 }
 
-/* A whole sum as a double, of finite and other numbers. */
+/* The total of the ints and the finite and non-finite floats, as a double. */
 static double total_of(const group_state *s) {
     if (s->total.special != 0.0) return s->total.special;  /* also when it is NaN */
     double high = s->total.high, error = s->total.error;
@@ -268,17 +268,17 @@ static void add_number(group_state *s, const uint8_t *value) {
     }
 }
 
-/* Keep a value when it comes before (MIN) or after (MAX) the one kept. */
+/* Replace the stored value if v sorts before it (MIN) or after it (MAX). */
 static vel_status add_best(vel_group *g, group_state *s, group_op op, group_value v) {
     if (*v.at == TAG_NULL) return VEL_OK;
     size_t size = (size_t)(v.end - v.at);
     if (s->best.size) {
-        const uint8_t *kept = g->bytes.data + s->best.at;
-        int order = value_order(g->names, v.at, v.end, kept, kept + s->best.size);
+        const uint8_t *best_value = g->bytes.data + s->best.at;
+        int order = value_order(g->names, v.at, v.end, best_value, best_value + s->best.size);
         if (op == GROUP_MIN ? order >= 0 : order <= 0) return VEL_OK;
     }
     if (size > s->best.reserved) {
-        size_t reserved = size + size / 2;  /* so that ever longer values leave little behind */
+        size_t reserved = size + size / 2;  /* geometric growth bounds the abandoned space */
         if (reserved > UINT32_MAX) reserved = size;
         if (buffer_reserve(&g->bytes, reserved)) return VEL_E_NOMEM;
         s->best.at = g->bytes.size;

@@ -6,7 +6,7 @@
 #include "value/value_parts.h"
 #include "base/xxh3.h"
 
-#define KEPT_SPARE 128u   /* records beyond those wanted before some are dropped */
+#define TRIM_SLACK 128u   /* records allowed beyond twice `wanted` before trimming */
 
 void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t hash_seed,
                uint64_t hash_mask) {
@@ -18,7 +18,7 @@ void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t ha
 }
 
 void sort_clear(vel_sort *s) {
-    s->records.size = s->keys.size = s->entries.size = s->bar.size = 0;
+    s->records.size = s->keys.size = s->entries.size = s->cutoff.size = 0;
 }
 
 void sort_close(vel_sort *s) {
@@ -27,7 +27,7 @@ void sort_close(vel_sort *s) {
     buffer_free(&s->records);
     buffer_free(&s->keys);
     buffer_free(&s->entries);
-    buffer_free(&s->bar);
+    buffer_free(&s->cutoff);
 }
 
 vel_status sort_by(vel_sort *s, const uint8_t *dotted, size_t size, bool descending) {
@@ -112,10 +112,10 @@ static vel_status add_key(vel_sort *s, const vel_record *r) {
 
 /* --- order ---------------------------------------------------------------------------------- */
 
-typedef struct { const uint8_t *key, *record; sort_entry entry; } placed;
+typedef struct { const uint8_t *key, *record; sort_entry entry; } sort_item;
 
-static int compare_placed(const void *a, const void *b) {
-    const placed *x = a, *y = b;
+static int compare_items(const void *a, const void *b) {
+    const sort_item *x = a, *y = b;
     int order = bytes_order(x->key, x->entry.key_size, y->key, y->entry.key_size);
     if (order) return order;
     if (x->entry.order != y->entry.order) return x->entry.order < y->entry.order ? -1 : 1;
@@ -123,33 +123,33 @@ static int compare_placed(const void *a, const void *b) {
                        record_id_size(y->record));
 }
 
-/* Remember the last record that is wanted. */
-static vel_status set_bar(vel_sort *s, const sort_entry *last) {
-    s->bar.size = 0;
-    vel_status status = buffer_reserve(&s->bar, last->key_size);
+/* Remember the key of the last record needed. */
+static vel_status set_cutoff(vel_sort *s, const sort_entry *last) {
+    s->cutoff.size = 0;
+    vel_status status = buffer_reserve(&s->cutoff, last->key_size);
     if (status) return status;
-    memcpy(s->bar.data, s->keys.data + last->key, last->key_size);
-    s->bar.size = last->key_size;
-    s->bar_order = last->order;
+    memcpy(s->cutoff.data, s->keys.data + last->key, last->key_size);
+    s->cutoff.size = last->key_size;
+    s->cutoff_order = last->order;
     return VEL_OK;
 }
 
-/* Whether the record whose key was added last comes behind all that are wanted. */
-static bool is_behind_bar(const vel_sort *s, size_t key, uint64_t order) {
-    if (!s->bar.size) return false;
-    int after = bytes_order(s->keys.data + key, s->keys.size - key, s->bar.data, s->bar.size);
-    return after > 0 || (!after && order > s->bar_order);
+/* Whether the record whose key was added last sorts after the cutoff. */
+static bool is_past_cutoff(const vel_sort *s, size_t key, uint64_t order) {
+    if (!s->cutoff.size) return false;
+    int after = bytes_order(s->keys.data + key, s->keys.size - key, s->cutoff.data, s->cutoff.size);
+    return after > 0 || (!after && order > s->cutoff_order);
 }
 
 vel_status sort_end(vel_sort *s) {
     uint64_t count = sort_count(s), kept = count < s->wanted ? count : s->wanted;
     sort_entry *entries = (sort_entry *)(void *)s->entries.data;
-    placed *all = malloc((count + 1) * sizeof *all);
+    sort_item *all = malloc((count + 1) * sizeof *all);
     if (!all) return VEL_E_NOMEM;
     for (uint64_t i = 0; i < count; i++)
-        all[i] = (placed){s->keys.data + entries[i].key, s->records.data + entries[i].record,
-                          entries[i]};
-    qsort(all, count, sizeof *all, compare_placed);
+        all[i] = (sort_item){s->keys.data + entries[i].key, s->records.data + entries[i].record,
+                             entries[i]};
+    qsort(all, count, sizeof *all, compare_items);
     vel_status status = VEL_OK;
     if (kept == count) {
         for (uint64_t i = 0; i < count; i++) entries[i] = all[i].entry;
@@ -171,7 +171,7 @@ vel_status sort_end(vel_sort *s) {
             s->records = records;
             s->keys = keys;
             s->entries.size = kept * sizeof *entries;
-            if (kept) status = set_bar(s, &entries[kept - 1]);
+            if (kept) status = set_cutoff(s, &entries[kept - 1]);
         } else {
             buffer_free(&records);
             buffer_free(&keys);
@@ -188,7 +188,7 @@ vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {
     vel_status status = buffer_reserve(&s->entries, sizeof(sort_entry));
     if (!status) status = add_key(s, &r);
     uint64_t order = xxh3_64(r.id, r.id_size, s->hash_seed) & s->hash_mask;
-    if (!status && is_behind_bar(s, key, order)) {
+    if (!status && is_past_cutoff(s, key, order)) {
         s->keys.size = key;
         return VEL_OK;
     }
@@ -201,7 +201,7 @@ vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {
     memcpy(s->entries.data + s->entries.size, &entry, sizeof entry);
     s->entries.size += sizeof entry;
     uint64_t count = sort_count(s);
-    if (s->wanted < UINT64_MAX / 4 && count >= 2 * s->wanted + KEPT_SPARE) return sort_end(s);
+    if (s->wanted < UINT64_MAX / 4 && count >= 2 * s->wanted + TRIM_SLACK) return sort_end(s);
     return VEL_OK;
 }
 

@@ -1,12 +1,11 @@
-/* sort.h: puts records in the order of some fields.
+/* sort.h: sorts records by a list of fields.
  *
- * Each record gets a key (value_key.h), and memcmp compares keys. If a field holds a list, its
- * least element counts in ascending order and its greatest in descending order. A missing field
- * counts as null. "_id" is the record's id. Records with equal keys come in the order of their ids'
- * hashes, in which an index has them, too.
+ * Each record gets a key (value_key.h), and keys are compared with memcmp. A list sorts by its
+ * least element in ascending order and by its greatest in descending order. A missing field sorts
+ * as null. "_id" is the record's id. Ties are broken by id hash, as in an index.
  *
- * If only the first `wanted` records are needed, the others are dropped from time to time. So
- * memory stays proportional to `wanted`.
+ * If only the first `wanted` records are needed, the others are dropped periodically, so memory
+ * stays proportional to `wanted`.
  *
  * Not thread-safe: a sort belongs to one query.
  */
@@ -25,12 +24,13 @@ typedef struct { uint64_t key, record, order; uint32_t key_size; } sort_entry;
 typedef struct {
     sort_field fields[SORT_FIELDS_MAX];
     uint32_t field_count;
-    const vel_names *names;    /* of the records; the caller keeps them */
-    uint64_t wanted;           /* records that are enough */
-    vel_buffer records, keys;  /* 8-aligned records; keys one after another */
+    const vel_names *names;    /* the records' name dictionary; borrowed */
+    uint64_t wanted;           /* the number of leading records needed */
+    vel_buffer records, keys;  /* 8-aligned records; concatenated keys */
     vel_buffer entries;        /* sort_entry */
-    vel_buffer bar;            /* the last key that is wanted: what is not before it goes at once */
-    uint64_t bar_order;
+    vel_buffer cutoff;         /* the key of the last record needed; later keys are dropped at
+                                * once */
+    uint64_t cutoff_order;
     uint64_t hash_seed, hash_mask;
 } vel_sort;
 
@@ -39,17 +39,17 @@ typedef struct {
 void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t hash_seed,
                uint64_t hash_mask);
 void sort_close(vel_sort *s);
-/* Forget the records that were given. */
+/* Discard the records added so far. */
 void sort_clear(vel_sort *s);
 /* Add a field to sort by. Returns VEL_OK, VEL_E_INVALID (no path, or too many), VEL_E_NOMEM. */
 vel_status sort_by(vel_sort *s, const uint8_t *dotted, size_t size, bool descending);
-/* Take a copy of a record. Returns VEL_OK, VEL_E_NOMEM, VEL_E_CORRUPT. */
+/* Add a copy of a record. Returns VEL_OK, VEL_E_NOMEM, VEL_E_CORRUPT. */
 vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error);
-/* Take all records of a buffer, each 8-aligned, and empty it. As sort_add. */
+/* Add all records of a buffer, each 8-aligned, and empty it. Returns as sort_add does. */
 vel_status sort_records(vel_sort *s, vel_buffer *records, vel_error *error);
-/* Put what was given in order and drop what is not wanted. VEL_OK or VEL_E_NOMEM. */
+/* Sort the records and keep the first `wanted`. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status sort_end(vel_sort *s);
-/* After sort_end. */
+/* Requires: sort_end was called. */
 VEL_INLINE uint64_t sort_count(const vel_sort *s) { return s->entries.size / sizeof(sort_entry); }
 VEL_INLINE const uint8_t *sort_record(const vel_sort *s, uint64_t i) {
     return s->records.data + ((const sort_entry *)(const void *)s->entries.data)[i].record;
