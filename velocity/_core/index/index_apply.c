@@ -1,10 +1,10 @@
-/* index_apply.c: what the operations of a batch change in indexes: noted while it is planned, made
- * when it is published, taken back when it is undone. See index.h. */
+/* index_apply.c: the index changes of a batch. They are recorded when it is planned, applied when
+ * it is published, and reverted when it is rolled back. See index.h. */
 #include "index/index.h"
 #include "keydir/partition.h"
 
 #define SLOTS_MIN 64u
-#define BYTES_AHEAD 1024u  /* of what a batch notes are being fetched */
+#define PREFETCH_BYTES 1024u  /* prefetch distance in the batch's arrays */
 
 VEL_INLINE bool change_tree(vel_index *ix, const uint8_t *entry, uint32_t size, bool insert) {
     latch_close(&ix->latch);
@@ -27,7 +27,7 @@ void index_batch_clear(index_batch *b) {
         free(b->undos);
         b->undos = next;
     }
-    if (b->slot_count > 16 * SLOTS_MIN) index_batch_free(b);  /* kept small between batches */
+    if (b->slot_count > 16 * SLOTS_MIN) index_batch_free(b);  /* stay small between batches */
 }
 
 void index_batch_free(index_batch *b) {
@@ -40,9 +40,9 @@ void index_batch_free(index_batch *b) {
     if (b->undos) index_batch_clear(b);
 }
 
-/* --- noting ----------------------------------------------------------------------------------- */
+/* --- recording -------------------------------------------------------------------------------- */
 
-static uint32_t *place_of(const index_batch *b, const vel_index *ix, const uint8_t *key,
+static uint32_t *key_slot(const index_batch *b, const vel_index *ix, const uint8_t *key,
                           uint32_t size) {
     uint64_t at = xxh3_64(key, size, (uint64_t)(uintptr_t)ix);
     for (;; at++) {
@@ -55,14 +55,14 @@ static uint32_t *place_of(const index_batch *b, const vel_index *ix, const uint8
     }
 }
 
-static void place_change(index_batch *b, size_t i) {
+static void link_change(index_batch *b, size_t i) {
     index_change *c = &b->changes[i];
-    uint32_t *slot = place_of(b, c->index, b->bytes.data + c->at, c->size - INDEX_HASH_SIZE);
+    uint32_t *slot = key_slot(b, c->index, b->bytes.data + c->at, c->size - INDEX_HASH_SIZE);
     c->next = *slot;
     *slot = (uint32_t)i + 1;
 }
 
-/* At most half full. */
+/* Keep the table at most half full. */
 static vel_status key_slots_reserve(index_batch *b) {
     if (b->slot_count >= 2 * (b->count + 1)) return VEL_OK;
     size_t count = b->slot_count ? 2 * b->slot_count : SLOTS_MIN;
@@ -73,33 +73,33 @@ static vel_status key_slots_reserve(index_batch *b) {
     b->slots = slots;
     b->slot_count = count;
     for (size_t i = 0; i < b->count; i++)
-        if (b->changes[i].index->unique) place_change(b, i);
+        if (b->changes[i].index->unique) link_change(b, i);
     return VEL_OK;
 }
 
-/* Find the way of a change, so that its leaf is fetched until its turn. */
-VEL_INLINE void approach(index_batch *b, size_t i) {
+/* Find the tree path of change i and prefetch its leaf, ahead of applying the change. */
+VEL_INLINE void prefetch_path(index_batch *b, size_t i) {
     const index_change *c = &b->changes[i];
     btree_find_path(&c->index->tree, &b->prefetched[i % INDEX_PREFETCH], b->bytes.data + c->at,
                     c->size);
 }
 
-/* Make a change that was approached. Returns whether there was something to do. */
-VEL_INLINE bool make_change(index_batch *b, size_t i) {
+/* Apply a change after prefetch_path. Returns whether the tree changed. */
+VEL_INLINE bool apply_change(index_batch *b, size_t i) {
     const index_change *c = &b->changes[i];
     vel_index *ix = c->index;
-    btree_path *way = &b->prefetched[i % INDEX_PREFETCH];
+    btree_path *path = &b->prefetched[i % INDEX_PREFETCH];
     const uint8_t *entry = b->bytes.data + c->at;
     latch_close(&ix->latch);
-    bool changed = c->insert ? btree_insert_near(&ix->tree, way, entry, c->size)
-                             : btree_remove_near(&ix->tree, way, entry, c->size);
+    bool changed = c->insert ? btree_insert_near(&ix->tree, path, entry, c->size)
+                             : btree_remove_near(&ix->tree, path, entry, c->size);
     latch_open(&ix->latch);
     return changed;
 }
 
-/* Whether a change is made by index_reserve, or else by index_publish. */
-VEL_INLINE bool is_made_early(const index_change *c) { return c->insert && !c->again; }
-VEL_INLINE bool is_made_late(const index_change *c) {
+/* Early changes are applied by index_reserve, late ones by index_publish. */
+VEL_INLINE bool is_early(const index_change *c) { return c->insert && !c->again; }
+VEL_INLINE bool is_late(const index_change *c) {
     return !c->shared && (!c->insert || c->again);
 }
 
@@ -110,8 +110,8 @@ VEL_INLINE vel_status add_change(index_batch *b, vel_index *ix, const index_writ
     if (!status && ix->unique) status = key_slots_reserve(b);
     if (status) return status;
     uint8_t *to = b->bytes.data + b->bytes.size;
-    __builtin_prefetch(to + BYTES_AHEAD, 1);
-    __builtin_prefetch((uint8_t *)&b->changes[b->count] + BYTES_AHEAD, 1);
+    __builtin_prefetch(to + PREFETCH_BYTES, 1);
+    __builtin_prefetch((uint8_t *)&b->changes[b->count] + PREFETCH_BYTES, 1);
     bytes_copy(to, key, size);
     index_store_hash(to + size, w->hash);
     b->changes[b->count] =
@@ -119,8 +119,8 @@ VEL_INLINE vel_status add_change(index_batch *b, vel_index *ix, const index_writ
                        .write = w->write, .insert = insert, .again = w->again || w->collision,
                        .shared = shared, .id = w->id, .id_size = w->id_size};
     b->bytes.size += size + INDEX_HASH_SIZE;
-    if (ix->unique) place_change(b, b->count);
-    if (b->count < INDEX_PREFETCH) approach(b, b->count);
+    if (ix->unique) link_change(b, b->count);
+    if (b->count < INDEX_PREFETCH) prefetch_path(b, b->count);
     b->count++;
     return VEL_OK;
 }
@@ -169,30 +169,30 @@ vel_status index_refuse(const vel_index *ix, index_conflict *first, vel_error *e
     return status;
 }
 
-static vel_status refuse(const vel_index *ix, const index_write *w, const uint8_t *key,
+static vel_status reject(const vel_index *ix, const index_write *w, const uint8_t *key,
                          uint32_t size, const uint8_t *id, uint32_t id_size, vel_error *error) {
     index_conflict *conflict;
     vel_status status = index_conflict_make(key, size, id, id_size, w->id, w->id_size, &conflict);
     return status ? status : index_refuse(ix, conflict, error);
 }
 
-/* Refuse a key whose entry is another hash's, when a document of that has it and lives. */
-static vel_status check_holder(vel_engine *e, vel_index *ix, const index_write *w,
-                               const uint8_t *key, uint32_t size, uint64_t hash, int64_t now,
-                               bool nonblock, vel_error *error) {
+/* Reject a key that has an entry with another hash, if a live document with that hash has it. */
+static vel_status check_entry(vel_engine *e, vel_index *ix, const index_write *w,
+                              const uint8_t *key, uint32_t size, uint64_t hash, int64_t now,
+                              bool nonblock, vel_error *error) {
     index_write any = *w;
-    index_collision holder;
+    index_collision found;
     any.hash = hash;
     any.in_table = any.collision = false;
     vel_status status = partitions_fault_in(e, ix->collection, hash, nonblock, error);
     if (status) return status;
-    status = index_find_collision(e, ix, &any, key, size, now, nonblock, &holder, error);
-    if (!status && holder.id) status = refuse(ix, w, key, size, holder.id, holder.id_size, error);
-    buffer_free(&holder.cold);
+    status = index_find_collision(e, ix, &any, key, size, now, nonblock, &found, error);
+    if (!status && found.id) status = reject(ix, w, key, size, found.id, found.id_size, error);
+    buffer_free(&found.cold);
     return status;
 }
 
-/* The newest change that the batch makes to an entry; NULL: none. `chain`: of its key. */
+/* The batch's newest change to an entry, or NULL. `chain` lists the changes with its key. */
 static const index_change *newest(const index_batch *b, uint32_t chain, uint64_t hash) {
     for (; chain; chain = b->changes[chain - 1].next) {
         const index_change *c = &b->changes[chain - 1];
@@ -202,7 +202,7 @@ static const index_change *newest(const index_batch *b, uint32_t chain, uint64_t
     return NULL;
 }
 
-/* Refuse a key that another document has, after the operations before in the batch. */
+/* Reject a key that another document has after the earlier operations of the batch. */
 static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *w,
                                const uint8_t *key, uint32_t size, int64_t now, bool nonblock,
                                vel_error *error) {
@@ -211,15 +211,15 @@ static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *
     vel_status status = VEL_OK;
     if (!w->no_collision)
         status = index_find_collision(e, ix, w, key, size, now, nonblock, &other, error);
-    if (!status && other.id) status = refuse(ix, w, key, size, other.id, other.id_size, error);
+    if (!status && other.id) status = reject(ix, w, key, size, other.id, other.id_size, error);
     buffer_free(&other.cold);
     if (status) return status;
-    uint32_t chain = b->slot_count ? *place_of(b, ix, key, size) : 0;
+    uint32_t chain = b->slot_count ? *key_slot(b, ix, key, size) : 0;
     for (uint32_t i = chain; i; i = b->changes[i - 1].next) {
         const index_change *c = &b->changes[i - 1];
         uint64_t hash = index_load_hash(b->bytes.data + c->at + size);
         if (c->insert && hash != w->hash && newest(b, chain, hash) == c)
-            return refuse(ix, w, key, size, c->id, c->id_size, error);
+            return reject(ix, w, key, size, c->id, c->id_size, error);
     }
     btree_cursor cursor;
     do {
@@ -228,10 +228,10 @@ static vel_status check_unique(vel_engine *e, vel_index *ix, const index_write *
                memcmp(cursor.key, key, size) == 0) {
             uint64_t hash = index_load_hash(cursor.key + size);
             if (hash != w->hash && !newest(b, chain, hash))
-                status = check_holder(e, ix, w, key, size, hash, now, nonblock, error);
+                status = check_entry(e, ix, w, key, size, hash, now, nonblock, error);
         }
         if (vel_unlikely(cursor.unloaded) && !status)
-            status = index_fault_in_holders(e, ix, &cursor, nonblock, error);
+            status = index_fault_in_unique(e, ix, &cursor, nonblock, error);
     } while (cursor.unloaded && !status);
     return status == VEL_END ? VEL_OK : status;
 }
@@ -247,58 +247,60 @@ static int compare_spans(const index_keys *a, size_t i, const index_keys *b, siz
     return order ? order : (x->size > y->size) - (x->size < y->size);
 }
 
-/* Both sets are in order: what is in one of them alone comes or goes. */
-static vel_status note_difference(vel_engine *e, vel_index *ix, const index_write *w,
+/* Merge the two sorted key sets: a key that is in only one of them is inserted or removed. */
+static vel_status plan_difference(vel_engine *e, vel_index *ix, const index_write *w,
                                   const index_keys *before, const index_keys *after, int64_t now,
                                   bool nonblock, vel_error *error) {
     vel_status status = VEL_OK;
     bool checks = ix->unique && index_state_of(ix) != INDEX_BUILDING;
     for (size_t i = 0, j = 0; !status && (i < before->count || j < after->count);) {
         int order = compare_spans(before, i, after, j);
-        const index_key_span *spot = order < 0 ? &index_keys_spans(before)[i]
-                                           : &index_keys_spans(after)[j];
-        const uint8_t *key = (order < 0 ? before : after)->bytes.data + spot->at;
-        /* What had expired counts again: noted for operations behind; its entry is there. */
-        bool comes = order > 0 || (order == 0 && checks && w->expired);
-        if (checks && comes)
-            status = check_unique(e, ix, w, key, spot->size, now, nonblock, error);
+        const index_key_span *span = order < 0 ? &index_keys_spans(before)[i]
+                                               : &index_keys_spans(after)[j];
+        const uint8_t *key = (order < 0 ? before : after)->bytes.data + span->at;
+        /* An expired document's key is live again. Its entry exists, but later operations need a
+         * recorded change. */
+        bool inserts = order > 0 || (order == 0 && checks && w->expired);
+        if (checks && inserts)
+            status = check_unique(e, ix, w, key, span->size, now, nonblock, error);
         index_collision other = {0};
         if (!status && (order < 0 || (order && ix->tree.unloaded_count)) &&
             vel_unlikely(!w->no_collision)) {
             status =
-                index_find_collision(e, ix, w, key, spot->size, INT64_MIN, nonblock, &other, error);
+                index_find_collision(e, ix, w, key, span->size, INT64_MIN, nonblock, &other, error);
             buffer_free(&other.cold);
         }
-        /* A change may be blind if it is sure to change something. */
+        /* A blind write is allowed only if it is certain to change the tree. */
         if (vel_unlikely(ix->tree.unloaded_count) && !status &&
-            (order ? !e->keyspaces.read || w->collision || other.id : comes))
-            status = index_fault_in(e, ix, key, spot->size, w->hash, nonblock, error);
-        if (!status && (order || comes))
-            status = add_change(e->index_batch, ix, w, key, spot->size, comes, !comes && other.id);
+            (order ? !e->keyspaces.read || w->collision || other.id : inserts))
+            status = index_fault_in(e, ix, key, span->size, w->hash, nonblock, error);
+        if (!status && (order || inserts))
+            status = add_change(e->index_batch, ix, w, key, span->size, inserts,
+                                !inserts && other.id);
         i += order <= 0;
         j += order >= 0;
     }
     return status;
 }
 
-/* Note that the document comes to have lists, or to have none, or has them at a field where no
- * other has one. */
-static vel_status note_lists(vel_engine *e, vel_index *ix, const index_write *w, size_t first,
-                             bool nonblock, vel_error *error) {
+/* Record that the document gains its first list, loses its last, or has one in a field that is not
+ * yet marked as multikey. */
+static vel_status plan_multikey(vel_engine *e, vel_index *ix, const index_write *w, size_t first,
+                                bool nonblock, vel_error *error) {
     index_batch *b = e->index_batch;
     uint32_t after = b->after.lists;
-    int8_t listed = (int8_t)((after != 0) - (b->before.lists != 0));
-    if (!listed && !(after & ~(uint32_t)index_multikey(ix))) return VEL_OK;
-    if (b->count == first) {  /* its keys stay as they are: one comes that is there */
-        const index_key_span *spot = index_keys_spans(&b->after);
-        const uint8_t *key = b->after.bytes.data + spot->at;
-        vel_status status = index_fault_in(e, ix, key, spot->size, w->hash, nonblock, error);
-        if (!status) status = add_change(b, ix, w, key, spot->size, true, true);
+    int8_t lists_delta = (int8_t)((after != 0) - (b->before.lists != 0));
+    if (!lists_delta && !(after & ~(uint32_t)index_multikey(ix))) return VEL_OK;
+    if (b->count == first) {  /* no key changed: attach to a no-op insertion */
+        const index_key_span *span = index_keys_spans(&b->after);
+        const uint8_t *key = b->after.bytes.data + span->at;
+        vel_status status = index_fault_in(e, ix, key, span->size, w->hash, nonblock, error);
+        if (!status) status = add_change(b, ix, w, key, span->size, true, true);
         if (status) return status;
     }
-    /* Lists are known before there are entries of them, and until there is none. */
+    /* A field is marked before its first list entry is inserted, until the last is removed. */
     index_change *c = &b->changes[after ? first : b->count - 1];
-    c->listed = listed;
+    c->lists_delta = lists_delta;
     c->lists = after;
     return VEL_OK;
 }
@@ -311,18 +313,18 @@ static vel_status plan_one(vel_engine *e, vel_index *ix, const index_write *w, u
     bool same = w->before.body && !(ix->where_field_mask & changed);
     bool is_in = w->after.body && (same ? was_in : index_includes(ix, w->after, f->after));
     vel_status status = VEL_OK;
-    /* Only what `where` looks at has changed, and the document stays where it was. */
+    /* Only fields of `where` changed, and the document neither enters nor leaves the index. */
     if (was_in == is_in && !(ix->field_mask & changed) && !(w->expired && ix->unique))
         return VEL_OK;
     before->count = after->count = before->lists = after->lists = 0;
     if (is_in) status = index_keys_found(ix, w->after, f->after, after, error);
-    /* An index that is being built refuses what does not fit, and takes the rest in its turn. */
+    /* A build in progress rejects unindexable documents, and adds the others when it gets there. */
     if (vel_unlikely(status || !index_covers(ix, w->hash))) return status;
     if (was_in) status = index_keys_found(ix, w->before, f->before, before, error);
     size_t first = e->index_batch->count;
-    if (!status) status = note_difference(e, ix, w, before, after, now, nonblock, error);
+    if (!status) status = plan_difference(e, ix, w, before, after, now, nonblock, error);
     if (vel_unlikely(before->lists | after->lists) && !status)
-        status = note_lists(e, ix, w, first, nonblock, error);
+        status = plan_multikey(e, ix, w, first, nonblock, error);
     return status;
 }
 
@@ -340,7 +342,7 @@ vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
         vel_index *ix = list->at[i];
         if (!((ix->field_mask | ix->where_field_mask) & changed) && !(w->expired && ix->unique))
             continue;
-        /* Once for all the entries that go, or that come blindly. */
+        /* Check once for all removals and blind insertions. */
         if ((w->before.body || ix->tree.unloaded_count) && !w->no_collision)
             w->no_collision = index_has_no_collision(w);
         status = plan_one(e, ix, w, changed, now, nonblock, error);
@@ -380,33 +382,33 @@ static vel_status make_undos(index_batch *b) {
     return status;
 }
 
-/* A document comes to have lists, or has them at other fields. */
-static void note_listed(index_change *c) {
-    if ((c->counted = c->listed > 0)) index_multikey_add(c->index, c->lists);
+/* The document gains its first list, or has lists in other fields. */
+static void apply_multikey(index_change *c) {
+    if ((c->counted = c->lists_delta > 0)) index_multikey_add(c->index, c->lists);
     else index_multikey_mark(c->index, c->lists);
 }
 
-/* In a tree an insertion may split a node of every level: room for many at once would be a multiple
- * of what they take. The leaves of the next ones are fetched meanwhile. */
+/* An insertion may split a node at every level, so reserving for many at once would take several
+ * times the memory that they use. Insert them one by one instead, prefetching the next leaves. */
 static vel_status insert_early(index_batch *b, bool *late) {
     vel_status status = VEL_OK;
     for (size_t i = 0; i < b->count && !status; i++) {
         index_change *c = &b->changes[i];
         vel_index *ix = c->index;
-        __builtin_prefetch((uint8_t *)c + BYTES_AHEAD);
-        if (vel_unlikely(c->lists)) note_listed(c);
+        __builtin_prefetch((uint8_t *)c + PREFETCH_BYTES);
+        if (vel_unlikely(c->lists)) apply_multikey(c);
         if (c->again) {
             ix->batch_inserts += c->insert;
             *late = true;
         } else if (c->insert && !(status = btree_reserve(&ix->tree, 1))) {
-            c->early = make_change(b, i);
+            c->early = apply_change(b, i);
         }
-        if (i + INDEX_PREFETCH < b->count && is_made_early(&b->changes[i + INDEX_PREFETCH]))
-            approach(b, i + INDEX_PREFETCH);
+        if (i + INDEX_PREFETCH < b->count && is_early(&b->changes[i + INDEX_PREFETCH]))
+            prefetch_path(b, i + INDEX_PREFETCH);
     }
-    /* The ways of the first changes were those of others since. */
+    /* The paths of the first changes have been overwritten; find them again. */
     for (size_t i = 0; i < INDEX_PREFETCH && b->count > INDEX_PREFETCH; i++)
-        if (is_made_late(&b->changes[i])) approach(b, i);
+        if (is_late(&b->changes[i])) prefetch_path(b, i);
     return status;
 }
 
@@ -435,12 +437,12 @@ index_undo *index_publish(vel_engine *e, size_t write) {
         const index_change *c = &b->changes[b->published];
         bool changed = c->early;
         if (c->write != write) break;
-        __builtin_prefetch((const uint8_t *)c + BYTES_AHEAD);
-        if (is_made_late(c)) changed = make_change(b, b->published);
-        if (vel_unlikely(c->listed < 0)) index_multikey_remove(c->index);
+        __builtin_prefetch((const uint8_t *)c + PREFETCH_BYTES);
+        if (is_late(c)) changed = apply_change(b, b->published);
+        if (vel_unlikely(c->lists_delta < 0)) index_multikey_remove(c->index);
         size_t ahead = b->published + INDEX_PREFETCH;
-        if (ahead < b->count && is_made_late(&b->changes[ahead])) approach(b, ahead);
-        if (u && !changed) u->items[i].index = NULL;  /* it is not undone either */
+        if (ahead < b->count && is_late(&b->changes[ahead])) prefetch_path(b, ahead);
+        if (u && !changed) u->items[i].index = NULL;  /* nothing to roll back */
     }
     if (u) b->undos = u->next;
     return u;

@@ -1,4 +1,4 @@
-/* index_check.c: whether indexes say what the documents say (debug). See index.h. */
+/* index_check.c: checks that indexes agree with the documents (debug builds). See index.h. */
 #include "db/block.h"
 #include "db/engine.h"
 #include "index/index.h"
@@ -10,10 +10,10 @@ typedef struct {
     vel_engine *e;
     vel_index *ix;
     uint64_t expected;     /* entries */
-    uint64_t lists;        /* documents that have some */
+    uint64_t lists;        /* documents that contain lists */
     index_keys keys;
     vel_buffer cold;
-    bool unreadable;       /* a record on disk could not be read: what is there cannot be known */
+    bool unreadable;       /* a cold record could not be read, so the totals are unknown */
 } checker;
 
 static vel_status check_document(checker *k, const uint8_t *record, const char **why) {
@@ -28,11 +28,11 @@ static vel_status check_document(checker *k, const uint8_t *record, const char *
         return VEL_E_CORRUPT;
     }
     for (size_t i = 0; i < k->keys.count; i++) {
-        const index_key_span *spot = &index_keys_spans(&k->keys)[i];
-        memcpy(entry, k->keys.bytes.data + spot->at, spot->size);
-        store_u64(entry + spot->size,
+        const index_key_span *span = &index_keys_spans(&k->keys)[i];
+        memcpy(entry, k->keys.bytes.data + span->at, span->size);
+        store_u64(entry + span->size,
                   __builtin_bswap64(engine_hash(k->e, r.id, r.id_size)));
-        if (!btree_has(&k->ix->tree, entry, spot->size + INDEX_HASH_SIZE)) {
+        if (!btree_has(&k->ix->tree, entry, span->size + INDEX_HASH_SIZE)) {
             *why = "a document is missing in an index";
             return VEL_E_CORRUPT;
         }
@@ -64,7 +64,7 @@ static vel_status check_documents(checker *k, uint64_t *slots, const char **why)
     return status;
 }
 
-/* Whether all of it is in memory then: runs may not be readable. */
+/* Returns whether the tree is now fully resident. It is not if a sorted run is unreadable. */
 static bool fault_in_all(vel_engine *e, vel_index *ix) {
     vel_error error;
     btree_unloaded at;
@@ -76,11 +76,11 @@ static bool fault_in_all(vel_engine *e, vel_index *ix) {
 static vel_status check_index(vel_engine *e, vel_index *ix, uint64_t *slots, const char **why) {
     checker k = {.e = e, .ix = ix};
     index_keys_open(&k.keys);
-    bool whole = fault_in_all(e, ix);
+    bool resident = fault_in_all(e, ix);
     vel_status status = btree_check(&ix->tree, why);
-    if (!status && whole && index_state_of(ix) == INDEX_READY) {
+    if (!status && resident && index_state_of(ix) == INDEX_READY) {
         status = check_documents(&k, slots, why);
-        /* Fewer where documents of one hash share an entry. */
+        /* There may be fewer, since colliding documents share entries. */
         if (!status && !k.unreadable && ix->tree.count > k.expected) {
             *why = "an index has entries of no document";
             status = VEL_E_CORRUPT;

@@ -1,10 +1,10 @@
-/* index_collision.c: documents of one hash, which share their entries. See index.h. */
+/* index_collision.c: documents whose id hashes collide, and which share entries. See index.h. */
 #include "db/block.h"
 #include "index/index.h"
 #include "keydir/read.h"
 
-/* The next document of a hash, its record in the slab or in *cold: VEL_OK; VEL_END: there is no
- * more; VEL_BUSY, VEL_E_*. */
+/* Find the next document with this hash; its record is in the slab or in *cold. Returns VEL_OK,
+ * VEL_END after the last one, VEL_BUSY or VEL_E_*. */
 static vel_status next_of_hash(vel_engine *e, uint64_t hash, table_probe *probe, bool nonblock,
                                vel_buffer *cold, const uint8_t **record, vel_error *error) {
     uint32_t position;
@@ -19,7 +19,7 @@ static vel_status next_of_hash(vel_engine *e, uint64_t hash, table_probe *probe,
     return VEL_END;
 }
 
-/* The newest change that the batch makes to an entry for one document; NULL: none. */
+/* The batch's newest change to an entry for one document, or NULL. */
 static const index_change *last_change(const index_batch *b, const vel_index *ix,
                                        const index_write *w, const uint8_t *key, uint32_t size,
                                        const uint8_t *id, uint32_t id_size) {
@@ -36,8 +36,8 @@ static const index_change *last_change(const index_batch *b, const vel_index *ix
 
 static bool has_key(const index_keys *keys, const uint8_t *key, uint32_t size) {
     for (size_t i = 0; i < keys->count; i++) {
-        const index_key_span *spot = &index_keys_spans(keys)[i];
-        if (spot->size == size && memcmp(keys->bytes.data + spot->at, key, size) == 0) return true;
+        const index_key_span *span = &index_keys_spans(keys)[i];
+        if (span->size == size && memcmp(keys->bytes.data + span->at, key, size) == 0) return true;
     }
     return false;
 }
@@ -54,7 +54,7 @@ static void find_collision_in_batch(const index_batch *b, const vel_index *ix, c
     }
 }
 
-/* Mostly there is no other candidate in the table, and nothing is read. */
+/* Usually the hash table has no other candidate, and no document is read. */
 bool index_has_no_collision(const index_write *w) {
     table_probe probe;
     uint32_t position, candidates = 0;

@@ -1,8 +1,8 @@
-/* index_fault_in.c: gets into memory what a read or a write needs of an index. See index.h. */
+/* index_fault_in.c: loads the key ranges of an index that a read or a write needs. See index.h. */
 #include "index/index.h"
 #include "keydir/evict.h"
 
-#define ENTRY_BYTES 32u  /* about as many takes an entry in a tree */
+#define ENTRY_BYTES 32u  /* approximate size of an entry in a tree */
 
 vel_status index_fault_in(vel_engine *e, vel_index *ix, const uint8_t *key, uint32_t size,
                           uint64_t hash, bool nonblock, vel_error *error) {
@@ -14,8 +14,8 @@ vel_status index_fault_in(vel_engine *e, vel_index *ix, const uint8_t *key, uint
                               error);
 }
 
-vel_status index_fault_in_holders(vel_engine *e, vel_index *ix, const btree_cursor *at,
-                                  bool nonblock, vel_error *error) {
+vel_status index_fault_in_unique(vel_engine *e, vel_index *ix, const btree_cursor *at,
+                                 bool nonblock, vel_error *error) {
     engine_requires_lock(e);
     const merge_iter *in = keyspaces_reader(&e->keyspaces, ix->tree.keyspace);
     bool large = engine_evicts_tables(e) &&
@@ -40,7 +40,7 @@ vel_status index_fault_in_next(vel_engine *e, const index_cursor *c, bool locked
     if (!locked) evict_if_needed(e);
     while (!status && index_state_of(ix) != INDEX_DROPPED) {
         index_cursor_seek(c, &at);
-        /* Forwards a walk goes on at the entry given last, when that is still there. */
+        /* A forward scan resumes at the last entry returned, if that still exists; skip it. */
         bool more = btree_next(&at);
         if (more && c->begun && !c->reverse &&
             bytes_order(at.key, at.size, c->last, c->last_size) == 0)

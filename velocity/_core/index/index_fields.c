@@ -4,7 +4,7 @@
 #include "eval/filter.h"
 #include "index/index.h"
 
-/* Position + 1 of a field, 0: no index looks at it. */
+/* Position + 1 of a field, or 0 if no index uses it. */
 VEL_INLINE uint32_t find_name(const index_fields *f, uint32_t number, const uint8_t *name,
                               uint32_t size) {
     uint32_t i = f->slots[number % INDEX_FIELD_SLOTS];
@@ -48,20 +48,20 @@ static void add_index(index_fields *f, vel_index *ix, const vel_names *names) {
 }
 
 vel_status index_fields_make(index_list *list, const vel_names *names) {
-    size_t most = 0;
+    size_t capacity = 0;
     for (uint32_t i = 0; i < list->count; i++) {
         const vel_index *ix = list->at[i];
-        most += ix->field_count + (ix->where ? ix->where->path_count : 0);
+        capacity += ix->field_count + (ix->where ? ix->where->path_count : 0);
     }
-    index_fields *f = malloc(sizeof *f + most * (sizeof f->names[0] + 2 * sizeof(index_value)));
+    index_fields *f = malloc(sizeof *f + capacity * (sizeof f->names[0] + 2 * sizeof(index_value)));
     if (!f) return VEL_E_NOMEM;
     free(list->fields);
     list->fields = f;
     f->names_seen = names_findable(names);
     f->count = 0;
     memset(f->slots, 0, sizeof f->slots);
-    f->before = (index_value *)(void *)&f->names[most];
-    f->after = f->before + most;
+    f->before = (index_value *)(void *)&f->names[capacity];
+    f->after = f->before + capacity;
     for (uint32_t i = 0; i < list->count; i++) add_index(f, list->at[i], names);
     return VEL_OK;
 }
@@ -73,17 +73,17 @@ VEL_INLINE bool same_value(const index_value *a, const index_value *b) {
     return size == 1 || bytes_equal(a->at, b->at, size);
 }
 
-/* Note where the values of a body lie; behind the last of them nobody looks. What is malformed is
- * missing, with all behind it. compare: return which are not the same bytes as were noted before:
- * bit i % 64 for field i. */
+/* Locate the indexed values in a body, stopping after the last one. A malformed field and all later
+ * ones count as missing. With `compare`, returns the fields whose bytes differ from the previous
+ * contents of `values`: bit i % 64 for field i. */
 VEL_INLINE uint64_t find_values(const index_fields *f, index_body b, index_value *values,
                                 bool compare) {
     vel_fields it;
     uint64_t changed = 0;
     if (!b.body || fields_begin(&it, b.body, b.size) != VEL_OK) return 0;
     const uint8_t *value, *next;
-    uint32_t wanted = f->count;
-    for (const uint8_t *p = it.at; it.left && wanted; it.left--, p = next) {
+    uint32_t missing = f->count;
+    for (const uint8_t *p = it.at; it.left && missing; it.left--, p = next) {
         uint32_t number, i;
         next = field_skim(p, it.end, &number, &value);
         if (!next) break;
@@ -98,7 +98,7 @@ VEL_INLINE uint64_t find_values(const index_fields *f, index_body b, index_value
         index_value found = {value, next};
         if (compare) changed |= (uint64_t)!same_value(&values[i - 1], &found) << (i - 1) % 64;
         values[i - 1] = found;
-        wanted--;
+        missing--;
     }
     return changed;
 }

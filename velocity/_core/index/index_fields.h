@@ -1,9 +1,8 @@
 /* index_fields.h: finds the top-level fields that the indexes of a collection use, in their paths
  * or in their `where`.
  *
- * A write finds all these fields in one walk over the old document and one over the new one. If
- * none of an index's fields changed, that index has nothing to do. The others take their values
- * from here.
+ * A write finds all these fields in one pass over the old document and one over the new one. If
+ * none of an index's fields changed, that index is skipped. The others take their values from here.
  *
  * Threads: everything requires commit_lock.
  */
@@ -15,7 +14,7 @@
 
 typedef struct index_list index_list;
 
-/* Of a document; body NULL: none. */
+/* A document's body; NULL if there is no document. */
 typedef struct { const uint8_t *body; size_t size; } index_body;
 
 /* A value in a body. */
@@ -24,29 +23,29 @@ typedef struct { const uint8_t *at, *end; } index_value;  /* at NULL: missing */
 #define INDEX_FIELD_SLOTS 64u
 
 typedef struct {
-    const path_part *name;     /* an index's, or its filter's */
-    uint32_t number;           /* 0: not known yet, or inline */
-    uint32_t next;             /* position + 1 of the next in the same place; 0: none */
+    const path_part *name;     /* owned by an index or its filter */
+    uint32_t number;           /* 0: unresolved, or inline */
+    uint32_t next;             /* position + 1 of the next name in the same slot; 0: none */
 } index_field_name;
 
 typedef struct index_fields {
-    uint32_t names_seen;       /* names there were when it was made */
+    uint32_t names_seen;       /* the name count when it was built */
     uint32_t count;
     uint32_t slots[INDEX_FIELD_SLOTS];  /* by number: position + 1 of the first; 0: none */
-    index_value *before, *after;          /* of the operation at hand, by position */
+    index_value *before, *after;          /* of the current operation, by position */
     index_field_name names[];
 } index_fields;
 
-/* Make it anew: after the list has changed, or when the collection has got new names. VEL_OK,
- * VEL_E_NOMEM. */
+/* Rebuild list->fields, after the list has changed or the collection has new names. Returns VEL_OK
+ * or VEL_E_NOMEM. */
 vel_status index_fields_make(index_list *list, const vel_names *names);
 
 /* Fill before and after from a document's bodies. changes: if the new body came from a merge, the
- * fields that the merge set. Returns which fields are not the same bytes: bit i % 64 for field i;
- * all bits when one body is missing. */
+ * fields that the merge set. Returns the fields whose bytes differ: bit i % 64 for field i; all
+ * bits when one body is missing. */
 uint64_t index_fields_find(index_fields *f, index_body before, index_body after,
                            index_body changes);
-/* Whether a merge surely names none of the fields. Then its document need not be looked at. */
+/* True only if a merge certainly sets none of the fields, so its document need not be examined. */
 bool index_fields_untouched(const index_fields *f, index_body changes);
 
 #endif

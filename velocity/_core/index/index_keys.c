@@ -16,8 +16,8 @@ void index_keys_free(index_keys *k) {
     buffer_free(&k->spans);
 }
 
-static vel_status unfit(const vel_index *ix, vel_status status, const vel_path *path,
-                        const char *why, vel_error *error) {
+static vel_status key_error(const vel_index *ix, vel_status status, const vel_path *path,
+                            const char *why, vel_error *error) {
     if (status == VEL_E_CORRUPT) return body_unreadable(error);
     if (status != VEL_E_TOO_LARGE && status != VEL_E_UNINDEXABLE) return status;
     int size = path->text_size < 80 ? (int)path->text_size : 80;
@@ -32,8 +32,8 @@ static vel_status unfit(const vel_index *ix, vel_status status, const vel_path *
 static vel_status add_span(index_keys *k, size_t start) {
     vel_status status = buffer_reserve(&k->spans, sizeof(index_key_span));
     if (status) return status;
-    index_key_span *spot = (index_key_span *)(void *)(k->spans.data + k->spans.size);
-    *spot = (index_key_span){(uint32_t)start, (uint32_t)(k->bytes.size - start)};
+    index_key_span *span = (index_key_span *)(void *)(k->spans.data + k->spans.size);
+    *span = (index_key_span){(uint32_t)start, (uint32_t)(k->bytes.size - start)};
     k->spans.size += sizeof(index_key_span);
     k->count++;
     return VEL_OK;
@@ -44,7 +44,7 @@ static vel_status add_span(index_keys *k, size_t start) {
 typedef struct {
     index_keys *keys;
     const vel_names *names;
-    bool descending, list;     /* list: one was on the way, or is the value */
+    bool descending, list;     /* list: the path crosses a list or ends in one */
     vel_status status;
 } field_reader;
 
@@ -65,7 +65,7 @@ static bool visit_value(void *context, const uint8_t *value, const uint8_t *end,
     bool list = value && is_list(value);
     if (flags & PATH_BESIDE_POSITION) return false;
     if (list || flags & PATH_THROUGH_LIST) r->list = true;
-    if (!list || flags & PATH_AT_POSITION) {  /* conditions take that one as a whole */
+    if (!list || flags & PATH_AT_POSITION) {  /* filters do not expand such a list either */
         add_value(r, value, end);
         return r->status != VEL_OK;
     }
@@ -81,10 +81,10 @@ static bool visit_value(void *context, const uint8_t *value, const uint8_t *end,
     return r->status != VEL_OK;
 }
 
-typedef struct { const uint8_t *key; uint32_t size; } placed;
+typedef struct { const uint8_t *key; uint32_t size; } key_ref;
 
-static int compare_placed(const void *a, const void *b) {
-    const placed *x = a, *y = b;
+static int compare_keys(const void *a, const void *b) {
+    const key_ref *x = a, *y = b;
     int order = memcmp(x->key, y->key, x->size < y->size ? x->size : y->size);
     return order ? order : (x->size > y->size) - (x->size < y->size);
 }
@@ -93,13 +93,13 @@ static vel_status sort_spans(index_keys *k) {
     index_key_span *spans = (index_key_span *)(void *)k->spans.data;
     size_t kept = 0;
     if (k->count < 2) return VEL_OK;
-    placed *keys = malloc(k->count * sizeof *keys);
+    key_ref *keys = malloc(k->count * sizeof *keys);
     if (!keys) return VEL_E_NOMEM;
     for (size_t i = 0; i < k->count; i++)
-        keys[i] = (placed){k->bytes.data + spans[i].at, spans[i].size};
-    qsort(keys, k->count, sizeof *keys, compare_placed);
+        keys[i] = (key_ref){k->bytes.data + spans[i].at, spans[i].size};
+    qsort(keys, k->count, sizeof *keys, compare_keys);
     for (size_t i = 0; i < k->count; i++) {
-        if (i && compare_placed(&keys[i - 1], &keys[i]) == 0) continue;
+        if (i && compare_keys(&keys[i - 1], &keys[i]) == 0) continue;
         spans[kept++] = (index_key_span){(uint32_t)(keys[i].key - k->bytes.data), keys[i].size};
     }
     free(keys);
@@ -114,53 +114,53 @@ static vel_status read_field(vel_index *ix, uint32_t i, const uint8_t *body, siz
     field_reader r = {k, ix->collection->names, ix->descending[i] != 0, false, VEL_OK};
     k->bytes.size = k->spans.size = k->count = 0;
     path_visit(&ix->paths[i], body, size, visit_value, &r);
-    /* Nothing to enter in the list on the way. */
+    /* The path crosses a list with nothing to traverse. */
     if (!r.status && !k->count) {
         r.list = true;
         add_value(&r, NULL, NULL);
     }
-    if (r.status) return unfit(ix, r.status, &ix->paths[i], TOO_LONG, error);
+    if (r.status) return key_error(ix, r.status, &ix->paths[i], TOO_LONG, error);
     *list = r.list;
     return sort_spans(k);
 }
 
 /* --- a document ------------------------------------------------------------------------------- */
 
-/* Strings `more` behind every key of *k; one of both has one key. */
-static vel_status join(index_keys *k, const index_keys *more) {
-    index_keys joined;
+/* Append each key of `more` to each key of *k. At least one of the two has a single key. */
+static vel_status concatenate(index_keys *k, const index_keys *more) {
+    index_keys result;
     vel_status status = VEL_OK;
     const index_key_span *head = index_keys_spans(k), *tail = index_keys_spans(more);
-    index_keys_open(&joined);
+    index_keys_open(&result);
     for (size_t i = 0; i < k->count && !status; i++) {
         for (size_t j = 0; j < more->count && !status; j++) {
-            size_t start = joined.bytes.size;
+            size_t start = result.bytes.size;
             size_t sum = (size_t)head[i].size + tail[j].size;
             if (sum > INDEX_KEY_MAX) status = VEL_E_TOO_LARGE;
-            if (!status) status = buffer_reserve(&joined.bytes, sum);
+            if (!status) status = buffer_reserve(&result.bytes, sum);
             if (status) break;
-            memcpy(joined.bytes.data + start, k->bytes.data + head[i].at, head[i].size);
-            memcpy(joined.bytes.data + start + head[i].size, more->bytes.data + tail[j].at,
+            memcpy(result.bytes.data + start, k->bytes.data + head[i].at, head[i].size);
+            memcpy(result.bytes.data + start + head[i].size, more->bytes.data + tail[j].at,
                    tail[j].size);
-            joined.bytes.size += sum;
-            status = add_span(&joined, start);
+            result.bytes.size += sum;
+            status = add_span(&result, start);
         }
     }
     k->bytes.size = k->spans.size = k->count = 0;
-    if (!status) status = buffer_reserve(&k->bytes, joined.bytes.size);
-    if (!status) status = buffer_reserve(&k->spans, joined.spans.size);
+    if (!status) status = buffer_reserve(&k->bytes, result.bytes.size);
+    if (!status) status = buffer_reserve(&k->spans, result.spans.size);
     if (!status) {
-        memcpy(k->bytes.data, joined.bytes.data, joined.bytes.size);
-        memcpy(k->spans.data, joined.spans.data, joined.spans.size);
-        k->bytes.size = joined.bytes.size;
-        k->spans.size = joined.spans.size;
-        k->count = joined.count;
+        memcpy(k->bytes.data, result.bytes.data, result.bytes.size);
+        memcpy(k->spans.data, result.spans.data, result.spans.size);
+        k->bytes.size = result.bytes.size;
+        k->spans.size = result.spans.size;
+        k->count = result.count;
     }
-    index_keys_free(&joined);
+    index_keys_free(&result);
     return status;
 }
 
-/* Lists somewhere: every field by itself, then all that go together. */
+/* The multikey case: compute the keys of each field separately, then combine them. */
 static vel_status read_lists(vel_index *ix, const uint8_t *body, size_t size, index_keys *k,
                              vel_error *error) {
     index_keys field;
@@ -172,17 +172,17 @@ static vel_status read_lists(vel_index *ix, const uint8_t *body, size_t size, in
     for (uint32_t i = 1; i < ix->field_count && !status; i++) {
         status = read_field(ix, i, body, size, &field, &list, error);
         if (!status && list && lists)
-            status = unfit(ix, VEL_E_UNINDEXABLE, &ix->paths[i], TWO_LISTS, error);
+            status = key_error(ix, VEL_E_UNINDEXABLE, &ix->paths[i], TWO_LISTS, error);
         if (!status) lists |= (uint32_t)list << i;
         if (!status)
-            status = unfit(ix, join(k, &field), &ix->paths[i], TOO_LONG, error);
+            status = key_error(ix, concatenate(k, &field), &ix->paths[i], TOO_LONG, error);
     }
     index_keys_free(&field);
     k->lists = lists;
     return status;
 }
 
-/* values NULL, here and below: they are to be looked for. */
+/* Here and below, if `values` is NULL they are looked up in the body. */
 bool index_includes(const vel_index *ix, index_body b, const index_value *values) {
     const vel_filter *where = ix->where;
     if (vel_likely(!where)) return true;
@@ -198,14 +198,14 @@ VEL_INLINE index_value find_value(const vel_index *ix, uint32_t i, index_body b,
                                   const index_value *values, bool *list) {
     if (vel_likely(values && ix->paths[i].count == 1)) return values[ix->fields[i]];
     index_value v = {0};
-    bool there;
+    bool crosses_list;
     if (values) {
         v = values[ix->fields[i]];
-        v.at = path_find_below(&ix->paths[i], v.at, &v.end, &there);
+        v.at = path_find_below(&ix->paths[i], v.at, &v.end, &crosses_list);
     } else {
-        v.at = path_find(&ix->paths[i], b.body, b.size, &v.end, &there);
+        v.at = path_find(&ix->paths[i], b.body, b.size, &v.end, &crosses_list);
     }
-    *list = there;
+    *list = crosses_list;
     return v;
 }
 
@@ -219,7 +219,7 @@ vel_status index_keys_found(vel_index *ix, index_body b, const index_value *valu
         size_t start = k->bytes.size;
         vel_status status = value_key(v.at, v.end, ix->collection->names, INDEX_KEY_MAX,
                                       &k->bytes);
-        if (vel_unlikely(status)) return unfit(ix, status, &ix->paths[i], TOO_LONG, error);
+        if (vel_unlikely(status)) return key_error(ix, status, &ix->paths[i], TOO_LONG, error);
         if (ix->descending[i])
             value_key_invert(k->bytes.data + start, k->bytes.size - start);
     }

@@ -1,4 +1,4 @@
-/* index_list.c: the indexes of a collection: making and dropping, finding. See index.h. */
+/* index_list.c: creates, drops and finds the indexes of a collection. See index.h. */
 #include "index/index_list.h"
 
 #include "db/engine.h"
@@ -12,7 +12,7 @@ void index_release(vel_index *ix) {
     free(ix);
 }
 
-static vel_status unfit(vel_error *error, const char *what) {
+static vel_status unindexable(vel_error *error, const char *what) {
     return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0, "%s", what);
 }
 
@@ -38,9 +38,9 @@ static uint64_t old_definition_hash(const index_definition *d) {
 
 static vel_status fill(vel_index *ix, const index_definition *d, vel_error *error) {
     if (!d->field_count || d->field_count > INDEX_FIELDS_MAX)
-        return unfit(error, "an index has 1 to 32 fields");
+        return unindexable(error, "an index has 1 to 32 fields");
     if (strlen(d->name) > INDEX_NAME_MAX)
-        return unfit(error, "the name of an index has at most 1,024 bytes");
+        return unindexable(error, "the name of an index has at most 1,024 bytes");
     ix->name = strdup(d->name);
     ix->paths = calloc(d->field_count, sizeof *ix->paths);
     ix->descending = calloc(d->field_count, 1);
@@ -113,7 +113,7 @@ vel_status index_register(vel_engine *e, vel_collection *c, vel_index *ix) {
     return status;
 }
 
-/* Nobody reads or changes it any more. Requires: commit_lock. */
+/* Mark the index as dropped, which stops all access, and free its tree. Requires: commit_lock. */
 static void close_tree(vel_engine *e, vel_index *ix) {
     engine_requires_lock(e);
     for (uint64_t i = 0; i < e->undo_count; i++)

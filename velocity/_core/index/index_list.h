@@ -1,6 +1,6 @@
-/* index_list.h: what building an index needs of the list of a collection's indexes.
+/* index_list.h: the operations on a collection's index list that building an index uses.
  *
- * Threads: each function says what it requires.
+ * Threads: see each function's requirements.
  */
 #ifndef VEL_INDEX_LIST_H
 #define VEL_INDEX_LIST_H
@@ -8,16 +8,15 @@
 #include "db/collection.h"
 #include "index/index.h"
 
-/* Make an index without a tree, on no list. The caller calls index_release. VEL_E_UNINDEXABLE,
- * VEL_E_NOMEM. */
+/* Create an unregistered index without a tree. The caller calls index_release. Fails with
+ * VEL_E_UNINDEXABLE or VEL_E_NOMEM. */
 vel_status index_new(vel_collection *c, const index_definition *d, vel_index **out,
                      vel_error *error);
-/* Give it an empty tree and put it on the list, which holds it then; writers maintain it from now
- * on. On failure it is as before. VEL_MISMATCH: there is one of that name; VEL_NOT_FOUND: the
- * collection was dropped; VEL_E_CLOSED, _NOMEM, _MEMORY_LIMIT. Requires: commit_lock. */
+/* Give the index an empty tree and add it to the list, which takes a reference; writers maintain it
+ * from then on. On failure nothing changes: VEL_MISMATCH if the name is taken, VEL_NOT_FOUND if the
+ * collection was dropped, or VEL_E_CLOSED, _NOMEM, _MEMORY_LIMIT. Requires: commit_lock. */
 vel_status index_register(vel_engine *e, vel_collection *c, vel_index *ix);
-/* Take an index off its collection and free its tree, if that was not done yet. Requires:
- * commit_lock. */
+/* Remove an index from its collection and free its tree. Idempotent. Requires: commit_lock. */
 void index_remove(vel_engine *e, vel_index *ix);
 
 #endif

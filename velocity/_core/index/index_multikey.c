@@ -1,7 +1,8 @@
-/* index_multikey.c: which fields of an index have lists. See index.h.
+/* index_multikey.c: tracks which fields of an index contain lists. See index.h.
  *
- * Documents with lists are counted, so that plans for plain values hold again when the last of them
- * is gone. */
+ * Documents with lists are counted, so that plans for scalar values become valid again when the
+ * last such document is deleted.
+ */
 #include "db/engine.h"
 #include "index/index.h"
 

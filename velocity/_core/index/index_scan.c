@@ -1,11 +1,11 @@
-/* index_scan.c: reading an index in slices, counting, and reading the documents it names. See
- * index.h. */
+/* index_scan.c: scans an index in slices, counts entries, and reads the documents that entries
+ * refer to. See index.h. */
 #include "index/index.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
 
-#define READ_AHEAD 16  /* documents in flight, as in read.c */
-#define FETCHED 512u   /* bytes of one that is to be copied soon; what is behind comes by itself */
+#define PREFETCH_GROUP 16  /* documents in flight, as in keydir/read.c */
+#define PREFETCH_BYTES 512u  /* per document; the hardware prefetcher loads the rest */
 
 static vel_status add_key(vel_buffer *keys, const btree_cursor *at) {
     uint32_t size = at->size - INDEX_HASH_SIZE;
@@ -42,12 +42,12 @@ vel_status index_scan(index_cursor *c, uint64_t *hashes, size_t capacity, size_t
     index_state state = index_state_of(ix);
     if (vel_unlikely(state == INDEX_DROPPED || state == INDEX_BUILDING)) {
         latch_leave(&ix->latch);
-        return state == INDEX_DROPPED ? VEL_NOT_FOUND : VEL_BUSY;  /* it is being built anew */
+        return state == INDEX_DROPPED ? VEL_NOT_FOUND : VEL_BUSY;  /* being rebuilt */
     }
     index_cursor_seek(c, &at);
     at.size = 0;
     while (n < capacity && btree_next(&at) && in_bounds(c, &at)) {
-        /* Forwards a walk goes on at the entry given last, when that is still there. */
+        /* A forward scan resumes at the last entry returned, if that still exists; skip it. */
         if (!n && c->begun && !c->reverse &&
             bytes_order(at.key, at.size, c->last, c->last_size) == 0)
             continue;
@@ -70,13 +70,13 @@ vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_s
     *count = 0;
     latch_enter(&ix->latch);
     index_state state = index_state_of(ix);
-    bool gone = state == INDEX_DROPPED;
-    if (!gone) *count = btree_count_range(&ix->tree, from, from_size, to, to_size);
+    bool dropped = state == INDEX_DROPPED;
+    if (!dropped) *count = btree_count_range(&ix->tree, from, from_size, to, to_size);
     bool estimated = state == INDEX_BUILDING ||
                      (vel_unlikely(ix->tree.unloaded_count) && *count &&
                       btree_bound_unloaded(&ix->tree, from, from_size, to, to_size));
     latch_leave(&ix->latch);
-    return gone ? VEL_NOT_FOUND : estimated ? VEL_BUSY : VEL_OK;
+    return dropped ? VEL_NOT_FOUND : estimated ? VEL_BUSY : VEL_OK;
 }
 
 /* --- documents -------------------------------------------------------------------------------- */
@@ -84,15 +84,15 @@ vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_s
 typedef struct {
     vel_engine *e;
     vel_collection *c;
-    bool in_memory;           /* a document on disk gives VEL_BUSY */
+    bool in_memory;           /* a cold document causes VEL_BUSY */
     vel_buffer *arena;
     vel_error *error;
     uint64_t hits, misses;
-    index_read *read;         /* the one at hand */
-    uint64_t cold;            /* the header of its block if it came from disk, else 0 */
+    index_read *read;         /* the current request */
+    uint64_t cold;            /* its block header if it was read from disk, else 0 */
 } hash_reader;
 
-/* block_visit: read or copy the record to the arena, if it is of the hash. */
+/* A block_visit: read or copy the record to the arena, if it has the requested hash. */
 static inline vel_status read_block(void *context, const uint8_t *block) {
     hash_reader *r = context;
     index_read *read = r->read;
@@ -130,8 +130,8 @@ static inline vel_status read_block(void *context, const uint8_t *block) {
     return VEL_OK;
 }
 
-void engine_fetch_hashes(const vel_engine *e, const vel_collection *c, const uint64_t *hashes,
-                         size_t count) {
+void engine_prefetch_hashes(const vel_engine *e, const vel_collection *c, const uint64_t *hashes,
+                            size_t count) {
     engine_requires_lock(e);
     table_probe probe;
     uint32_t position;
@@ -140,11 +140,11 @@ void engine_fetch_hashes(const vel_engine *e, const vel_collection *c, const uin
     vel_ref ref = table_probe_next(&probe, &position);
     if (!ref) return;
     const uint8_t *block = slab_at(&e->slab, ref);
-    for (size_t at = 0; at < FETCHED; at += 64) __builtin_prefetch(block + at);
+    for (size_t at = 0; at < PREFETCH_BYTES; at += 64) __builtin_prefetch(block + at);
 }
 
-/* Let the misses of a group overlap. */
-static void fetch_group(const hash_reader *r, const index_read *reads, size_t count) {
+/* Prefetch a group of documents, so that their cache misses overlap. */
+static void prefetch_group(const hash_reader *r, const index_read *reads, size_t count) {
     const vel_table *t = &r->c->table;
     for (size_t i = 0; i < count; i++) table_prefetch(t, reads[i].hash);
     for (size_t i = 0; i < count; i++) {
@@ -157,7 +157,7 @@ static void fetch_group(const hash_reader *r, const index_read *reads, size_t co
     }
 }
 
-/* VEL_BUSY, with nothing read: a document may be on disk. Requires: pinned. */
+/* Returns VEL_BUSY, with nothing read, if a document may be on disk. Requires: pinned. */
 static vel_status read_resident(hash_reader *r, index_read *read) {
     table_probe probe;
     uint32_t position;
@@ -180,7 +180,7 @@ static vel_status read_resident(hash_reader *r, index_read *read) {
     return VEL_BUSY;
 }
 
-/* Read the one at hand, from disk too. Requires: not pinned. */
+/* Read the current request, from disk if necessary. Requires: not pinned. */
 static vel_status read_anywhere(hash_reader *r, bool locked) {
     const index_read *read = r->read;
     r->cold = 0;
@@ -197,11 +197,11 @@ vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *read
     hash_reader r = {.e = e, .c = c, .in_memory = true, .arena = arena, .error = error};
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status;) {
-        size_t end = count - i < READ_AHEAD ? count : i + READ_AHEAD;
+        size_t end = count - i < PREFETCH_GROUP ? count : i + PREFETCH_GROUP;
         epoch_slot *slot = attached ? epoch_slot_attached() : epoch_pin_take();
         if (attached) epoch_pin(slot);
         status = engine_readable(e, c);
-        if (!status && end - i > 1) fetch_group(&r, reads + i, end - i);
+        if (!status && end - i > 1) prefetch_group(&r, reads + i, end - i);
         while (!status && i < end) status = read_resident(&r, &reads[i++]);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);

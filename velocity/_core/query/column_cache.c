@@ -31,10 +31,10 @@ static bool find_all(vel_collection *c, column_request *r) {
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
-/* Note that a field is asked for. Whether it was before, and can be kept. */
-static bool ask(column_cache *x, uint32_t number, int64_t now) {
+/* Record a request for a field. Returns whether it was requested before and is cacheable. */
+static bool mark_requested(column_cache *x, uint32_t number, int64_t now) {
     cached_column *column = cached_column_find(x, number);
-    bool again = column && !column->uncacheable;
+    bool repeated = column && !column->uncacheable;
     if (!column && x->count < COLUMN_CACHE_MAX) {
         column = &x->columns[x->count++];
         column->number = number;
@@ -46,12 +46,12 @@ static bool ask(column_cache *x, uint32_t number, int64_t now) {
         *column = (cached_column){.number = number};
     }
     column->read_at = now;
-    return again;
+    return repeated;
 }
 
-/* Begin to keep the columns of a request, beside those that are kept. False: there is no room, and
- * all is as before. */
-static bool keep_more(vel_engine *e, vel_collection *c, const column_request *r) {
+/* Add the columns of a request to the cached set. Returns false, with nothing changed, if they
+ * exceed the memory budget. */
+static bool add_columns(vel_engine *e, vel_collection *c, const column_request *r) {
     bool before[COLUMN_CACHE_MAX];
     column_cache *x = c->columns;
     size_t count = collection_count(c);
@@ -69,24 +69,24 @@ static column_cache *open_cache(vel_engine *e, vel_collection *c) {
     return NULL;
 }
 
-/* Have the columns of a request, up to date. Requires columns_lock for writing. */
-static bool keep(vel_engine *e, vel_collection *c, const column_request *r) {
+/* Populate or refresh the columns of a request. Requires columns_lock for writing. */
+static bool populate(vel_engine *e, vel_collection *c, const column_request *r) {
     column_cache *x = c->columns;
-    bool again = true, populated = true;
+    bool repeated = true, populated = true;
     int64_t now = clock_monotonic_ns();
     if (!x && !(x = open_cache(e, c))) return false;
-    for (uint32_t i = 0; i < r->count; i++) again &= ask(x, r->numbers[i], now);
-    if (!again) return false;
+    for (uint32_t i = 0; i < r->count; i++) repeated &= mark_requested(x, r->numbers[i], now);
+    if (!repeated) return false;
     for (uint32_t i = 0; i < r->count; i++)
         populated &= cached_column_find(x, r->numbers[i])->populated;
-    if (!populated && !keep_more(e, c, r)) return false;
+    if (!populated && !add_columns(e, c, r)) return false;
     vel_status status = populated ? VEL_OK : column_rows_fill(e, c);
-    if (!status) status = column_rows_follow(e, c);
+    if (!status) status = column_rows_refresh(e, c);
     if (status) column_cache_invalidate(e, c);
     return !status;
 }
 
-/* Whether every document that has expired is gone: a row does not know when it will. */
+/* Reap due documents and return whether none is left, since rows do not store expiry times. */
 static bool none_expired(vel_engine *e) {
     vel_error error;
     int64_t now = clock_wall_ns();
@@ -103,12 +103,12 @@ bool column_cache_enter(vel_engine *e, vel_collection *c, column_request *r) {
     if (c->columns && c->columns->changes == collection_changes(c) && find_all(c, r)) return true;
     pthread_rwlock_unlock(&c->columns_lock);
     pthread_rwlock_wrlock(&c->columns_lock);
-    bool populated = keep(e, c, r);
+    bool populated = populate(e, c, r);
     pthread_rwlock_unlock(&c->columns_lock);
     if (!populated) return false;
     pthread_rwlock_rdlock(&c->columns_lock);
     if (find_all(c, r)) return true;
-    pthread_rwlock_unlock(&c->columns_lock);  /* they were given back meanwhile */
+    pthread_rwlock_unlock(&c->columns_lock);  /* they were freed in between */
     return false;
 }
 

@@ -8,7 +8,7 @@ VEL_INLINE void keep_range(const int64_t *restrict values, size_t count, int64_t
 }
 
 #ifdef __x86_64__
-/* The same loop for processors that compare four values at a time. */
+/* The same loop compiled for AVX2, which compares four values at a time. */
 __attribute__((target("avx2"), noinline))
 static void keep_range_avx2(const int64_t *restrict values, size_t count, int64_t low, int64_t high,
                             uint8_t flip, uint8_t *restrict matches) {
@@ -30,7 +30,7 @@ void column_keep_range(const int64_t *values, size_t count, int64_t low, int64_t
 size_t column_count_matches(const uint8_t *matches, size_t count) {
     size_t all = 0, at = 0;
     while (count - at >= 8) {
-        uint64_t sums = 0;  /* eight of them, of a byte each */
+        uint64_t sums = 0;  /* eight one-byte sums */
         size_t end = count - at < 8 * 255 ? count - at : 8 * 255;
         for (end = at + end / 8 * 8; at < end; at += 8) sums += load_u64(matches + at);
         uint64_t pairs = (sums & 0x00FF00FF00FF00FFu) + (sums >> 8 & 0x00FF00FF00FF00FFu);
@@ -57,7 +57,7 @@ bool column_filter_request(column_filter *x, vel_filter *f, column_request *r) {
     return true;
 }
 
-/* Ask about one row. */
+/* Evaluate condition i on one row. */
 static bool test_row(const column_filter *x, uint32_t i, const cached_column *column, size_t row) {
     uint8_t buffer[9];
     const uint8_t *end = NULL, *value = cached_value(column, row, buffer, &end);
@@ -83,7 +83,7 @@ void column_filter_close(column_filter *x) {
     for (uint32_t i = 0; i < FILTER_FUSED_MAX; i++) free(x->answers[i]);
 }
 
-/* Leave what meets a condition among the matches. */
+/* Clear the matches that fail condition i. */
 static void test_rows(const column_filter *x, uint32_t i, const cached_column *column, size_t from,
                       size_t count, uint8_t *matches) {
     const filter_node *n = &x->filter->nodes[x->filter->fused[i].node];

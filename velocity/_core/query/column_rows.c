@@ -6,11 +6,11 @@
 #include "keydir/read.h"
 #include "scan/memory_scan.h"
 
-#define NOTES_MIN 64u              /* changes that a collection notes, at least */
-#define NOTES_SHARE 8              /* or one for so many documents */
-#define NOTES_SLICE 8192u          /* of them that are copied while writers wait */
+#define RING_MIN 64u               /* minimum size of a collection's ring of changed tags */
+#define RING_SHARE 8               /* otherwise one slot per this many documents */
+#define RING_SLICE 8192u           /* tags copied per acquisition of commit_lock */
 #define NO_TAG UINT32_MAX
-#define FETCHED 16u                /* changed documents that are fetched together */
+#define PREFETCH_GROUP 16u         /* changed documents that are prefetched together */
 
 /* --- rows ------------------------------------------------------------------------------------- */
 
@@ -54,7 +54,7 @@ static vel_status set_row(column_cache *x, size_t row, const uint8_t *record) {
     return status;
 }
 
-/* VEL_BUSY: there is no room, and none can be made now, for the caller is pinned. */
+/* Returns VEL_BUSY if the columns are full: they cannot grow while the caller is pinned. */
 static vel_status add_row(column_cache *x, uint32_t tag, const uint8_t *record) {
     if (x->rows == x->capacity) return VEL_BUSY;
     vel_status status = set_row(x, x->rows, record);
@@ -79,10 +79,10 @@ static vel_status add_document(void *context, vel_engine *e, const uint8_t *reco
     return add_row(context, (uint32_t)table_tag(hash), record);
 }
 
-/* From now on writers note what they change. */
-static vel_status note_changes(vel_engine *e, vel_collection *c) {
-    uint64_t count = NOTES_MIN;
-    while (count < collection_count(c) / NOTES_SHARE) count *= 2;
+/* Install a new ring, in which writers record the tags that they change from now on. */
+static vel_status track_changes(vel_engine *e, vel_collection *c) {
+    uint64_t count = RING_MIN;
+    while (count < collection_count(c) / RING_SHARE) count *= 2;
     uint32_t *tags = malloc(count * sizeof *tags);
     if (!tags) return VEL_E_NOMEM;
     pthread_mutex_lock(&e->commit_lock);
@@ -106,22 +106,22 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
         if (x->columns[i].populated) x->mask |= (uint64_t)1 << x->columns[i].number % 64;
     }
     x->rows = 0;
-    vel_status status = note_changes(e, c);
+    vel_status status = track_changes(e, c);
     if (!status) status = column_cache_reserve(e, c, count + count / SPARE_SHARE);
     while (!status && !walk.done)
         status = memory_visit_next(e, c, &walk, add_document, x, &error);
     bool any = false;
     for (uint32_t i = 0; i < x->count; i++) any |= x->columns[i].populated;
     if (!status && !any) status = VEL_NOT_FOUND;
-    /* Now it is known what the distinct values take. */
+    /* Charge for the distinct values, whose size is now known. */
     if (!status) status = column_cache_reserve(e, c, x->capacity);
-    background_wake_flusher(e);  /* it gives them back one day */
+    background_wake_flusher(e);  /* the flusher frees idle columns */
     return status;
 }
 
 /* --- documents that were changed -------------------------------------------------------------- */
 
-/* Tags, each once, and where to look them up. */
+/* A set of tags: an array, and a hash table for lookups. */
 typedef struct {
     uint32_t *tags, *slots;    /* owned */
     size_t count;
@@ -134,35 +134,35 @@ VEL_INLINE bool has_tag(const tag_set *s, uint32_t tag, uint32_t *at) {
     return false;
 }
 
-/* VEL_END: more were changed than were noted. */
+/* Drain the ring into *s. Returns VEL_END if the ring has overflowed. */
 static vel_status take_changes(vel_engine *e, vel_collection *c, tag_set *s) {
-    uint64_t notes = c->changed_mask + 1, left, count;
-    bool noted;
-    if (!(s->tags = malloc(notes * sizeof *s->tags))) return VEL_E_NOMEM;
+    uint64_t ring_size = c->changed_mask + 1, left, count;
+    bool intact;
+    if (!(s->tags = malloc(ring_size * sizeof *s->tags))) return VEL_E_NOMEM;
     do {
         pthread_mutex_lock(&e->commit_lock);
         uint64_t *from = &c->columns->changes;
         left = c->change_count - *from;
-        count = left < NOTES_SLICE ? left : NOTES_SLICE;
-        noted = left <= notes && s->count + count <= notes;
-        for (uint64_t i = 0; noted && i < count; i++)
+        count = left < RING_SLICE ? left : RING_SLICE;
+        intact = left <= ring_size && s->count + count <= ring_size;
+        for (uint64_t i = 0; intact && i < count; i++)
             s->tags[s->count++] = c->changed_tags[(*from)++ & c->changed_mask];
         pthread_mutex_unlock(&e->commit_lock);
-    } while (noted && left > count);
-    if (!noted) return VEL_END;
+    } while (intact && left > count);
+    if (!intact) return VEL_END;
     uint32_t size = 64, at;
-    size_t given = s->count;
-    while (size < 4 * given) size *= 2;
+    size_t taken = s->count;
+    while (size < 4 * taken) size *= 2;
     if (!(s->slots = malloc(size * sizeof *s->slots))) return VEL_E_NOMEM;
     memset(s->slots, 0xFF, size * sizeof *s->slots);
     s->mask = size - 1;
     s->count = 0;
-    for (size_t i = 0; i < given; i++)
+    for (size_t i = 0; i < taken; i++)
         if (!has_tag(s, s->tags[i], &at)) s->tags[s->count++] = s->slots[at] = s->tags[i];
     return VEL_OK;
 }
 
-/* Take the rows of all documents with these tags out. */
+/* Remove the rows of all documents with these tags. */
 static void remove_rows(column_cache *x, const tag_set *s) {
     uint32_t at;
     for (size_t row = 0; row < x->rows; row++)
@@ -172,9 +172,9 @@ static void remove_rows(column_cache *x, const tag_set *s) {
         }
 }
 
-/* Let the cache misses of some documents overlap. */
-static void fetch_documents(const vel_engine *e, const vel_collection *c, const uint32_t *tags,
-                            size_t count) {
+/* Prefetch some documents, so that their cache misses overlap. */
+static void prefetch_documents(const vel_engine *e, const vel_collection *c, const uint32_t *tags,
+                               size_t count) {
     epoch_slot *slot = epoch_pin_take();
     if (engine_readable(e, c)) count = 0;
     for (size_t i = 0; i < count; i++) table_prefetch(&c->table, table_hash(tags[i]));
@@ -192,14 +192,15 @@ static vel_status read_changed(vel_engine *e, vel_collection *c, const tag_set *
     vel_error error;
     vel_status status = VEL_OK;
     for (size_t i = 0; i < s->count && !status; i++) {
-        if (i % FETCHED == 0)
-            fetch_documents(e, c, s->tags + i, s->count - i < FETCHED ? s->count - i : FETCHED);
+        if (i % PREFETCH_GROUP == 0)
+            prefetch_documents(e, c, s->tags + i,
+                               s->count - i < PREFETCH_GROUP ? s->count - i : PREFETCH_GROUP);
         status = engine_visit_tag(e, c, s->tags[i], add_document, c->columns, &error);
     }
     return status;
 }
 
-vel_status column_rows_follow(vel_engine *e, vel_collection *c) {
+vel_status column_rows_refresh(vel_engine *e, vel_collection *c) {
     column_cache *x = c->columns;
     tag_set s = {0};
     vel_status status = take_changes(e, c, &s);
@@ -218,15 +219,15 @@ vel_status column_rows_follow(vel_engine *e, vel_collection *c) {
 
 #ifdef VEL_DEBUG
 
-/* Of a row with its tag, whatever its place is. */
-static uint64_t sum_row(const column_cache *x, size_t row, uint32_t tag) {
+/* A checksum of a row and its tag that is independent of the row's position. */
+static uint64_t row_checksum(const column_cache *x, size_t row, uint32_t tag) {
     uint64_t sum = xxh3_64(&tag, sizeof tag, 0);
-    uint8_t reserved[9];
+    uint8_t buffer[9];
     for (uint32_t i = 0; i < x->count; i++) {
         const uint8_t *end = NULL;
         if (!x->columns[i].populated) continue;
-        const uint8_t *value = cached_value(&x->columns[i], row, reserved, &end);
-        sum = xxh3_64(value ? value : reserved, value ? (size_t)(end - value) : 0, sum);
+        const uint8_t *value = cached_value(&x->columns[i], row, buffer, &end);
+        sum = xxh3_64(value ? value : buffer, value ? (size_t)(end - value) : 0, sum);
     }
     return sum;
 }
@@ -236,21 +237,21 @@ vel_status column_cache_check(vel_engine *e, vel_collection *c, const char **why
     uint64_t cursor = 0, rows = 0, documents = 0, slots[TABLE_WALK_MIN];
     column_cache *x = c->columns;
     bool done = false;
-    /* The row to spare is where documents are read to. */
+    /* The check needs a spare row to read documents into. */
     if (!x || !x->rows || x->rows == x->capacity || x->changes != c->change_count ||
         engine_is_due(e, clock_wall_ns()))
         return VEL_OK;
-    for (size_t row = 0; row < x->rows; row++) rows += sum_row(x, row, x->tags[row]);
+    for (size_t row = 0; row < x->rows; row++) rows += row_checksum(x, row, x->tags[row]);
     while (!done) {
         size_t count = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
         for (size_t i = 0; i < count; i++) {
             const uint8_t *block = slab_at(&e->slab, table_slot_ref(slots[i]));
             const uint8_t *record;
             if (engine_read_block(e, block, &e->scratch, &record, NULL))
-                return VEL_OK;  /* a disk that fails */
+                return VEL_OK;  /* an I/O error */
             vel_status status = set_row(x, x->rows, record);
             if (status) return status;
-            documents += sum_row(x, x->rows, (uint32_t)(slots[i] >> SLAB_REF_BITS));
+            documents += row_checksum(x, x->rows, (uint32_t)(slots[i] >> SLAB_REF_BITS));
         }
     }
     if (rows == documents) return VEL_OK;

@@ -1,4 +1,4 @@
-/* column_rows.h: reads the rows of cached columns from all documents, and updates them. Only
+/* column_rows.h: fills the rows of cached columns from the documents, and refreshes them. Only
  * column_cache.c and column_rows.c include it.
  *
  * Threads: functions that change something require columns_lock for writing.
@@ -10,12 +10,12 @@
 
 #define SPARE_SHARE 16              /* columns have a spare row for every 16 rows */
 
-/* Read all documents for all columns that are kept. Returns VEL_OK; VEL_BUSY if documents came
- * faster than they were read; VEL_NOT_FOUND if no field can be kept; VEL_E_*. After a failure the
- * rows mean nothing. */
+/* Fill all cached columns from all documents. Returns VEL_OK; VEL_BUSY if concurrent inserts
+ * exhausted the spare rows; VEL_NOT_FOUND if no field is cacheable; VEL_E_*. After a failure the
+ * rows are invalid. */
 vel_status column_rows_fill(vel_engine *e, vel_collection *c);
-/* Read the documents again that were changed since. Returns the same, or VEL_END if these are too
- * many. */
-vel_status column_rows_follow(vel_engine *e, vel_collection *c);
+/* Reread the documents that have changed. Returns as column_rows_fill does, or VEL_END if too many
+ * have changed. */
+vel_status column_rows_refresh(vel_engine *e, vel_collection *c);
 
 #endif

@@ -19,30 +19,30 @@ vel_status column_scan_add(vel_collection *c, vel_column_scan *s, const uint8_t 
 
 /* --- documents in memory ---------------------------------------------------------------------- */
 
-/* Whether a record's row is wanted now. */
-static vel_status filter_record(vel_column_scan *s, const uint8_t *record, bool *wanted) {
+/* Set *matches for a record. An undecided record is copied to s->unsure instead. */
+static vel_status filter_record(vel_column_scan *s, const uint8_t *record, bool *matches) {
     vel_record r;
     record_read(record, &r);
     filter_result answer = FILTER_NO;
     if (!r.expiry || r.expiry > s->columns.now)
         answer = filter_try(s->filter, r.body, r.body_size);
-    *wanted = answer == FILTER_YES;
+    *matches = answer == FILTER_YES;
     return answer == FILTER_MAYBE ? record_append(&s->unsure, record) : VEL_OK;
 }
 
-/* Leave those that match in `records`. */
+/* Compact `records` to those that match. */
 static vel_status filter_records(vel_column_scan *s, const uint8_t **records, size_t *count) {
-    size_t populated = 0;
+    size_t kept = 0;
     vel_status status = VEL_OK;
     filter_resolve(s->filter);
     for (size_t i = 0; i < *count && !status; i++) {
-        bool wanted;
+        bool matches;
         memory_prefetch(records, i, *count);
-        status = filter_record(s, records[i], &wanted);
-        records[populated] = records[i];
-        populated += wanted;
+        status = filter_record(s, records[i], &matches);
+        records[kept] = records[i];
+        kept += matches;
     }
-    *count = populated;
+    *count = kept;
     return status;
 }
 
@@ -66,15 +66,15 @@ static vel_status read_memory(vel_engine *e, vel_collection *c, vel_column_scan 
 
 /* --- cached columns --------------------------------------------------------------------------- */
 
-/* Copy rows that match; `row`: where the first of them goes. */
+/* Copy the matching rows to `to`, starting at its row `row`. */
 static vel_status take_rows(vel_column *to, size_t row, const cached_column *from, size_t at,
                             size_t count, const uint8_t *matches) {
-    uint8_t reserved[9];
+    uint8_t buffer[9];
     vel_status status = VEL_OK;
     for (size_t end = at + count; at < end && !status; at++) {
         const uint8_t *value_end;
         if (!*matches++) continue;
-        const uint8_t *value = cached_value(from, at, reserved, &value_end);
+        const uint8_t *value = cached_value(from, at, buffer, &value_end);
         if (value) status = column_set(to, row, value, value_end);
         row++;
     }
@@ -106,14 +106,14 @@ static vel_status take_columns(vel_column_scan *s, const column_request *r,
     return status;
 }
 
-/* Take all rows from cached columns. VEL_NOT_FOUND: there are none, read the documents. */
+/* Read all rows from cached columns. Returns VEL_NOT_FOUND if the documents must be read. */
 static vel_status read_cached(vel_engine *e, vel_collection *c, vel_column_scan *s) {
     column_request r = {0};
     column_filter filter;
-    uint32_t place;
+    uint32_t position;
     vel_status status = s->columns.all ? VEL_NOT_FOUND : columns_begin(&s->columns, c->names, 0);
     for (uint32_t i = 0; i < s->columns.count && !status; i++)
-        if (!column_request_add(&r, s->columns.columns[i].number, &place) || place != i)
+        if (!column_request_add(&r, s->columns.columns[i].number, &position) || position != i)
             return VEL_NOT_FOUND;
     if (status) return status;
     if (!column_filter_request(&filter, s->filter, &r) || !column_cache_enter(e, c, &r))
@@ -128,20 +128,20 @@ static vel_status read_cached(vel_engine *e, vel_collection *c, vel_column_scan 
     return status;
 }
 
-/* --- documents that may be on disk, or few among many ----------------------------------------- */
+/* --- documents that may be on disk, or are sparse in the slab --------------------------------- */
 
-typedef struct { vel_column_scan *scan; vel_collection *collection; } reading;
+typedef struct { vel_column_scan *scan; vel_collection *collection; } read_context;
 
 static vel_status read_record(void *context, vel_engine *e, const uint8_t *record) {
-    const reading *r = context;
-    bool wanted = true;
+    const read_context *r = context;
+    bool matches = true;
     (void)e;
     if (r->scan->filter) {
         filter_resolve(r->scan->filter);
-        vel_status status = filter_record(r->scan, record, &wanted);
+        vel_status status = filter_record(r->scan, record, &matches);
         if (status) return status;
     }
-    return wanted ? column_scan_add(r->collection, r->scan, record) : VEL_OK;
+    return matches ? column_scan_add(r->collection, r->scan, record) : VEL_OK;
 }
 
 vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s,
@@ -150,6 +150,6 @@ vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
     if (status != VEL_NOT_FOUND) return status;
     if (memory_order_is_faster(e, c)) return read_memory(e, c, s);
-    reading r = {s, c};
+    read_context r = {s, c};
     return engine_visit_next(e, c, &s->walk, read_record, &r, error);
 }

@@ -5,19 +5,19 @@
 #include "scan/scan.h"
 #include "value/value_key.h"
 
-#define TOP_MAX 1024u               /* documents wanted; with more, all are sorted */
-#define ATTEMPTS 4                  /* when writers change what was found */
+#define TOP_MAX 1024u               /* the largest k; above it, all documents are sorted */
+#define ATTEMPTS 4                  /* retried if writers change the selected documents */
 
-/* A row that may be among the first. `key` is less for what comes first. */
+/* A candidate row. Smaller keys sort first. */
 typedef struct { int64_t key; uint32_t tag; } top_row;
 
 typedef struct {
     top_row *rows;             /* [2 * wanted + COLUMN_BLOCK] */
     size_t count, wanted;
-    uint8_t types;             /* all that the column has, combined by or */
-    int64_t flip;              /* -1: descending. ~x turns the order round and never overflows */
-    top_row bar;               /* the last of the first `wanted`, once there are as many */
-    bool barred;
+    uint8_t types;             /* bitwise OR of the column's types */
+    int64_t flip;              /* -1: descending. ~x reverses the order and never overflows */
+    top_row cutoff;            /* the last of the top `wanted` rows, if has_cutoff */
+    bool has_cutoff;
 } top_rows;
 
 /* --- keys ------------------------------------------------------------------------------------- */
@@ -26,16 +26,16 @@ typedef struct {
 #define KEY_NAN (INT64_MIN + 1)
 #define FLOAT_EXACT ((int64_t)1 << 53)
 
-/* Floats as ints in the same order. */
+/* Map a float to an int, preserving order. */
 static int64_t float_key(double value) {
     int64_t bits;
     if (value != value) return KEY_NAN;
-    value += 0.0;  /* there is one zero */
+    value += 0.0;  /* turns -0.0 into 0.0 */
     memcpy(&bits, &value, sizeof bits);
     return bits ^ ((bits >> 63) & INT64_MAX);
 }
 
-/* The key of a cell among cells of these types. False: it has none. */
+/* The key of a cell in a column with these types. Returns false if it cannot be represented. */
 static bool cell_key(uint8_t types, uint8_t type, int64_t value, int64_t *key) {
     *key = KEY_MISSING;
     if (!type || type == COLUMN_NULL) return true;
@@ -58,7 +58,7 @@ static bool comparable(uint8_t types) {
     return !(types & (uint8_t)~(COLUMN_INT | COLUMN_FLOAT)) || types == COLUMN_TIME;
 }
 
-/* The keys of a block, perhaps in `buffer`, as they are in ascending order. NULL: one has none. */
+/* The keys of a block for an ascending sort, possibly in `buffer`. NULL if a cell has no key. */
 static const int64_t *block_keys(const top_rows *t, const cached_column *by, size_t at,
                                  size_t count, int64_t *buffer) {
     uint8_t one = column_one_type(by->types + at, count);
@@ -82,15 +82,15 @@ static int compare_tags(const void *a, const void *b) {
     return (x->tag > y->tag) - (x->tag < y->tag);
 }
 
-static void cut(top_rows *t) {
+static void trim(top_rows *t) {
     qsort(t->rows, t->count, sizeof *t->rows, compare_rows);
     if (t->count < t->wanted) return;
     t->count = t->wanted;
-    t->bar = t->rows[t->wanted - 1];
-    t->barred = true;
+    t->cutoff = t->rows[t->wanted - 1];
+    t->has_cutoff = true;
 }
 
-/* VEL_NOT_FOUND: there are values without a key. */
+/* Select the top rows. Returns VEL_NOT_FOUND if a value has no key. */
 static vel_status find(top_rows *t, const column_filter *filter, const column_request *r,
                        const cached_column *by, const uint32_t *tags) {
     uint8_t matches[COLUMN_BLOCK + 8];
@@ -100,31 +100,31 @@ static vel_status find(top_rows *t, const column_filter *filter, const column_re
     for (size_t at = 0, count; (count = column_filter_next(filter, r, at, matches)); at += count) {
         const int64_t *keys = block_keys(t, by, at, count, buffer);
         if (!keys) return VEL_NOT_FOUND;
-        if (t->barred && t->flip)
-            column_keep_range(keys, count, ~t->bar.key, INT64_MAX, 0, matches);
-        else if (t->barred)
-            column_keep_range(keys, count, INT64_MIN, t->bar.key, 0, matches);
+        if (t->has_cutoff && t->flip)
+            column_keep_range(keys, count, ~t->cutoff.key, INT64_MAX, 0, matches);
+        else if (t->has_cutoff)
+            column_keep_range(keys, count, INT64_MIN, t->cutoff.key, 0, matches);
         memset(matches + count, 0, 8);
         for (size_t i = 0; i < count; i += 8) {
             if (!load_u64(matches + i)) continue;
             for (size_t n = i; n < i + 8; n++) {
                 if (!matches[n]) continue;
                 top_row row = {keys[n] ^ t->flip, tags[at + n]};
-                if (!t->barred || compare_rows(&row, &t->bar) < 0) t->rows[t->count++] = row;
+                if (!t->has_cutoff || compare_rows(&row, &t->cutoff) < 0) t->rows[t->count++] = row;
             }
         }
-        if (t->count >= 2 * t->wanted || !t->barred) cut(t);
+        if (t->count >= 2 * t->wanted || !t->has_cutoff) trim(t);
     }
-    cut(t);
+    trim(t);
     return VEL_OK;
 }
 
 /* --- documents -------------------------------------------------------------------------------- */
 
-/* Whether a document is among the first by the value that it has now. One that a writer has moved
- * behind the bar is not: others that were not found may come before it. */
-static bool still_first(const top_rows *t, const sort_field *field, const vel_record *r,
-                        uint32_t tag) {
+/* Whether a document's current value is still in the top k. It is not if a writer has moved it past
+ * the cutoff, since rows that were not selected may then precede it. */
+static bool still_in_top(const top_rows *t, const sort_field *field, const vel_record *r,
+                         uint32_t tag) {
     const uint8_t *end;
     bool list;
     int64_t bits = 0;
@@ -137,7 +137,7 @@ static bool still_first(const top_rows *t, const sort_field *field, const vel_re
     top_row row = {0, tag};
     if (type & ~(t->types | COLUMN_NULL) || !cell_key(t->types, type, bits, &row.key)) return false;
     row.key ^= t->flip;
-    return !t->barred || compare_rows(&row, &t->bar) <= 0;
+    return !t->has_cutoff || compare_rows(&row, &t->cutoff) <= 0;
 }
 
 typedef struct {
@@ -146,51 +146,51 @@ typedef struct {
     vel_sort *order;
     vel_error *error;
     uint32_t tag;
-} giver;
+} feeder;
 
 /* record_visit */
-static vel_status give_document(void *context, vel_engine *e, const uint8_t *record) {
-    const giver *g = context;
+static vel_status feed_document(void *context, vel_engine *e, const uint8_t *record) {
+    const feeder *g = context;
     vel_record r;
     record_read(record, &r);
-    if (!still_first(g->t, g->order->fields, &r, g->tag) ||
+    if (!still_in_top(g->t, g->order->fields, &r, g->tag) ||
         (g->f && filter_try(g->f, r.body, r.body_size) != FILTER_YES))
         return VEL_OK;
     return sort_add(g->order, record, g->error);
 }
 
-/* Give the documents of these rows to the sort. Tags may be those of several documents. */
-static vel_status give(vel_engine *e, vel_collection *c, vel_filter *f, top_rows *t,
-                       vel_sort *order, vel_error *error) {
+/* Add the documents of the selected rows to the sort. Several documents may share a tag. */
+static vel_status feed_sort(vel_engine *e, vel_collection *c, vel_filter *f, top_rows *t,
+                            vel_sort *order, vel_error *error) {
     vel_status status = VEL_OK;
     if (f) filter_resolve(f);
     qsort(t->rows, t->count, sizeof *t->rows, compare_tags);
     for (size_t i = 0; i < t->count && !status; i++) {
-        giver g = {t, f, order, error, t->rows[i].tag};
+        feeder g = {t, f, order, error, t->rows[i].tag};
         if (!i || g.tag != t->rows[i - 1].tag)
-            status = engine_visit_tag(e, c, g.tag, give_document, &g, error);
+            status = engine_visit_tag(e, c, g.tag, feed_document, &g, error);
     }
     return status;
 }
 
-/* VEL_BUSY: writers have changed what was found. */
+/* Returns VEL_BUSY if writers have changed the selected documents. */
 static vel_status attempt(vel_engine *e, vel_collection *c, vel_filter *f, vel_sort *order,
                           top_rows *t, vel_error *error) {
     column_request r = {0};
     column_filter filter;
-    uint32_t place;
+    uint32_t position;
     t->count = t->types = 0;
-    t->barred = false;
+    t->has_cutoff = false;
     if (!column_filter_request(&filter, f, &r) ||
-        !column_request_add(&r, order->fields->path.parts[0].number, &place) ||
+        !column_request_add(&r, order->fields->path.parts[0].number, &position) ||
         !column_cache_enter(e, c, &r))
         return VEL_NOT_FOUND;
     vel_status status = column_filter_open(&filter, &r);
-    if (!status) status = find(t, &filter, &r, r.columns[place], c->columns->tags);
+    if (!status) status = find(t, &filter, &r, r.columns[position], c->columns->tags);
     column_cache_leave(c);
     column_filter_close(&filter);
     size_t found = t->count;
-    if (!status) status = give(e, c, f, t, order, error);
+    if (!status) status = feed_sort(e, c, f, t, order, error);
     if (!status && sort_count(order) < found) status = VEL_BUSY;
     if (status) sort_clear(order);
     return status;

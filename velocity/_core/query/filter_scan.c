@@ -6,15 +6,15 @@
 #include "query/column_filter.h"
 #include "scan/memory_scan.h"
 
-#define SCAN_CHUNKS 64              /* of the table in one call: up to 4096 documents each */
-#define SCAN_BYTES (1u << 20)       /* of records that end a call */
+#define SCAN_CHUNKS 64              /* table chunks per call, of up to 4096 documents each */
+#define SCAN_BYTES (1u << 20)       /* a call ends after collecting this many bytes */
 
 static vel_status scan_record(void *context, vel_engine *e, const uint8_t *record) {
     vel_scan *s = context;
     vel_record r;
     s->examined++;
     record_read(record, &r);
-    /* The record was found before: its names are known by now. */
+    /* Resolve after finding the record, so that all its names are visible. */
     filter_resolve(s->filter);
     switch (filter_try(s->filter, r.body, r.body_size)) {
     case FILTER_NO:
@@ -28,7 +28,7 @@ static vel_status scan_record(void *context, vel_engine *e, const uint8_t *recor
     return !status && s->count >= s->limit ? VEL_END : status;
 }
 
-/* Whether nothing is asked but how many documents match. */
+/* Whether the scan only counts all matches. */
 static bool counts_all(const vel_scan *s) {
     return !s->collect && !s->skip && s->limit == UINT64_MAX && !s->filter->needs_python;
 }
@@ -49,7 +49,7 @@ vel_status engine_count_cached(vel_engine *e, vel_collection *c, vel_filter *f, 
     return status;
 }
 
-/* Count in cached columns. False: there are none, look at the documents. */
+/* Count from cached columns. Returns false if the documents must be scanned. */
 static bool count_cached(vel_engine *e, vel_collection *c, vel_scan *s) {
     return s->walk.done =
                !s->walk.cursor && !engine_count_cached(e, c, s->filter, &s->count);

@@ -1,8 +1,8 @@
 /* filter_scan.h: finds the documents of a collection that match a filter by testing all of them.
  *
  * Threads: a scan belongs to one thread. It runs without the GIL, pinned for a chunk of the table
- * at a time, beside any writers. A document that is there from the beginning to the end is looked
- * at once.
+ * at a time, concurrently with writers. A document that exists throughout the scan is tested
+ * exactly once.
  */
 #ifndef VEL_FILTER_SCAN_H
 #define VEL_FILTER_SCAN_H
@@ -12,24 +12,24 @@
 
 typedef struct {
     vel_filter *filter;
-    uint64_t skip, limit;      /* matches yet to be passed over; most that are wanted */
+    uint64_t skip, limit;      /* matches still to skip; maximum number of matches */
     bool collect;              /* copy the matches, not only count them */
-    uint64_t count;            /* matches so far, without those passed over */
-    uint64_t examined;         /* documents that were tested; 0 where cached columns knew */
+    uint64_t count;            /* matches so far, excluding skipped ones */
+    uint64_t examined;         /* documents tested; 0 if cached columns were used */
     vel_walk walk;
-    /* Records, each 8-aligned: matches, and those on which Python has to decide. The caller empties
-     * both between calls, and frees them. */
+    /* Records, each 8-aligned: matches, and undecided ones for Python to evaluate. The caller
+     * empties both between calls, and frees them. */
     vel_buffer found, unsure;
 } vel_scan;
 
 /* Continue a scan until it has found records, reached the limit, tested all documents (then
- * walk.done is set), or tested some hundred thousand. Each document is tested in place, as it is at
- * that moment. Start with all fields zero except filter, skip, limit (at least 1) and collect.
+ * walk.done is set), or tested a few hundred thousand. Each document is tested in place, as it is
+ * at that moment. Start with all fields zero except filter, skip, limit (at least 1) and collect.
  * Without the GIL. */
 vel_status engine_scan_next(vel_engine *e, vel_collection *c, vel_scan *s, vel_error *error);
 
-/* How many documents match, from cached columns alone. VEL_NOT_FOUND: look at the documents.
- * Without the GIL. */
+/* Count the matching documents from cached columns alone. Returns VEL_NOT_FOUND if the documents
+ * must be scanned. Without the GIL. */
 vel_status engine_count_cached(vel_engine *e, vel_collection *c, vel_filter *f, uint64_t *count);
 /* Handle a record that matches: skip it, or count it and copy it if the scan collects. VEL_OK or
  * VEL_E_NOMEM. */

@@ -20,17 +20,16 @@ static vel_status group_record(void *context, vel_engine *e, const uint8_t *reco
 
 /* --- cached columns --------------------------------------------------------------------------- */
 
-#define KNOWN_KEYS 256u  /* a power of two */
+#define CACHED_KEYS 256u  /* a power of two */
 
-/* The columns of a grouping, and groups that were found before, by the row's key where that is one
- * value. */
+/* The columns of a grouping, and a direct-mapped cache from single-value keys to their groups. */
 typedef struct {
     uint32_t positions[GROUP_PATHS_MAX];  /* of the paths, in the request */
-    struct { int64_t value; uint32_t group; uint8_t type; bool known; } keys[KNOWN_KEYS];
+    struct { int64_t value; uint32_t group; uint8_t type; bool valid; } keys[CACHED_KEYS];
 } group_columns;
 
-/* Ask for the columns of the paths. False: some lead to what is no top-level field. */
-static bool ask_columns(vel_group *g, column_request *r, group_columns *x) {
+/* Request the columns of the paths. Returns false unless all are top-level fields that fit. */
+static bool request_columns(vel_group *g, column_request *r, group_columns *x) {
     for (uint32_t i = 0; i < g->path_count; i++) {
         path_resolve(&g->paths[i], g->names);
         uint32_t number = atomic_get_relaxed(&g->paths[i].parts[0].number);
@@ -45,8 +44,8 @@ static vel_status find_group(vel_group *g, const cached_column *key, size_t row,
     int64_t value = key->values[row];
     uint8_t type = key->types[row];
     uint64_t spread = ((uint64_t)value + type) * 0x9E3779B97F4A7C15u;
-    size_t at = spread >> 32 & (KNOWN_KEYS - 1);
-    if (vel_likely(x->keys[at].known && x->keys[at].value == value && x->keys[at].type == type)) {
+    size_t at = spread >> 32 & (CACHED_KEYS - 1);
+    if (vel_likely(x->keys[at].valid && x->keys[at].value == value && x->keys[at].type == type)) {
         *group = x->keys[at].group;
         return VEL_OK;
     }
@@ -54,16 +53,16 @@ static vel_status find_group(vel_group *g, const cached_column *key, size_t row,
     x->keys[at].value = value;
     x->keys[at].type = type;
     x->keys[at].group = *group;
-    x->keys[at].known = !status;
+    x->keys[at].valid = !status;
     return status;
 }
 
 static vel_status add_row(vel_group *g, const column_request *r, group_columns *x, size_t row) {
-    uint8_t stacks[GROUP_PATHS_MAX][9];
+    uint8_t buffers[GROUP_PATHS_MAX][9];
     uint32_t group = 0;
     for (uint32_t i = 0; i < g->path_count; i++) {
         group_value *found = &g->found[i];
-        found->at = cached_value(r->columns[x->positions[i]], row, stacks[i], &found->end);
+        found->at = cached_value(r->columns[x->positions[i]], row, buffers[i], &found->end);
     }
     vel_status status = g->key_count == 1
                             ? find_group(g, r->columns[x->positions[0]], row, x, &group)
@@ -71,13 +70,13 @@ static vel_status add_row(vel_group *g, const column_request *r, group_columns *
     return status ? status : group_accumulate(g, group);
 }
 
-/* Take all rows of cached columns in. VEL_NOT_FOUND: there are none, read the documents. */
+/* Group all rows of cached columns. Returns VEL_NOT_FOUND if the documents must be read. */
 static vel_status group_cached(vel_engine *e, vel_collection *c, vel_filter *f, vel_group *g) {
     column_request r = {0};
     group_columns columns = {0};
     column_filter filter;
     uint8_t matches[COLUMN_BLOCK];
-    if (!ask_columns(g, &r, &columns) || !column_filter_request(&filter, f, &r) ||
+    if (!request_columns(g, &r, &columns) || !column_filter_request(&filter, f, &r) ||
         !column_cache_enter(e, c, &r))
         return VEL_NOT_FOUND;
     vel_status status = column_filter_open(&filter, &r);

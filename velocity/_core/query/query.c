@@ -3,7 +3,7 @@
 
 
 #define SET_MIN 1024u
-#define CLAIMS_AHEAD 2u  /* documents that are being fetched for the next claims */
+#define CLAIM_PREFETCH 2u  /* documents prefetched for the next claims */
 
 static void restart(vel_query *q) {
     q->source = 0;
@@ -26,7 +26,7 @@ vel_status query_open(vel_query *q) {
     restart(q);
     q->other_read = !q->other;
     q->other_range = 0;
-    if (q->other && set_open(&q->both)) return VEL_E_NOMEM;
+    if (q->other && set_open(&q->other_set)) return VEL_E_NOMEM;
     if (q->source_count && q->sources->merged && !(q->merge = query_merge_new(q->sources)))
         return VEL_E_NOMEM;
     return VEL_OK;
@@ -38,16 +38,16 @@ void query_close(vel_query *q) {
     buffer_free(&q->records);
     free(q->merge);
     free(q->seen.slots);
-    free(q->both.slots);
+    free(q->other_set.slots);
     q->merge = NULL;
-    q->seen.slots = q->both.slots = NULL;
+    q->seen.slots = q->other_set.slots = NULL;
 }
 
-/* --- documents met ---------------------------------------------------------------------------- */
+/* --- hash sets -------------------------------------------------------------------------------- */
 
-/* The place of a hash, or the empty one where it belongs. 0 stands as its complement: of two
- * documents with these two hashes one could be missed; odds of 2^-64 for each pair. */
-static uint64_t *set_place(const hash_set *s, uint64_t hash) {
+/* The slot of a hash, or the empty slot where it belongs. 0 is stored as its complement, so one of
+ * two documents with these two hashes could be missed; the probability is negligible. */
+static uint64_t *set_slot(const hash_set *s, uint64_t hash) {
     if (!hash) hash = ~hash;
     uint64_t i = hash & s->mask;
     while (s->slots[i] && s->slots[i] != hash) i = (i + 1) & s->mask;
@@ -56,14 +56,14 @@ static uint64_t *set_place(const hash_set *s, uint64_t hash) {
 
 /* Returns whether it is new. Requires: set_reserve. */
 static bool set_add(hash_set *s, uint64_t hash) {
-    uint64_t *slot = set_place(s, hash);
+    uint64_t *slot = set_slot(s, hash);
     if (*slot) return false;
     *slot = hash ? hash : ~hash;
     s->count++;
     return true;
 }
 
-/* Room for a slice. */
+/* Reserve capacity for one slice. */
 static vel_status set_reserve(hash_set *s) {
     if (s->count + QUERY_SLICE <= s->mask / 2) return VEL_OK;
     hash_set larger = {calloc(4 * s->mask + 4, sizeof *s->slots), 4 * s->mask + 3, 0};
@@ -75,14 +75,14 @@ static vel_status set_reserve(hash_set *s) {
     return VEL_OK;
 }
 
-/* The same, of a set that need not be open yet. */
-static vel_status set_ready(hash_set *s) {
+/* Like set_reserve, but opens the set if necessary. */
+static vel_status set_ensure(hash_set *s) {
     return s->slots ? set_reserve(s) : set_open(s);
 }
 
 /* --- slices ----------------------------------------------------------------------------------- */
 
-/* The range at hand, or NULL at the end of all. */
+/* The current range, or NULL after the last one. */
 static const query_range *range_at(vel_query *q) {
     while (q->source < q->source_count) {
         const query_source *s = &q->sources[q->source];
@@ -96,7 +96,7 @@ static const query_range *range_at(vel_query *q) {
     return NULL;
 }
 
-/* The range at hand has been read; merged, with all others. */
+/* Advance past the current range, or past all of them if they are merged. */
 static void range_end(vel_query *q) {
     const query_source *s = &q->sources[q->source];
     q->positioned = false;
@@ -105,17 +105,17 @@ static void range_end(vel_query *q) {
     else q->range++;
 }
 
-/* A key stands for its entries: no bound lies between a key and the hash behind it. */
+/* A key can stand for its entries, since no bound falls inside an entry's hash. */
 static bool in_range(const query_range *range, const uint8_t *key, size_t size) {
     return bytes_order(key, size, range->begin, range->begin_size) >= 0 &&
            bytes_order(key, size, range->end, range->end_size) < 0;
 }
 
-/* Whether a document has a key in the range now. When it is not met again (distinct, and twins), or
- * the ranges are read together, a key in any range will do: it may have moved from one to another,
- * or be its twin's. */
-static vel_status holds(vel_query *q, const query_range *range, bool once, const vel_record *r,
-                        bool *in, vel_error *error) {
+/* Whether a document currently has a key in the range. If it is visited only once (distinct, or a
+ * hash collision) or the ranges are merged, a key in any range suffices: the document may have
+ * moved between ranges, or the entry may belong to the colliding document. */
+static vel_status has_key_in(vel_query *q, const query_range *range, bool once, const vel_record *r,
+                             bool *in, vel_error *error) {
     const query_source *s = &q->sources[q->source];
     bool any = once || s->merged;
     const query_range *first = any ? s->ranges : range;
@@ -123,31 +123,31 @@ static vel_status holds(vel_query *q, const query_range *range, bool once, const
     vel_status status = index_keys_of(s->index, r->body, r->body_size, &q->keys, error);
     *in = false;
     for (size_t i = 0; !status && i < q->keys.count && !*in; i++) {
-        index_key_span spot = index_keys_spans(&q->keys)[i];
+        index_key_span span = index_keys_spans(&q->keys)[i];
         for (size_t n = 0; n < count && !*in; n++)
-            *in = in_range(&first[n], q->keys.bytes.data + spot.at, spot.size);
+            *in = in_range(&first[n], q->keys.bytes.data + span.at, span.size);
     }
     return status;
 }
 
-/* Whether the one document that an entry's hash leads to has the entry: nothing came between, and
- * no other of the hash may have expired. */
-VEL_INLINE bool agrees(const vel_query *q) {
-    return (q->locked || q->settled) && !atomic_get_relaxed(&q->e->expiry.live);
+/* Whether an entry certainly belongs to the only document found for its hash: no write intervened,
+ * and no colliding document can have been skipped as expired. */
+VEL_INLINE bool is_current(const vel_query *q) {
+    return (q->locked || q->stable) && !atomic_get_relaxed(&q->e->expiry.live);
 }
 
-/* Read the documents of entries that were read since `turn`. */
-static vel_status read_documents(vel_query *q, uint64_t turn, index_read *reads, size_t count,
+/* Read the documents of entries that were scanned after index_seq had the value `seq`. */
+static vel_status read_documents(vel_query *q, uint64_t seq, index_read *reads, size_t count,
                                  bool attached, vel_buffer *records, vel_error *error) {
     vel_status status =
         engine_read_hashes(q->e, q->c, reads, count, attached, q->locked, records, error);
-    __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* what was read was there before this is looked at */
-    q->settled = !(turn % 2) && atomic_get_relaxed(&q->e->index_seq) == turn;
+    __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* order the reads before the validation */
+    q->stable = !(seq % 2) && atomic_get_relaxed(&q->e->index_seq) == seq;
     return status;
 }
 
-/* Python may run a signal handler, and that may close the database, which waits until everybody has
- * left the engine. */
+/* Python may run a signal handler that closes the database, and closing waits for all active calls.
+ * So leave the engine during the evaluation. */
 static vel_status evaluate_in_python(vel_query *q, const vel_record *r, bool *matches) {
     bool entered = q->entered;
     q->entered = false;
@@ -160,15 +160,15 @@ static vel_status evaluate_in_python(vel_query *q, const vel_record *r, bool *ma
     return status;
 }
 
-/* once: the document is not met again. */
+/* once: the document will not be visited again. */
 static vel_status evaluate(vel_query *q, const query_range *range, bool once, const uint8_t *record,
                            bool *matches, vel_error *error) {
     vel_record r;
     record_read(record, &r);
     q->documents_examined++;
     *matches = true;
-    if (q->recheck && (once || !agrees(q))) {
-        vel_status status = holds(q, range, once, &r, matches, error);
+    if (q->recheck && (once || !is_current(q))) {
+        vel_status status = has_key_in(q, range, once, &r, matches, error);
         if (status || !*matches) return status;
     }
     if (!q->filter) return VEL_OK;
@@ -180,22 +180,23 @@ static vel_status evaluate(vel_query *q, const query_range *range, bool once, co
     return evaluate_in_python(q, &r, matches);
 }
 
-/* Documents that are still wanted; the number of entries that is worth reading at once. */
-static uint64_t wanted(const vel_query *q) {
+/* The number of matches still needed, including those to skip. */
+static uint64_t remaining(const vel_query *q) {
     uint64_t all = q->limit + q->skip < q->limit ? UINT64_MAX : q->limit + q->skip;
     return all - q->found;
 }
 static size_t slice_size(const vel_query *q) {
-    uint64_t size = wanted(q);
-    /* The first that come may do. */
+    uint64_t size = remaining(q);
+    /* The first slice is not enlarged, since its entries may all match. */
     bool more = (q->filter || q->other) && q->keys_examined;
     if (more && size < QUERY_SLICE / 8) size *= 4;
-    /* Every slice of a merge looks each range up, so it should pay. */
+    /* Each slice of a merge seeks in every range; amortize that cost. */
     if (more && q->merge && size < q->sources->range_count) size = q->sources->range_count;
     return size < QUERY_SLICE ? (size_t)size : QUERY_SLICE;
 }
 
-/* The next entries of a range, also those on disk. VEL_BUSY: attached, and there are some. */
+/* Read the next entries of a range, faulting them in if necessary. If `attached`, returns VEL_BUSY
+ * instead of reading the disk. */
 static vel_status scan(vel_query *q, bool merged, uint64_t *hashes, size_t capacity, size_t *count,
                        bool attached, vel_error *error) {
     for (;;) {
@@ -222,19 +223,19 @@ static vel_status read_slice(vel_query *q, const query_range *range, index_read 
     before.begun = q->cursor.begun;
     before.last_size = q->cursor.last_size;
     memcpy(before.last, q->cursor.last, q->cursor.last_size);
-    uint64_t turn = atomic_get_acquire(&q->e->index_seq);
+    uint64_t seq = atomic_get_acquire(&q->e->index_seq);
     vel_status status = scan(q, s->merged, hashes, slice_size(q), count, attached, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
     if (!*count) return VEL_NOT_FOUND;
     size_t kept = 0;
     for (size_t i = 0; i < *count; i++)
-        if (!q->other || *set_place(&q->both, hashes[i])) reads[kept++].hash = hashes[i];
+        if (!q->other || *set_slot(&q->other_set, hashes[i])) reads[kept++].hash = hashes[i];
     if (q->other) q->keys_examined += *count - kept;
     *count = kept;
     q->slice.size = 0;
     if (!*count) return VEL_OK;
-    status = read_documents(q, turn, reads, *count, attached, &q->slice, error);
+    status = read_documents(q, seq, reads, *count, attached, &q->slice, error);
     if (status == VEL_NOT_FOUND) return VEL_MISMATCH;  /* the collection was dropped */
     if (status == VEL_BUSY) {
         q->cursor.done = false;
@@ -247,16 +248,16 @@ static vel_status read_slice(vel_query *q, const query_range *range, index_read 
 
 static vel_status evaluate_slice(vel_query *q, const query_range *range, const index_read *reads,
                                  size_t count, vel_error *error) {
-    for (size_t i = 0; i < count && wanted(q); i++) {
+    for (size_t i = 0; i < count && remaining(q); i++) {
         bool once = q->distinct || reads[i].count > 1;
         q->keys_examined++;
         if (reads[i].count > 1) {
-            vel_status status = set_ready(&q->seen);
+            vel_status status = set_ensure(&q->seen);
             if (status) return status;
         }
         if (once && !set_add(&q->seen, reads[i].hash)) continue;
         const uint8_t *record = q->slice.data + reads[i].at;
-        for (uint32_t n = 0; n < reads[i].count && wanted(q); n++) {
+        for (uint32_t n = 0; n < reads[i].count && remaining(q); n++) {
             bool matches;
             vel_status status = evaluate(q, range, once, record, &matches, error);
             if (!status && matches && q->found++ >= q->skip && !q->count_only)
@@ -269,7 +270,7 @@ static vel_status evaluate_slice(vel_query *q, const query_range *range, const i
     return VEL_OK;
 }
 
-/* Note the documents of one slice of `other`. */
+/* Add the hashes of one slice of `other` to other_set. */
 static vel_status read_other(vel_query *q, bool attached, vel_error *error) {
     uint64_t hashes[QUERY_SLICE];
     size_t count = 0;
@@ -283,11 +284,11 @@ static vel_status read_other(vel_query *q, bool attached, vel_error *error) {
         index_cursor_open(&q->cursor, q->other->index, range->begin, range->begin_size, range->end,
                           range->end_size, false);
     q->positioned = true;
-    vel_status status = set_reserve(&q->both);
+    vel_status status = set_reserve(&q->other_set);
     if (!status) status = scan(q, false, hashes, QUERY_SLICE, &count, attached, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(q->other->index) != q->other->multikey) return VEL_MISMATCH;
-    for (size_t i = 0; i < count; i++) set_add(&q->both, hashes[i]);
+    for (size_t i = 0; i < count; i++) set_add(&q->other_set, hashes[i]);
     q->keys_examined += count;
     if (!count) {
         q->other_range++;
@@ -296,29 +297,30 @@ static vel_status read_other(vel_query *q, bool attached, vel_error *error) {
     return VEL_OK;
 }
 
-/* What the first entry names is most often all that is wanted: no slice is made for it. Who claims
- * it from a queue will want those behind it next, and nobody has looked at them for long. */
+/* Fast path for limit 1: the first entry usually matches, so no slice is built. A claim from a
+ * queue also prefetches the following documents, which are needed next and are unlikely to be in
+ * the CPU cache. */
 static vel_status read_first(vel_query *q, bool attached, vel_error *error) {
     const query_source *s = q->sources;
     const query_range *range = s->ranges;
     index_read read;
-    uint64_t hashes[1 + CLAIMS_AHEAD];
-    size_t count, wanted = q->locked ? 1 + CLAIMS_AHEAD : 1;
+    uint64_t hashes[1 + CLAIM_PREFETCH];
+    size_t count, capacity = q->locked ? 1 + CLAIM_PREFETCH : 1;
     index_cursor_open(&q->cursor, s->index, range->begin, range->begin_size, range->end,
                       range->end_size, q->reverse);
-    uint64_t turn = atomic_get_acquire(&q->e->index_seq);
-    vel_status status = scan(q, false, hashes, wanted, &count, attached, error);
+    uint64_t seq = atomic_get_acquire(&q->e->index_seq);
+    vel_status status = scan(q, false, hashes, capacity, &count, attached, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
     q->done = !count;
     if (!count) return VEL_OK;
     read.hash = hashes[0];
-    if (count > 1) engine_fetch_hashes(q->e, q->c, hashes + 1, count - 1);
+    if (count > 1) engine_prefetch_hashes(q->e, q->c, hashes + 1, count - 1);
     q->records.size = 0;  /* VEL_BUSY may have left some */
-    status = read_documents(q, turn, &read, 1, attached, &q->records, error);
+    status = read_documents(q, seq, &read, 1, attached, &q->records, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     q->first_only = false;
-    q->positioned = read.count < 2 && count == 1;  /* else the first comes again */
+    q->positioned = read.count < 2 && count == 1;  /* else rescan from the start */
     q->keys_examined += q->positioned;
     if (read.count == 1) status = evaluate(q, range, false, q->records.data, &q->done, error);
     if (q->done) q->found = 1;
@@ -333,16 +335,16 @@ vel_status query_step(vel_query *q, bool attached, vel_error *error) {
     size_t count = 0;
     if (!q->other_read) return read_other(q, attached, error);
     if (q->entry_limit && q->keys_examined > q->entry_limit) return VEL_MISMATCH;
-    const query_range *range = wanted(q) ? range_at(q) : NULL;
+    const query_range *range = remaining(q) ? range_at(q) : NULL;
     if (!range) {
         q->done = true;
         return VEL_OK;
     }
-    vel_status status = q->distinct ? set_ready(&q->seen) : VEL_OK;
+    vel_status status = q->distinct ? set_ensure(&q->seen) : VEL_OK;
     if (!status) status = read_slice(q, range, reads, &count, attached, error);
     if (!status) {
         status = evaluate_slice(q, range, reads, count, error);
-        q->done = !wanted(q);
+        q->done = !remaining(q);
     } else if (status == VEL_NOT_FOUND) {
         range_end(q);
         status = VEL_OK;
@@ -357,7 +359,7 @@ vel_status query_sort(vel_query *q, vel_sort *order, vel_error *error) {
 vel_status query_choose(void *context, vel_write *write, vel_error *error) {
     vel_query *q = context;
     vel_status status = VEL_OK;
-    restart(q);  /* the lock was let go since another call */
+    restart(q);  /* the lock was released after any earlier call */
     q->locked = true;
     while (!status && !q->records.size && !q->done) status = query_step(q, q->attached, error);
     if (status) return status;

@@ -1,24 +1,24 @@
-/* query_merge.c: several ranges of one index, read together in the order of what lies behind their
+/* query_merge.c: a k-way merge of ranges of one index, ordered by the suffixes after their
  * prefixes. See query.h.
  *
- * A walk goes on behind the last entry that was given in every range alike, so that is all there is
- * to remember between two slices. In a slice each range has a cursor, and a heap of these tells
- * which comes next.
+ * Every range resumes after the suffix of the last entry returned, so that suffix is the only state
+ * kept between slices. Within a slice each range has a cursor, and a heap of the cursors selects
+ * the next entry.
  */
 #include "keydir/evict.h"
 #include "query/query.h"
 
 typedef struct {
-    const uint8_t *key;       /* of the entry at hand, what is behind the prefix */
+    const uint8_t *key;       /* the suffix of the current entry */
     uint32_t size;
     const query_range *range;
     btree_cursor at;
-    uint8_t last[INDEX_KEY_MAX + INDEX_ENTRY_MAX];  /* the entry given last, as it would be here */
+    uint8_t last[INDEX_KEY_MAX + INDEX_ENTRY_MAX];  /* this range's prefix + the last suffix */
 } merge_head;
 
 struct query_merge {
-    merge_head *heads;        /* of each range, behind the heap */
-    size_t range_count, left; /* left: ranges in the heap, which have an entry at hand */
+    merge_head *heads;        /* one per range; stored after the heap */
+    size_t range_count, left; /* left: ranges in the heap, which have a current entry */
     merge_head *heap[];
 };
 
@@ -46,14 +46,14 @@ static bool head_next(merge_head *h, bool reverse) {
     return true;
 }
 
-/* Go where the walk goes on; false: nothing is there. */
+/* Seek to where the scan resumes. Returns false if there is no resident entry in range there. */
 static bool head_seek(merge_head *h, const index_cursor *c) {
     uint8_t *last = h->last;
     const query_range *r = h->range;
     const uint8_t *key = c->reverse ? r->end : r->begin;
     uint32_t size = c->reverse ? r->end_size : r->begin_size;
     h->at.unloaded = false;
-    if (r->prefix_size > INDEX_KEY_MAX) return false;  /* no entry is as long */
+    if (r->prefix_size > INDEX_KEY_MAX) return false;  /* no entry is that long */
     if (c->begun) {
         uint32_t last_size = r->prefix_size + c->last_size;
         memcpy(last, r->begin, r->prefix_size);
@@ -86,7 +86,7 @@ static void heap_sift(query_merge *m, size_t i, bool reverse) {
     }
 }
 
-/* Returns false when what comes next in a range is on disk. */
+/* Returns false if the next entry of some range is not resident. */
 static bool heap_fill(query_merge *m, const index_cursor *c) {
     m->left = 0;
     for (size_t i = 0; i < m->range_count; i++) {
@@ -97,8 +97,8 @@ static bool heap_fill(query_merge *m, const index_cursor *c) {
     return true;
 }
 
-/* The entry at hand, unless it is the one given last. */
-static bool head_give(const merge_head *h, index_cursor *c, uint64_t *hash) {
+/* Return the current entry's hash in *hash, unless it duplicates the last entry returned. */
+static bool head_emit(const merge_head *h, index_cursor *c, uint64_t *hash) {
     if (c->begun && bytes_order(h->key, h->size, c->last, c->last_size) == 0) return false;
     *hash = index_load_hash(h->key + h->size - INDEX_HASH_SIZE);
     memcpy(c->last, h->key, h->size);
@@ -120,20 +120,20 @@ vel_status query_merge_scan(query_merge *m, index_cursor *c, uint64_t *hashes, s
         latch_leave(&ix->latch);
         return state == INDEX_DROPPED ? VEL_NOT_FOUND : VEL_BUSY;
     }
-    bool there = heap_fill(m, c);
-    /* What is there again counts as read, too: the lock is let go after a slice. */
-    for (size_t read = 0; there && m->left && n < capacity && (read < INDEX_SLICE || !n); read++) {
-        if (head_give(m->heap[0], c, &hashes[n]) && ++n == capacity) break;
+    bool loaded = heap_fill(m, c);
+    /* Duplicates count as read too, which bounds how long the latch is held. */
+    for (size_t read = 0; loaded && m->left && n < capacity && (read < INDEX_SLICE || !n); read++) {
+        if (head_emit(m->heap[0], c, &hashes[n]) && ++n == capacity) break;
         if (!head_next(m->heap[0], c->reverse)) {
-            if (!(there = !m->heap[0]->at.unloaded)) break;
+            if (!(loaded = !m->heap[0]->at.unloaded)) break;
             m->heap[0] = m->heap[--m->left];
         }
         heap_sift(m, 0, c->reverse);
     }
-    c->done = there && !m->left;
+    c->done = loaded && !m->left;
     latch_leave(&ix->latch);
     *count = n;
-    return there || n ? VEL_OK : VEL_BUSY;
+    return loaded || n ? VEL_OK : VEL_BUSY;
 }
 
 vel_status query_merge_fault_in(query_merge *m, vel_engine *e, const index_cursor *c, bool locked,
