@@ -1,1 +1,1 @@
-"""The core: C behind thin Cython classes. Knows nothing of velocity.py, the layer above."""
+"""The core: C code behind thin Cython classes. It does not depend on velocity.py."""

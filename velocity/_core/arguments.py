@@ -1,4 +1,4 @@
-"""Checks of arguments, and the errors for wrong ones. Each call checks an argument once."""
+"""Argument checks and their errors. Each call checks an argument once."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from velocity._core.foreign import Default, plain
 
 
 def as_object(what: str, fields: Any, default: Default | None = None) -> Mapping[Any, Any]:
-    """What holds fields, as a Mapping; SchemaError for what cannot."""
+    """Return `fields` as a Mapping, converting it if necessary. Raises SchemaError."""
     known = fields if isinstance(fields, Mapping) else plain(fields, default)
     if not isinstance(known, Mapping):
         kind = type(fields).__name__
@@ -19,7 +19,7 @@ def as_object(what: str, fields: Any, default: Default | None = None) -> Mapping
 
 
 def each(items: Iterable[Any], verb: str, what: str) -> Iterator[Any]:
-    """An iterator over the items of a `verb`_many. Refuses a single str."""
+    """Return an iterator over the argument of `verb`_many. Rejects a single str."""
     if isinstance(items, str):
         raise SchemaError(f"{verb}_many takes an iterable of {what}, not one str; use {verb}")
     try:
@@ -30,7 +30,7 @@ def each(items: Iterable[Any], verb: str, what: str) -> Iterator[Any]:
 
 
 def name_bytes(name: Any, size_max: int) -> bytes:
-    """A collection's name as the bytes that the core takes."""
+    """Validate a collection's name and return it as UTF-8."""
     if not isinstance(name, str):
         raise SchemaError(f"a collection's name must be a str, not {type(name).__name__}")
     try:

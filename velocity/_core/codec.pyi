@@ -1,5 +1,6 @@
-"""Encodes messages between processes; and, for tests and benchmarks, a thin face on the codec's C
-files, which the engine calls directly."""
+"""Encodes messages between processes. Also exposes the C codec, which the engine calls directly, to
+tests and benchmarks.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
@@ -8,21 +9,25 @@ from typing import Any, final
 from typing_extensions import Buffer
 
 def hash64(data: Buffer, seed: int = 0) -> int:
-    """XXH3-64 of any contiguous buffer."""
+    """Return the XXH3-64 hash of a contiguous buffer."""
 
 def dict_layout_holds() -> bool: ...
 def message_encode(
     fields: dict[str, Any], mark: Callable[[Any], Any], most: int, tuples: bool = True
 ) -> bytes:
-    """The bytes of a dict. mark: gives for a value that no document has what is to stand for it, or
-    its bytes. tuples False: they are written as lists. Raises: SchemaError when it takes more than
-    `most` bytes, however many these are."""
+    """Encode a dict. Raises SchemaError if the result would exceed `size_max` bytes.
+
+    For a value that documents cannot hold, `mark` returns a substitute or its encoded bytes. If
+    `tuples` is false, tuples are encoded as lists.
+    """
 
 @final
 class CallEncoder:
-    """Encodes the calls of a method, which differ in their arguments alone. fields: the others of
-    the messages. check: is given each message in which something stands for a value. mark, most: as
-    for message_encode."""
+    """Encodes calls of one method, which differ only in their arguments.
+
+    `fields` are the constant fields of the message. `check` is called with each message that
+    contains a marker. `mark` and `size_max` are as for message_encode.
+    """
     def __init__(
         self,
         fields: dict[str, Any],
@@ -31,90 +36,95 @@ class CallEncoder:
         most: int,
     ) -> None: ...
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        """With the field "kwargs", unless there are none, and then "args"."""
+        """Encode a call: the constant fields, "kwargs" unless it is empty, then "args"."""
 
 def message_decode(
     message: bytes, unmark: Callable[[Any], Any], raw_level: int = -1
 ) -> dict[str, Any]:
-    """The dict of a message. unmark: gives the value for what stands for it. raw_level: a list that
-    lies in so many lists and objects of a field is given as its bytes. Raises:
-    ValueError when it is malformed."""
+    """Decode a message into a dict. Raises ValueError if it is malformed.
+
+    `unmark` converts a marker's substitute back to a value. A list nested `raw_level` containers
+    deep in a field is returned undecoded, as bytes.
+    """
 
 def sized_join(head: bytes, parts: Iterable[bytes]) -> bytes:
-    """The head, and then each of some bytes behind its size, which takes four."""
+    """Return `head` followed by each part, prefixed with its four-byte size."""
 
 def sized_split(data: bytes, at: int) -> list[bytes] | None:
-    """The parts again, which begin at an offset; None: they are not whole."""
+    """Split the output of sized_join, starting at offset `at`. Return None if it is truncated."""
 
 def decode_time(ns: int) -> datetime:
-    """Nanoseconds since 1970 as an aware datetime, rounded down to microseconds."""
+    """Convert ns since the Unix epoch to an aware datetime, rounded down to microseconds."""
 
 class Codec:
-    """Encodes and decodes documents with field names of its own. Safe to share between threads."""
+    """Encodes and decodes documents with its own name dictionary. Thread-safe."""
 
     def __init__(self) -> None: ...
     def encode(self, fields: Mapping[str, Any]) -> bytes:
-        """The body of a Mapping. Raises: SchemaError for what cannot be stored."""
+        """Encode a Mapping as a body. Raises SchemaError for an unsupported value."""
 
     def decode(self, body: bytes) -> dict[str, Any]:
-        """The dict of a body. Raises: ValueError when it is malformed."""
+        """Decode a body into a dict. Raises ValueError if it is malformed."""
 
     def decode_field(self, body: bytes, name: str) -> Any:
-        """The value of one field. Raises: KeyError when absent."""
+        """Decode one field. Raises KeyError if it is absent."""
 
     def has_field(self, body: bytes, name: str) -> bool: ...
     def field_names(self, body: bytes) -> list[str]:
-        """Names of a body's fields, in order."""
+        """Return the names of a body's fields, in order."""
 
     def validate(self, body: bytes) -> None:
-        """Check every byte. Raises: ValueError(why, offset)."""
+        """Check every byte. Raises ValueError(reason, offset)."""
 
     def equal(self, a: bytes, b: bytes) -> bool:
-        """Whether two bodies are equal as objects."""
+        """Return whether two bodies are equal as objects."""
 
     def matches(self, body: bytes, expected: bytes) -> bool:
-        """Whether every field of *expected* equals the body's."""
+        """Return whether every field of `expected` equals the body's."""
 
     def merge(self, base: bytes, changes: bytes) -> bytes:
-        """*base* with the fields of *changes*. Raises: ValueError when malformed or too large."""
+        """Merge `changes` into `base`. Raises ValueError if malformed or too large."""
 
     def path_values(self, body: bytes, path: str) -> list[tuple[Any, ...]]:
-        """What a dotted path leads to: a list of (value,), () where it is missing, in order.
-
-        Raises: ValueError for a path that cannot be."""
+        """Return the values at a dotted path, in order: (value,) for each, or () where it is
+        missing. Raises ValueError for an invalid path.
+        """
 
     def path_value(self, body: bytes, path: str) -> tuple[Any, ...] | None:
-        """The same by the short way: (value,), () when it is missing; None when a list is on the
-        way."""
+        """Look up a path directly. Return (value,), () if it is missing, or None if it crosses a
+        list.
+        """
 
     def field_key(self, body: bytes, path: str, limit: int = ...) -> bytes | None:
-        """The order key of the one value at a path; of null when it is missing. None: it would be
-        longer than the limit."""
+        """Return the order key of the value at a path, or of null if it is missing. Return None if
+        the key would exceed `limit`.
+        """
 
     @property
     def memory(self) -> int:
-        """Bytes that the names take."""
+        """Memory use of the name dictionary, in bytes."""
 
     def names(self) -> list[str]:
-        """All names in the order of their numbers, which begin at 1."""
+        """Return all names in the order of their numbers, which start at 1."""
 
     def number(self, name: str) -> int:
-        """The number of a name; 0 when it has none."""
+        """Return the number of a name, or 0 if it has none."""
 
     def export_names(self, first: int = 1) -> bytes:
-        """Names from number *first* on, as the log's DEFINE operation holds them."""
+        """Encode the names from number `first` on, as in the log's DEFINE operation."""
 
     def import_names(self, payload: bytes) -> None:
-        """Take over exported names. Raises: ValueError when they do not fit those known."""
+        """Add exported names. Raises ValueError if they conflict with existing ones."""
 
 class SchemaCheck:
-    """A schema, compiled with the names of a codec, which it keeps."""
+    """A schema compiled with a codec's name dictionary. Keeps the codec alive."""
 
     def __init__(self, codec: Codec, schema: tuple[bool, list[tuple[Any, ...]]]) -> None:
-        """schema: (strict, [(name, type number, required, default or nothing)])."""
+        """`schema` is (strict, [(name, type number, required[, default])])."""
 
     def fit(self, body: bytes, mode: int = 1) -> bytes:
-        """The body as it is stored. mode: 0 a whole document, 1 with defaults, 2 a part.
+        """Validate a body and return its stored form.
 
-        Raises: SchemaError when it does not fit; ValueError when it is malformed.
+        `mode` is 0 for a complete document, 1 to also fill in defaults, or 2 for a partial one.
+        Raises SchemaError if the body does not conform, or ValueError if it is malformed.
         """

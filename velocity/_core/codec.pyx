@@ -1,5 +1,6 @@
-"""Encodes messages between processes; and, for tests and benchmarks, a thin face on the codec's C
-files, which the engine calls directly."""
+"""Encodes messages between processes. Also exposes the C codec, which the engine calls directly, to
+tests and benchmarks.
+"""
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
@@ -77,7 +78,7 @@ cdef extern from "python/pycodec.h":
     int body_encode(object fields, vel_names *names, vel_buffer *out) except -1
     int value_encode(object value, vel_names *names, vel_buffer *out) except -1
     object body_decode(const uint8_t *body, size_t size, vel_names *names)
-    # NULL without an exception when absent: so not declared as an object.
+    # Not declared as an object: it returns NULL without an exception if the field is absent.
     void *body_decode_field(const uint8_t *body, size_t size, vel_names *names,
                             object name) except? NULL
     int body_has_field(const uint8_t *body, size_t size, vel_names *names, object name) except -1
@@ -113,22 +114,22 @@ pycodec_init(SchemaError)
 
 
 def hash64(const uint8_t[::1] data, uint64_t seed=0):
-    """XXH3-64 of any contiguous buffer."""
+    """Return the XXH3-64 hash of a contiguous buffer."""
     return xxh3_64(&data[0] if data.shape[0] else NULL, <size_t>data.shape[0], seed)
 
 
 def dict_layout_holds():
-    """Whether dicts are walked the quick way."""
+    """Return whether the fast path for iterating over dicts is enabled."""
     return pydict_layout_holds
 
 
 def decode_time(int64_t ns):
-    """Nanoseconds since 1970 as an aware datetime, rounded down to microseconds."""
+    """Convert ns since the Unix epoch to an aware datetime, rounded down to microseconds."""
     return time_decode_ns(ns)
 
 
 cdef bytes object_value(bytes body):
-    """A body as a value: an object."""
+    """Wrap a body as an object value."""
     return b"\x14" + len(body).to_bytes(4, "little") + body
 
 
@@ -148,7 +149,7 @@ cdef int path_open(vel_path *p, str path, const vel_names *names) except -1:
 
 
 cdef class Codec:
-    """Encodes and decodes documents with field names of its own. Safe to share between threads."""
+    """Encodes and decodes documents with its own name dictionary. Thread-safe."""
 
     cdef vel_names *_names
 
@@ -161,7 +162,7 @@ cdef class Codec:
         names_free(self._names)
 
     def encode(self, fields):
-        """The body of a Mapping. Raises: SchemaError for what cannot be stored."""
+        """Encode a Mapping as a body. Raises SchemaError for an unsupported value."""
         cdef vel_buffer out = vel_buffer(NULL, 0, 0)
         try:
             body_encode(fields, self._names, &out)
@@ -170,28 +171,28 @@ cdef class Codec:
             buffer_free(&out)
 
     def decode(self, bytes body not None):
-        """The dict of a body. Raises: ValueError when it is malformed."""
+        """Decode a body into a dict. Raises ValueError if it is malformed."""
         return body_decode(<const uint8_t *>body, <size_t>len(body), self._names)
 
     def decode_field(self, bytes body not None, name):
-        """The value of one field. Raises: KeyError when absent."""
+        """Decode one field. Raises KeyError if it is absent."""
         cdef void *value = body_decode_field(
             <const uint8_t *>body, <size_t>len(body), self._names, name)
         if value is NULL:
             raise KeyError(name)
         result = <object>value
-        Py_DECREF(result)  # the reference that the call gave
+        Py_DECREF(result)  # the call returned a new reference
         return result
 
     def has_field(self, bytes body not None, name):
         return body_has_field(<const uint8_t *>body, <size_t>len(body), self._names, name) == 1
 
     def field_names(self, bytes body not None):
-        """Names of a body's fields, in order."""
+        """Return the names of a body's fields, in order."""
         return body_decode_names(<const uint8_t *>body, <size_t>len(body), self._names)
 
     def validate(self, bytes body not None):
-        """Check every byte. Raises: ValueError(why, offset)."""
+        """Check every byte. Raises ValueError(reason, offset)."""
         cdef size_t where = 0
         cdef const char *why = NULL
         cdef vel_status status = body_validate(
@@ -200,7 +201,7 @@ cdef class Codec:
             raise ValueError(why.decode(), where)
 
     def equal(self, bytes a not None, bytes b not None):
-        """Whether two bodies are equal as objects."""
+        """Return whether two bodies are equal as objects."""
         cdef bytes x = object_value(a)
         cdef bytes y = object_value(b)
         cdef const uint8_t *p = x
@@ -208,12 +209,12 @@ cdef class Codec:
         return value_equal(p, p + len(x), q, q + len(y))
 
     def matches(self, bytes body not None, bytes expected not None):
-        """Whether every field of *expected* equals the body's."""
+        """Return whether every field of `expected` equals the body's."""
         return body_matches(<const uint8_t *>body, <size_t>len(body),
                             <const uint8_t *>expected, <size_t>len(expected))
 
     def merge(self, bytes base not None, bytes changes not None):
-        """*base* with the fields of *changes*. Raises: ValueError when malformed or too large."""
+        """Merge `changes` into `base`. Raises ValueError if malformed or too large."""
         cdef vel_buffer out = vel_buffer(NULL, 0, 0)
         cdef vel_status status = body_merge(
             <const uint8_t *>base, <size_t>len(base),
@@ -228,9 +229,9 @@ cdef class Codec:
             buffer_free(&out)
 
     def path_values(self, bytes body not None, str path not None):
-        """What a dotted path leads to: a list of (value,), () where it is missing, in order.
-
-        Raises: ValueError for a path that cannot be."""
+        """Return the values at a dotted path, in order: (value,) for each, or () where it is
+        missing. Raises ValueError for an invalid path.
+        """
         cdef vel_path p
         cdef list places = []
         cdef const uint8_t *at = body
@@ -245,8 +246,9 @@ cdef class Codec:
                 for place in places]
 
     def path_value(self, bytes body not None, str path not None):
-        """The same by the short way: (value,), () when it is missing; None when a list is on the
-        way."""
+        """Look up a path directly. Return (value,), () if it is missing, or None if it crosses a
+        list.
+        """
         cdef vel_path p
         cdef const uint8_t *end = NULL
         cdef c_bool is_list = False
@@ -259,8 +261,9 @@ cdef class Codec:
         return () if value is NULL else (value_decode(value, end, self._names),)
 
     def field_key(self, bytes body not None, str path not None, limit=1 << 30):
-        """The order key of the one value at a path; of null when it is missing. None: it would be
-        longer than the limit."""
+        """Return the order key of the value at a path, or of null if it is missing. Return None if
+        the key would exceed `limit`.
+        """
         cdef vel_path p
         cdef vel_buffer out = vel_buffer(NULL, 0, 0)
         cdef const uint8_t *end = NULL
@@ -281,11 +284,11 @@ cdef class Codec:
 
     @property
     def memory(self):
-        """Bytes that the names take."""
+        """Memory use of the name dictionary, in bytes."""
         return names_memory(self._names)
 
     def names(self):
-        """All names in the order of their numbers, which begin at 1."""
+        """Return all names in the order of their numbers, which start at 1."""
         cdef uint32_t number, size
         cdef const uint8_t *name
         result = []
@@ -295,12 +298,12 @@ cdef class Codec:
         return result
 
     def number(self, str name not None):
-        """The number of a name; 0 when it has none."""
+        """Return the number of a name, or 0 if it has none."""
         cdef bytes text = name.encode()
         return names_find(self._names, <const uint8_t *>text, <size_t>len(text))
 
     def export_names(self, uint32_t first=1):
-        """Names from number *first* on, as the log's DEFINE operation holds them."""
+        """Encode the names from number `first` on, as in the log's DEFINE operation."""
         cdef vel_buffer out = vel_buffer(NULL, 0, 0)
         cdef uint32_t count = names_count(self._names)
         if not 1 <= first <= count + 1:
@@ -313,7 +316,7 @@ cdef class Codec:
             buffer_free(&out)
 
     def import_names(self, bytes payload not None):
-        """Take over exported names. Raises: ValueError when they do not fit those known."""
+        """Add exported names. Raises ValueError if they conflict with existing ones."""
         cdef vel_status status = names_read(
             self._names, <const uint8_t *>payload, <size_t>len(payload))
         if status == VEL_E_NOMEM:
@@ -327,7 +330,7 @@ include "bindings/collection/schema_compile.pxi"
 
 
 cdef class SchemaCheck:
-    """A schema, compiled with the names of a codec, which it keeps."""
+    """A schema compiled with a codec's name dictionary. Keeps the codec alive."""
 
     cdef vel_schema *schema
     cdef Codec codec
@@ -340,7 +343,11 @@ cdef class SchemaCheck:
         schema_free(self.schema)
 
     def fit(self, bytes body not None, int mode=1):
-        """The body as it is stored. mode: 0 a whole document, 1 with defaults, 2 a part."""
+        """Validate a body and return its stored form.
+
+        `mode` is 0 for a complete document, 1 to also fill in defaults, or 2 for a partial one.
+        Raises SchemaError if the body does not conform, or ValueError if it is malformed.
+        """
         cdef vel_buffer out
         cdef vel_error error
         cdef vel_status status

@@ -1,9 +1,9 @@
-# A document has a copy of its record, and the names by which to decode it. Made for every read, so
-# nothing of it is set twice: allocated raw, with references counted by hand, and no larger than its
-# record makes it. Documents that a call on many ids reads share a block of copies (Records): they
-# are made while others wait for the GIL.
+# A document holds a copy of its record and the name dictionary that decodes it. One is built for
+# every read, so no field is set twice: it is allocated uninitialized, sized to its record, and its
+# references are counted manually. Documents from a read of many ids share a block of copies
+# (Records), because they are built while other threads wait for the GIL.
 #
-# Threads: a snapshot, changed by nobody; `fields` is made once, in the document's critical section.
+# Thread safety: a document is immutable, except that `fields` is set once, in its critical section.
 
 cimport cython
 from cpython.object cimport PyObject, PyTypeObject
@@ -15,7 +15,7 @@ from velocity._core.core cimport (
     ID_SIZE_MAX, record_id, record_id_size, record_size, vel_align8, vel_buffer, vel_names,
 )
 
-DEF SAID = 4  # numbers
+DEF SAID = 4  # elements of Document._metadata
 
 
 cdef extern from "python/pyobject.h":
@@ -36,7 +36,7 @@ cdef extern from "Python.h":
 cdef const char *id_bytes_checked(object id, Py_ssize_t *size) except NULL
 
 cdef inline const char *id_bytes(object id, Py_ssize_t *size) except NULL:
-    """An id's UTF-8, which the str itself keeps. Raises SchemaError for what cannot be an id."""
+    """Return an id's UTF-8, which the str owns. Raises SchemaError for an invalid id."""
     if PyUnicode_CheckExact(id) and PyUnicode_IS_COMPACT_ASCII(id):
         size[0] = PyUnicode_GET_LENGTH(id)
         if 1 <= size[0] <= ID_SIZE_MAX:
@@ -48,12 +48,12 @@ cdef inline const char *id_bytes(object id, Py_ssize_t *size) except NULL:
 @cython.no_gc
 cdef class Records:
     """Copies of records that were read together."""
-    cdef object owner            # keeps the names alive
+    cdef object owner            # keeps the name dictionary alive
     cdef vel_buffer bytes        # malloc'ed; owned
 
 
 cdef inline Records records_new(object owner, vel_buffer *bytes):
-    """Takes the buffer's memory over."""
+    """Takes ownership of the buffer's memory."""
     cdef Records records = Records.__new__(Records)
     records.owner = owner
     records.bytes = bytes[0]
@@ -64,21 +64,21 @@ cdef inline Records records_new(object owner, vel_buffer *bytes):
 @cython.final
 @cython.no_gc
 cdef class Document:
-    # Keeps the names and _record alive. Of a copy made by a program: a dict of what was read, when
-    # the original's `fields` were changed since; else NULL.
+    # Keeps the name dictionary and _record alive. In a constructed document it is NULL, except in a
+    # copy whose original's `fields` were modified: there it is a dict of the fields as read.
     cdef PyObject *_owner
-    cdef PyObject *_id           # when made by a program, else NULL
-    cdef PyObject *_fields       # likewise; or `fields`, once asked for
+    cdef PyObject *_id           # in a constructed document, else NULL
+    cdef PyObject *_fields       # likewise; or `fields`, once accessed
     cdef vel_names *_names
-    cdef const uint8_t *_record  # at _said, or the owner's; NULL when made by a program
-    cdef uint32_t _body_at, _body_size  # without a record the first is its staleness, in ms
-    # What is known of one made by a program: created, modified, expires (ns), version; 0: not said.
-    # One with a record of its own has that here instead, and one whose owner has it, nothing.
+    cdef const uint8_t *_record  # in _metadata or the owner's memory; NULL if constructed
+    cdef uint32_t _body_at, _body_size  # without a record, _body_at is the staleness in ms
+    # In a constructed document: created, modified, expires (ns) and version, each 0 if unset. A
+    # document that owns its record stores the record here instead; otherwise this is not allocated.
     cdef int64_t _said[SAID]
 
 
 cdef inline object document_fields(Document d):
-    """What a write stores of a document: its `fields`, which the program may have changed."""
+    """Return the fields that a write stores: `fields`, which the program may have modified."""
     return d.to_dict() if d._fields == NULL else <object>d._fields
 
 
@@ -87,7 +87,7 @@ cdef inline Py_ssize_t document_bytes(Document d) noexcept:
 
 
 cdef inline object document_read_fields(Document d):
-    """What a document made by a program shows as a mapping."""
+    """Return the dict behind the mapping interface of a constructed document."""
     return <object>(d._fields if d._owner == NULL else d._owner)
 
 
@@ -106,7 +106,7 @@ cdef inline Document document_begin(object owner, vel_names *names, const uint8_
 
 
 cdef inline Document document_new(object owner, vel_names *names, const uint8_t *record):
-    """A Document with a copy of the record."""
+    """Return a Document with a copy of the record."""
     cdef uint32_t size = record_size(record)
     cdef Document d = document_begin(owner, names, record, size)
     d._record = <const uint8_t *>memcpy(d._said, record, size)
@@ -114,13 +114,13 @@ cdef inline Document document_new(object owner, vel_names *names, const uint8_t 
 
 
 cdef inline Document document_shared(Records records, vel_names *names, size_t at):
-    """A Document of the record at an offset."""
+    """Return a Document that references the record at offset `at`."""
     return document_begin(records, names, records.bytes.data + at, 0)
 
 
 cdef inline int document_new_many(object owner, vel_names *names, vel_buffer *records,
                                   list to) except -1:
-    """Append a Document for each of the records, which are 8-aligned; the buffer is empty then."""
+    """Append a Document for each of the 8-byte-aligned records, and empty the buffer."""
     cdef size_t at = 0
     while at < records.size:
         to.append(document_new(owner, names, records.data + at))

@@ -1,4 +1,4 @@
-"""Documents as they are read: a record's bytes, decoded field by field when asked for."""
+"""Documents as returned by reads: a record's bytes, with fields decoded on access."""
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
@@ -7,20 +7,20 @@ from typing import Any, TypeVar, final
 T = TypeVar("T")
 
 def order_key(value: Any, descending: bool = False) -> bytes:
-    """Bytes that compare as values do, across types; equal values have equal bytes. No key is the
-    beginning of another, so joined keys order by the first value, then the next.
+    """Return bytes that sort as values do, across types. Equal values have equal keys.
 
-    Raises: SchemaError for what no document could hold.
+    No key is a prefix of another, so concatenated keys sort by the first value, then the next.
+    Raises SchemaError for a value that documents cannot hold.
     """
 
 KEY_CLASSES: tuple[tuple[bytes, bytes], ...]
-"""The first bytes of the keys of types that are compared with each other, from and to."""
+"""The range of first key bytes of each class of comparable types."""
 EMPTY_LIST_KEY: bytes
-"""Only in sorts, where it comes before null."""
+"""Used only in sorts, where it precedes null."""
 
 @final
 class Document(Mapping[str, Any]):
-    """A snapshot of one document: later writes do not change it. Also a mapping of its fields."""
+    """A snapshot of one document, and a read-only mapping of its fields."""
 
     def __init__(self, id: str, fields: Mapping[str, Any]) -> None: ...
     @property
@@ -44,7 +44,7 @@ class Document(Mapping[str, Any]):
     def _as_version(self, version: int) -> Document: ...
     def to_dict(self) -> dict[str, Any]: ...
     def get(self, name: str, default: Any = None) -> Any: ...
-    # Lists, where a Mapping's are views.
+    # Lists, not the views of a Mapping.
     def keys(self) -> list[str]: ...  # type: ignore[override]
     def values(self) -> list[Any]: ...  # type: ignore[override]
     def items(self) -> list[tuple[str, Any]]: ...  # type: ignore[override]
@@ -62,27 +62,30 @@ def _copied(
     read: Any = None,
     staleness: float = 0.0,
 ) -> Document:
-    """What `__reduce__` names: a copy of a document that was read, with its version and times."""
+    """Rebuild a pickled or copied document, with its version and times. Used by `__reduce__`."""
 
 class Records:
-    """Copies of records that were read together, for the documents that are made of them."""
+    """Copies of records that were read together, shared by their documents."""
 
 class OfDocument:
-    """Base of Python classes whose objects may stand for a document: object_of makes those."""
+    """Base of Python classes whose instances may be backed by a document; see object_of."""
 
 def object_of(cls: type[T], document: Document) -> T:
-    """An object of a class derived from OfDocument that stands for a document: its attributes are
-    those that the class has as FromDocument."""
+    """Return an instance of `cls`, a subclass of OfDocument, whose FromDocument attributes are read
+    from `document`.
+    """
 
 @final
 class FromDocument:
-    """Stands in a class for an attribute that an object takes from its document. The object's own
-    value goes before it, so it is asked only for one that is not there yet."""
+    """A non-data descriptor for an attribute that is read from the object's document. A value in
+    the object's __dict__ takes precedence.
+    """
 
     def __init__(
         self, name: str, path: str | None, make: Callable[[Any], Any] | None = None
     ) -> None:
-        """path: of the field, such as "spec.args", or "_id", and make: what makes the value of one
-        that the document holds as text, None: it is the value. path None: make has the value of the
-        whole document; if it is a class derived from OfDocument, by object_of."""
+        """`path` is the field's path, such as "spec.args" or "_id", and `make`, if given, converts
+        a value stored as a string. If `path` is None, `make` computes the value from the entire
+        document; a subclass of OfDocument is instantiated with object_of.
+        """
     def __get__(self, holder: Any, owner: Any) -> Any: ...

@@ -1,4 +1,4 @@
-"""Documents as they are read: a record's bytes, decoded field by field when asked for."""
+"""Documents as returned by reads: a record's bytes, with fields decoded on access."""
 
 cimport cython
 from cpython.object cimport PyObject, PyTypeObject
@@ -32,20 +32,20 @@ cdef extern from "Python.h":
 
 
 def order_key(value, descending=False):
-    """Bytes that compare as values do, across types; equal values have equal bytes. No key is the
-    beginning of another, so joined keys order by the first value, then the next.
+    """Return bytes that sort as values do, across types. Equal values have equal keys.
 
-    Raises: SchemaError for what no document could hold.
+    No key is a prefix of another, so concatenated keys sort by the first value, then the next.
+    Raises SchemaError for a value that documents cannot hold.
     """
     return pykey_bytes(value, descending)
 
 
-# The first bytes of the keys of one class of types, from and to: comparisons stay inside it. Not a
-# number is in none: it is neither below nor above any number.
+# The range of first key bytes of each class of comparable types. Comparisons stay within a class.
+# NaN is in none: it is neither below nor above any number.
 KEY_CLASSES = tuple((bytes([first]), bytes([last + 1])) for first, last in (
     (KEY_NULL, KEY_NULL), (KEY_NUMBER_BELOW, KEY_NUMBER_ABOVE), (KEY_STRING, KEY_STRING),
     (KEY_BYTES, KEY_BYTES), (KEY_FALSE, KEY_TRUE), (KEY_TIME, KEY_TIME)))
-EMPTY_LIST_KEY = bytes([KEY_EMPTY_LIST])  # only in sorts, where it comes before null
+EMPTY_LIST_KEY = bytes([KEY_EMPTY_LIST])  # only in sorts, where it precedes null
 
 
 cdef const char *id_bytes_checked(object id, Py_ssize_t *size) except NULL:
@@ -68,7 +68,7 @@ cdef object id_of(Document d):
 
 
 cdef int64_t time_ns_of(Document d, int which) noexcept:
-    """0 created, 1 modified, 2 expires; 0 for none."""
+    """Return the time `which` (0 created, 1 modified, 2 expires), or 0 if it is unset."""
     cdef vel_record r
     if d._record == NULL:
         return d._said[which]
@@ -82,8 +82,9 @@ cdef object time_of(Document d, int which):
 
 
 cdef PyObject *field_of(Document d, object name) except? NULL:
-    """A new reference to a field's value; NULL: there is none. (No object stands for that: threads
-    would count its references in one cache line.)"""
+    """Return a new reference to a field's value, or NULL if it is absent. A sentinel object would
+    make threads contend on its reference count.
+    """
     if d._record == NULL:
         fields = <dict>document_read_fields(d)
         if name not in fields:
@@ -106,14 +107,14 @@ cdef class Records:
 @cython.final
 @cython.no_gc
 cdef class Document:
-    """A snapshot of one document: later writes do not change it. Also a read-only mapping of its
-    fields.
+    """A snapshot of one document, and a read-only mapping of its fields.
 
-    Fields are decoded when asked for. `Document(id, fields)` makes one to insert.
+    Later writes do not change it. Fields are decoded on access. `Document(id, fields)` creates one
+    to insert.
     """
 
     def __cinit__(self):
-        """Only for those made by a program; document_new does without."""
+        """Runs only for documents that a program constructs; document_new bypasses it."""
         fields = {}
         Py_INCREF("")
         Py_INCREF(fields)
@@ -137,73 +138,77 @@ cdef class Document:
 
     @property
     def id(self):
-        """Its id within the collection."""
+        """The document's id within its collection."""
         return id_of(self)
 
     @property
     def version(self):
-        """1 for a new document, one more with each write; 0 when it was not read from a
-        database. A copy has that of its original, and its times."""
+        """1 for a new document, incremented by each write; 0 if it was not read from a database. A
+        copy has the version and times of its original.
+        """
         return record_version(self._record) if self._record != NULL else self._said[3]
 
     def _as_version(self, version):
-        """This document, made by a program, with the version that it will have."""
+        """Set the version that a constructed document will have, and return the document."""
         self._said[3] = version
         return self
 
     @property
     def created(self):
-        """When it was inserted (aware datetime, UTC); None when it was not read from a database."""
+        """The time of insertion (aware datetime, UTC), or None if not read from a database."""
         return time_of(self, 0)
 
     @property
     def modified(self):
-        """When this version was written (aware datetime, UTC); None when it was not read from a
-        database."""
+        """The time this version was written (aware datetime, UTC), or None if not read from a
+        database.
+        """
         return time_of(self, 1)
 
     @property
     def expires(self):
-        """When it expires (aware datetime, UTC), None: never."""
+        """The expiry time (aware datetime, UTC), or None if the document never expires."""
         return time_of(self, 2)
 
     @property
     def staleness(self):
-        """Seconds by which the node was behind its cluster, if the read named a weaker level than
-        the collection has; else 0.0."""
+        """The node's replication lag in seconds, if the read used a weaker consistency level than
+        the collection's; otherwise 0.0.
+        """
         return self._body_at / 1000.0 if self._record == NULL else 0.0
 
     @property
     def _stamp(self):
-        return time_ns_of(self, 1)  # also of a copy
+        return time_ns_of(self, 1)  # also valid for a copy
 
     @property
     def _times(self):
-        """When it was created and changed, and when it expires; ns since 1970."""
+        """The creation, modification and expiry times, in ns since the Unix epoch."""
         return [time_ns_of(self, which) for which in range(3)]
 
     @property
     def fields(self):
-        """The fields as a dict of this document's own, made once. Changing it changes nothing else,
-        but a write that is given the document stores it."""
+        """The fields as a dict that belongs to this document and is created once. Modifying it has
+        no effect until the document is passed to a write, which stores it.
+        """
         with cython.critical_section(self):
             if self._fields != NULL:
                 return <object>self._fields
         fields = self.to_dict()
         with cython.critical_section(self):
-            if self._fields == NULL:  # another thread or a finalizer may have been first
+            if self._fields == NULL:  # another thread or a finalizer may have set it
                 Py_INCREF(fields)
                 self._fields = <PyObject *>fields
             return <object>self._fields
 
     def to_dict(self):
-        """A new dict of all fields."""
+        """Return a new dict of all fields."""
         if self._record == NULL:
             return dict(document_read_fields(self))
         return body_decode(self._record + self._body_at, self._body_size, self._names)
 
     def get(self, name, default=None):
-        """The value of a field, or default."""
+        """Return the value of a field, or `default`."""
         cdef PyObject *value = field_of(self, name)
         return default if value == NULL else pyobject_steal(value)
 
@@ -220,17 +225,17 @@ cdef class Document:
             body_has_field(self._record + self._body_at, self._body_size, self._names, name))
 
     def keys(self):
-        """The names of the fields, in order."""
+        """Return the field names, in order."""
         if self._record == NULL:
             return list(document_read_fields(self))
         return body_decode_names(self._record + self._body_at, self._body_size, self._names)
 
     def values(self):
-        """The values of the fields, in order."""
+        """Return the field values, in order."""
         return list(self.to_dict().values())
 
     def items(self):
-        """(name, value) of the fields, in order."""
+        """Return the (name, value) pairs, in order."""
         return list(self.to_dict().items())
 
     def __iter__(self):
@@ -268,8 +273,10 @@ cdef class Document:
 
 
 def _copied(id, fields, version, times, read=None, double staleness=0):
-    """A document that was pickled or copied: as one made by a program, with its version and times.
-    read: what it shows as a mapping, when its `fields` were changed."""
+    """Rebuild a pickled or copied document as a constructed one with its version and times.
+
+    `read` holds the fields as read, for the mapping interface, if `fields` was modified.
+    """
     cdef Document d = Document(id, fields)
     cdef int which
     for which in range(3):

@@ -11,11 +11,11 @@ T = TypeVar("T")
 _Objects = Sequence[Mapping[str, Any]]
 
 AFTER: bytes
-"""Behind a key in an index, it lies behind all entries that begin with the key."""
+"""An index key with this suffix sorts after all entries that begin with the key."""
 
 @final
 class CASResult:
-    """What a compare-and-swap came to."""
+    """The result of a compare-and-swap. Truthy if it succeeded."""
     @property
     def success(self) -> bool: ...
     @property
@@ -25,20 +25,23 @@ class CASResult:
     def __bool__(self) -> bool: ...
 
 def cas_result_of(success: bool, version: int, value: dict[str, Any] | None) -> CASResult:
-    """A CASResult of these."""
+    """Build a CASResult from its attributes."""
 
 def make_directory(path: str) -> None:
-    """With its parents, each durable; one that exists is fine. Raises StorageError."""
+    """Durably create a directory and its parents, unless it exists. Raises StorageError."""
 
 class Engine:
-    """One open database. All methods may be called from any thread.
+    """A handle of an open database. All methods are thread-safe.
 
-    data_dir: None for memory-only. bounded: memory only caches `cache_size` bytes. max_memory:
-    bytes, 0 for no limit. of: another handle of an open engine, which closes with the last one.
-    read_only: the handle refuses writes; without `of`, no file is written either.
+    Args:
+        data_dir: The data directory, or None for memory-only.
+        of: Another handle, whose engine this one shares. It closes with the last handle.
+        read_only: Reject writes through this handle. Without `of`, no file is written either.
+        bounded: Keep documents on disk and cache `cache_size` bytes.
+        max_memory: The memory limit in bytes, or 0 for none.
     """
 
-    default: Callable[[Any], Any] | None  # makes values of ours of others
+    default: Callable[[Any], Any] | None  # converts foreign values
 
     def __init__(
         self,
@@ -59,7 +62,7 @@ class Engine:
     def root(self) -> Engine: ...
     @property
     def handles(self) -> int:
-        """How many handles of the root are open."""
+        """The number of open handles of the engine, excluding the root."""
     @property
     def read_only(self) -> bool: ...
     @property
@@ -76,42 +79,51 @@ class Engine:
     def list_collections(self) -> list[str]: ...
     def metadata(self, collection: CollectionBase) -> bytes: ...
     def set_metadata(self, collection: CollectionBase, metadata: bytes) -> None:
-        """Keep bytes with a collection, which the core never looks into, at most 1 MiB.
+        """Store up to 1 MiB with a collection. The bytes are opaque to the core.
 
-        Durable when it returns, after every earlier write; on failure the old ones are kept.
+        On return they are durable, as is every earlier write. On failure the old bytes remain.
         """
     def apply(
         self,
         ops: Iterable[tuple[str, Any, str | None, Fields | None, TimeToLive | None, int | None]],
     ) -> list[int]:
-        """Apply a batch, all or nothing; returns per op the new version.
+        """Apply a batch atomically, and return the new version for each operation.
 
-        Each op: (kind, collection, id, fields, ttl in seconds or None, expected stamp or None).
-        kinds: "insert" (must be absent), "put", "replace" (must be present), "update" (merge, must
-        be present; keeps the expiry unless ttl is given), "rewrite" (as "replace", but keeps the
-        expiry), "restore" (as "put", but ttl is the time at which it expires, in ns since 1970; 0:
-        never), "merge" (as another database has it, whatever the schema says; ttl: its version,
-        when it was created, when it expires), "delete" (absent is fine; returns 1 when there was
-        one, else 0), "check" (writes nothing, returns 0), "unchanged" (id None; the expected stamp
-        is the change_count; returns 0), "unwritten" (the same, but ignores expiry and eviction).
-        "update_if_present", and likewise rewrite, replace, delete: skipped (0) if it is gone.
-        Expected stamp: the document's `_stamp`, 0 for "must be absent". Later ops see the effects
-        of earlier ones; expected stamps are compared with the state before the batch.
-        Raises NotFoundError, DuplicateKeyError, ConflictError (an expected stamp or change_count
-        differs), SchemaError, MemoryLimitError, StorageError; nothing is changed then.
+        An operation is (kind, collection, id, fields, TTL or None, expected timestamp or None). The
+        kinds are:
+
+        - "put", "insert" (must be absent) and "replace" (must be present).
+        - "update": merge into an existing document, keeping its expiry unless a TTL is given.
+        - "rewrite": like "replace", but keeps the expiry.
+        - "restore": like "put", but the TTL is the expiry time in ns since the Unix epoch, or 0.
+        - "merge": store another database's document, bypassing the schema. The TTL is its (version,
+          creation time, expiry time).
+        - "delete": returns 1 if the document existed, else 0.
+        - "check": writes nothing and returns 0.
+        - "unchanged": the id is None, and the expected timestamp is the change_count. Returns 0.
+        - "unwritten": like "unchanged", but ignores expiry and eviction.
+        - "update_if_present", and likewise for rewrite, replace and delete: skipped, returning 0,
+          if the document no longer exists.
+
+        The expected timestamp is the document's `_stamp`, or 0 if it must be absent, and is
+        compared with the state before the batch. Operations see the effects of earlier ones.
+
+        Raises NotFoundError, DuplicateKeyError, ConflictError (an expected timestamp or
+        change_count differs), SchemaError, MemoryLimitError or StorageError, and then changes
+        nothing.
         """
     def apply_sequenced(self, ops: Iterable[tuple[Any, ...]]) -> int:
-        """The same, but it returns the batch's sequence; without a log 0."""
+        """Like `apply`, but return the batch's sequence number, or 0 if there is no log."""
     def flush(self) -> None: ...
     def compact(self) -> int: ...
     def stats(self) -> dict[str, Any]: ...
     def health(self) -> dict[str, str]: ...
 
 class CollectionBase:
-    """The hot half of a Collection: every call goes straight to the core."""
+    """The hot methods of a Collection, which call the core directly."""
     def __init__(self, engine: Engine, name: str) -> None:
-        """Raises NotFoundError when the engine has no such collection."""
-    _moved: Any  # in a fork of an owner that shares: the handle in its place
+        """Raises NotFoundError if the collection does not exist."""
+    _moved: Any  # in a forked child of a sharing owner: the replacement handle
     _intercepts: bool
     @property
     def _engine(self) -> Engine: ...
@@ -196,10 +208,10 @@ class CollectionBase:
 
 @final
 class Scan(Iterator[Any]):
-    """An iterator over the documents of a range, or over their ids alone.
+    """An iterator over the documents of a range, or over their ids.
 
-    low, high: the range in UTF-8, without high. limit: the maximum number. Threads may share a
-    scan: each document goes to one of them.
+    `low` (inclusive) and `high` (exclusive) are ids in UTF-8. `limit` is the maximum number of
+    items. Threads may share a scan: each document goes to one of them.
     """
 
     def __init__(
@@ -216,19 +228,19 @@ class Scan(Iterator[Any]):
 
 @final
 class ColumnBytes:
-    """Memory of a column, which arrays are laid over: it has the buffer interface."""
+    """A column's memory, exposed to arrays through the buffer protocol."""
 
 @final
 class ColumnData:
-    """One column as column.h describes it, its memory included."""
+    """One column as described in eval/column.h. Owns its memory."""
     @property
     def name(self) -> str: ...
     @property
     def met(self) -> int:
-        """The types of all rows, or'ed."""
+        """The bitwise OR of the types of all rows."""
     @property
     def longest(self) -> int:
-        """Characters of the longest string; 2**32 - 1: no fixed width holds the strings."""
+        """The length of the longest string, or 2**32 - 1 if no fixed width can hold them."""
     @property
     def count(self) -> int: ...
     @property
@@ -241,7 +253,7 @@ class ColumnData:
     def characters(self, width: int) -> ColumnBytes: ...
 
 class ColumnsBase(CollectionBase):
-    """Collection, with what arrays are made of."""
+    """Adds the column reads from which arrays are built."""
     def _columns(
         self,
         paths: Iterable[str | None] | None,
@@ -251,10 +263,11 @@ class ColumnsBase(CollectionBase):
 
 @final
 class QueryResult:
-    """Documents that a query found, in order.
+    """The documents that a query found, in order.
 
-    documents: at most `limit`. has_more: others follow. total: how many match, counted when you
-    first ask (in asyncio, await count instead). Writes since then may have changed it.
+    `documents` has at most `limit` items, and `has_more` is true if more follow. `total` is the
+    number of matches. It is counted on first access, so it reflects writes made since the query. In
+    asyncio, await `count` instead.
     """
 
     def __init__(
@@ -279,17 +292,17 @@ class QueryResult:
     def __len__(self) -> int: ...
     def __getitem__(self, place: Any) -> Any: ...
 
-COUNTING: str  # in place of a sort, in the shapes of what is counted
-MERGED_MAX: int  # ranges of an index that are read together
-SOURCES_MAX: int  # indexes of a plan that is kept
+COUNTING: str  # replaces the sort in the shape of a count
+MERGED_MAX: int  # maximum ranges of an index that are merged
+SOURCES_MAX: int  # maximum indexes of a cached plan
 
 def walk_budget(rival: int) -> int: ...
 
 class IndexGone(Exception):
-    """A plan does not fit any more: its index was dropped, or it is for other values."""
+    """A plan cannot be used: its index was dropped, or it was made for other values."""
 
 class QueryExecutor(ColumnsBase):
-    """Collection, with what runs plans that py/plan.py has made."""
+    """Adds the execution of plans made by py/embedded/planner/."""
     def _scan_filter(
         self, filter: Filter | Mapping[str, Any], limit: int | None = None, skip: int = 0
     ) -> list[Document]: ...
@@ -310,27 +323,29 @@ class QueryExecutor(ColumnsBase):
         budget: int = 0,
     ) -> tuple[list[Document] | None, int, int]: ...
     def _count_plan(self, plan: Any, filter: Filter | None) -> int:
-        """How many documents a plan finds. Raises IndexGone."""
+        """Count the documents that a plan finds. Raises IndexGone."""
     def _count_ranges(self, plan: Any) -> int | None:
-        """The same of one whose ranges say all, without looking at documents; None: some have
-        expired, so that they must be looked at."""
+        """Count the entries in the ranges of a covering plan, without reading documents.
+
+        Return None if documents may have expired, or an index's multikey state has changed.
+        """
     def _matches(self, document: Document, filter: Filter) -> bool: ...
     def _sort_documents(self, documents: list[Document], order: Any) -> list[Document]: ...
     def _with_fields(self, document: Document, fields: Mapping[str, Any]) -> Document: ...
 
 class QueryBase(QueryExecutor):
-    """Collection, with what py/queries.py is built on.
+    """Adds the query entry points on which py/embedded/queries.py builds.
 
-    find, find_one and find_one_and_update answer queries of a shape whose plan is kept
-    (_cache_plan) by themselves; others go to _find, _find_first and _claim.
+    find, find_one and find_one_and_update run queries with a cached plan (_cache_plan) directly,
+    and pass the others to _find, _find_first and _claim.
     """
 
     @property
     def _usable(self) -> dict[None, Any]:
-        """Of None: (version of the indexes, what plans may use)."""
+        """One entry, under the key None: (index version, the indexes that plans may use)."""
     def count(self, filter: Mapping[str, Any] | None = None, *, consistency: Any = None) -> int: ...
     def _count_cached(self, filter: Mapping[str, Any], monitored: bool = False) -> int | None:
-        """How many documents match, by a kept plan; None: there is none."""
+        """Count the matches with a cached plan, or return None if there is none."""
     def find(
         self,
         filter: Mapping[str, Any] | None = None,
@@ -376,13 +391,14 @@ class QueryBase(QueryExecutor):
         consistency: Any = None,
     ) -> Document | None: ...
     def _shape(self, filter: Any, sort: Any, all: bool = False) -> Any:
-        """What a filter and a sort look like without the filter's values, for _cache_plan; None:
-        too special for a plan to be kept. all: there is no limit."""
+        """Return the query's shape for _cache_plan, or None if its plan cannot be cached.
+
+        `all` means that the query has no limit.
+        """
     def _cache_plan(
         self, kept: Any, plan: Any, version: int, examined: int, wanted: int | None
     ) -> None:
-        """Answer queries of a shape (kept: what _shape gave) by this plan (py/kept_plan.py) from
-        now on."""
+        """Cache `plan`, a CachedPlan, for queries of a shape returned by `_shape`."""
     @property
     def _evicts(self) -> bool: ...
     def _index_version(self) -> int: ...
@@ -396,21 +412,27 @@ class QueryBase(QueryExecutor):
     ) -> Document | None: ...
 
 def as_pair(pair: Any) -> tuple[str, Fields]:
-    """An item of put_many as (id, fields). Raises SchemaError."""
+    """Convert an item of put_many to (id, fields). Raises SchemaError."""
 
 def simple_update_fields(document: Document, update: Any) -> dict[str, Any] | None:
-    """The fields that $set and $inc give a document; None: there is more to the update, or
-    something wrong with it."""
+    """Return the fields that $set and $inc assign in a document, or None if the update is invalid
+    or does anything else.
+    """
 
 @final
 class ChangeReader(Iterator[Any]):
-    """A place in a collection's changes, an iterator of those read. One thread at a time reads.
+    """A position in a collection's change feed, and an iterator over the changes read so far.
 
-    Begins after operation `position` of batch `since` (None: after all of it), or with what is
-    acknowledged from now on. filter: only changes after which the document matches, and removals.
-    make: called with a change's (kind, id, document, version, sequence, position), gives what comes
-    in place of this tuple, or None to leave it out. passed: sequences whose changes are left out.
-    Raises HistoryLostError, QueryError for the filter.
+    Only one thread at a time may call `read`. Raises HistoryLostError, or QueryError for an invalid
+    filter.
+
+    Args:
+        since: The batch after which to start. None starts with writes acknowledged from now on.
+        position: The operation of that batch after which to start. None skips the entire batch.
+        filter: Selects the changes after which the document matches, and all removals.
+        make: Converts (kind, id, document, version, sequence, position) to the item to yield, or
+            returns None to skip the change.
+        passed: Sequence numbers to skip.
     """
 
     def __init__(
@@ -426,14 +448,16 @@ class ChangeReader(Iterator[Any]):
     def sequence(self) -> int: ...
     def __next__(self) -> Any: ...
     def read(self) -> bool:
-        """Have changes to iterate over, without waiting; False: there is nothing new. An interrupt
-        loses none. Raises HistoryLostError when what comes next is no longer kept."""
+        """Make changes available for iteration without waiting. Return False if there are none.
+
+        An interrupt loses no change. Raises HistoryLostError if the next change is not retained.
+        """
     def wait(self, sequence: int, seconds: float) -> bool: ...
     def stop(self) -> None: ...
 
 @final
 class HistoryPin:
-    """Keeps every owner of a directory from compacting away the changes after a sequence."""
+    """Keeps every owner of a directory from compacting away the changes after a sequence number."""
 
     def __init__(self, directory: str) -> None: ...
     def move(self, sequence: int) -> None: ...
@@ -442,22 +466,22 @@ class HistoryPin:
 _Compiled = tuple[bool, list[tuple[Any, ...]]]
 
 def set_fixed_time(ns: int) -> None:
-    """The time is this, ns since 1970, for what this thread does; 0: the time of day again."""
+    """Fix this thread's clock at `ns` since the Unix epoch. 0 restores the wall clock."""
 
 def has_expired(engine: Engine) -> bool:
-    """Whether documents are there that an entry should remove."""
+    """Return whether there are expired documents for a log entry to remove."""
 
 def remove_expired(engine: Engine) -> None:
-    """Remove what has expired at the time that the clock shows."""
+    """Remove the documents that have expired at the current, possibly fixed, time."""
 
 @final
 class Marker:
-    """A document that every batch of an engine stores as well, while it is set."""
+    """The applied-position marker: while it is set, every batch also stores this document."""
     def __init__(self, collection: CollectionBase, id: str) -> None: ...
     def set(self, fields: dict[str, Any] | None) -> None: ...
 
 class BatchApplier:
-    """Executes calls of an entry that write one document each, up to one that is something else."""
+    """Applies the single-document writes of a log entry, up to the first call of another kind."""
     def __init__(
         self,
         marker: Marker,
@@ -472,9 +496,9 @@ def put_rows(
     c: CollectionBase, stream: object, id_field: str, keep_id: bool, east_us: int | None
 ) -> int: ...
 def set_schema(collection: CollectionBase, schema: _Compiled | None) -> None:
-    """Put a collection's writes under a schema without looking at what is there.
+    """Install a schema without validating the existing documents.
 
-    schema: (strict, [(name, type number, required, default or nothing)]), None: none.
+    `schema` is (strict, [(name, type number, required[, default])]), or None.
     """
 
 def evolve_schema(
@@ -491,32 +515,33 @@ def verify_directory(path: str) -> tuple[int, list[str]]: ...
 def fault_set(
     point: str, after: int, sys_errno: int, once: bool = False, short: bool = False
 ) -> None:
-    """Tests: make a system call of this engine fail; fileio.h has the points."""
+    """For tests: make a system call fail. log/faults.h lists the points."""
 
 def hash_mask_set(mask: int) -> None:
-    """Tests: engines opened from now on know only these bits of the hashes of ids."""
+    """For tests: engines opened from now on use only these bits of id hashes."""
 
 def clock_shift(seconds: int) -> None:
-    """Tests: have engines believe that it is that much later."""
+    """For tests: shift the engines' wall clock forward."""
 
 def fault_clear() -> None:
-    """Tests: let system calls work again."""
+    """For tests: remove the injected faults."""
 
 def file_watch(watcher: Callable[[str, str, str | None, bool, int], object] | None) -> None:
-    """Tests: call watcher(point, path, to, done, sys_errno) before and after each call on files.
+    """For tests: call watcher(point, path, to, done, sys_errno) before and after each file
+    operation.
 
-    It runs on the calling thread, which may hold locks of the engine. None: no more.
+    It runs on the calling thread, which may hold engine locks. None removes it.
     """
 
 def segment_size_set(size_min: int) -> None:
-    """Tests: segments of every log of the process may be this small; 0: as usual."""
+    """For tests: set the minimum segment size of every log in the process. 0 restores it."""
 
 def write_buffer_size_set(size: int) -> None:
-    """Tests: a run is written for so many bytes of changes in indexes; 0: as usual."""
+    """For tests: flush the write buffer to a run at this many bytes. 0 restores the default."""
 
 @final
 class Index:
-    """One index of a collection. It may be dropped meanwhile: then calls raise NotFoundError."""
+    """One index of a collection. If it is dropped, calls raise NotFoundError."""
     @property
     def collection(self) -> CollectionBase: ...
     @property
@@ -529,15 +554,15 @@ class Index:
     def multikey(self) -> bool: ...
     @property
     def multikey_fields(self) -> int:
-        """The fields at which some document may have a list: bit i for field i. Above bit 31, how
-        often they have changed."""
+        """A mask with bit i set if field i is multikey. The bits above 31 count its changes."""
     @property
     def entries(self) -> int: ...
     @property
     def memory(self) -> int: ...
     def key(self, values: Iterable[Any]) -> bytes:
-        """The beginning that all entries of these leading values share. With nine bytes of FF
-        behind it, it lies behind them all."""
+        """Return the key prefix of all entries with these leading values. With AFTER appended, it
+        sorts after all of them.
+        """
     def count_range(self, low: bytes = b"", high: bytes | None = None) -> int: ...
     def scan(
         self,
@@ -589,7 +614,7 @@ def drop_index(collection: CollectionBase, name: str) -> bool: ...
 
 @final
 class PreparedClaim:
-    """find_one_and_update of one filter, sort and set of fields, for who asks again and again."""
+    """A find_one_and_update with a fixed filter, sort and set of fields, for repeated use."""
     def __init__(
         self,
         collection: QueryBase,
@@ -610,28 +635,33 @@ def write_backup(
     before: dict[str, Any] | None = None,
     progress: Callable[[int], object] | None = None,
 ) -> dict[str, Any] | None:
-    """Write everything to an open file, pipe or socket; what the backup says of itself.
+    """Write a backup to an open file, pipe or socket and return its summary.
 
-    before: the summary of an earlier backup, with the ids of its `collections`. path: for errors.
-    progress: called with the count of documents so far. None: writers were so much quicker that it
-    must be written anew. Raises BackupError when `before` is of another database.
+    `before` is the summary of the base backup, with the ids of its `collections`. `path` is used in
+    error messages. `progress` is called with the number of documents so far. Returns None if
+    writers outran the backup, which must then be restarted. Raises BackupError if `before` belongs
+    to another database.
     """
 
 def pack_documents(documents: list[Document]) -> tuple[bytes, bytes] | None:
-    """Names and records of documents that were read in one collection; None: they are others."""
+    """Return (names, records), or None unless all are unmodified documents of one collection."""
 
 def unpack_documents(names: bytes, records: bytes) -> list[Document]:
-    """The documents again. Raises ValueError for what pack_documents does not give."""
+    """Invert pack_documents. Raises ValueError if the input is malformed."""
 
 def coalesce_changes(changes: Iterable[Any], found: dict[str, Document]) -> tuple[int, int, int]:
-    """Keep the last document of each id; how many more, their bytes, and the last one's stamp."""
+    """Record the latest document of each id in `found`. Return the growth in documents and in
+    bytes, and the timestamp of the last document, or 0.
+    """
 
 def pack_writes(documents: list[Any], node: str) -> bytes | None:
-    """The writes that have made documents on a node, as a list of a message; None: encode them."""
+    """Encode documents as remote writes of `node`, in the form of a message's list. Return None if
+    one has no record, or has a value that needs a marker.
+    """
 
 @final
 class LastWriteWinsBatch:
-    """A batch of those eventual writes that are newer than what is there: see write_codec.pxi."""
+    """A batch of the remote writes that are newer than the local state; see write_codec.pxi."""
 
     newest: int
     def __init__(self, collection: Any, notes: Any, writes: list[bytes], wins: Any, read: Any): ...
@@ -639,57 +669,63 @@ class LastWriteWinsBatch:
 
 @final
 class BackupReader:
-    """A backup in an open file. Raises CorruptionError when it is none, or damaged."""
+    """Reads a backup from an open file. Raises CorruptionError if it is not a valid backup."""
     def __init__(self, file: IO[bytes], path: str) -> None: ...
     @property
     def summary(self) -> dict[str, Any]:
-        """What the backup says of itself: database, id, before (the id of the one that it goes on
-        from), since, sequence, made, whole, records, documents."""
+        """The backup's database, id, before (the id of its base), since, sequence, made, whole,
+        records, documents and address.
+        """
     def collections(self) -> list[tuple[int, str, int, bytes]]:
-        """Number, name, level and metadata of each."""
+        """Return (number, name, level, metadata) for each collection."""
     def check(self, progress: Callable[[int], object] | None = None) -> int:
-        """Read and check everything. Returns how many records there are."""
+        """Read and verify the entire file. Return the number of records."""
     def load_names(self, collections: dict[int, CollectionBase]) -> None:
-        """Give the field names in this backup to those of the collections that have none yet."""
+        """Load the backup's name dictionaries into the collections that have none yet."""
     def load(
         self,
         engine: Engine,
         collections: dict[int, CollectionBase],
         progress: Callable[[int], object] | None = None,
     ) -> None:
-        """Apply everything to a database in which nobody writes. collections: by their numbers in
-        the backup, those that take the documents; others are left out."""
+        """Load the backup into a database. Requires: no concurrent writers.
+
+        `collections` maps numbers in the backup to target collections; others are skipped.
+        """
 
 def salvage(
     directory: str, fd: int, path: str, progress: Callable[[int], object] | None = None
 ) -> tuple[dict[str, Any], list[tuple[str, int, int, str | None, str | None]]]:
-    """Write what can be read of a damaged directory to a file, as a backup. Returns what it says of
-    itself, and what is lost: (file, first byte, end, collection, id); end 0: the whole file."""
+    """Write the readable data of a corrupt directory to a backup. Return (summary, losses).
 
-AGAIN: object  # what FastPathCall.answer gives when the call has to be sent once more
-ENDED: object  # what an exchange gives when the server has not looked at the call
-WAITING: object  # and when the answer is still to come
+    A loss is (file, start offset, end offset, collection, id). An end of 0 means the end of the
+    file.
+    """
 
-MAILBOX_PAYLOAD_MAX: int  # bytes of a payload that goes by a mailbox
+AGAIN: object  # returned by FastPathCall.answer if the call must be resent
+ENDED: object  # returned by an exchange if the server did not execute the call
+WAITING: object  # returned by an exchange if the reply is pending
+
+MAILBOX_PAYLOAD_MAX: int  # bytes
 
 class Mailbox:
     """Memory that a client shares with its server, for one call at a time."""
 
-    count: int  # of the requests so far
-    waits: bool  # an answer is still to come
+    count: int  # number of requests sent
+    waits: bool  # a reply is outstanding
     def __init__(self, memory: int, fd: int, silence: float) -> None: ...
     def ask(self, request: int, call: FastPathCall, still_there: Callable[[], object]) -> Any: ...
     def exchange(self, request: int, kind: int, payload: bytes) -> Any: ...
 
 class FastPathCall:
-    """A call that a server's core answers: what to send, and what the answer means."""
+    """A fast-path call: encodes the request and decodes the reply."""
 
-    kind: int  # of the frame
+    kind: int  # frame kind
     payload: bytes
     def answer(self, payload: bytes | bytearray | memoryview) -> Any: ...
 
 class RemoteNames:
-    """What a client knows of a collection of one server; begins calls as the collection takes."""
+    """A client's view of a collection on one server instance. Its methods build calls."""
 
     name: str
     number: int
@@ -717,26 +753,26 @@ def has_input(fd: int) -> bool: ...
 def exchange(connection: Any, call: FastPathCall) -> Any: ...
 
 class FastPathClient:
-    """Makes the calls of one collection that a server's core answers: quickly, or by `call`."""
+    """Makes a collection's fast-path calls, falling back to the subclass's `call`."""
 
     backend: Any
-    known: tuple[bytes, RemoteNames] | None  # the instance of the server that was asked last
+    known: tuple[bytes, RemoteNames] | None  # of the server instance last used
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any: ...
 
 class FastPathHandler:
-    """FastPathHandler hot calls for an open database, and raises what its own methods would."""
+    """Handles fast-path requests for an open database, raising the errors of its own methods."""
     def __init__(self, engine: Engine) -> None: ...
     def answer(self, kind: int, payload: bytes) -> bytes: ...
 
 class Request:
-    """A request that Python answers, once. kind 0: its connection has ended."""
+    """A request for Python to handle, once. A `kind` of 0 means that its connection has closed."""
 
     kind: int
     request: int
     connection: int
     payload: bytes
     def begin(self) -> None:
-        """Work on it in this thread from here on."""
+        """Mark the request as being executed by this thread."""
     def answer(self, kind: int, payload: bytes) -> None: ...
 
 MARK_SIZE: int
@@ -744,10 +780,10 @@ MARK_SLOTS: int
 
 def read_mark(data: bytes) -> tuple[int, int, int, bool]: ...
 def recovered_sequence(engine: Engine) -> int:
-    """The last one that was in the log when the database was opened."""
+    """Return the last sequence number that was in the log when the database was opened."""
 
 class SocketServer:
-    """Serves on listening sockets, whose descriptors it owns from then on."""
+    """Serves on listening sockets, and takes ownership of their descriptors."""
 
     behind: bool
     stopped: bool

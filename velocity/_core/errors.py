@@ -1,25 +1,25 @@
-"""Every exception the database raises. Texts say what was wrong, where, and what to do."""
+"""The database's exceptions. A message states the problem, its location and the remedy."""
 
 from __future__ import annotations
 
 
 class VelocityError(Exception):
-    """Base of all errors of the database."""
+    """Base class of all database errors."""
 
 
 class NotFoundError(VelocityError, KeyError):
     """No such collection, document or index."""
 
-    def __str__(self) -> str:  # KeyError would print the repr of the text
+    def __str__(self) -> str:  # KeyError would print the repr of the message
         return Exception.__str__(self)
 
 
 class DuplicateKeyError(VelocityError):
-    """An insert met a document with the same id."""
+    """An insert found an existing document with the same id."""
 
 
 class UniqueError(VelocityError):
-    """A unique field's value is already held by another document."""
+    """Another document already has this value of a unique field."""
 
 
 class SchemaError(VelocityError, ValueError):
@@ -27,26 +27,25 @@ class SchemaError(VelocityError, ValueError):
 
 
 class QueryError(VelocityError, ValueError):
-    """A filter, an update or a pipeline is wrong."""
+    """A filter, an update or a pipeline is invalid."""
 
 
 class ConfigError(VelocityError, ValueError):
-    """A setting is unknown or impossible."""
+    """A setting is unknown or invalid."""
 
 
 class ConsistencyError(VelocityError):
-    """An operation named a consistency level that its collection does not allow."""
+    """An operation requested a consistency level that its collection does not allow."""
 
 
 class ConflictError(VelocityError):
-    """Another writer changed what a transaction, or a write of all matches, had read. Run it
-    again."""
+    """Another writer changed data that a transaction or a filtered write had read. Retry it."""
 
 
 class HistoryLostError(VelocityError):
-    """The wanted changes are no longer kept. Read the collection, then watch from there.
+    """The requested changes are no longer retained. Read the collection, then watch again.
 
-    `floor`: the lowest `since` that works, or None when it is not known.
+    `floor` is the lowest valid `since`, or None if it is unknown.
     """
 
     def __init__(self, message: str, floor: int | None = None) -> None:
@@ -55,8 +54,10 @@ class HistoryLostError(VelocityError):
 
 
 class UnavailableError(VelocityError):
-    """No server, quorum or leader answered within the timeout. `outcome`: "not-applied" or
-    "unknown"."""
+    """No server, quorum or leader responded within the timeout.
+
+    `outcome` is "not-applied" or "unknown".
+    """
 
     def __init__(self, message: str, outcome: str = "unknown") -> None:
         super().__init__(message)
@@ -68,7 +69,7 @@ class StorageError(VelocityError, OSError):
 
 
 class CorruptionError(VelocityError):
-    """Damage in stored data: `path` and `offset` (bytes) say where."""
+    """Stored data is corrupt. `path` and `offset` (in bytes) give the location."""
 
     def __init__(self, message: str, path: str | None = None, offset: int | None = None) -> None:
         super().__init__(message)
@@ -77,11 +78,11 @@ class CorruptionError(VelocityError):
 
 
 class BackupError(VelocityError, ValueError):
-    """A backup cannot be made or restored as it was asked for. Nothing was changed."""
+    """A backup cannot be made or restored as requested. Nothing was changed."""
 
 
 class MemoryLimitError(VelocityError, MemoryError):
-    """A write would pass `max_memory`. Nothing was changed."""
+    """A write would exceed `max_memory`. Nothing was changed."""
 
 
 class DatabaseClosedError(VelocityError):
@@ -89,11 +90,11 @@ class DatabaseClosedError(VelocityError):
 
 
 class ReadOnlyError(VelocityError):
-    """A write through a handle that was opened with `read_only=True`."""
+    """A write was attempted through a handle opened with `read_only=True`."""
 
 
 class DatabaseLockedError(VelocityError):
-    """Another process owns the data directory. `pid`: the owner, or None when unknown."""
+    """Another process owns the data directory. `pid` is its process id, or None if unknown."""
 
     def __init__(self, message: str, pid: int | None = None) -> None:
         super().__init__(message)

@@ -1,4 +1,4 @@
-# A compiled filter and the declarations of filter.h; the header is the documentation.
+# The compiled filter, and declarations from eval/filter.h, which documents them.
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
@@ -68,16 +68,16 @@ cdef extern from "query/filter_scan.h" nogil:
 
 cdef class Filter:
     cdef vel_filter f
-    cdef vel_names *_names       # where its values' names are numbered
-    cdef bint _names_own         # they are the filter's own
-    cdef object _owner           # else it keeps them alive
-    cdef list _asked             # conditions in Python: functions of a text, or of a document
-    cdef object _where           # while it is compiled: the path at hand
+    cdef vel_names *_names       # the name dictionary of its values
+    cdef bint _names_own         # the filter owns the dictionary
+    cdef object _owner           # otherwise this keeps it alive
+    cdef list _asked             # Python predicates on a string or a document
+    cdef object _where           # the current path, during compilation
 
-    # Begin a scan of documents whose names `names` numbers.
+    # Start a scan of documents that use the name dictionary `names`.
     cdef int scan_begin(self, vel_scan *s, const vel_names *names, object skip, object limit,
                         bint collect) except -1
-    # Decide on the records on which the core could not: those that match go behind the found ones.
+    # Evaluate the records that the core left undecided, and append the matches to those found.
     cdef int scan_decide(self, vel_scan *s) except -1
     cdef int _own(self) except -1
     cdef int _compile(self, object spec) except -1
@@ -105,5 +105,5 @@ cdef class Filter:
                       object options) except -1
 
 
-# A filter on documents whose names `names` numbers; owner keeps them alive.
+# Compile a filter for documents that use the name dictionary `names`, which `owner` keeps alive.
 cdef Filter filter_new(object spec, vel_names *names, object owner)

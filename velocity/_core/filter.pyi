@@ -1,25 +1,28 @@
-"""Filters in MongoDB's language, compiled once and evaluated on encoded documents."""
+"""Filters in MongoDB's query language, compiled once and evaluated on encoded documents."""
 
 from collections.abc import Mapping
 from typing import Any, final
 
 def value_order(a: Any, b: Any) -> int:
-    """-1, 0 or 1: two values in the one order of all values."""
+    """Compare two values in the total order of all values. Return -1, 0 or 1."""
 
 @final
 class Filter:
-    """A compiled filter. May be used from any number of threads.
+    """A compiled filter. Thread-safe.
 
-    On its own it matches Python values; a collection's (`Collection._filter`) its documents.
-    Raises QueryError, naming operator and place, for what cannot be understood.
+    A standalone filter matches Python values; one from `Collection._filter` matches that
+    collection's documents. An invalid filter raises QueryError with the operator and its location.
     """
 
     def __new__(cls, spec: Mapping[str, Any]) -> Filter: ...
     @staticmethod
     def of_value(condition: Any) -> Filter:
-        """A filter for `matches_value`: operators, a pattern, a value to be equal to, or an object
-        whose fields are conditions on the fields of the value."""
+        """Compile a filter for `matches_value` from operators, a pattern, a value to compare for
+        equality, or an object of conditions on the value's fields.
+        """
     def matches(self, fields: Mapping[str, Any]) -> bool:
-        """Whether a document of these fields matches. Raises SchemaError for what cannot be one."""
+        """Return whether a document with these fields matches. Raises SchemaError if they are
+        invalid.
+        """
     def matches_value(self, value: Any) -> bool:
-        """Whether one value does, by a filter made by `of_value`."""
+        """Return whether a value matches a filter made by `of_value`."""

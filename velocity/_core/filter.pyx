@@ -1,4 +1,4 @@
-"""Filters in MongoDB's language, compiled once and evaluated on encoded documents."""
+"""Filters in MongoDB's query language, compiled once and evaluated on encoded documents."""
 
 cimport cython
 from libc.stdint cimport UINT64_MAX, uint8_t, uint32_t
@@ -31,7 +31,7 @@ cdef extern from "Python.h":
 pycodec_init(SchemaError)
 
 cdef object Pattern = re.Pattern
-cdef object _later = object()  # in place of a spec: who makes the filter compiles it
+cdef object _later = object()  # passed as the spec if the caller compiles the filter
 cdef dict ORDERS = {"$eq": ORDER_EQUAL, "$ne": ORDER_LESS | ORDER_GREATER, "$lt": ORDER_LESS,
                     "$lte": ORDER_LESS | ORDER_EQUAL, "$gt": ORDER_GREATER,
                     "$gte": ORDER_GREATER | ORDER_EQUAL}
@@ -50,7 +50,7 @@ cdef bint is_object(object value):
 
 
 cdef bint asks_value(object condition) except -1:
-    """Whether an object holds operators on a value, not conditions on its fields."""
+    """Return whether an object holds operators on a value, not conditions on its fields."""
     names = [name for name in condition if name not in ("$and", "$or", "$nor")]
     return len(names) > 0 and len(names) == len(condition) and operators_in(condition)
 
@@ -69,7 +69,7 @@ cdef int document_fits(void *context, uint32_t number, const uint8_t *body,
 
 
 def value_order(a, b):
-    """-1, 0 or 1: two values in the one order of all values."""
+    """Compare two values in the total order of all values. Return -1, 0 or 1."""
     cdef vel_buffer values
     cdef vel_names *names = names_new()
     cdef size_t split
@@ -91,10 +91,10 @@ def value_order(a, b):
 
 @cython.final
 cdef class Filter:
-    """A compiled filter. May be used from any number of threads.
+    """A compiled filter. Thread-safe.
 
-    On its own it matches Python values; a collection's (`Collection._filter`) its documents.
-    Raises QueryError, naming operator and place, for what cannot be understood.
+    A standalone filter matches Python values; one from `Collection._filter` matches that
+    collection's documents. An invalid filter raises QueryError with the operator and its location.
     """
 
     def __cinit__(self, spec):
@@ -105,8 +105,9 @@ cdef class Filter:
 
     @staticmethod
     def of_value(condition):
-        """A filter for `matches_value`: operators, a pattern, a value to be equal to, or an object
-        whose fields are conditions on the fields of the value."""
+        """Compile a filter for `matches_value` from operators, a pattern, a value to compare for
+        equality, or an object of conditions on the value's fields.
+        """
         cdef Filter self = Filter.__new__(Filter, _later)
         self._own()
         self._where = "value"
@@ -122,11 +123,13 @@ cdef class Filter:
 
     def __dealloc__(self):
         filter_close(&self.f)
-        if self._names_own:  # not by the owner: the collector may have emptied the filter before
+        if self._names_own:  # not `_owner`: the garbage collector may have cleared it
             names_free(self._names)
 
     def matches(self, fields):
-        """Whether a document of these fields matches. Raises SchemaError for what cannot be one."""
+        """Return whether a document with these fields matches. Raises SchemaError if they are
+        invalid.
+        """
         cdef vel_buffer body
         memset(&body, 0, sizeof(body))
         try:
@@ -137,7 +140,7 @@ cdef class Filter:
             buffer_free(&body)
 
     def matches_value(self, value):
-        """Whether one value does, by a filter made by `of_value`."""
+        """Return whether a value matches a filter made by `of_value`."""
         cdef vel_buffer body
         memset(&body, 0, sizeof(body))
         try:
@@ -206,7 +209,7 @@ cdef class Filter:
         return node
 
     cdef int _conditions(self, uint32_t parent, object spec, int depth) except -1:
-        """The conditions of one object, on fields; all must hold."""
+        """Compile the field conditions of one object, all of which must hold."""
         cdef uint32_t path
         if depth > FILTER_DEPTH_MAX:
             raise QueryError(f"nested more than {FILTER_DEPTH_MAX} deep")
@@ -234,7 +237,7 @@ cdef class Filter:
         return path
 
     cdef int _branches(self, uint32_t parent, str op, object branches, int depth) except -1:
-        """$and, $or, $nor, and what is about the whole document."""
+        """Compile $and, $or, $nor, or an operator on the entire document."""
         cdef uint32_t node
         if op not in ("$and", "$or", "$nor"):
             return self._document(parent, op, branches, depth)
@@ -252,7 +255,7 @@ cdef class Filter:
         return 0
 
     cdef int _document(self, uint32_t parent, str op, object argument, int depth) except -1:
-        """$expr and the like, which the layers above compile."""
+        """Compile a document operator such as $expr, which the Python layer implements."""
         cdef uint32_t node
         if op == "$comment":
             return 0
@@ -268,8 +271,9 @@ cdef class Filter:
         return 0
 
     cdef int _expression(self, uint32_t parent, object spec, int depth) except -1:
-        """An expression that has to be true. The core answers comparisons of fields, and what joins
-        them."""
+        """Compile an expression that must be true. The core evaluates comparisons of fields and
+        their boolean combinations.
+        """
         cdef uint32_t node
         if type(spec) is dict and len(spec) == 1 and depth < FILTER_DEPTH_MAX:
             [(op, argument)] = spec.items()
@@ -286,7 +290,7 @@ cdef class Filter:
         return 0
 
     cdef bint _order(self, uint32_t parent, str op, object sides) except -1:
-        """Add a comparison of a field with another, or with a value; False: it is none."""
+        """Add a comparison of a field with a field or a value. Return False if it is neither."""
         cdef uint32_t node, path, other = 0
         cdef int signs = ORDERS[op]
         left, right = map(operand_of, sides)
@@ -310,7 +314,7 @@ cdef class Filter:
         return True
 
     cdef uint32_t _ask(self, object condition) except? 0:
-        """The number of a condition in Python."""
+        """Register a Python predicate and return its number."""
         if self._asked is None:
             self._asked = []
             self.f.text = text_fits
@@ -320,7 +324,7 @@ cdef class Filter:
         return len(self._asked) - 1
 
     cdef int _field(self, uint32_t parent, uint32_t path, object value, int depth) except -1:
-        """What a field must be: operators, a pattern, or a value to be equal to."""
+        """Compile a field's condition: operators, a pattern, or a value to compare for equality."""
         if is_object(value) and operators_in(value):
             return self._operators(parent, path, value, depth)
         if isinstance(value, Pattern):
@@ -398,7 +402,7 @@ cdef class Filter:
         return self._check(filter_add_value(&self.f, node, start))
 
     cdef uint32_t _among(self, uint32_t parent, uint32_t path, object values) except 0:
-        """$in: one node, or an OR of it and of patterns."""
+        """Compile $in: one node, or an OR of that node and the patterns."""
         cdef uint32_t either = 0, node = 0
         cdef list patterns = []
         for value in values:
@@ -422,7 +426,7 @@ cdef class Filter:
 
     cdef int _all(self, uint32_t parent, uint32_t path, object values, int depth) except -1:
         if not values:
-            self._add(parent, FILTER_OR, 0)  # of none: nothing has all of nothing
+            self._add(parent, FILTER_OR, 0)  # an empty $all matches nothing
         for value in values:
             if is_object(value) and "$elemMatch" in value:
                 self._operators(parent, path, value, depth)

@@ -15,22 +15,22 @@ OPERATORS = (
     "$eq $ne $gt $gte $lt $lte $in $nin $exists $type $regex $options $mod $not $all $elemMatch "
     "$size $bitsAllSet $bitsAnySet $bitsAllClear $bitsAnyClear"
 )
-BITS = {  # name: whether one of the bits is enough, and whether they are to be set
+BITS = {  # name: (any one bit suffices, the bits must be set)
     "$bitsAllSet": (False, True),
     "$bitsAnySet": (True, True),
     "$bitsAllClear": (False, False),
     "$bitsAnyClear": (True, False),
 }
-BIT_MAX = 1 << 20  # position
+BIT_MAX = 1 << 20  # limit of bit positions
 
-# Operators on whole documents: each makes a function of the fields. The layers above add them.
+# Operators on entire documents, registered by the Python layer. Each compiles to a predicate.
 DOCUMENT_OPERATORS: dict[str, Callable[[Any], Callable[[dict[str, Any]], Any]]] = {}
 
-TEXT_SECONDS_MAX = 1.0  # that one pattern may take on one text
-TEXT_STEPS_MAX = 100_000  # surely taken in much less than that
-PATTERN_MAX = 100_000  # parts: 30 ms and 40 MB
+TEXT_SECONDS_MAX = 1.0  # for one pattern on one string
+TEXT_STEPS_MAX = 100_000  # steps that certainly take much less than that
+PATTERN_MAX = 100_000  # parts; compiling that many takes 30 ms and 40 MB
 
-# The kinds of value_parts.h, by every name and number that $type knows them by.
+# The kinds of value/value_parts.h, under every name and number that $type accepts.
 _NULL, _BOOL, _INT, _FLOAT, _TIME, _BYTES, _STRING, _LIST, _OBJECT = (1 << n for n in range(9))
 _TYPES: dict[Any, int] = {
     "null": _NULL, "bool": _BOOL, "int": _INT, "long": _INT, "float": _FLOAT, "double": _FLOAT,
@@ -41,7 +41,7 @@ _TYPES: dict[Any, int] = {
 }  # fmt: skip
 _FLAGS = {"i": re.I, "m": re.M, "s": re.S, "x": re.X, "u": re.U}
 _SPECIAL = re.compile(r"[.^$*+?{}\[\]\\|()]")
-# A number of times, or one of what may be repeated, or a parenthesis.
+# A repetition count, a repeatable atom, or a parenthesis.
 _PART = re.compile(r"\{(\d+)(?:,\d*)?\}|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|.", re.S)
 
 
@@ -50,7 +50,7 @@ def kind_of(value: Any) -> str:
 
 
 def operators_in(value: Mapping[Any, Any]) -> bool:
-    """Whether an object holds operators instead of fields. Raises QueryError if it holds both."""
+    """Return whether an object holds operators, not fields. Raises QueryError if it holds both."""
     named = [isinstance(key, str) and key.startswith("$") for key in value]
     if any(named) and not all(named):
         both = ", ".join(str(key) for key in value)
@@ -59,7 +59,7 @@ def operators_in(value: Mapping[Any, Any]) -> bool:
 
 
 def type_bits(argument: Any) -> int:
-    """The types that $type asks for, as bits."""
+    """Return the types of a $type argument as a bit mask."""
     wanted = argument if isinstance(argument, (list, tuple)) else [argument]
     if not wanted:
         raise QueryError("wants a type or a list of types, not an empty list")
@@ -74,7 +74,7 @@ def type_bits(argument: Any) -> int:
 
 
 def integer_argument(value: Any, what: str) -> int:
-    """A number cut to a whole one, of 64 bits."""
+    """Truncate a number to a 64-bit integer."""
     if isinstance(value, bool) or not isinstance(value, (int, float)):
         raise QueryError(f"{what} must be a number, not {kind_of(value)}")
     if value != value or not -(2**63) <= value < 2**63:
@@ -90,7 +90,7 @@ def size_argument(argument: Any) -> int:
 
 
 def mod_argument(argument: Any) -> tuple[int, int]:
-    """The divisor and the remainder of $mod."""
+    """Return the divisor and the remainder of $mod."""
     if not isinstance(argument, (list, tuple)) or len(argument) != 2:
         raise QueryError("wants a list of two numbers, [divisor, remainder]")
     divisor = integer_argument(argument[0], "the divisor")
@@ -100,8 +100,7 @@ def mod_argument(argument: Any) -> tuple[int, int]:
 
 
 def bits_argument(argument: Any) -> bytes:
-    """The bits of $bitsAllSet and the like, least first: of a number, bytes or a list of
-    positions."""
+    """Convert the number, bytes or positions of a $bits operator to a little-endian mask."""
     if isinstance(argument, bytes):
         return argument
     if isinstance(argument, (list, tuple)):
@@ -119,8 +118,7 @@ def bits_argument(argument: Any) -> bytes:
 
 
 def operand_of(side: Any) -> tuple[bool, Any] | None:
-    """A side of a comparison in an expression: whether it is a field, and its path or the value.
-    None: something else."""
+    """Classify an operand of a comparison as (True, path) or (False, constant), else None."""
     if isinstance(side, str):
         if side.startswith("$$"):
             return None
@@ -141,7 +139,7 @@ def truth(argument: Any) -> bool:
 
 
 def pattern_parts(pattern: Any, options: Any) -> tuple[str, int]:
-    """A pattern's text and flags, from a str or a compiled one, and $options."""
+    """Return (text, flags) for a str or compiled pattern and its $options."""
     flags = 0
     if isinstance(pattern, re.Pattern):
         flags = pattern.flags & (re.I | re.M | re.S | re.X | re.A)
@@ -159,8 +157,7 @@ def pattern_parts(pattern: Any, options: Any) -> tuple[str, int]:
 
 
 def literal_of(pattern: str, flags: int) -> tuple[bool, str] | None:
-    """For a pattern that only asks for a literal text: whether it must be at the start, and the
-    text."""
+    """If a pattern is a literal, return (whether it is anchored at the start, the literal)."""
     if flags & (re.I | re.X):
         return None
     starts = pattern.startswith("^") and not flags & re.M
@@ -169,10 +166,12 @@ def literal_of(pattern: str, flags: int) -> tuple[bool, str] | None:
 
 
 def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
-    """A function that gives the first match in a text from a position on, or None. It raises
-    QueryError when that takes too long; looking at the clock takes longer than most searches, so it
-    does where it has to."""
-    regex: Any = import_module("regex")  # not before it is needed: it takes a while
+    """Return a function that finds the first match in a string from a position on, or None.
+
+    The function raises QueryError on timeout. Reading the clock costs more than most searches, so
+    the timeout is set only for strings that may be slow.
+    """
+    regex: Any = import_module("regex")  # imported lazily, because that is slow
 
     if written_out(pattern) > PATTERN_MAX:
         raise QueryError(
@@ -191,7 +190,7 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
             return search(text, start)
         try:
             return search(text, start, timeout=TEXT_SECONDS_MAX, concurrent=True)
-        except MemoryError:  # (?R) alone
+        except MemoryError:  # such as a bare (?R)
             raise QueryError(f"{where}: {pattern!r:.100} recurses without end") from None
         except TimeoutError as error:
             reraise_interrupt(error)
@@ -204,9 +203,10 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
 
 
 def written_out(pattern: str) -> int:
-    """How many characters, sets and the like a pattern has when each {n} is written out. The time
-    and memory to compile it depend on this number."""
-    sizes, last = [0], 0  # of the open groups so far, and of the part before
+    """Return the number of atoms in a pattern once each {n} is expanded. The time and memory needed
+    to compile it depend on this number.
+    """
+    sizes, last = [0], 0  # sizes of the open groups, and of the previous part
     for part in _PART.finditer(pattern):
         if part[1]:
             times = int(part[1][:9])
@@ -221,11 +221,11 @@ def written_out(pattern: str) -> int:
 
 
 def quick_length(pattern: str) -> int:
-    """The longest text on which a pattern is surely quick; -1: there is none.
+    """Return the maximum string length for which a search is certainly fast, or -1 if none is.
 
-    Without groups no repetition contains another one. So a search with n repetitions takes at
-    most about length ** (n + 1) steps. Some characters, as in [*], are counted though they repeat
-    nothing: then the answer is smaller than necessary.
+    Without groups, repetitions cannot nest, so a search with n repetitions takes at most about
+    length ** (n + 1) steps. Characters that repeat nothing, as in [*], are also counted, which only
+    makes the result conservative.
     """
     repeats = sum(map(pattern.count, "*+{?"))
     if repeats and "(" in pattern:
@@ -234,7 +234,7 @@ def quick_length(pattern: str) -> int:
 
 
 def pattern_in(value: Any) -> tuple[Any, Any] | None:
-    """The pattern and options of an element of $in or $all, if it is a pattern."""
+    """Return (pattern, options) if an element of $in or $all is a pattern, else None."""
     if isinstance(value, re.Pattern):
         return value, None
     if not isinstance(value, Mapping) or not operators_in(value):

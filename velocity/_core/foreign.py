@@ -1,8 +1,8 @@
-"""Values of other kinds than a document holds, turned into those that it does.
+"""Converts foreign values to the types that documents can hold.
 
-The core refuses them, and only then is anything looked at here. Scalars of numpy become numbers,
-texts and times; instances of dataclasses, pydantic models and msgspec structs become objects. All
-else is for the function that a program gives as `default`, as to json.dumps.
+This runs only after the core has rejected a value. numpy scalars become numbers, strings and
+datetimes; dataclasses, pydantic models and msgspec structs become objects. Anything else is passed
+to the program's `default` function, as in json.dumps.
 """
 
 from __future__ import annotations
@@ -30,29 +30,30 @@ class _Model(Protocol):
     def model_dump(self) -> dict[str, Any]: ...
 
 
-Fields = Mapping[str, Any] | _Dataclass | _Struct | _Model  # what can be stored as a document
-TimeToLive = float | timedelta  # a number: seconds
+# The types that can be stored as a document.
+Fields = Mapping[str, Any] | _Dataclass | _Struct | _Model
+TimeToLive = float | timedelta  # a number is in seconds
 
-CONTAINERS_MAX = 1_000  # that are looked at without remembering which were
-DEPTH_MAX = 200  # levels: more than a document may have; what is deeper stays as it is
+CONTAINERS_MAX = 1_000  # bounds the fast check, which does not detect cycles
+DEPTH_MAX = 200  # above a document's limit; deeper values are not converted
 
 _OURS = frozenset({str, int, float, bool, type(None), bytes, datetime, re.Pattern})
 
 
 def plain(value: Any, default: Default | None = None) -> Any:
-    """The value itself when there is nothing to change in it, else a copy.
+    """Return a converted copy of the value, or the value itself if it needs no conversion.
 
-    What nobody knows stays in it, for the core to refuse with its place.
+    Unsupported values stay in it, so that the core rejects them with their location.
     """
     return value if _is_ours(value) else _Converter(default).convert(value)
 
 
 def _is_ours(value: Any) -> bool:
-    """Whether there is surely nothing to change: what most values are told by in a microsecond."""
+    """Return True if a value certainly needs no conversion. Takes about 1 µs for most values."""
     if type(value) in _OURS:
         return True
     containers = [value]
-    for each in containers:  # grows meanwhile
+    for each in containers:  # grows during the loop
         kind = type(each)
         if kind is not dict and kind is not list and kind is not tuple:
             return False
@@ -68,7 +69,7 @@ class _Converter:
     def __init__(self, default: Default | None) -> None:
         self._default = default
         self._depth = 0
-        # By id, each container with what it became: one may be in several places, or in itself.
+        # id -> (container, its conversion): a container may occur repeatedly, or contain itself.
         self._known: dict[int, tuple[Any, Any]] = {}
 
     def convert(self, value: Any) -> Any:
@@ -95,7 +96,7 @@ class _Converter:
         if fields is not None:
             return self._object(fields)
         known = _scalar(value)
-        is_time = isinstance(value, datetime) and value == value  # pandas.NaT is none
+        is_time = isinstance(value, datetime) and value == value  # excludes pandas.NaT
         if known is not value or is_time or isinstance(value, (str, int, float, bytes)):
             return known
         if self._default is not None:
@@ -116,7 +117,7 @@ def _is(a: object, b: object) -> bool:
 
 
 def _scalar(value: Any) -> Any:
-    """A scalar of numpy as Python's own; any other value as it is. numpy's times are in UTC."""
+    """Convert a numpy scalar to a Python one, with times in UTC. Return other values as is."""
     numpy = sys.modules.get("numpy")
     if numpy is None or not isinstance(value, numpy.generic):
         return value
@@ -128,7 +129,7 @@ def _scalar(value: Any) -> Any:
 
 
 def _fields_of(value: Any) -> Mapping[str, Any] | None:
-    """The fields of an instance of a dataclass, a pydantic model or a msgspec struct."""
+    """Return the fields of a dataclass, pydantic model or msgspec struct, else None."""
     kind = type(value)
     if dataclasses.is_dataclass(kind):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
@@ -141,7 +142,7 @@ def _fields_of(value: Any) -> Mapping[str, Any] | None:
 
 
 def _encoded(struct: Any) -> dict[str, Any]:
-    """The fields of a msgspec struct by the names, and with the tag, that msgspec encodes."""
+    """Return the fields of a msgspec struct under their encoded names, including its tag."""
     config, unset = struct.__struct_config__, sys.modules["msgspec"].UNSET
     names = zip(struct.__struct_encode_fields__, struct.__struct_fields__, strict=True)
     fields = {} if config.tag is None else {config.tag_field: config.tag}

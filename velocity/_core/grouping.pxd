@@ -1,4 +1,4 @@
-# Groups in the core, and the declarations of group.h; the header is the documentation.
+# Grouping in the core, and declarations from eval/group.h, which documents them.
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t
 
@@ -47,14 +47,14 @@ cdef extern from "eval/group.h" nogil:
 cdef class Grouping:
     cdef vel_group g
     cdef vel_names *_names
-    cdef object _owner          # keeps the names alive
+    cdef object _owner          # keeps the name dictionary alive
     cdef object _key            # None: one group; a path; or a dict of name -> path
-    cdef list _fields           # names
+    cdef list _fields           # output field names
 
     cdef object _id(self, const group_entry *entry)
     cdef object _value(self, const group_result *r)
     cdef list results(self)
 
 
-# paths: those of the key first. fields: (name, operator, index + 1 in paths or 0, constant).
+# `paths` starts with those of the key. A field is (name, operator, path index + 1 or 0, constant).
 cdef Grouping grouping_new(object key, list paths, list fields, vel_names *names, object owner)

@@ -1,4 +1,4 @@
-"""Groups of a collection's documents, gathered in the core: setting up, and results as dicts."""
+"""Grouping of a collection's documents in the core: setup, and conversion of the results."""
 
 from libc.string cimport memcpy, memset
 
@@ -52,7 +52,7 @@ cdef int check(vel_status status, object path) except -1:
 
 
 cdef int set_constant(group_field *field, object constant, vel_names *names) except -1:
-    """constant: an int or a float; both take 9 bytes at most."""
+    """`constant` is an int or a float, which takes at most 9 bytes."""
     cdef vel_buffer out
     memset(&out, 0, sizeof(out))
     try:
@@ -65,7 +65,7 @@ cdef int set_constant(group_field *field, object constant, vel_names *names) exc
 
 
 cdef class Grouping:
-    """A $group of the shape that the core can do, with what it has gathered."""
+    """A $group stage that the core can evaluate, and its accumulated state."""
 
     def __dealloc__(self):
         group_close(&self.g)
@@ -94,7 +94,7 @@ cdef class Grouping:
         return None if r.kind == RESULT_NULL else value_decode(r.value.at, r.value.end, self._names)
 
     cdef list results(self):
-        """A dict for each group, in the order in which they were met."""
+        """Return a dict for each group, in order of first occurrence."""
         cdef group_result r
         cdef uint32_t i, field
         cdef list found = []

@@ -1,4 +1,4 @@
-"""Documents as a table of HTML, for notebooks."""
+"""Renders documents as an HTML table, for notebooks."""
 
 from __future__ import annotations
 
@@ -11,8 +11,7 @@ ROWS_MAX = 50
 
 
 def table(documents: Iterable[Any], more: str = "") -> str:
-    """A row for each document and a column for each field, with all text as text. more: a line
-    below."""
+    """Render a row per document and a column per field, escaping all text. `more` is a footer."""
     documents = list(documents)
     rows = [{"id": document.id, **document.fields} for document in documents[:ROWS_MAX]]
     names = list(dict.fromkeys(name for row in rows for name in row))

@@ -1,55 +1,66 @@
-"""Threads and tasks that wait for what others do."""
+"""Wait primitives for threads and tasks."""
 
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from typing import Any, Final, final
 
 def steady_clock() -> float:
-    """Seconds by a clock that nobody can set, and that goes on while the machine sleeps."""
+    """Return seconds on a monotonic clock that keeps running while the machine is suspended."""
 
 @final
 class Wait:
-    """For what another thread does. gone: no thread waits for it any more."""
+    """An auto-reset event for one waiting thread. `gone` means that no thread is waiting any
+    more.
+    """
     def __new__(cls, gone: bool = False) -> Wait: ...
     @property
     def gone(self) -> bool: ...
     def wait(self, timeout: float) -> bool:
-        """Return when it has ended, or after seconds; whether it has. Below 0: no limit."""
+        """Block until the wait ends or `timeout` seconds pass (negative: no limit). Return whether
+        it ended.
+        """
     def end(self) -> None:
-        """Any thread, more than once."""
+        """End the wait. Thread-safe, and may be called repeatedly."""
 
 @final
 class WakeQueue:
-    """Threads whose waits have ended. Each wakes the next one. ended: called when all are awake."""
+    """Threads to wake, each of which wakes the next. `ended` is called when all are awake."""
     def __new__(cls, ended: Callable[[], object]) -> WakeQueue: ...
     def __len__(self) -> int:
-        """How many are still to be woken."""
+        """Return the number of threads not yet woken."""
     def holds_back(self, waiting: int, underway: bool) -> bool:
-        """Whether calls that wait should wait for more, which those in the line may make."""
+        """Return whether to delay a batch, because the queued threads may call again at once.
+
+        `waiting` is the number of calls in the batch, and `in_flight` whether another batch is
+        running. If none is, about half of the callers go first, so that one always is and no call
+        waits needlessly.
+        """
     def wake(self, waits: Iterable[Wait]) -> None: ...
     def wake_next(self) -> None:
-        """Wake the next one."""
+        """Wake the next thread."""
     def wait(self, wait: Wait, timeout: float) -> bool:
-        """As Wait.wait. Who was woken wakes the next one."""
+        """Like Wait.wait, but a woken thread wakes the next one."""
 
 @final
 class TaskWait:
-    """For what another thread does. One task of the event loop awaits it, once."""
+    """A wait that another thread ends and that one asyncio task awaits, once."""
     def __new__(cls, loop: Any) -> TaskWait: ...
     @property
     def loop(self) -> Any: ...
     def __await__(self) -> Generator[Any]: ...
 
 def wake_tasks(loop: Any, waits: list[TaskWait]) -> None:
-    """End waits of one event loop. Their tasks go on in one turn of it. Any thread."""
+    """End waits of one event loop, whose tasks then resume in one iteration. Thread-safe."""
 
 class Call:
-    """What a thread, a task or a client has asked of a node, until it has its reply.
+    """A request of a thread, a task or a client to a node, and its reply.
 
-    what: the bytes of a write, the document that a read is about, or a count of copies.
-    place: the connection or the event loop that it came by; request is then its number or its
-    TaskWait. None: a thread waits on `request`, and looks at the time itself.
-    until: by steady_clock.
+    Attributes:
+        what: The bytes of a write, the document that a read concerns, or a number of acks.
+        place: The connection or event loop of origin. None if a thread waits on `request` and
+            checks the deadline itself.
+        request: The request id on that connection, or the TaskWait.
+        until: The deadline, on steady_clock.
     """
 
     what: Final[Any]
@@ -61,7 +72,9 @@ class Call:
     def __init__(self, what: Any, place: Any, request: Any, until: float = ...) -> None: ...
 
 def take_calls(waiting: deque[Call], most: int) -> list[Call]:
-    """Calls from the front of a deque, until their bytes would be so many; one at least."""
+    """Pop calls from the front of a deque while their total size stays below `size_max`. Pops at
+    least one.
+    """
 
 def answer_calls(calls: Iterable[Call], replies: Iterable[Any]) -> dict[Any, list[Call]]:
-    """Give each call its reply, unless it has one. Returns those that had none, by their places."""
+    """Set the reply of each call that has none, and return those calls grouped by origin."""

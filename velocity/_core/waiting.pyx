@@ -1,5 +1,8 @@
-"""Threads and tasks that wait for what others do. Hundreds of them wake in a row, each on a cold
-processor, where a call of Python costs microseconds."""
+"""Wait primitives for threads and tasks.
+
+Written in Cython because hundreds of waiters wake in a row, each on a cold CPU, where a Python call
+costs microseconds.
+"""
 
 cimport cython
 from cpython.exc cimport PyErr_CheckSignals
@@ -24,21 +27,23 @@ cdef extern from "base/base.h" nogil:
         __ATOMIC_SEQ_CST
     int __atomic_exchange_n(int *place, int value, int order)
 
-DEF SECONDS_MAX = 1e8  # longer waits have no end
+DEF SECONDS_MAX = 1e8  # longer timeouts are infinite
 
 
 def steady_clock():
-    """Seconds by a clock that nobody can set, and that goes on while the machine sleeps."""
+    """Return seconds on a monotonic clock that keeps running while the machine is suspended."""
     return clock_steady_ns() * 1e-9
 
 
 @cython.final
 cdef class Wait:
-    """For what another thread does. One thread waits for it, and may do so again."""
+    """An auto-reset event: any thread may end the wait, and one thread waits, possibly
+    repeatedly.
+    """
 
-    cdef PyThread_type_lock lock  # held unless it has ended
+    cdef PyThread_type_lock lock  # held unless the wait has ended
     cdef int ended                # atomic
-    cdef readonly bint gone       # no thread waits for it any more
+    cdef readonly bint gone       # no thread is waiting any more
 
     def __cinit__(self, bint gone=False):
         self.gone, self.lock = gone, PyThread_allocate_lock()
@@ -52,7 +57,9 @@ cdef class Wait:
             PyThread_free_lock(self.lock)
 
     cpdef bint wait(self, double timeout) except -1:
-        """Return when it has ended, or after seconds; whether it has. Below 0: no limit."""
+        """Block until the wait ends or `timeout` seconds pass (negative: no limit). Return whether
+        it ended.
+        """
         cdef bint limited = 0 <= timeout < SECONDS_MAX
         cdef int64_t left = <int64_t>(timeout * 1e6) if limited else -1
         cdef int64_t end = clock_monotonic_ns() // 1000 + left
@@ -70,7 +77,7 @@ cdef class Wait:
         return result == PY_LOCK_ACQUIRED
 
     def end(self):
-        """Any thread, more than once."""
+        """End the wait. Thread-safe, and may be called repeatedly."""
         self._end()
 
     cdef void _end(self) noexcept:
@@ -80,10 +87,10 @@ cdef class Wait:
 
 @cython.final
 cdef class WakeQueue:
-    """Threads whose waits have ended. Each wakes the next one.
+    """A queue of threads to wake, in which each woken thread wakes the next.
 
-    If all were woken at once, they would only wait again, for the GIL: that takes three times the
-    processor's time. ended: called when all are awake.
+    Waking all at once would only make them contend for the GIL, at three times the CPU time.
+    `ended` is called when all are awake.
     """
 
     cdef object waits, ended
@@ -92,13 +99,16 @@ cdef class WakeQueue:
         self.waits, self.ended = deque(), ended
 
     def __len__(self):
-        """How many are still to be woken."""
+        """Return the number of threads not yet woken."""
         return len(self.waits)
 
     def holds_back(self, Py_ssize_t waiting, bint underway):
-        """Whether to wait for more of them, who may call again at once: so many wait already, and
-        others are under way. If none are, half of them go first: then some always are, and nobody
-        waits for nothing."""
+        """Return whether to delay a batch, because the queued threads may call again at once.
+
+        `waiting` is the number of calls in the batch, and `in_flight` whether another batch is
+        running. If none is, about half of the callers go first, so that one always is and no call
+        waits needlessly.
+        """
         cdef Py_ssize_t count = len(self.waits)
         return count > 0 and (underway or waiting < count)
 
@@ -107,12 +117,12 @@ cdef class WakeQueue:
         self.wake_next()
 
     cpdef wake_next(self):
-        """Wake the next one."""
+        """Wake the next thread."""
         cdef Wait wait
         while self.waits:
             try:
                 wait = self.waits.popleft()
-            except IndexError:  # another thread was quicker
+            except IndexError:  # another thread took it
                 return
             wait._end()
             if not self.waits:
@@ -121,11 +131,11 @@ cdef class WakeQueue:
                 return
 
     def wait(self, Wait wait not None, double timeout):
-        """As Wait.wait. Who was woken wakes the next one."""
+        """Like Wait.wait, but a woken thread wakes the next one."""
         cdef bint woken = False
         try:
             woken = wait.wait(timeout)
-        finally:  # also when a signal ends it
+        finally:  # also if a signal interrupts the wait
             wait.gone = not woken
             if woken or wait.wait(0):
                 self.wake_next()
@@ -134,16 +144,16 @@ cdef class WakeQueue:
 
 @cython.final
 cdef class TaskWait:
-    """For what another thread does. One task of the event loop awaits it, once.
+    """A wait that another thread ends and that one asyncio task awaits, once.
 
-    To the task it is a future (asyncio.isfuture). A future of asyncio would have the loop schedule
-    each task by itself, in Python.
+    To the task it is a future (asyncio.isfuture). With asyncio's own futures, the loop would
+    schedule each task separately, in Python.
     """
 
     cdef readonly object loop
     cdef public bint _asyncio_future_blocking
     cdef object wakeup, context  # of the task
-    cdef object cancellation     # what it raises there
+    cdef object cancellation     # the exception to raise in the task
     cdef bint ended
 
     def __cinit__(self, loop):
@@ -169,7 +179,7 @@ cdef class TaskWait:
             raise self.cancellation
 
     def cancel(self, msg=None):
-        from asyncio import CancelledError  # programs without tasks need not load it
+        from asyncio import CancelledError  # programs without tasks need not import it
 
         if self.ended:
             return False
@@ -180,7 +190,7 @@ cdef class TaskWait:
 
 
 def wake_tasks(loop, list waits not None):
-    """End waits of one event loop. Their tasks go on in one turn of it. Any thread."""
+    """End waits of one event loop, whose tasks then resume in one iteration. Thread-safe."""
     try:
         loop.call_soon_threadsafe(_run_tasks, iter(waits))
     except RuntimeError:  # the loop is closed
@@ -190,18 +200,18 @@ def wake_tasks(loop, list waits not None):
 def _run_tasks(waits):
     cdef TaskWait wait
     for wait in waits:
-        if wait.ended or wait.wakeup is None:  # its task was cancelled, or interrupted before
+        if wait.ended or wait.wakeup is None:  # its task was cancelled or interrupted
             continue
         wait.ended = True
         try:
             wait.context.run(wait.wakeup, wait)
-        except BaseException:  # a task ends the loop's run, as by SystemExit: it may run again
+        except BaseException:  # such as SystemExit from a task; the loop may be run again
             wait.loop.call_soon(_run_tasks, waits)
             raise
 
 
 cdef class Call:
-    """What a thread, a task or a client has asked of a node, until it has its reply."""
+    """A request of a thread, a task or a client to a node, and its reply."""
 
     cdef readonly object what, place, request, reply
     cdef readonly double until
@@ -212,7 +222,9 @@ cdef class Call:
 
 
 def take_calls(waiting, Py_ssize_t most):
-    """Calls from the front of a deque, until their bytes would be so many; one at least."""
+    """Pop calls from the front of a deque while their total size stays below `size_max`. Pops at
+    least one.
+    """
     cdef list calls = [waiting.popleft()]
     cdef Py_ssize_t size = len((<Call?>calls[0]).what)
     while waiting:
@@ -224,7 +236,7 @@ def take_calls(waiting, Py_ssize_t most):
 
 
 def answer_calls(calls, replies):
-    """Give each call its reply, unless it has one. Returns those that had none, by their places."""
+    """Set the reply of each call that has none, and return those calls grouped by origin."""
     cdef dict places = {}
     cdef list there = None
     cdef Call call

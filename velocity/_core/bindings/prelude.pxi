@@ -67,19 +67,20 @@ gil_init()
 pycodec_init(SchemaError)
 pykey_init()
 
-DEF SHARED_MIN = 64 << 10      # bytes: a document keeps the buffer that it was read into
-DEF HELD_MIN = 512 << 10       # bytes: it is not copied at all
-DEF BODY_STACK_BYTES = 1024           # bytes on the stack for one encoded body
-DEF ARENA_STACK_BYTES = 16384         # and for records that are read together
-DEF READ_TOGETHER = 32         # documents that share a block of records: one that is kept keeps all
-DEF SHARED_MAX = 32768         # bytes of such a block; beyond it each document gets a copy
-DEF READ_AT_ONCE = 1024        # documents between two looks at the GIL: what fits the caches
+DEF SHARED_MIN = 64 << 10      # bytes: from this size, a document keeps its read buffer
+DEF HELD_MIN = 512 << 10       # bytes: from this size, a record is referenced and not copied
+DEF BODY_STACK_BYTES = 1024           # stack buffer for one encoded body
+DEF ARENA_STACK_BYTES = 16384         # stack buffer for the records of one block
+# Documents per shared block of records; any one keeps the block alive.
+DEF READ_TOGETHER = 32
+DEF SHARED_MAX = 32768         # bytes of a shared block; above this each document gets a copy
+DEF READ_AT_ONCE = 1024        # documents read between GIL yields; fits the CPU caches
 DEF READ_BLOCKS = READ_AT_ONCE // READ_TOGETHER
-DEF READ_ATTACHED_MAX = 256    # fewer keep it: to hand it over takes as long as reading them
-DEF CHANGES_KEPT = 1048576      # bytes a reader of changes keeps for the next of them
-DEF APPLY_ATTACHED_MAX = 128   # writes: larger batches let go of it while they are applied,
-DEF APPLY_ATTACHED_BYTES = 65536  # and those with more bytes in their bodies
-DEF HANDLE_CLOSED = 1                   # limits of a handle: it was closed,
-DEF READ_ONLY = 2              # or refuses writes,
-DEF LOCAL_OWNER = 4           # or follows an owner in this process (follower.pxi)
+DEF READ_ATTACHED_MAX = 256    # up to this many reads keep the GIL: releasing it costs as much
+DEF CHANGES_KEPT = 1048576      # bytes of buffer that a feed reader retains between reads
+DEF APPLY_ATTACHED_MAX = 128   # a batch with more writes is applied without the GIL
+DEF APPLY_ATTACHED_BYTES = 65536  # and so is one with more bytes in its bodies
+DEF HANDLE_CLOSED = 1                   # flags of a handle: it is closed,
+DEF READ_ONLY = 2              # it rejects writes,
+DEF LOCAL_OWNER = 4           # it follows an owner in this process (follower.pxi)
 cdef double TTL_MAX = 100 * 365.25 * 86400.0  # seconds

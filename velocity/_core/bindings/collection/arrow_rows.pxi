@@ -1,4 +1,4 @@
-# Tables that come as an Arrow stream. Included by engine.pyx.
+# Import of tables from an Arrow stream. Included by engine.pyx.
 
 cdef extern from "value/arrow.h" nogil:
     ctypedef struct ArrowSchema "struct ArrowSchema":
@@ -23,7 +23,7 @@ cdef extern from "value/arrow.h" nogil:
                           vel_buffer *out, vel_error *error)
 
 cdef enum:
-    ROWS_TOGETHER = 4096  # rows that are stored as one batch, so that other writers get their turns
+    ROWS_TOGETHER = 4096  # small enough for other writers to run between batches
 
 
 @cython.final
@@ -79,8 +79,10 @@ cdef class _Rows:
 
 
 def put_rows(CollectionBase c, object stream, str id_field, bint keep_id, east_us):
-    """Store each row of an Arrow stream (a capsule); returns how many there were. east_us: see
-    arrow_plan_new."""
+    """Store each row of an Arrow stream capsule and return the number of rows.
+
+    For `east_us`, see arrow_plan_new.
+    """
     cdef _Rows rows = _Rows.__new__(_Rows)
     cdef vel_error error
     cdef vel_status status

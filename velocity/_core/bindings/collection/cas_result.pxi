@@ -3,24 +3,25 @@
 @cython.final
 @cython.no_gc
 cdef class CASResult:
-    """What a compare-and-swap came to. True in a condition when it succeeded."""
+    """The result of a compare-and-swap. Truthy if it succeeded."""
 
     cdef readonly bint success
-    cdef PyObject *_owner      # keeps the names alive, owned
-    cdef PyObject *_value      # the document's fields, owned; NULL until asked for
+    cdef PyObject *_owner      # owned reference; keeps the name dictionary alive
+    cdef PyObject *_value      # owned reference to the fields; NULL until first accessed
     cdef vel_names *_names
-    cdef int64_t _record[1]    # a copy, as long as it is; size 0: there is no document
+    cdef int64_t _record[1]    # variable-length copy; size 0 if there is no document
 
     @property
     def version(self):
-        """The document's version; 0: there is none."""
+        """The document's version, or 0 if it does not exist."""
         cdef const uint8_t *record = <const uint8_t *>self._record
         return record_version(record) if record_size(record) else 0
 
     @property
     def current_value(self):
-        """The document's fields after success, or those that stood in the way; None: there is no
-        such document."""
+        """The new fields on success, the conflicting ones on failure, or None if the document does
+        not exist.
+        """
         cdef vel_record r
         with cython.critical_section(self):
             if self._value == NULL:
@@ -28,7 +29,7 @@ cdef class CASResult:
                 if record_size(<const uint8_t *>self._record):
                     record_read(<const uint8_t *>self._record, &r)
                     value = body_decode(r.body, r.body_size, self._names)
-                if self._value == NULL:  # a finalizer may have asked for it meanwhile
+                if self._value == NULL:  # a finalizer may have set it during decoding
                     Py_INCREF(value)
                     self._value = <PyObject *>value
             return <object>self._value
@@ -63,7 +64,7 @@ pyobject_set_dealloc(<PyTypeObject *>CASResult, cas_result_free)
 
 
 cdef CASResult cas_result_new(bint success, object owner, vel_names *names, vel_buffer *record):
-    """record: empty when there is no document."""
+    """`record` is empty if the document does not exist."""
     cdef CASResult r = <CASResult>pyobject_steal(pyobject_new(
         <PyTypeObject *>CASResult, <Py_ssize_t>record.size))
     Py_INCREF(owner)
@@ -77,7 +78,7 @@ cdef CASResult cas_result_new(bint success, object owner, vel_names *names, vel_
 
 
 def cas_result_of(success, version, value):
-    """A CASResult of these, for a copy or a transaction. The record has its version alone."""
+    """Build a CASResult for a copy or a transaction. Its record holds only the version."""
     cdef vel_record r
     cdef vel_buffer record
     cdef uint8_t stack[256]
@@ -95,7 +96,7 @@ def cas_result_of(success, version, value):
 
 
 cdef inline int swap_require(vel_write *w, bint expects, object version, bint replace) except -1:
-    """What compare_and_swap asks of a document, but for its fields."""
+    """Set the preconditions of compare_and_swap, except for the expected fields."""
     if version is not None:
         version = plain(version)
         if isinstance(version, bool) or not isinstance(version, int):

@@ -3,9 +3,11 @@
 @cython.final
 @cython.no_gc
 cdef class _Hold:
-    """Keeps a collection's names alive for documents that threads of one lane read. Were it the
-    collection itself, all threads would count their references in one cache line, and on
-    free-threaded builds each read would wait for the others."""
+    """Keeps a collection's name dictionary alive for the documents read by one thread stripe.
+
+    If documents referenced the collection itself, all threads would update one reference count, and
+    on free-threaded builds reads would contend for its cache line.
+    """
 
     cdef Engine engine
     cdef vel_collection *c
@@ -18,7 +20,7 @@ cdef class _Hold:
 @cython.final
 @cython.no_gc
 cdef class _Held:
-    """Keeps a document's block, and the names of its fields."""
+    """Keeps a large document's block and its name dictionary alive."""
 
     cdef object owner
     cdef slab_mapping *mapping
@@ -30,7 +32,7 @@ cdef class _Held:
 
 cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
                             bint attached, vel_buffer *blocks, vel_error *error) noexcept nogil:
-    """Read each READ_TOGETHER records into a block that is no larger than they are."""
+    """Read records into exactly sized blocks of READ_TOGETHER records each."""
     cdef uint8_t stack[ARENA_STACK_BYTES]
     cdef vel_buffer arena
     cdef vel_status status = VEL_OK
@@ -40,7 +42,7 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, siz
         arena.size = 0
         status = engine_read_many(e, c, keys + i, min(count - i, <size_t>READ_TOGETHER), attached,
                                   &arena, error)
-        buffer_free(&blocks[i // READ_TOGETHER])  # of an attempt that met a record on disk
+        buffer_free(&blocks[i // READ_TOGETHER])  # left by an attempt that hit a cold record
         if not status:
             status = buffer_copy(&blocks[i // READ_TOGETHER], arena.data, arena.size)
         if status:
@@ -51,14 +53,15 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, siz
 
 @cython.no_gc_clear
 cdef class CollectionBase:
-    """The hot half of a Collection: every call goes straight to the core."""
+    """The hot methods of a Collection, which call the core directly."""
 
     cdef readonly Engine _engine
-    # In a fork of an owner that shares: the handle in its place, for methods that were bound before
+    # In a forked child of a sharing owner: the replacement handle, for methods bound before the
+    # fork.
     cdef public object _moved
     cdef vel_engine *e
     cdef vel_collection *c
-    cdef PyObject *holds[THREAD_STRIPES]  # made when first used, then constant
+    cdef PyObject *holds[THREAD_STRIPES]  # created on first use, then constant
 
     def __cinit__(self, Engine engine not None, name):
         cdef vel_status status
@@ -87,7 +90,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef inline object _hold(self):
-        """What the documents that this thread reads one by one belong to."""
+        """Return the owner object for the documents that this thread reads."""
         cdef PyObject *hold = object_get_acquire(&self.holds[thread_stripe()])
         return <object>hold if hold != NULL else self._hold_new(thread_stripe())
 
@@ -117,7 +120,7 @@ cdef class CollectionBase:
 
     @property
     def _stale(self):
-        """Whether the collection was dropped, or another handle takes this one's calls."""
+        """Whether the collection was dropped, or the handle was replaced after a fork."""
         if has_moved(self):
             return True
         if self._engine._limits & LOCAL_OWNER:
@@ -126,7 +129,7 @@ cdef class CollectionBase:
 
     @property
     def _number(self):
-        """Never used again after a drop, also not for a collection of the same name."""
+        """The collection's number. Never reused after a drop, even for the same name."""
         return self.c.id
 
     @property
@@ -138,18 +141,20 @@ cdef class CollectionBase:
         return has_moved(self)
 
     def _successor(self):
-        """In a forked child, the handle that takes this one's calls, if there is one."""
+        """In a forked child, return the handle that replaces this one, if any."""
 
     @property
     def _ready(self):
-        """Whether the layers above have put the collection under its schema."""
+        """Whether the Python layer has installed the collection's schema."""
         return atomic_get_acquire(&self.c.ready) != 0
 
     def _set_ready(self):
         atomic_set_release(&self.c.ready, 1)
 
     cdef int _check(self, bint write=False) except -1:
-        """Raise when the database is closed, or only read, or the collection gone."""
+        """Raise if the database is closed or, with `write`, read-only, or if the collection was
+        dropped.
+        """
         self._engine._check(write)
         if collection_dropped(self.c):
             wait_for_catalog(self._engine.root)
@@ -158,7 +163,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef inline int _check_nowait(self, bint write) except -1:
-        """_check, where every call comes by."""
+        """An inline `_check` for hot paths."""
         yield_gil()
         if self._engine._limits or engine_usable(self.e) or collection_dropped(self.c):
             return self._check(write)
@@ -202,7 +207,9 @@ cdef class CollectionBase:
     @cython.final
     cdef object _read_larger(self, const uint8_t *id, size_t id_size, uint64_t hash, size_t size,
                              int64_t start):
-        """A document whose copy takes less than letting go of the GIL. None: it has changed."""
+        """Read a record for which copying is cheaper than releasing the GIL. Return None if it has
+        changed.
+        """
         cdef vel_buffer record
         memset(&record, 0, sizeof(record))
         try:
@@ -217,7 +224,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef object _read_held(self, object id, object default, uint64_t hash):
-        """A document that is too large to be copied for one of its fields."""
+        """Read a very large document by reference, without copying its record."""
         cdef Py_ssize_t id_size
         cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
         cdef const uint8_t *record
@@ -229,7 +236,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef object _read_slow(self, object id, object default, uint64_t hash):
-        """A record that is large, or on disk."""
+        """Read a large or cold record without the GIL."""
         cdef vel_buffer record
         cdef vel_error error
         cdef vel_status status
@@ -300,7 +307,7 @@ cdef class CollectionBase:
             return self._moved.get_many(ids, consistency=consistency)
         if consistency is not None:
             self._check_level(consistency, False)
-        # A list of our own: the id bytes must outlive the time without the GIL.
+        # Copy the list: the id bytes must stay alive while the GIL is released.
         wanted = list(ids if type(ids) is list else each(ids, "get", "ids"))
         self._check()
         start = clock_wall_ns() if self.e.calls != NULL else 0
@@ -312,7 +319,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef int _read_many(self, list ids, size_t at, list documents) except -1:
-        """Append the documents of at most READ_AT_ONCE ids from `at` on."""
+        """Append the documents of up to READ_AT_ONCE ids, starting at index `at`."""
         cdef vel_key keys[READ_AT_ONCE]
         cdef Py_ssize_t id_size
         cdef size_t i, count = min(<size_t>len(ids) - at, <size_t>READ_AT_ONCE)
@@ -325,8 +332,9 @@ cdef class CollectionBase:
     @cython.final
     cdef bint _read_keys(self, vel_key *keys, size_t count, bint there, bint wait,
                          list documents) except -1:
-        """Append the documents of at most READ_AT_ONCE keys. there: only those that there are.
-        False: nothing was read, as it would have to wait."""
+        """Append the documents of up to READ_AT_ONCE keys; a missing one is None, unless
+        `skip_missing`. Without `wait`, read nothing and return False if the read would block.
+        """
         cdef vel_buffer blocks[READ_BLOCKS]
         cdef vel_error error
         cdef vel_status status = VEL_BUSY
@@ -360,7 +368,7 @@ cdef class CollectionBase:
     @cython.final
     cdef int _add_documents(self, const vel_key *keys, size_t count, vel_buffer *block, bint there,
                             list documents) except -1:
-        """Append the documents whose records are in a block, which they take over."""
+        """Append the documents whose records are in `block`. They take ownership of it."""
         cdef size_t i
         cdef bint shared = block.size <= SHARED_MAX
         cdef Records records = records_new(self._hold(), block)
@@ -380,12 +388,12 @@ cdef class CollectionBase:
             return len(self._moved)
         self._check()
         if self._is_due():
-            # After a failed sync nothing can be removed: look at each document.
+            # After a failed sync, expired documents cannot be removed: check each one.
             return self._count_filter({})
         return collection_count(self.c)
 
     def _ids(self, bytes low=b"", bytes high=None):
-        """All ids of live documents of a range, sorted now: without the tree of ids."""
+        """Return the ids of all live documents in a range, sorting them without the id tree."""
         cdef vel_range r
         cdef vel_buffer arena
         cdef vel_id *found = NULL
@@ -411,25 +419,26 @@ cdef class CollectionBase:
 
     @cython.final
     cdef bint _is_due(self) except -1:
-        """Whether there may be documents that have expired and were not yet removed."""
+        """Reap, then return whether expired documents may remain."""
         self._engine._reap()
         return engine_is_due_now(self.e)
 
     # --- filters
 
     def _filter(self, spec):
-        """A filter for this collection's documents. Raises QueryError."""
+        """Compile a filter for this collection's documents. Raises QueryError."""
         return filter_new(spec, self.c.names, self)
 
     def _count_filter(self, filter):
-        """How many documents match a filter, compiled or not."""
+        """Count the documents that match a filter, which may already be compiled."""
         return self._scan_all(filter, 0, None, None)
 
     @cython.final
     cdef uint64_t _scan_all(self, object filter, object skip, object limit, list documents,
                             vel_sort *order=NULL, uint64_t *examined=NULL) except? 0:
-        """Matches go to `documents`, or to `order`; both none: they are counted. examined: gets how
-        many documents were tested."""
+        """Scan the collection and return the number of matches, adding them to `documents` or
+        `order` if given. `examined` receives the number of documents tested.
+        """
         cdef Filter compiled = filter if isinstance(filter, Filter) else self._filter(filter)
         cdef vel_scan s
         cdef vel_error error
@@ -488,7 +497,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef inline int _begin(self, vel_write *w, object id, int kind, int require) except -1:
-        """Fill a write's id and start fetching its slot."""
+        """Initialize a write for `id` and prefetch its hash table slot."""
         cdef Py_ssize_t id_size
         cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
         write_begin(w, self.c, engine_hash(self.e, bytes, id_size), bytes, id_size, kind, require)
@@ -498,7 +507,7 @@ cdef class CollectionBase:
     @cython.final
     cdef object _write(self, object id, int kind, int require, int flags, object fields, object ttl,
                        object consistency):
-        """One operation: returns its vel_write's version, or for a delete whether it was there."""
+        """Apply one operation. Return the new version or, for a delete, whether it existed."""
         cdef vel_write w
         cdef vel_outcome outcome
         cdef vel_error error
@@ -601,7 +610,7 @@ cdef class CollectionBase:
     @cython.final
     cdef object _many(self, object pairs, str verb, int require, object ttl, object consistency):
         cdef _Batch batch = _Batch.__new__(_Batch, self._engine)
-        cdef bint ours = False  # whether an error is about an item, not from the iterable
+        cdef bint ours = False  # whether an error concerns an item, not the iterable
         if consistency is not None:
             self._check_level(consistency, True)
         self._check()

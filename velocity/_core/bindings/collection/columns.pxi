@@ -1,5 +1,5 @@
-# Columns: the values of all documents at some paths, in buffers that arrays are made of without a
-# Python object per value. Included by engine.pyx.
+# Columns: the values of all documents at given paths, in buffers that back arrays without a Python
+# object per value. Included by engine.pyx.
 
 from cpython.buffer cimport PyBuffer_FillInfo
 from cpython.bytes cimport PyBytes_FromStringAndSize
@@ -57,7 +57,7 @@ cdef extern from "value/value.h" nogil:
 
 @cython.final
 cdef class ColumnBytes:
-    """Memory of a column, which arrays are laid over."""
+    """A column's memory, exposed to arrays through the buffer protocol."""
 
     cdef vel_buffer b
 
@@ -70,7 +70,7 @@ cdef class ColumnBytes:
 
 
 cdef ColumnBytes bytes_taken(vel_buffer *b):
-    """A buffer, without what it has beyond its size, from now on Python's."""
+    """Shrink a buffer to its size and transfer its ownership to a Python object."""
     cdef ColumnBytes taken = ColumnBytes.__new__(ColumnBytes)
     cdef void *data = realloc(b.data, b.size) if b.size else NULL
     taken.b = b[0]
@@ -82,7 +82,7 @@ cdef ColumnBytes bytes_taken(vel_buffer *b):
 
 @cython.final
 cdef class ColumnData:
-    """One column as column.h describes it, its memory included."""
+    """One column as described in eval/column.h. Owns its memory."""
 
     cdef readonly str name
     cdef readonly uint32_t met, longest
@@ -91,7 +91,7 @@ cdef class ColumnData:
     cdef CollectionBase collection
 
     def objects(self):
-        """The rows as a list of Python objects, times in UTC."""
+        """Return the rows as a list of Python objects, with datetimes in UTC."""
         cdef list found = []
         cdef const uint8_t *types = self.types.b.data
         cdef const int64_t *values = <const int64_t *>self.values.b.data
@@ -115,7 +115,7 @@ cdef class ColumnData:
         return found
 
     def characters(self, uint32_t width):
-        """Strings as numpy's U arrays have them."""
+        """Return the strings in the layout of numpy's U arrays."""
         cdef ColumnBytes out = ColumnBytes.__new__(ColumnBytes)
         cdef vel_column column
         cdef size_t size = self.count * width * 4
@@ -144,13 +144,13 @@ cdef object object_of(uint8_t type, const int64_t *value):
 
 
 cdef class ColumnsBase(CollectionBase):
-    """Collection, with what py/columns.py makes arrays of."""
+    """Adds the column reads from which py/embedded/columns.py builds arrays."""
 
     def _columns(self, paths, filter=None):
-        """A ColumnData for each path, and each with a row for every document that matches.
+        """Return a ColumnData for each path, with one row per matching document.
 
-        A path of None stands for the ids. paths None: the ids, and all top-level fields in the
-        order in which they were first used.
+        A path of None selects the ids. If `paths` is None, return the ids and all top-level fields
+        in order of first use.
         """
         cdef vel_column_scan s
         cdef Filter compiled = None
@@ -182,7 +182,7 @@ cdef class ColumnsBase(CollectionBase):
             column_scan_close(&s)
 
     def _forget_columns(self):
-        """Give back the columns that are cached: the next read of each is a first one."""
+        """Free the cached columns. The next read of each counts as its first."""
         cdef vel_status status
         with nogil:
             status = engine_enter(self.e)
@@ -217,7 +217,7 @@ cdef class ColumnsBase(CollectionBase):
 
     @cython.final
     cdef int _decide_rows(self, vel_column_scan *s) except -1:
-        """Add the rows on which Python decides."""
+        """Evaluate the filter in Python for the undecided rows, and add the matches."""
         cdef size_t at = 0
         cdef const uint8_t *record
         cdef vel_record r
@@ -244,7 +244,7 @@ cdef class ColumnsBase(CollectionBase):
             data.met, data.longest = c.met, c.longest
             data.types, data.values = bytes_taken(&c.types), bytes_taken(&c.values)
             data.text = bytes_taken(&c.text)
-            # All fields: in the order of their numbers, which they got when they were first used.
+            # When all fields are read, order them by name number, which is by first use.
             place = 0 if i == 0 else c.number if c.number else NAMES_MAX + i
             taken.append((place if paths is None else i, data))
         return [data for _, data in sorted(taken)]

@@ -1,9 +1,8 @@
-# Secondary indexes. Included by engine.pyx, whose classes it needs; what it calls is documented in
-# index.h.
+# Secondary indexes (index/index.h). Included by engine.pyx.
 
 
 cdef list conflicts_of(vel_error *error):
-    """[(values, id of the holder, id of the other)] of VEL_E_UNIQUE; frees them."""
+    """Return and free the conflicts of VEL_E_UNIQUE: [(values, existing id, conflicting id)]."""
     cdef index_conflict *c = error.conflict
     cdef const char *ids
     found = []
@@ -21,7 +20,7 @@ cdef list conflicts_of(vel_error *error):
 
 
 cdef int raise_conflict(vel_error *error) except -1:
-    """Raise what a write of a key that another document has means."""
+    """Raise UniqueError for a write of a key that another document has."""
     value, holder, other = conflicts_of(error)[0]
     raise UniqueError(f"{text_of(error.what)}: {value!r} is held by document {holder!r}; document "
                       f"{other!r} was not written")
@@ -30,11 +29,11 @@ cdef int raise_conflict(vel_error *error) except -1:
 @cython.final
 @cython.no_gc_clear
 cdef class Index:
-    """One index of a collection. It may be dropped meanwhile: then calls raise NotFoundError."""
+    """One index of a collection. If it is dropped, calls raise NotFoundError."""
 
     cdef readonly CollectionBase collection
     cdef vel_index *ix
-    cdef object where          # keeps the filter of a partial one, which the core uses
+    cdef object where          # keeps a partial index's filter alive for the core
 
     def __init__(self):
         raise TypeError("find_index makes them")
@@ -56,7 +55,7 @@ cdef class Index:
 
     @property
     def fields(self):
-        """[(path, 1 or -1 for descending)]."""
+        """[(path, direction)], where the direction is 1, or -1 for descending."""
         cdef uint32_t i
         return [((<const char *>self.ix.paths[i].text)[:self.ix.paths[i].text_size].decode(),
                  -1 if self.ix.descending[i] else 1)
@@ -68,13 +67,12 @@ cdef class Index:
 
     @property
     def multikey(self):
-        """Whether some document may have a list in one of the fields."""
+        """Whether a document may have a list in one of the fields."""
         return index_multikey(self.ix) & INDEX_MULTIKEY_MASK != 0
 
     @property
     def multikey_fields(self):
-        """The fields of which that is true: bit i for field i. Above bit 31, how often they have
-        changed."""
+        """A mask with bit i set if field i is multikey. The bits above 31 count its changes."""
         return index_multikey(self.ix)
 
     @property
@@ -83,12 +81,13 @@ cdef class Index:
 
     @property
     def memory(self):
-        """Bytes."""
+        """Memory use in bytes."""
         return index_bytes(self.ix)
 
     def key(self, values):
-        """The beginning that all entries of these leading values share. With INDEX_AFTER behind it,
-        it lies behind them all."""
+        """Return the key prefix of all entries with these leading values. With INDEX_AFTER
+        appended, it sorts after all of them.
+        """
         cdef vel_buffer key
         cdef uint32_t i = 0
         memset(&key, 0, sizeof(key))
@@ -103,7 +102,7 @@ cdef class Index:
             buffer_free(&key)
 
     def count_range(self, bytes low not None=b"", bytes high=None):
-        """How many entries e have low <= e < high."""
+        """Count the entries e with low <= e < high."""
         cdef uint64_t count
         cdef const uint8_t *end = NULL
         cdef const uint8_t *begin = low
@@ -130,7 +129,7 @@ cdef class Index:
 
     cdef int _scan(self, index_cursor *cursor, uint64_t *hashes, size_t capacity, size_t *count,
                    vel_buffer *keys) except -1:
-        """The next entries, also those on disk."""
+        """Read the next entries, faulting in unloaded ranges as needed."""
         cdef vel_error error
         cdef vel_status status = VEL_BUSY
         while status == VEL_BUSY:
@@ -147,7 +146,7 @@ cdef class Index:
         return 0
 
     def scan(self, bytes low not None=b"", bytes high=None, bint reverse=False, limit=None):
-        """The entries e with low <= e < high in order: a list of (values, hash of the document)."""
+        """Return (values, id hash) for the entries e with low <= e < high, in index order."""
         cdef index_cursor cursor
         cdef uint64_t hashes[INDEX_SLICE]
         cdef size_t count, i
@@ -174,8 +173,10 @@ cdef class Index:
             buffer_free(&keys)
 
     def documents(self, bytes low not None=b"", bytes high=None, bint reverse=False, limit=None):
-        """The documents of the entries e with low <= e < high, in that order: a list. In a multikey
-        index one may come several times. Documents are those of the moment each is read."""
+        """Return the documents of the entries e with low <= e < high, in index order.
+
+        A multikey index may yield a document more than once. The result is not a snapshot.
+        """
         cdef index_cursor cursor
         cdef uint64_t hashes[INDEX_SLICE]
         cdef index_read reads[INDEX_SLICE]
@@ -248,7 +249,7 @@ cdef bytes index_name(object name):
 
 
 def find_index(CollectionBase collection not None, name):
-    """The index of that name, ready for use; None when there is none."""
+    """Return the named index if it exists and is ready for use, else None."""
     cdef vel_index *ix = NULL
     cdef vel_status status
     cdef Index index
@@ -264,14 +265,14 @@ def find_index(CollectionBase collection not None, name):
     index = Index.__new__(Index)
     index.collection = collection
     index.ix = ix
-    # Not there any more: the index was dropped since, and whoever reads it is told.
+    # If the filter is missing, the index has just been dropped, and reading it raises.
     index.where = collection._engine.wheres.get(<size_t>ix.where)
     return index
 
 
 @cython.final
 cdef class _IndexDefinition:
-    """What index_create reads, and the objects that own it."""
+    """An index_definition, and the objects that own its memory."""
 
     cdef index_definition d
     cdef vel_buffer fields
@@ -285,7 +286,7 @@ cdef class _IndexDefinition:
         self.name = index_name(name)
         self.paths = [path.encode() for path, _ in fields]
         if where is not None:
-            # It must not keep the engine alive, which keeps it.
+            # No owner: the engine references the filter, so the filter must not reference it.
             self.filter = filter_new(where, collection.c.names, ())
             if self.filter.f.needs_python:
                 raise QueryError("where: a partial index takes no $regex and no $jsonSchema, and "
@@ -310,7 +311,7 @@ cdef class _IndexDefinition:
         buffer_free(&self.fields)
 
     cdef int keep(self, CollectionBase collection) except -1:
-        """The engine keeps the filter while the index is there."""
+        """Make the engine keep the filter alive for as long as the index exists."""
         if self.filter is not None:
             kept = (collection._number, self.filter, self.condition)
             collection._engine.wheres[<size_t>self.d.where] = kept
@@ -335,8 +336,12 @@ cdef int raise_uncreated(CollectionBase collection, name, vel_status status,
 
 
 def create_index(CollectionBase collection not None, name, fields, bint unique=False, where=None):
-    """Build an index on [(path, 1 or -1)], also while others write; False when there is one of that
-    name. where: of its documents. After UniqueError, SchemaError and QueryError there is none."""
+    """Build an index on [(path, 1 or -1)] without blocking writers. Return False if the name
+    exists.
+
+    `where` is the filter of a partial index. On UniqueError, SchemaError or QueryError, no index is
+    created.
+    """
     cdef vel_error error
     cdef vel_status status
     cdef vel_index *ix = NULL
@@ -357,8 +362,10 @@ def create_index(CollectionBase collection not None, name, fields, bint unique=F
 
 
 def create_indexes(CollectionBase collection not None, definitions):
-    """Build all indexes of a collection in one pass over its documents. A definition is what
-    create_index takes: (name, fields, unique, where). Requires: nobody else uses the database yet.
+    """Build all indexes of a collection in one pass over its documents.
+
+    A definition is (name, fields, unique, where), as for create_index. Requires: the database is
+    not yet in use.
     """
     cdef vel_error error
     cdef vel_status status
@@ -385,7 +392,7 @@ def create_indexes(CollectionBase collection not None, definitions):
 
 
 def drop_index(CollectionBase collection not None, name):
-    """Drop; False when there is none of that name."""
+    """Drop an index. Return False if it does not exist."""
     cdef index_where *filter = NULL
     cdef vel_status status
     encoded = index_name(name)

@@ -1,8 +1,8 @@
-# Objects that stand for a document: their attributes come of it when they are first looked at, so
-# that a program pays for what it reads. Included by document.pyx.
+# Objects backed by a document. Attributes are decoded on first access, so a program pays only for
+# those that it reads. Included by document.pyx.
 #
-# Threads: what an attribute has become is in the object's __dict__, the first value of all. Values
-# that nobody can change are made anew each time: that costs less than to keep them.
+# A decoded attribute is cached in the object's __dict__; if threads race, the first value wins.
+# Strings and ints are decoded on each access, which is cheaper than caching them.
 
 cdef extern from "Python.h":
     dict PyObject_GenericGetDict(object holder, void *context)
@@ -22,20 +22,21 @@ cdef extern from *:
 @cython.no_gc
 @cython.auto_pickle(False)
 cdef class OfDocument:
-    """Base of Python classes whose objects may stand for a document: object_of makes those."""
-    cdef Document _document    # None: it stands for none
+    """Base of Python classes whose instances may be backed by a document; see object_of."""
+    cdef Document _document    # None if the object is not backed by one
 
 
 def object_of(type cls not None, Document document not None):
-    """An object of a class derived from OfDocument that stands for a document: its attributes are
-    those that the class has as FromDocument."""
+    """Return an instance of `cls`, a subclass of OfDocument, whose FromDocument attributes are read
+    from `document`.
+    """
     if not PyType_IsSubtype(cls, OfDocument):
         raise TypeError(f"{cls.__name__} is not derived from OfDocument")
     return derived_of(cls, document)
 
 
 cdef object derived_of(type cls, Document document):
-    """object_of for a class that is known to be derived from OfDocument."""
+    """Like object_of, without checking that `cls` is a subclass of OfDocument."""
     made = object_new(cls, ())
     (<OfDocument>made)._document = document
     return made
@@ -43,20 +44,22 @@ cdef object derived_of(type cls, Document document):
 
 @cython.final
 cdef class FromDocument:
-    """Stands in a class for an attribute that an object takes from its document. The object's own
-    value goes before it, so it is asked only for one that is not there yet."""
+    """A non-data descriptor for an attribute that is read from the object's document. A value in
+    the object's __dict__ takes precedence.
+    """
     cdef str _name
-    cdef tuple _path           # None: `_make` has it of the whole document
+    cdef tuple _path           # None: `_make` computes the value from the entire document
     cdef object _make
     cdef bint _is_id
-    cdef bint _is_another      # _make is a class whose object stands for the document, too
+    cdef bint _is_another      # `_make` is a class backed by the same document
 
     def __init__(self, name, path, make=None):
-        """path: of the field, such as "spec.args", or "_id", and make: what makes the value of one
-        that the document holds as text, None: it is the value. path None: make has the value of the
-        whole document; if it is a class derived from OfDocument, by object_of."""
+        """`path` is the field's path, such as "spec.args" or "_id", and `make`, if given, converts
+        a value stored as a string. If `path` is None, `make` computes the value from the entire
+        document; a subclass of OfDocument is instantiated with object_of.
+        """
         self._name = name
-        # Interned, as the names of fields are, which are then found by their address.
+        # Interned like field names, so that lookups can compare addresses.
         self._path = None if path is None else tuple([intern(part) for part in path.split(".")])
         self._make = make
         self._is_id = path == "_id"
@@ -93,7 +96,7 @@ cdef class FromDocument:
 
 
 cdef PyObject *value_at(Document document, tuple path) except? NULL:
-    """A new reference to the value that a path of fields leads to; NULL: there is none."""
+    """Return a new reference to the value at a path of fields, or NULL if there is none."""
     if document._record != NULL:
         return body_decode_path(document._record + document._body_at, document._body_size,
                                 document._names, <PyObject *>path)

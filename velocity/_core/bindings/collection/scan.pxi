@@ -1,34 +1,34 @@
-# Scans: what a range of ids holds, in the order of the ids. Included by engine.pyx.
+# Scans over a range of ids, in id order. Included by engine.pyx.
 #
-# A scan reads a slice of the range ahead and gives it piece by piece. When the collection has
-# changed since the slice was read, each document is looked at again before it is given. When ids
-# have come, the rest of the slice is dropped, and the scan reads on behind the last id it gave. So
-# everything is given as it is when it is reached. Slices grow while nothing comes, and shrink to as
-# many as were given.
+# A scan reads a slice of the range ahead and yields it item by item. If the collection has changed
+# since the slice was read, each document is read again before it is yielded. If ids were added, the
+# rest of the slice is discarded and the scan resumes after the last id yielded. Each document is
+# therefore current when it is reached. Slices grow while no ids are added, and otherwise shrink to
+# the number of items that were yielded.
 
-DEF SLICE_FIRST = 32           # so that the scan soon gives something
-DEF SLICE_MOST = 256           # enough to hide the call, little to hold
-DEF SLICE_BYTES = 1048576       # of documents; larger ones make shorter slices
+DEF SLICE_FIRST = 32           # small, so that the first item arrives early
+DEF SLICE_MOST = 256           # amortizes the call, yet needs little memory
+DEF SLICE_BYTES = 1048576       # large documents make slices shorter
 
 
 @cython.final
 cdef class Scan:
-    """An iterator over the documents of a range, or over their ids alone.
+    """An iterator over the documents of a range, or over their ids.
 
-    low, high: the range, as _bounds gives it. limit: most to give, None: all. Threads may share a
-    scan: each document goes to one of them.
+    `low` and `high` are the encoded bounds of the range. `limit` is the maximum number of items, or
+    None. Threads may share a scan: each document goes to one of them.
     """
     cdef CollectionBase collection
-    cdef bytes low, high       # the range behind `ahead`
+    cdef bytes low, high       # the range that remains after `buffered`
     cdef bint reverse, ids
-    cdef bint more             # there may be something in that range
-    cdef list ahead            # documents, or ids, read together
-    cdef Py_ssize_t at         # the next of them
-    cdef uint64_t changes      # of the collection, before they were read
-    cdef uint64_t brought      # ids that had come into it then
-    cdef size_t size           # of the next slice
-    cdef uint64_t left         # to give, at most
-    cdef object rest           # all other ids, where memory has no room for their tree; else None
+    cdef bint more             # that range may not be empty
+    cdef list ahead            # the current slice: documents or ids
+    cdef Py_ssize_t at         # index of its next item
+    cdef uint64_t changes      # the collection's change count before the slice was read
+    cdef uint64_t brought      # the collection's count of added ids at that time
+    cdef size_t size           # size of the next slice
+    cdef uint64_t left         # remaining limit
+    cdef object rest           # the remaining ids, if the id tree exceeds max_memory; else None
 
     def __init__(self, CollectionBase collection not None, bytes low not None, bytes high,
                  bint reverse=False, limit=None, bint ids=False):
@@ -48,7 +48,7 @@ cdef class Scan:
         return item
 
     def next_nowait(self):
-        """The next one, if that takes no waiting; None: call next."""
+        """Return the next item, or None if that would block or the scan has ended."""
         return self._take(False)
 
     cdef object _take(self, bint wait):
@@ -64,11 +64,11 @@ cdef class Scan:
         return None
 
     cdef object _next_ahead(self):
-        """The next of what was read; None: read on."""
+        """Return the next buffered item, or None if another slice must be read."""
         cdef Document document
         while self.at < len(self.ahead):
             item = self.ahead[self.at]
-            if self.at and not self._is_current(item):  # the first was read for this call
+            if self.at and not self._is_current(item):  # the first item was read by this call
                 item = self._as_now(item)
                 if item is self:
                     self._turn_back()
@@ -84,7 +84,7 @@ cdef class Scan:
         return None
 
     cdef bint _is_current(self, object item) except -1:
-        """Whether nothing has changed since it was read."""
+        """Return whether nothing has changed since the item was read."""
         cdef CollectionBase c = self.collection
         if collection_changes(c.c) != self.changes or collection_dropped(c.c):
             return False
@@ -93,8 +93,9 @@ cdef class Scan:
         return type(item) is not str or not engine_is_due_now(c.e)
 
     cdef object _as_now(self, object item):
-        """Look again at one that was read. None: it is gone; self: others may have come before it,
-        or it is on disk."""
+        """Read a buffered item again. Return None if it was deleted, or self if the slice must be
+        discarded because ids may have been added or the record is cold.
+        """
         cdef CollectionBase c = self.collection
         cdef uint8_t record[BODY_STACK_BYTES]
         cdef const uint8_t *id
@@ -119,7 +120,7 @@ cdef class Scan:
         return self if status else item
 
     cdef int _turn_back(self) except -1:
-        """Forget what was read and not given."""
+        """Discard the buffered items that were not yielded, and resume after the last that was."""
         cdef bytes last = id_encoded(self.ahead[self.at - 1])
         if self.reverse:
             self.high = last
@@ -130,7 +131,7 @@ cdef class Scan:
         return 0
 
     cdef bint _read(self, bint wait) except -1:
-        """Read the next slice; False: that would have to wait, or there is none."""
+        """Read the next slice. Return False if there is none, or if that would block."""
         cdef CollectionBase c = self.collection
         cdef vel_range r
         cdef vel_buffer arena
@@ -141,7 +142,7 @@ cdef class Scan:
         cdef size_t i, count = 0, size = min(self.size, self.left)
         cdef list before = self.ahead, items = []
         cdef bytes low = self.low, high = self.high
-        # Before the ids are read, as what is removed after that was there.
+        # Checked before the ids are read: a document reaped later may still be among them.
         cdef bint whole = not self.ids or c._is_due()
         cdef uint64_t changes = collection_changes(c.c), brought = collection_ids_added(c.c)
         c._check()
@@ -173,7 +174,7 @@ cdef class Scan:
                 if not c._read_keys(keys, count, True, wait, items):
                     return False
             if self.ahead is not before:
-                return True  # another thread was quicker
+                return True  # another thread has read the slice
             if count:
                 i = count - 1
                 last = (<const char *>arena.data + found[i].at)[:found[i].size]
@@ -193,7 +194,7 @@ cdef class Scan:
         return 0
 
     cdef object _next_slowly(self, bint wait):
-        """The next document of `rest`."""
+        """Return the next document of `rest`."""
         while wait:
             id = next(self.rest, None)
             if id is None:
@@ -205,7 +206,7 @@ cdef class Scan:
 
 
 cdef size_t next_size(size_t size, list items) except 0:
-    """Of the slice after one of `size` in which these were found."""
+    """Return the size of the next slice, given the size and items of the last."""
     cdef size_t bytes = 0
     for item in items:
         if type(item) is str:
@@ -217,7 +218,7 @@ cdef size_t next_size(size_t size, list items) except 0:
 
 
 cdef bytes id_encoded(object item):
-    """The UTF-8 of an id or of a document's."""
+    """Return an id, or a document's id, as UTF-8."""
     if type(item) is str:
         return (<str>item).encode("utf-8", "surrogatepass")
     cdef const uint8_t *record = (<Document>item)._record

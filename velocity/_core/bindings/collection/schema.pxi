@@ -1,8 +1,8 @@
-# Schemas of collections; part of engine.pyx.
+# Installing, changing and applying schemas. Included by engine.pyx.
 
 
 cdef list texts_of(const uint8_t *data, size_t size):
-    """Pairs of texts, each as u16 size, bytes."""
+    """Decode pairs of strings, each stored as a u16 size followed by its bytes."""
     cdef size_t at = 0, length
     cdef list texts = []
     while at < size:
@@ -13,7 +13,7 @@ cdef list texts_of(const uint8_t *data, size_t size):
 
 
 def set_schema(CollectionBase collection not None, schema):
-    """Put writes under a schema (see compile_schema), None: none, at opening and creating."""
+    """Install a schema (see compile_schema), or None, when a collection is opened or created."""
     cdef vel_status status = VEL_OK
     cdef vel_schema *compiled = NULL
     collection._check()
@@ -26,12 +26,12 @@ def set_schema(CollectionBase collection not None, schema):
 
 
 def evolve_schema(CollectionBase collection not None, schema, indexes, store):
-    """Put the collection under another schema (None: none), live.
+    """Change the collection's schema online. A schema of None removes it.
 
-    indexes: names of those that must take the documents as the new schema stores them.
-    store: called when all documents fit and while writes must fit both; when it raises, or a
-    document does not fit, all is as before. Returns None, or what does not fit: the first few
-    (id, why).
+    `indexes` names the indexes that must accept the documents as the new schema stores them.
+    `store` is called once all documents conform, while writes must conform to both schemas. If it
+    raises, or a document is invalid, nothing changes. Returns None on success, or (id, reason) for
+    the first few invalid documents.
     """
     cdef vel_schema *compiled = NULL
     cdef vel_status status
@@ -60,7 +60,7 @@ def evolve_schema(CollectionBase collection not None, schema, indexes, store):
             raise MemoryError()
         at = <vel_index **>pointers.data
         for index in held:
-            # Dropped meanwhile: either it was not found, or its filter is gone.
+            # Skip an index dropped concurrently: it was not found, or its filter is gone.
             if index is not None and (index.ix.where == NULL or index.where is not None):
                 at[count] = index.ix
                 count += 1
@@ -84,8 +84,9 @@ def evolve_schema(CollectionBase collection not None, schema, indexes, store):
 
 
 def fill_documents(CollectionBase collection not None):
-    """Store every document as the schema wants it, with the defaults of missing fields; how
-    many were written."""
+    """Rewrite documents in the schema's stored form, filling in defaults for missing fields. Return
+    the number written.
+    """
     cdef vel_status status
     cdef vel_error error
     cdef uint64_t count = 0
@@ -103,8 +104,9 @@ def fill_documents(CollectionBase collection not None):
 
 
 def validated_fields(CollectionBase collection not None, id, fields, bint fill):
-    """A whole document's fields as the schema would have them stored: fill, with defaults.
-    Raises SchemaError when they do not fit."""
+    """Return a document's fields as the schema would store them; with `fill`, including defaults.
+    Raises SchemaError if they do not conform.
+    """
     cdef vel_write w
     cdef vel_status status
     cdef vel_error error
@@ -123,7 +125,7 @@ def validated_fields(CollectionBase collection not None, id, fields, bint fill):
             raise_unfit(&w, &error)
         if status < 0:
             raise_status(collection.e, status, &error)
-        # Its objects and lists are the caller's own.
+        # Decoding gives the caller its own copies of dicts and lists.
         if status == VEL_MISMATCH:
             return body_decode(fitted.data, fitted.size, collection.c.names)
         return body_decode(body.data, body.size, collection.c.names)

@@ -1,8 +1,8 @@
-# Compiling a schema given by Python; part of engine.pyx and codec.pyx.
+# Compilation of a schema from its Python form. Included by engine.pyx and codec.pyx.
 
 
 cdef vel_schema *compile_schema(vel_names *names, schema) except NULL:
-    """schema: (strict, [(name, type number, required, default or nothing)])."""
+    """`schema` is (strict, [(name, type number, required[, default])])."""
     cdef vel_schema *compiled
     cdef vel_status status
     cdef vel_buffer body

@@ -1,8 +1,8 @@
-# What an update comes to, where that is fields to merge. Included by engine.pyx.
+# Reduces simple updates to the fields that they merge. Included by engine.pyx.
 
 
 cdef bint has_operators(object fields):
-    """Whether fields is an update with operators, as a key begins with `$`, or a pipeline."""
+    """Return whether `fields` is a pipeline or has a key that begins with `$`."""
     if type(fields) is dict:
         return dict_has_operators(fields)
     if isinstance(fields, (list, tuple)):
@@ -12,7 +12,7 @@ cdef bint has_operators(object fields):
 
 
 cdef dict simple_changes(object update):
-    """The fields that an update merges, when that is all it does; else None."""
+    """Return the fields that an update merges, or None if it does anything else."""
     if type(update) is not dict or not update:
         return None
     if not has_operators(update):
@@ -36,8 +36,9 @@ cdef bint is_special(object name) except -1:
 
 
 def simple_update_fields(Document document not None, update):
-    """The fields that $set and $inc give a document; None: there is more to the update, or
-    something wrong with it."""
+    """Return the fields that $set and $inc assign in a document, or None if the update is invalid
+    or does anything else.
+    """
     cdef dict changes = {}
     if type(update) is not dict:
         return None
@@ -56,11 +57,11 @@ def simple_update_fields(Document document not None, update):
 
 
 cdef object incremented(Document document, str name, amount):
-    """A number of a document and another added; None: not so simple."""
+    """Return a numeric field plus `amount`, or None if the general path must compute it."""
     if type(amount) is not int and type(amount) is not float:
         return None
     old = document.get(name, document)
-    if old is document:  # there is none
+    if old is document:  # the field is missing
         return amount
     if type(old) is not int and type(old) is not float:
         return None

@@ -1,7 +1,7 @@
-# What calls begin with: letting others in, and reading their arguments. Included by engine.pyx.
+# GIL yielding and argument conversion at the start of a call. Included by engine.pyx.
 
 cdef inline void yield_gil() noexcept:
-    """Stands first in calls that keep the GIL: others may want it (python/gil.h)."""
+    """Let waiting threads run. Called first in calls that keep the GIL (python/gil.h)."""
     if atomic_get_relaxed(&gil_waiters):
         wait_turn()
 
@@ -31,7 +31,7 @@ cdef list ids_list(const vel_id *ids, size_t count, const vel_buffer *arena):
 
 
 cdef int64_t expiry_of(object ttl, int64_t now) except -1:
-    """Absolute expiry in ns for a time to live in seconds (None: 0, never)."""
+    """Return the absolute expiry time in ns for a TTL in seconds, or 0 (never) for None."""
     if ttl is None:
         return 0
     if type(ttl) is not int and type(ttl) is not float:
@@ -50,7 +50,7 @@ cdef int64_t expiry_of(object ttl, int64_t now) except -1:
 
 
 cpdef tuple as_pair(object pair):
-    """An item of put_many as (id, fields)."""
+    """Convert an item of put_many to (id, fields)."""
     if isinstance(pair, Document):
         return (<Document>pair).id, pair
     try:

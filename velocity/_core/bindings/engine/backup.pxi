@@ -1,4 +1,4 @@
-# Part of engine.pyx: backups (backup.h, backup_load.h).
+# Writing, reading and salvaging backups (backup/). Included by engine.pyx.
 
 cdef extern from "backup/backup.h" nogil:
     ctypedef vel_status (*backup_progress)(void *context, uint64_t records) noexcept
@@ -72,8 +72,8 @@ DEF PROGRESS_INTERVAL = 100000000  # ns
 
 
 cdef struct progress_state:
-    int64_t next    # when, by the monotone clock
-    void *state     # a list: a function of the count of records, or None; then what it raised
+    int64_t next    # time of the next report, on the monotonic clock
+    void *state     # a list: the progress callback or None, then any exception it raised
 
 
 cdef vel_status report_progress_attached(progress_state *t, uint64_t records) noexcept with gil:
@@ -89,7 +89,7 @@ cdef vel_status report_progress_attached(progress_state *t, uint64_t records) no
 
 
 cdef vel_status report_progress(void *context, uint64_t records) noexcept nogil:
-    """backup_progress: calls the function ten times a second."""
+    """A backup_progress callback. Calls the Python callback at most ten times per second."""
     cdef progress_state *t = <progress_state *>context
     if clock_monotonic_ns() < t.next:
         return VEL_OK
@@ -99,7 +99,7 @@ cdef vel_status report_progress(void *context, uint64_t records) noexcept nogil:
 
 cdef int raise_progress_error(Engine engine, vel_status status, list state,
                               vel_error *error) except -1:
-    """Raise why a backup was not written or read, if so."""
+    """Raise the callback's exception, if any, or else the error for a nonzero status."""
     if len(state) > 1:
         raise state[1]
     if status:
@@ -117,9 +117,12 @@ cdef dict header_dict(const backup_header *h, const backup_end *end):
 
 
 def write_backup(Engine engine not None, int fd, path, before=None, progress=None):
-    """Write a backup to an open file, pipe or socket; what backup_summary says of it. before: the
-    summary of the one to go on from. path: for errors. progress: called with the count of documents
-    so far. None: writers were so much quicker that it must begin anew."""
+    """Write a backup to an open file, pipe or socket and return its summary.
+
+    `before` is the summary of the base backup, for an incremental one. `path` is used in error
+    messages. `progress` is called with the number of documents so far. Returns None if writers
+    outran the backup, which must then be restarted.
+    """
     cdef vel_backup b
     cdef vel_error error
     cdef vel_status status
@@ -163,7 +166,7 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
 
 
 cdef class BackupReader:
-    """A backup in a file: what it says of itself, and what is in it."""
+    """Reads the summary and the contents of a backup file."""
 
     cdef backup_reader r
     cdef object _file
@@ -186,7 +189,7 @@ cdef class BackupReader:
         backup_read_close(&self.r)
 
     def collections(self):
-        """(id, name, level, metadata) of each."""
+        """Return (id, name, level, metadata) for each collection."""
         cdef vel_error error
         cdef vel_status status = VEL_OK
         cdef backup_block b
@@ -205,7 +208,7 @@ cdef class BackupReader:
         return found
 
     def check(self, progress=None):
-        """Read and check everything. Returns how many records there are."""
+        """Read and verify the entire file. Return the number of records."""
         cdef vel_error error
         cdef vel_status status
         cdef backup_block b
@@ -229,7 +232,7 @@ cdef class BackupReader:
         return records
 
     def load_names(self, dict collections not None):
-        """Give the field names in this backup to those of the collections that have none yet."""
+        """Load the backup's name dictionaries into the collections that have none yet."""
         cdef vel_error error
         cdef vel_status status = VEL_OK
         cdef backup_block b
@@ -249,9 +252,11 @@ cdef class BackupReader:
             raise_status(NULL, status, &error)
 
     def load(self, Engine engine not None, dict collections not None, progress=None):
-        """Apply everything to a database in which nobody writes. collections: by their ids in the
-        backup, those that take the documents; others are left out. A collection that has field
-        names keeps them."""
+        """Load the backup into a database. Requires: no concurrent writers.
+
+        `collections` maps ids in the backup to target collections; other ids are skipped. A
+        collection that already has a name dictionary keeps it.
+        """
         cdef vel_error error
         cdef vel_status status
         cdef list state = [progress]
@@ -298,8 +303,11 @@ cdef void collect_lost(void *context, const char *path, uint64_t from_, uint64_t
 
 
 def salvage(directory, int fd, path, progress=None):
-    """Write what can be read of a damaged directory to a backup: (summary, what is lost). Each:
-    (file, first byte, end, collection, id); end 0: all from there on."""
+    """Write the readable data of a corrupt directory to a backup. Return (summary, losses).
+
+    A loss is (file, start offset, end offset, collection, id). An end of 0 means the end of the
+    file.
+    """
     cdef backup_out out
     cdef vel_error error
     cdef vel_status status

@@ -14,7 +14,7 @@ cdef extern from "value/value_inline.h" nogil:
 
 # --- batches ----------------------------------------------------------------------------------
 
-# Kinds of operations that expect a stamp, but are skipped if the document is gone.
+# Operations that expect a timestamp, but are skipped if the document no longer exists.
 cdef dict IF_PRESENT = {
     f"{kind}_if_present": kind for kind in ("update", "rewrite", "replace", "delete")
 }
@@ -22,13 +22,14 @@ cdef dict IF_PRESENT = {
 
 @cython.final
 cdef class _Batch:
-    """Writes gathered to be applied together. Bodies are encoded one behind the other; pointers are
-    set at commit."""
+    """Writes to be applied atomically. Bodies are encoded back to back; the pointers to them are
+    set at commit.
+    """
 
     cdef Engine engine
-    cdef vel_buffer writes, bodies  # vel_write; encoded bodies, `body` holds an offset until commit
-    cdef list ids                   # owners of the id bytes
-    cdef uint64_t seq               # of its frame, once it is applied
+    cdef vel_buffer writes, bodies  # vel_write; bodies (`body` is an offset until commit)
+    cdef list ids                   # keeps the id bytes alive
+    cdef uint64_t seq               # sequence number of the frame, once applied
 
     def __cinit__(self, Engine engine):
         self.engine = engine
@@ -39,7 +40,7 @@ cdef class _Batch:
         buffer_free(&self.bodies)
 
     cdef int expect(self, size_t count) except -1:
-        """Make room for so many operations at once."""
+        """Reserve capacity for `count` operations."""
         if buffer_reserve(&self.writes, count * sizeof(vel_write)):
             raise MemoryError()
         return 0
@@ -50,18 +51,18 @@ cdef class _Batch:
         if kind == WRITE_PUT or kind == WRITE_MERGE:
             document_encode(c, id, fields, &self.bodies)
         if ttl is not None:
-            w.expiry = expiry_of(ttl, 0)   # from the commit on
+            w.expiry = expiry_of(ttl, 0)   # relative to the commit time
         return self._end(w)
 
     cdef vel_write *add_inline(self, CollectionBase c, object id, int kind, int require,
                                const uint8_t *fields, const uint8_t *end) except? NULL:
-        """With the fields of a message. NULL: it is not added, as body_from_inline has it."""
+        """Add a write whose fields have inline names. NULL if body_from_inline rejects them."""
         cdef vel_write *w = self._begin(c, id, kind, require)
         return self._end(w) if body_from_inline(fields, end, c.c.names, &self.bodies) else NULL
 
     cdef inline vel_write *_begin(self, CollectionBase c, object id, int kind,
                                   int require) except NULL:
-        """An operation whose body, if it gets one, is what is added to `bodies` next."""
+        """Start an operation. Its body, if any, is the data appended to `bodies` next."""
         cdef vel_write *w
         cdef Py_ssize_t size = 0
         cdef const char *bytes = NULL
@@ -79,25 +80,25 @@ cdef class _Batch:
         return w
 
     cdef inline vel_write *_end(self, vel_write *w) noexcept:
-        """It counts from here on: errors name an item by the count of those before."""
+        """Finish an operation. Only now is it counted: errors identify an item by that count."""
         w.body_size = <uint32_t>(self.bodies.size - <size_t>w.body)
         self.writes.size += sizeof(vel_write)
         return w
 
     cdef vel_write *make_record(self, vel_write *w, uint64_t version, int64_t created,
                                 int64_t expiry) except NULL:
-        """Have the last operation, a put, store a document of another database as that has it."""
+        """Convert the last operation, a put, into a record with another database's metadata."""
         cdef size_t at = <size_t>w.body, size
         cdef vel_record r
         memset(&r, 0, sizeof(r))
         r.version, r.created, r.expiry = version, created, expiry
-        r.modified = r.created + 1   # another time, which takes as much room; the batch sets it
+        r.modified = r.created + 1   # a distinct placeholder of the same size; set at commit
         r.id, r.id_size, r.body_size = w.id, <uint16_t>w.id_size, w.body_size
         size = record_measure(&r)
         if buffer_reserve(&self.bodies, size):
             raise MemoryError()
         memmove(self.bodies.data + at + size - r.body_size, self.bodies.data + at, r.body_size)
-        r.body_size = 0   # it is in its place
+        r.body_size = 0   # the body is already in position
         record_write(&r, self.bodies.data + at)
         self.bodies.size = at + size
         w.body_size = <uint32_t>size
@@ -109,7 +110,7 @@ cdef class _Batch:
         cdef vel_write *w
         if kind == "unchanged" or kind == "unwritten":
             w = self.add(c, None, WRITE_UNCHANGED, REQUIRE_NONE, None, None)
-            if kind == "unwritten":  # expiry and eviction do not count
+            if kind == "unwritten":  # ignores expiry and eviction
                 w.require = REQUIRE_UNWRITTEN
             w.expected_stamp = expected
             return 0
@@ -123,7 +124,7 @@ cdef class _Batch:
                 w.flags = WRITE_KEEP_EXPIRY | WRITE_NO_DEFAULTS
         elif kind == "restore":
             w = self.add(c, id, WRITE_PUT, REQUIRE_NONE, fields, None)
-            w.expiry = -<int64_t>ttl   # below 0: the time itself
+            w.expiry = -<int64_t>ttl   # negative: an absolute time
         elif kind == "merge":
             w = self.add(c, id, WRITE_PUT, REQUIRE_NONE, fields, None)
             self.make_record(w, ttl[0], ttl[1], ttl[2])
@@ -155,7 +156,7 @@ cdef class _Batch:
 
     cdef vel_status apply(self, int64_t now, int flags, vel_outcome *outcome,
                           vel_error *error) noexcept:
-        """Once, and not without operations."""
+        """Apply the batch. Requires: it is not empty and has not been applied."""
         cdef size_t count = self.count(), i
         cdef vel_write *w = <vel_write *>self.writes.data
         cdef vel_status status = VEL_BUSY
@@ -179,7 +180,7 @@ cdef class _Batch:
         return status
 
     cdef size_t run(self) except? 0:
-        """Apply; returns how many operations there were."""
+        """Apply the batch and return the number of operations."""
         cdef size_t count = self.count(), i = 0
         cdef vel_write *w = <vel_write *>self.writes.data
         cdef vel_outcome outcome
@@ -204,7 +205,7 @@ cdef class _Batch:
         return count
 
     cdef list commit(self):
-        """Apply; returns the version of each operation, for deletes 1 when there was something."""
+        """Apply the batch. Return each operation's version; for a delete, 1 if it existed."""
         cdef size_t count = self.run(), i
         cdef vel_write *w = <vel_write *>self.writes.data
         return [w[i].existed if w[i].kind == WRITE_DELETE
@@ -214,7 +215,7 @@ cdef class _Batch:
 
 cdef vel_status apply_waiting(vel_engine *e, vel_write *w, size_t count, int64_t now, int flags,
                               vel_outcome *outcome, vel_error *error) noexcept nogil:
-    """Apply, waiting for locks, and for the disk when writes are synced."""
+    """Apply writes, blocking on locks and, with sync_writes, on the sync."""
     cdef vel_status status = engine_enter(e)
     if status:
         return status
@@ -226,13 +227,13 @@ cdef vel_status apply_waiting(vel_engine *e, vel_write *w, size_t count, int64_t
 
 
 cdef int raise_mismatch(vel_write *w, int unmet) except -1:
-    """Raise what an unmet condition of a write means."""
+    """Raise the exception for a write's unmet precondition."""
     id = PyUnicode_DecodeUTF8(<const char *>w.id, w.id_size, NULL) if w.id_size else None
     return raise_unmet(text_of(w.collection.name), id, unmet)
 
 
 cdef int raise_unmet(str name, object id, int unmet) except -1:
-    """The same of an operation on a document of a collection."""
+    """Raise the exception for an unmet precondition on document `id` of collection `name`."""
     if unmet == UNMET_PRESENT:
         raise DuplicateKeyError(
             f"collection {name!r} already has a document {id!r}; use put or update to change it")
@@ -247,7 +248,7 @@ cdef int raise_unmet(str name, object id, int unmet) except -1:
 
 
 cdef int raise_unfit(vel_write *w, vel_error *error) except -1:
-    """Raise that a document does not fit its collection's schema."""
+    """Raise SchemaError for a document that violates its collection's schema."""
     name = text_of(w.collection.name)
     id = PyUnicode_DecodeUTF8(<const char *>w.id, w.id_size, NULL)
     raise SchemaError(f"collection {name!r}, document {id!r}: {text_of(error.what)}")

@@ -1,4 +1,4 @@
-# Counts and times of calls (db/calls.h), and queries that take long. Included by engine.pyx.
+# Call counts, latency histograms (db/calls.h) and slow queries. Included by engine.pyx.
 
 cdef extern from "base/histogram.h" nogil:
     enum: HISTOGRAM_FIRST, HISTOGRAM_BUCKETS
@@ -30,8 +30,10 @@ assert len(CALLS) == CALL_KINDS
 
 
 def count_calls(Engine engine not None, slow=None):
-    """Count and time the calls of all handles from now on. slow: seconds; tell of queries that take
-    as long; None: leaves that as it is."""
+    """Start counting and timing the calls of all handles.
+
+    `slow` is the slow-query threshold in seconds; None leaves it unchanged.
+    """
     cdef vel_calls *calls = calls_begin(&engine.e.calls)
     if calls == NULL:
         raise MemoryError("no memory to count calls")
@@ -45,8 +47,11 @@ cdef tuple times_of(const vel_histogram *t):
 
 
 def call_times(Engine engine not None):
-    """By name: how many calls there were, and of those that were timed the seconds together and how
-    many took at most each of TIME_BOUNDS, and longer than the one before. {}: nobody counts."""
+    """Return {call name: (calls, total seconds of the timed calls, histogram)}.
+
+    The histogram is not cumulative; TIME_BOUNDS holds its upper bounds. The result is empty unless
+    count_calls was called.
+    """
     cdef vel_calls *calls = engine.e.calls
     cdef int kind
     if calls == NULL:
@@ -56,7 +61,7 @@ def call_times(Engine engine not None):
 
 
 def sync_times(Engine engine not None):
-    """The same, but for the first, of syncs of the log."""
+    """Return (total seconds, histogram) for the syncs of the log, as in call_times."""
     return times_of(engine_sync_times(engine.e))
 
 
@@ -64,14 +69,14 @@ TIME_BOUNDS = tuple([(HISTOGRAM_FIRST << i) / 1e9 for i in range(HISTOGRAM_BUCKE
 
 
 cdef object document_timed(CollectionBase c, const uint8_t *record, int64_t start):
-    """The document that ends a `get` which is timed."""
+    """Build the result of a timed `get` and record its latency."""
     document = document_new(c._hold(), c.c.names, record)
     calls_end(c.e.calls, CALL_GET, start)
     return document
 
 
 cdef object read_waiting(CollectionBase c, object id, object default, uint64_t hash):
-    """What a `get` does that has to read the disk, or much."""
+    """The slow path of `get`, for a large or cold record. Always timed if calls are counted."""
     cdef int64_t start
     if c.e.calls == NULL:
         return c._read_slow(id, default, hash)
@@ -82,8 +87,10 @@ cdef object read_waiting(CollectionBase c, object id, object default, uint64_t h
 
 
 def monitored_query(CollectionBase c not None, str name not None, call, what, *more):
-    """call(what, *more), counted and timed as a call of this name. If it takes long the
-    collection's _report_slow is called with name, seconds, what and the others."""
+    """Return call(query, *more), counted and timed under `name`.
+
+    If the call is slow, invoke c._report_slow(name, seconds, query, *more).
+    """
     cdef vel_calls *calls = c.e.calls
     cdef int64_t start, ns
     cdef int kind

@@ -1,4 +1,4 @@
-# Part of engine.pyx: readers of the change feed (changes.h).
+# Change feed readers (db/changes.h) and history pins. Included by engine.pyx.
 
 from collections import deque
 
@@ -19,18 +19,21 @@ cdef extern from "log/pins.h" nogil:
 @cython.final
 @cython.no_gc_clear
 cdef class ChangeReader:
-    """A place in a collection's changes, an iterator of those read. One thread at a time reads."""
+    """A position in a collection's change feed, and an iterator over the changes read so far.
+
+    Only one thread at a time may call `read`.
+    """
 
     cdef vel_changes r
     cdef CollectionBase collection
     cdef Filter filter              # None: every change
-    cdef object make                # None: changes are given out as tuples
-    cdef set passed                 # sequences whose changes are left out, or None
-    cdef object ready               # a deque: what was read and not given out
+    cdef object make                # builds the events; None: they are tuples
+    cdef set passed                 # sequence numbers to skip, or None
+    cdef object ready               # deque of decoded changes not yet returned
     cdef vel_buffer items
-    cdef size_t count, at           # changes in items that are not in `ready`, where they begin
+    cdef size_t count, at           # number and offset of the undecoded changes in `items`
     cdef bint opened
-    cdef bint reading               # a finalizer or signal handler may ask again meanwhile
+    cdef bint reading               # guards against reentry from a finalizer or signal handler
 
     def __cinit__(self, CollectionBase collection not None, since=None, position=None, filter=None,
                   make=None, set passed=None):
@@ -62,21 +65,21 @@ cdef class ChangeReader:
 
     @property
     def sequence(self):
-        """Everything up to it was read."""
+        """The sequence number up to which the feed has been read."""
         return self.r.seq
 
     def __iter__(self):
         return self
 
     def __next__(self):
-        """The next of those that were read. Any thread."""
+        """Return the next change already read. Thread-safe."""
         try:
             return self.ready.popleft()
         except IndexError:
             raise StopIteration from None
 
     def read(self):
-        """Have changes to iterate over, without waiting; False: there is nothing new."""
+        """Make changes available for iteration without waiting. Return False if there are none."""
         if self.reading:
             return len(self.ready) > 0
         self.reading = True
@@ -92,7 +95,7 @@ cdef class ChangeReader:
             self.reading = False
 
     cdef bint _read_on(self) except -1:
-        """Whether there is more."""
+        """Read the next changes into `items`. Return whether there were any."""
         cdef vel_error error
         cdef vel_status status
         self.collection._check()
@@ -101,7 +104,7 @@ cdef class ChangeReader:
             changes_pass(&self.r)
         with nogil:
             status = changes_read(&self.r, &self.items, &self.count, &error)
-        if self.count:  # what was found before a failure comes first: the reader is past it
+        if self.count:  # deliver these before any error: the reader is already past them
             return True
         if status == VEL_NOT_FOUND:
             raise HistoryLostError(
@@ -113,8 +116,9 @@ cdef class ChangeReader:
         return False
 
     cdef int _decode_all(self) except -1:
-        """Make ready what the filter lets through. What it cannot decide on is raised when it is
-        first."""
+        """Decode the changes that match the filter into `ready`. A filter error is raised only when
+        no earlier change is pending.
+        """
         if self.filter is not None:
             filter_resolve(&self.filter.f)
         try:
@@ -128,8 +132,9 @@ cdef class ChangeReader:
         return 0
 
     cdef int _decode(self) except -1:
-        """Make the next change ready, if the filter lets it through. It is counted off last: an
-        interrupt may come out of any Python code that runs in here."""
+        """Decode the next change into `ready` if it matches the filter. The position advances last,
+        because any Python code called here may be interrupted.
+        """
         cdef change_item *item = <change_item *>(self.items.data + self.at)
         cdef const uint8_t *record = self.items.data + self.at + sizeof(change_item)
         cdef vel_record r
@@ -151,7 +156,7 @@ cdef class ChangeReader:
         return 0
 
     def wait(self, uint64_t sequence, double seconds):
-        """Until something may follow `sequence`, or it was stopped; False: the time is over."""
+        """Block until changes may follow `sequence`, or until `stop`. Return False on timeout."""
         cdef vel_status status
         cdef int64_t ns = <int64_t>(seconds * 1e9)
         self.collection._check()
@@ -164,17 +169,18 @@ cdef class ChangeReader:
         return status != VEL_BUSY
 
     def stop(self):
-        """End a wait, and all to come, and let go of what was read."""
+        """End the current and all future waits, and discard the pending changes."""
         changes_stop(&self.r)
         self.ready.clear()
 
 
 @cython.final
 cdef class HistoryPin:
-    """Keeps every owner of a directory from compacting away the changes after a sequence
-    (log/pins.h). A new pin keeps all history. Any thread."""
+    """Keeps every owner of a directory from compacting away the changes after a sequence number
+    (log/pins.h). A new pin keeps all history. Thread-safe.
+    """
 
-    cdef bytes path             # None: it is closed
+    cdef bytes path             # None once closed
     cdef int pin
     cdef uint64_t generation    # fork_generation when it was opened
 

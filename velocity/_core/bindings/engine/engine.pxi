@@ -1,30 +1,35 @@
 # Engine: a handle of an open database. Included by engine.pyx.
 
-@cython.no_gc  # `wheres` lead nowhere, and must not be emptied before the engine closes
+@cython.no_gc  # `index_filters` forms no cycles, and must not be cleared before the close
 cdef class Engine:
-    """One open database. All methods may be called from any thread.
+    """A handle of an open database. All methods are thread-safe.
 
-    data_dir: None for memory-only. bounded: documents live on disk, memory caches `cache_size`
-    bytes (hybrid, persistent). Every write is in the operating system's hands when it returns (it
-    survives kill -9), and on disk within flush_interval seconds; sync_writes: on disk before it
-    returns. max_memory: bytes, 0 for no limit. deterministic, monotonic_stamps:
-    replication/apply.pxi. Raises DatabaseLockedError, CorruptionError, StorageError,
-    MemoryLimitError, ConfigError.
+    A write has reached the operating system when it returns, so it survives kill -9, and is on disk
+    within flush_interval seconds.
 
-    of: another handle of an open engine, with everything that is its own to close: the engine is
-    closed with the last of its handles. read_only: this handle refuses writes.
+    Args:
+        data_dir: The data directory, or None for memory-only.
+        of: Another handle, whose engine this one shares. Each handle is closed separately, and the
+            engine closes with the last one.
+        read_only: Reject writes through this handle.
+        bounded: Keep documents on disk and cache `cache_size` bytes (hybrid, persistent).
+        max_memory: The memory limit in bytes, or 0 for none.
+        sync_writes: Sync each write before it returns.
+        deterministic, monotonic_stamps: See replication/apply.pxi.
+
+    Raises DatabaseLockedError, CorruptionError, StorageError, MemoryLimitError or ConfigError.
     """
 
     cdef vel_engine *e
-    cdef vel_follower *follower  # of the engine itself, when it was opened to be read; else NULL
-    cdef Engine _local_owner  # of a follower: the last engine that owned its directory here
-    cdef uint32_t _catalog_changes  # made by an owner; a follower has applied that many of those
-    cdef Engine _root       # whose handle it is; None: the engine itself
-    cdef uint32_t _handles  # of the engine, open; critical section
-    cdef uint32_t _limits   # of the handle: SHUT, READ_ONLY, LOCAL_OWNER; atomic
-    cdef public object default  # makes values of ours of others; None: they are refused
-    # By address, the filters of partial indexes, each with its collection's number and its text:
-    # an index keeps no Python object. Who reads one has its filter, too (Index).
+    cdef vel_follower *follower  # only in the root of an engine opened read-only; else NULL
+    cdef Engine _local_owner  # in a follower: the directory's latest owner in this process
+    cdef uint32_t _catalog_changes  # an owner's catalog changes; in a follower, those applied
+    cdef Engine _root       # the root handle; None in the root itself
+    cdef uint32_t _handles  # open handles of the root; guarded by its critical section
+    cdef uint32_t _limits   # HANDLE_CLOSED, READ_ONLY, LOCAL_OWNER; atomic
+    cdef public object default  # converts foreign values; None: they are rejected
+    # The filters of partial indexes, by address: (collection number, filter, filter text). An index
+    # in the core cannot own a Python object. Each Index also keeps its filter alive.
     cdef dict wheres
 
     def __cinit__(self, data_dir=None, *, Engine of=None, bint read_only=False, bint create=True,
@@ -82,7 +87,7 @@ cdef class Engine:
             self._limits |= LOCAL_OWNER
 
     cdef bint _leave(self) noexcept:
-        """Shut the handle; whether the engine is to be closed."""
+        """Mark the handle closed. Return whether the engine must be closed."""
         cdef Engine root = self._root
         if root is None:
             return True
@@ -91,7 +96,7 @@ cdef class Engine:
                 atomic_set_release(&self._limits, HANDLE_CLOSED)
                 root._handles -= 1
                 if not root._handles:
-                    atomic_set_release(&root._limits, HANDLE_CLOSED)  # there will be no other
+                    atomic_set_release(&root._limits, HANDLE_CLOSED)  # prevents new handles
         return root._handles == 0
 
     def __dealloc__(self):
@@ -106,7 +111,7 @@ cdef class Engine:
             engine_free(e)
 
     cdef int _check(self, bint write=False) except -1:
-        """Raise why the handle may not be used, or not to write, if so."""
+        """Raise if the handle is unusable or, with `write`, read-only."""
         cdef uint32_t limits = atomic_get_acquire(&self._limits)
         raise_unusable(self.e)
         if limits & HANDLE_CLOSED:
@@ -121,12 +126,12 @@ cdef class Engine:
 
     @property
     def root(self):
-        """The engine whose handle this is."""
+        """The root handle, which opened the engine."""
         return self if self._root is None else self._root
 
     @property
     def handles(self):
-        """How many handles of it are open, but for itself."""
+        """The number of open handles of the engine, excluding the root."""
         return self._handles if self._root is None else self._root._handles
 
     @property
@@ -147,7 +152,7 @@ cdef class Engine:
 
     @property
     def directory(self):
-        """A path that leads to the data directory that is open, wherever it is by now."""
+        """A path to the open data directory. On Linux it stays valid if the directory is moved."""
         raise_unusable(self.e)
         if sys.platform == "linux":
             return f"/proc/self/fd/{self.e.directory.fd}"
@@ -158,8 +163,10 @@ cdef class Engine:
                         "send its path, and open it there, with share=True in both")
 
     def close(self):
-        """Sync and close, unless there are other handles. Idempotent. Raises StorageError when the
-        last writes could not be made durable."""
+        """Close the handle and, if it is the last, sync and close the engine. Idempotent.
+
+        Raises StorageError if the last writes could not be made durable.
+        """
         cdef vel_error error
         cdef vel_status status
         if not self._leave():
@@ -173,7 +180,7 @@ cdef class Engine:
             raise_status(self.e, status, &error)
 
     def create_collection(self, name, uint8_t level, bytes metadata not None=b""):
-        """Create; False when there is one of that name already (whatever its level)."""
+        """Create a collection. Return False if the name exists, at any consistency level."""
         cdef vel_collection *c
         cdef vel_error error
         cdef vel_status status
@@ -191,7 +198,7 @@ cdef class Engine:
         return status == VEL_OK
 
     def drop_collection(self, name):
-        """Drop with all its documents; False when absent."""
+        """Drop a collection and its documents. Return False if it does not exist."""
         cdef vel_collection *c = NULL
         cdef vel_error error
         cdef vel_status status
@@ -228,7 +235,7 @@ cdef class Engine:
             buffer_free(&names)
 
     def metadata(self, CollectionBase collection not None):
-        """What set_metadata or create_collection was given last; empty: nothing."""
+        """Return the bytes last passed to set_metadata or create_collection."""
         cdef vel_buffer data
         cdef vel_status status
         memset(&data, 0, sizeof(data))
@@ -243,8 +250,7 @@ cdef class Engine:
             buffer_free(&data)
 
     def set_metadata(self, CollectionBase collection not None, bytes metadata not None):
-        """Keep bytes with a collection, which the core never looks into; durable when it
-        returns."""
+        """Durably store bytes with a collection. They are opaque to the core."""
         cdef vel_error error
         cdef vel_status status
         cdef const uint8_t *data = <const uint8_t *><const char *>metadata
@@ -258,20 +264,20 @@ cdef class Engine:
             raise_status(self.e, status, &error)
 
     def apply(self, ops):
-        """Apply a batch, all or nothing. See the stub for the form of an operation."""
+        """Apply a batch atomically. engine.pyi describes the form of an operation."""
         cdef _Batch batch = _Batch.__new__(_Batch, self)
         batch.add_ops(ops)
         return batch.commit()
 
     def apply_sequenced(self, ops):
-        """The same, but it returns the batch's sequence."""
+        """Like `apply`, but return the batch's sequence number."""
         cdef _Batch batch = _Batch.__new__(_Batch, self)
         batch.add_ops(ops)
         batch.run()
         return batch.seq
 
     def flush(self):
-        """Return when everything written so far is on disk."""
+        """Block until all earlier writes are on disk."""
         cdef vel_error error
         cdef vel_status status
         self._check()
@@ -284,7 +290,7 @@ cdef class Engine:
             raise_status(self.e, status, &error)
 
     def compact(self):
-        """Rewrite all segments that hold garbage now; returns bytes given back."""
+        """Rewrite all segments that contain garbage. Return the number of bytes reclaimed."""
         cdef vel_error error
         cdef vel_status status
         cdef uint64_t reclaimed
@@ -296,7 +302,7 @@ cdef class Engine:
         return reclaimed
 
     cdef int _reap(self) except -1:
-        """Remove what has expired, so that counts are right. What cannot be removed stays due."""
+        """Remove expired documents, so that counts are exact. Any that cannot be stay due."""
         cdef vel_error error
         cdef c_bool more = True
         cdef vel_status status = VEL_OK
@@ -336,12 +342,12 @@ cdef class Engine:
         }
 
     def health(self):
-        """Check name -> "ok", perhaps with a remark ("ok: ..."), or what is wrong."""
+        """Return {check name: result}. A result is "ok", "ok: <remark>" or a problem."""
         cdef vel_health h
         self._check()
         with nogil:
             engine_health(self.e, &h)
-        # A torn tail, or a clock that was ahead: news, but nothing is wrong any more.
+        # A torn tail or a clock that was ahead is only a remark: the engine has recovered.
         cut, ahead = text_of(h.recovery), text_of(h.clock)
         return {"log": text_of(h.log) or "ok", "disk": text_of(h.disk) or "ok",
                 "compaction": text_of(h.compaction) or "ok", "expiry": text_of(h.expiry) or "ok",

@@ -1,4 +1,4 @@
-# Statuses of the core as exceptions. Included by engine.pyx.
+# Conversion of the core's statuses to exceptions. Included by engine.pyx.
 
 cdef object text_of(const char *bytes):
     return bytes.decode("utf-8", "replace")
@@ -9,7 +9,7 @@ cdef object where(vel_error *error):
 
 
 cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except -1:
-    """Raise what a negative status means. *error is read only for statuses that fill it."""
+    """Raise the exception for a negative status. Reads *error only for statuses that set it."""
     if status == VEL_E_PYTHON:
         return -1
     if status == VEL_E_NOMEM:
@@ -50,7 +50,7 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
 
 
 cdef str locked_advice():
-    """What to do about a directory that another process has open."""
+    """Return advice for a directory that another process has locked."""
     processes = sys.modules.get("multiprocessing.process")
     if processes is not None and getattr(processes.current_process(), "_inheriting", False):
         return ("multiprocessing runs the main module again in each process that it starts: open "
@@ -65,7 +65,7 @@ cdef extern from "python/pycodec.h":
 
 cdef inline int document_encode(CollectionBase c, object id, object fields,
                                 vel_buffer *out) except -1:
-    """body_encode, whose errors say which document it is. fields: a Document's, too."""
+    """Like body_encode, but errors identify the document. `fields` may be a Document."""
     if type(fields) is Document:
         fields = document_fields(<Document>fields)
     if body_try_encode(fields, c.c.names, out) < 0:
@@ -75,8 +75,7 @@ cdef inline int document_encode(CollectionBase c, object id, object fields,
 
 cdef int encode_foreign(vel_names *names, const char *collection, object default, object id,
                         object fields, vel_buffer *out) except -1:
-    """Encode what was refused, if it is for values that can be made into ours. Requires: an
-    exception is set."""
+    """Convert foreign values and retry a failed encoding. Requires: an exception is set."""
     try:
         reraise()
     except SchemaError as error:
@@ -96,7 +95,7 @@ cdef int raise_unstorable(const char *collection, object id, object error) excep
 
 
 cdef int raise_unusable(vel_engine *e) except -1:
-    """Raise why an engine may not be used, if so."""
+    """Raise if the engine is closed or was inherited through a fork."""
     cdef vel_status status = engine_usable(e)
     if status == VEL_E_CLOSED:
         raise DatabaseClosedError("the database is closed: open it again")

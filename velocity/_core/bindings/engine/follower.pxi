@@ -1,4 +1,5 @@
-# Part of engine.pyx: an engine that only reads follows the owner of its directory (follow.h).
+# Read-only followers, which tail the log of a directory's owner (follow/follow.h). Included by
+# engine.pyx.
 
 cdef extern from "follow/follow.h" nogil:
     ctypedef struct vel_follower:
@@ -36,7 +37,7 @@ cdef extern from "python/gil.h" nogil:
 
 
 cdef int hold_readers(int held) noexcept nogil:
-    """follow_hold: what a program has read it gets with the GIL."""
+    """A follow_hold callback. Excludes readers by taking the GIL, which every read requires."""
     if held < 0:
         gil_block_calls()
         return PyGILState_Ensure()
@@ -93,18 +94,18 @@ cdef void follow_local_owner(Engine root) noexcept:
 
 
 def is_follower(Engine engine not None):
-    """Whether the engine was opened with read_only."""
+    """Return whether the engine was opened with read_only."""
     return (<Engine>engine.root).follower != NULL
 
 
 def catalog_changes(Engine engine not None):
-    """A number that rises when a follower's collections, schemas or indexes change."""
+    """Return a counter that increases when a follower's collections, schemas or indexes change."""
     cdef Engine root = engine.root
     return 0 if root.follower == NULL else follow_catalog_changes(root.follower)
 
 
 def index_names(CollectionBase collection not None):
-    """The names of the indexes that the collection has in this process."""
+    """Return the names of the collection's indexes in this process."""
     cdef vel_buffer names
     cdef vel_status status
     memset(&names, 0, sizeof(names))
@@ -121,20 +122,20 @@ def index_names(CollectionBase collection not None):
 
 
 def index_matches(Index index not None, fields, bint unique, where):
-    """Whether the index was created with these arguments."""
+    """Return whether the index was created with these arguments."""
     condition = None if index.where is None else index.where[2]
     return (index.fields == fields and index.unique == unique and
             condition == (None if where is None else repr(where).encode()))
 
 
 def follower_lag(Engine engine not None):
-    """Seconds since everything was seen here that had been written; 0 where nobody else writes."""
+    """Return the seconds since a follower was last caught up, or 0 for an owner."""
     cdef Engine root = engine.root
     return 0.0 if root.follower == NULL else follow_lag(root.follower) / 1e9
 
 
 def follow_catch_up(Engine engine not None, double timeout):
-    """Return when everything is seen here that was written before. Raises UnavailableError."""
+    """Block until all earlier writes are visible here. Raises UnavailableError on timeout."""
     cdef Engine root = engine.root
     cdef vel_error error
     cdef vel_status status
@@ -153,13 +154,16 @@ def follow_catch_up(Engine engine not None, double timeout):
 
 
 def clear_plan_cache(CollectionBase collection not None):
-    """Have queries planned anew: there are other indexes."""
+    """Invalidate the collection's cached plans after its indexes have changed."""
     follow_replan(collection.c)
 
 
 def directory_owner(Engine engine not None):
-    """The pid of the process that owns the directory, None: there is none, or it is not known; and
-    how an error would name it, "" when it is this process or nobody."""
+    """Return (pid, description) of the process that owns the directory.
+
+    The pid is None if there is no owner or it is unknown. The description is for error messages,
+    and is empty unless the owner is another process.
+    """
     cdef Engine root = engine.root
     cdef vel_engine *e = engine.e
     cdef vel_error error
@@ -176,8 +180,9 @@ def directory_owner(Engine engine not None):
 
 
 def follow_run(Engine engine not None, double seconds):
-    """See what is written as it comes, at most that long. True as soon as catalog_changes has
-    risen."""
+    """Apply the owner's writes as they arrive, for at most `seconds`. Return True as soon as
+    catalog_changes has increased.
+    """
     cdef Engine root = engine.root
     cdef vel_status status
     cdef int64_t ns = <int64_t>(seconds * 1e9)

@@ -11,7 +11,7 @@ from _thread import RLock as _RLock
 
 cdef uint64_t handled_generation = fork_generation
 cdef list fork_handlers = []
-cdef dict fork_locks = {}  # by generation: an inherited lock may be held for ever
+cdef dict fork_locks = {}  # by generation: an inherited lock may never be released
 
 
 def after_fork(handler):
@@ -45,7 +45,7 @@ cdef int run_fork_handlers() except -1:
 
 
 cdef inline bint has_moved(CollectionBase collection) except -1:
-    """Whether a handle was inherited from an owner that shares, so that calls go to `_moved`."""
+    """Return whether the handle was inherited from a sharing owner, so calls go to `_moved`."""
     if not engine_is_inherited(collection.e):
         return False
     return follow_fork(collection)

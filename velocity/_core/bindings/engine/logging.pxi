@@ -1,4 +1,4 @@
-# Part of engine.pyx: what the core reports (report.h) goes to the logger "velocity".
+# Passes the core's log messages (base/report.h) to the logger "velocity". Included by engine.pyx.
 
 import atexit
 import logging
@@ -18,7 +18,7 @@ logger.addHandler(logging.NullHandler())
 
 
 cdef int give_reports() except -1:
-    """Log what this thread has kept, or else what others reported."""
+    """Log the messages that this thread captured, or else those queued by other threads."""
     cdef report *r = reports_take()
     cdef report *next
     cdef list texts = []
@@ -37,7 +37,7 @@ cdef void deliver_reports() noexcept with gil:
 
 
 def _end_reports():
-    """No thread of the core may call the interpreter once that ends."""
+    """Stop delivery: the core's threads must not call into a finalized interpreter."""
     with nogil:
         reports_end(1000000000)
 

@@ -1,4 +1,4 @@
-# Checks of directories, which need not be open. Included by engine.pyx.
+# Creation and verification of directories, without an open engine. Included by engine.pyx.
 
 cdef void collect_problem(void *context, const char *path, uint64_t offset,
                           const char *what) noexcept with gil:
@@ -6,7 +6,7 @@ cdef void collect_problem(void *context, const char *path, uint64_t offset,
 
 
 def make_directory(path):
-    """With its parents, each durable; one that exists is fine."""
+    """Durably create a directory and its parents, unless it exists."""
     cdef vel_error error
     cdef vel_status status
     encoded = directory_bytes(path)
@@ -18,9 +18,11 @@ def make_directory(path):
 
 
 def verify_directory(path):
-    """Read and check everything in a data directory without changing it: (records read, what is
-    wrong, each with its place). open: its database may be; then what looks wrong may be being
-    written."""
+    """Verify a data directory without modifying it. Return (records read, problems).
+
+    Each problem includes its file and offset. If the database is open, a write in progress may be
+    reported as a problem.
+    """
     cdef vel_error error
     cdef vel_status status
     cdef uint64_t records = 0

@@ -1,4 +1,4 @@
-# Calls of a client's collection that take little Python. Included by engine.pyx, after mailbox.pxi.
+# The client's fast path for collection calls. Included by engine.pyx, after mailbox.pxi.
 
 cdef extern from "serve/exchange.h" nogil:
     int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *payload,
@@ -6,7 +6,7 @@ cdef extern from "serve/exchange.h" nogil:
     bint socket_has_input(int fd)
 
 DEF WAIT_MS = 1000
-DEF FIRST_REQUEST = 3  # the ids below have other meanings: docs/wire.md
+DEF FIRST_REQUEST = 3  # lower ids are reserved; see docs/wire.md
 
 
 @cython.final
@@ -26,13 +26,16 @@ cdef class ConnectionState:
 
 
 def has_input(int fd):
-    """Whether bytes have arrived at a socket, or its peer has closed it."""
+    """Return whether a socket has input, or its peer has closed it."""
     return socket_has_input(fd)
 
 
 def exchange(connection not None, FastPathCall call not None):
-    """Send a call over a client's connection, and give what `answer` gives of the answer; or ENDED
-    or WAITING, after the connection's `silence` at most."""
+    """Send a call over a client's connection and return the result of `call.answer`.
+
+    Return ENDED if the server did not receive the call, or WAITING if the caller must read the
+    reply from the connection. Waits for at most `connection.silence`.
+    """
     cdef uint8_t stack[REPLY_STACK_BYTES]
     cdef ConnectionState state = connection.state
     cdef uint32_t id = state.next_request()
@@ -51,7 +54,7 @@ def exchange(connection not None, FastPathCall call not None):
     gil_acquired()
     if come < 0:
         return ENDED
-    # One whole frame, with the head that it must have, but for its size.
+    # Exactly one complete frame, with the expected request id and kind.
     if (come > FRAME_HEAD and load_u32(stack) == come - 4 and load_u32(stack + 4) == id
             and load_u32(stack + 8) == <uint32_t>call.kind):
         return call._finish(stack + FRAME_HEAD, come - FRAME_HEAD)
@@ -61,24 +64,24 @@ def exchange(connection not None, FastPathCall call not None):
 
 
 cdef class FastPathClient:
-    """Makes the calls of one collection that a server's core answers.
+    """Makes a collection's calls that the server handles on its fast path.
 
-    A subclass has `call`, which makes them with any connection, and `finish`, for an answer that
-    comes over the connection. It also sets `known`: the instance of the server that was asked last,
-    and its RemoteNames.
+    A subclass provides `call`, the general path for any connection, and `finish`, which reads a
+    pending reply from the connection. It also sets `server_names` to the instance id of the server
+    last used and its RemoteNames.
     """
 
     cdef public object backend
     cdef public tuple known
 
     def ask(self, str verb not None, tuple args not None, dict kwargs not None):
-        """What the collection's method of this name gives."""
+        """Call the collection method named `verb` and return its result."""
         cdef tuple known = self.known
         cdef object result = AGAIN
         cdef Mailbox box
         handle_fork()
         pool = self.backend.pool
-        # An iterator can be read once, and `call` may have to read it again.
+        # An iterator can be consumed only once, and `call` may need it again.
         if known is None or not args or type(args[0]) not in (str, list) or pool.closed:
             return self.call(verb, args, kwargs)
         try:
@@ -98,7 +101,7 @@ cdef class FastPathClient:
         return self.call(verb, args, kwargs) if result is AGAIN or result is ENDED else result
 
     cdef object _make(self, object connection, Mailbox box, FastPathCall call):
-        """The result; or AGAIN or ENDED: the call had no effect."""
+        """Return the call's result, or AGAIN or ENDED if it had no effect."""
         cdef object result = AGAIN
         cdef ConnectionState state = connection.state
         if call.kind == FRAME_APPLY:

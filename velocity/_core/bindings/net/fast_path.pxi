@@ -1,8 +1,7 @@
-# The client's side of reads and writes that a server's core answers (serve/fast_path.h). Included
-# by engine.pyx.
+# The client side of fast-path reads and writes (serve/fast_path.h). Included by engine.pyx.
 #
-# Documents that come from a server are decoded by names of the client's own, whose first ones are
-# the server's. A FastPathCall is a request with what it takes to make its result of the answer.
+# The client decodes documents with its own name dictionary, whose first entries are the server's. A
+# FastPathCall holds a request and the state needed to convert the reply into a result.
 
 cdef extern from "serve/frame.h" nogil:
     enum: FRAME_HEAD, FRAME_PAYLOAD_MAX, FRAME_READ, FRAME_APPLY
@@ -37,9 +36,9 @@ cdef extern from "python/pydict.h":
 cdef extern from "Python.h":
     bytes PyBytes_FromStringAndSize(const char *bytes, Py_ssize_t size)
 
-AGAIN = object()  # what FastPathCall.answer gives when the call has to be sent once more
-ENDED = object()  # what an exchange gives when the server has not looked at it,
-WAITING = object()  # or when the answer is still to come
+AGAIN = object()  # returned by FastPathCall.answer if the call must be resent
+ENDED = object()  # returned by an exchange if the server did not execute the call
+WAITING = object()  # returned by an exchange if the reply is pending
 DEF REPLY_STACK_BYTES = 32768
 
 DEF VERB_GET = 0
@@ -54,7 +53,7 @@ DEF VERB_SWAP = 6
 @cython.final
 @cython.no_gc
 cdef class _SharedNames:
-    """Names of fields. The first ones have the numbers that the server gave them."""
+    """A name dictionary whose first `shared` entries have the server's numbers."""
 
     cdef vel_names *names
     cdef uint32_t shared
@@ -68,14 +67,14 @@ cdef class _SharedNames:
         names_free(self.names)
 
     cdef bint learn(self, const uint8_t *names, uint32_t size) noexcept:
-        """Add the server's names. False: it gave their numbers to others than those here."""
+        """Add the server's names. Return False if their numbers are taken by other names."""
         if names_read(self.names, names, size):
             return False
         self.shared = max(self.shared, load_u32(names) - 1 + load_u32(names + 4))
         return True
 
     cdef _SharedNames copy(self):
-        """The shared ones alone."""
+        """Return a copy with only the shared names."""
         cdef _SharedNames other = _SharedNames.__new__(_SharedNames)
         cdef vel_buffer names
         memset(&names, 0, sizeof(names))
@@ -90,10 +89,10 @@ cdef class _SharedNames:
 
 @cython.final
 cdef class RemoteNames:
-    """What a client knows of a collection of one running server: its number and its field names.
+    """A client's view of a collection on one server instance: its number and field names.
 
-    The methods begin calls. Their arguments, results and errors are those of a collection's methods
-    of the same names. Any thread may use it.
+    Each method builds a FastPathCall with the arguments, result and errors of the collection method
+    of the same name. Thread-safe.
     """
 
     cdef readonly str name
@@ -127,7 +126,7 @@ cdef class RemoteNames:
         return fast_path_call(self, VERB_WRITE, WRITE_PUT, require, id, fields, ttl)
 
     def update(self, id, fields, ttl=None):
-        """Merge fields; update operators are for the server's Python."""
+        """Merge fields. Update operators are not supported on the fast path."""
         return fast_path_call(self, VERB_WRITE, WRITE_MERGE, REQUIRE_PRESENT, id, fields, ttl)
 
     def delete(self, id):
@@ -171,8 +170,9 @@ cdef class RemoteNames:
         return 0
 
     cdef _SharedNames _learn(self, _SharedNames used, uint32_t confirmed, const fast_path_reply *a):
-        """The names by which to read an answer. `used` are those of its request, of which the
-        server has `confirmed` as they are."""
+        """Return the name dictionary for decoding a reply. `used` is that of the request, and the
+        server has accepted its first `confirmed` entries.
+        """
         cdef _SharedNames names
         used.shared = max(used.shared, confirmed)
         if not a.names_size:
@@ -211,17 +211,17 @@ cdef FastPathCall fast_path_begin(FastPathCall call, RemoteNames of, int verb, i
 
 @cython.final
 cdef class FastPathCall:
-    """One call: what to send, and what the answer means."""
+    """One call: encodes the request and decodes the reply."""
 
-    cdef readonly int kind       # of the frame
+    cdef readonly int kind       # frame kind
     cdef readonly bytes payload
     cdef RemoteNames _of
-    cdef _SharedNames _names     # by which the payload was encoded
-    cdef uint32_t _confirmed     # of them the server has these, once it answers
+    cdef _SharedNames _names     # the dictionary that encoded the payload
+    cdef uint32_t _confirmed     # entries that the server has once it replies
     cdef uint8_t _verb, _write_kind, _require
     cdef bint _replace
     cdef int64_t _ttl
-    cdef object _id, _fields, _expected, _version  # _id: or a list of ids or pairs
+    cdef object _id, _fields, _expected, _version  # _id may be a list of ids or pairs
 
     cdef int _encode(self) except -1:
         cdef uint8_t stack[BODY_STACK_BYTES * 2]
@@ -315,8 +315,9 @@ cdef class FastPathCall:
         return 0
 
     def answer(self, const uint8_t[::1] payload not None):
-        """The call's result, of the answer's payload. AGAIN: it had no effect, and `payload` is a
-        new one to be sent."""
+        """Decode a reply into the call's result. Return AGAIN if the call had no effect and must be
+        resent with the updated `self.payload`.
+        """
         if not payload.shape[0]:
             raise_unreadable()
         return self._finish(&payload[0], payload.shape[0])

@@ -1,4 +1,4 @@
-# The client's side of a mailbox (serve/mailbox.h). Included by engine.pyx, after fast_path.pxi.
+# The client side of a mailbox (serve/mailbox.h). Included by engine.pyx, after fast_path.pxi.
 
 cdef extern from "serve/mailbox.h" nogil:
     ctypedef struct vel_spin:
@@ -18,22 +18,24 @@ cdef extern from "serve/mailbox.h" nogil:
                   const void *payload, uint32_t size)
     mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin)
 
-MAILBOX_PAYLOAD_MAX = MAIL_REQUEST_MAX  # bytes of a payload
+MAILBOX_PAYLOAD_MAX = MAIL_REQUEST_MAX  # bytes
 
 
 @cython.final
 @cython.no_gc
 cdef class Mailbox:
     """Memory that a client shares with its server, for one call at a time (serve/mailbox.h).
-    memory: its descriptor. fd: the connection. silence: seconds without an answer after which
-    still_there is called, again and again."""
+
+    `memory` is its file descriptor and `fd` that of the connection. `check_alive` is called after
+    every `silence` seconds without a reply.
+    """
 
     cdef vel_mailbox *box
     cdef int fd
     cdef int64_t silence
     cdef vel_spin spin
-    cdef readonly uint32_t count  # of the requests so far
-    cdef public bint waits        # an answer is still to come
+    cdef readonly uint32_t count  # number of requests sent
+    cdef public bint waits        # a reply is outstanding
 
     def __cinit__(self, int memory, int fd, double silence):
         self.box = mailbox_map(memory)
@@ -47,7 +49,7 @@ cdef class Mailbox:
 
     cdef mail_reply _wait(self, uint32_t request, int kind, bytes payload,
                           object still_there) except *:
-        """Leave a request, and wait for what comes of it."""
+        """Post a request and wait for its outcome."""
         cdef const uint8_t *data = <const uint8_t *><const char *>payload
         cdef size_t size = len(payload)
         cdef mail_reply come = REPLY_SIGNAL
@@ -79,8 +81,11 @@ cdef class Mailbox:
         return come
 
     cpdef ask(self, uint32_t request, FastPathCall call, object still_there):
-        """What `answer` gives of the answer to a call; ENDED; or WAITING: it comes over the
-        connection, or the server has ended while it was at it."""
+        """Send a call and return the result of `call.answer`.
+
+        Return ENDED if it was not executed, or WAITING if the reply comes over the connection or
+        the server exited while executing it.
+        """
         cdef uint8_t buffer[REPLY_STACK_BYTES]
         cdef size_t size
         cdef mail_reply come = self._wait(request, call.kind, call.payload, still_there)
@@ -89,11 +94,11 @@ cdef class Mailbox:
         size = self.box.reply_head.size
         if size > REPLY_STACK_BYTES:
             return call.answer(PyBytes_FromStringAndSize(<const char *>self.box.reply, size))
-        memcpy(buffer, self.box.reply, size)  # the server could change it while it is read
+        memcpy(buffer, self.box.reply, size)  # the server could modify it during decoding
         return call._finish(buffer, size)
 
     def exchange(self, uint32_t request, uint8_t kind, bytes payload not None):
-        """The payload of the answer to any request, or as `ask`."""
+        """Send any request and return the reply's payload, or ENDED or WAITING as in `ask`."""
         cdef mail_reply come = self._wait(request, kind, payload, int)
         if come != REPLY_READY:
             return ENDED if come == REPLY_NOT_EXECUTED else WAITING

@@ -1,6 +1,8 @@
-# Part of codec.pyx: messages between processes. A message is a body (value.h) that may be larger
-# and a little deeper than a document, with every name written out. A value that documents do not
-# have is a marker: an object of one field, whose name is MARK, and what stands for the value in it.
+# Messages between processes. Included by codec.pyx.
+#
+# A message is a body (value/value.h) with inline names, and may be larger and slightly deeper than
+# a document. A value that documents cannot hold is encoded as a marker: an object with the single
+# field MARK, which contains a substitute for the value.
 
 cimport cython
 from cpython.datetime cimport datetime
@@ -16,19 +18,21 @@ cdef extern from "Python.h":
 cdef extern from "value/value.h":
     bint ascii_valid(const uint8_t *s, size_t size)
 
-DEF MESSAGE_DEPTH_MAX = 160  # documents have 128 levels, and something is around them
+DEF MESSAGE_DEPTH_MAX = 160  # a document's 128 levels, plus the envelope
 DEF RECENT_NAMES = 1024
 DEF RECENT_NAME_MAX = 64  # bytes
 
 cdef str MARK = "\x01"
 cdef vel_names *no_names = names_new()
-cdef list recent_names = [""] * RECENT_NAMES  # by their hashes
+cdef list recent_names = [""] * RECENT_NAMES  # indexed by hash
 
 
 def message_encode(fields not None, mark not None, size_t most, bint tuples=True):
-    """The bytes of a dict. mark: gives for a value that no document has what is to stand for it, or
-    its bytes. tuples False: they are written as lists. Raises: SchemaError when it takes more than
-    `most` bytes, however many these are."""
+    """Encode a dict. Raises SchemaError if the result would exceed `size_max` bytes.
+
+    For a value that documents cannot hold, `mark` returns a substitute or its encoded bytes. If
+    `tuples` is false, tuples are encoded as lists.
+    """
     cdef writer w = writer(vel_buffer(NULL, 0, 0), most, False, tuples, False)
     try:
         put_fields(&w, fields, mark, 0)
@@ -39,21 +43,23 @@ def message_encode(fields not None, mark not None, size_t most, bint tuples=True
 
 @cython.final
 cdef class CallEncoder:
-    """Encodes the calls of a method, which differ in their arguments alone. fields: the others of
-    the messages. check: is given each message in which something stands for a value. mark, most: as
-    for message_encode."""
+    """Encodes calls of one method, which differ only in their arguments.
+
+    `fields` are the constant fields of the message. `check` is called with each message that
+    contains a marker. `mark` and `size_max` are as for message_encode.
+    """
 
     cdef bytes head
     cdef size_t count, most
     cdef object mark, check
 
     def __init__(self, dict fields not None, mark not None, check not None, size_t most):
-        assert len(fields) < 100  # their count has one byte
+        assert len(fields) < 100  # the field count must fit one byte
         self.head, self.count = message_encode(fields, mark, most)[1:], <size_t>len(fields)
         self.mark, self.check, self.most = mark, check, most
 
     def encode(self, tuple args not None, dict kwargs not None):
-        """With the field "kwargs", unless there are none, and then "args"."""
+        """Encode a call: the constant fields, "kwargs" unless it is empty, then "args"."""
         cdef writer w = writer(vel_buffer(NULL, 0, 0), self.most, False, True, False)
         try:
             put_count(&w, self.count + (2 if kwargs else 1))
@@ -72,9 +78,11 @@ cdef class CallEncoder:
 
 
 def message_decode(bytes message not None, unmark not None, int raw_level=-1):
-    """The dict of a message. unmark: gives the value for what stands for it. raw_level: a list that
-    lies in so many lists and objects of a field is given as its bytes. Raises: ValueError when it
-    is malformed."""
+    """Decode a message into a dict. Raises ValueError if it is malformed.
+
+    `unmark` converts a marker's substitute back to a value. A list nested `raw_level` containers
+    deep in a field is returned undecoded, as bytes.
+    """
     cdef const uint8_t *begin = message
     cdef reader r = reader(<PyObject *>unmark, raw_level)
     if not message:
@@ -83,7 +91,7 @@ def message_decode(bytes message not None, unmark not None, int raw_level=-1):
 
 
 def sized_join(bytes head not None, parts not None):
-    """The head, and then each of some bytes behind its size, which takes four."""
+    """Return `head` followed by each part, prefixed with its four-byte size."""
     cdef writer w = writer(vel_buffer(NULL, 0, 0), <size_t>-1, False, False, False)
     cdef uint32_t size
     cdef bytes part
@@ -99,7 +107,7 @@ def sized_join(bytes head not None, parts not None):
 
 
 def sized_split(bytes data not None, size_t at):
-    """The parts again, which begin at an offset; None: they are not whole."""
+    """Split the output of sized_join, starting at offset `at`. Return None if it is truncated."""
     cdef const char *bytes = data
     cdef size_t end = <size_t>len(data)
     cdef uint32_t size
@@ -120,9 +128,9 @@ cdef struct reader:
 cdef struct writer:
     vel_buffer out
     size_t most
-    bint cut  # it is nested too deep, perhaps without end: only what is begun is written
-    bint tuples  # are marked as such
-    bint marked  # something stands for a value
+    bint cut  # too deep, possibly cyclic: no further container is entered
+    bint tuples  # encode tuples as markers
+    bint marked  # the message contains a marker
 
 
 cdef inline int put_bytes(writer *w, const void *bytes, size_t size) except -1:
@@ -183,7 +191,7 @@ cdef int put_container(writer *w, value, mark, int depth) except -1:
 
 
 cdef bint is_plain(dict value):
-    """Whether it is written as it is: all names are text, and it does not look like a marker."""
+    """Return whether a dict needs no marker: its keys are valid strings, and it is not like one."""
     if len(value) == 1 and MARK in value:
         return False
     for name in value:
@@ -205,7 +213,7 @@ cdef int put_value(writer *w, value, mark, int depth) except -1:
             or value is None or kind is datetime):
         try:
             return value_encode(value, no_names, &w.out)
-        except SchemaError:  # such as an int of more than 64 bits: for the other side to refuse
+        except SchemaError:  # such as an int over 64 bits: the peer rejects it
             pass
     elif not w.tuples and isinstance(value, tuple):
         return put_container(w, value, mark, depth)
@@ -216,12 +224,12 @@ cdef int put_value(writer *w, value, mark, int depth) except -1:
 
 
 cdef object get_name(const char *text, size_t size):
-    """Messages have the same few names again and again: these are made and hashed once."""
+    """Decode a field name through a cache, so that recurring names are built and hashed once."""
     cdef Py_ssize_t known_size
     if size > RECENT_NAME_MAX:
         return text[:size].decode()
     cdef Py_ssize_t place = <Py_ssize_t>(xxh3_64(text, size, 0) % RECENT_NAMES)
-    name = PySequence_GetItem(recent_names, place)  # safe without a GIL, too
+    name = PySequence_GetItem(recent_names, place)  # safe on free-threaded builds
     cdef const char *known = PyUnicode_AsUTF8AndSize(name, &known_size)
     if <size_t>known_size != size or memcmp(known, text, size):
         name = text[:size].decode()
@@ -250,7 +258,9 @@ cdef dict get_fields(const uint8_t *p, const uint8_t *end, const reader *r, int 
 
 
 cdef object get_scalar(const uint8_t *p, const uint8_t *next):
-    """value_decode believes a tag that says ASCII. A str marked so wrongly breaks Python."""
+    """Decode a scalar. value_decode trusts an ASCII tag, and a str wrongly marked as ASCII corrupts
+    the interpreter, so verify it.
+    """
     value = value_decode(p, next, no_names)
     if (type(value) is str and PyUnicode_IS_ASCII(value)
             and not ascii_valid(PyUnicode_1BYTE_DATA(value), len(<str>value))):

@@ -1,14 +1,14 @@
-# Documents on their way to another process: their records, and the names of their collection.
-# Included by engine.pyx.
+# Serialization of documents for another process, as records and a name dictionary. Included by
+# engine.pyx.
 
 cdef extern from "value/record.h" nogil:
     vel_status record_append(vel_buffer *to, const uint8_t *record)
 
-DEF PACKED_NAMES_MAX = 1000  # a collection with more sends its documents one by one
+DEF PACKED_NAMES_MAX = 1000  # with more names, documents are encoded individually
 
 
 def pack_documents(list documents not None):
-    """Names and records of documents that were read in one collection; None: they are others."""
+    """Return (names, records), or None unless all are unmodified documents of one collection."""
     cdef vel_names *names = NULL
     cdef vel_buffer records, defined
     cdef Document document
@@ -20,7 +20,7 @@ def pack_documents(list documents not None):
                 return None
             document = <Document>each
             if document._record == NULL or document._fields != NULL:
-                return None  # made by a program, or perhaps changed by one
+                return None  # built by the program, or possibly modified
             if names != NULL and document._names != names:
                 return None
             names = document._names
@@ -38,7 +38,7 @@ def pack_documents(list documents not None):
 
 
 def unpack_documents(bytes names not None, bytes records not None):
-    """The documents again. Raises ValueError for what pack_documents does not give."""
+    """Invert pack_documents. Raises ValueError if the input is malformed."""
     cdef _SharedNames shared = _SharedNames.__new__(_SharedNames)
     cdef const uint8_t *defined = names
     cdef const uint8_t *at = records

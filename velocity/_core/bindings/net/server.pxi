@@ -1,4 +1,4 @@
-# Serving a database: what Python sees of the server (serve/server.h). Included by engine.pyx.
+# The Python interface of the server (serve/server.h). Included by engine.pyx.
 
 cdef extern from "serve/handler.h" nogil:
     ctypedef struct vel_handler:
@@ -60,8 +60,9 @@ MARK_SLOTS = CONNECTIONS_MAX
 
 
 def read_mark(bytes data not None):
-    """(turn, request, sequence, whether it changed the catalog) of a mark
-    (write/request_mark.h)."""
+    """Decode a request mark (write/request_mark.h) into (generation, request, sequence number,
+    whether it changed the catalog).
+    """
     cdef vel_mark mark
     if <size_t>len(data) != sizeof(mark):
         raise ValueError(f"a mark must have {MARK_SIZE} bytes, got {len(data)}")
@@ -72,7 +73,7 @@ def read_mark(bytes data not None):
 @cython.final
 @cython.no_gc
 cdef class FastPathHandler:
-    """Answers hot calls, the frames READ and APPLY, for an open database. Any thread may ask."""
+    """Handles the fast-path frames READ and APPLY for an open database. Thread-safe."""
 
     cdef Engine engine
     cdef vel_handler a
@@ -87,8 +88,9 @@ cdef class FastPathHandler:
             handler_close(&self.a)
 
     def answer(self, int kind, const uint8_t[::1] payload not None):
-        """The payload of the answer. Raises what the collection's own method would; ValueError for
-        a payload that is none."""
+        """Handle a request and return the reply's payload. Raises the same errors as the
+        collection's method, or ValueError for a malformed request.
+        """
         cdef handler_result notes
         cdef vel_error error
         cdef vel_buffer out
@@ -122,11 +124,11 @@ cdef class FastPathHandler:
 @cython.final
 @cython.no_gc
 cdef class Request:
-    """A request that Python answers. One that is dropped before `begin` gets no answer."""
+    """A request for Python to handle. If it is freed before `begin`, no reply is sent."""
 
     cdef SocketServer _server
     cdef vel_job *job
-    cdef readonly int kind         # of the frame; 0: the connection has ended
+    cdef readonly int kind         # frame kind; 0: the connection has closed
     cdef readonly uint32_t request
     cdef readonly uint64_t connection
     cdef bint _begun
@@ -145,12 +147,12 @@ cdef class Request:
                                          self.job.payload.size)
 
     def begin(self):
-        """Work on it in this thread from here on."""
+        """Mark the request as being executed by this thread."""
         self._begun = True
         server_work_on(self._server.s, self.job)
 
     def answer(self, int kind, const uint8_t[::1] payload not None):
-        """Send the answer, once."""
+        """Send the reply. May be called only once."""
         cdef vel_job *job = self.job
         cdef const uint8_t *data = &payload[0] if payload.shape[0] else NULL
         cdef size_t size = payload.shape[0]
@@ -164,15 +166,18 @@ cdef class Request:
 @cython.final
 @cython.no_gc
 cdef class SocketServer:
-    """Serves on sockets that listen, given as descriptors, which it owns from then on. refusals:
-    payloads of ERROR for when it stops, for what is no request, and for when there is no room.
-    stall_timeout: seconds that a client may stand still in the middle of something. marks: where it
-    notes what it has begun and written for each connection (write/request_mark.h)."""
+    """Serves on listening sockets, and takes ownership of their descriptors.
+
+    Args:
+        refusals: The ERROR payloads for shutdown, an invalid request and lack of capacity.
+        stall_timeout: Seconds for which a client may stall in the middle of a transfer.
+        marks: Memory for the request mark of each connection (write/request_mark.h).
+    """
 
     cdef FastPathHandler _answers
     cdef vel_server *s
     cdef bint _joined
-    cdef uint8_t[::1] _marks  # which keeps them there
+    cdef uint8_t[::1] _marks  # keeps the memory alive
 
     def __cinit__(self, FastPathHandler handler not None, list sockets not None,
                   tuple refusals not None, double stall_timeout=60.0, uint8_t[::1] marks=None):
@@ -210,13 +215,14 @@ cdef class SocketServer:
             server_free(self.s)
 
     def register_thread(self):
-        """Call it first in a thread that calls `take` (python/pyfork.h)."""
+        """Register the current thread before its first `take` (python/pyfork.h)."""
         with nogil:
             pyfork_busy()
 
     def take(self, bint control=False, double timeout=-1.0):
-        """The next Request, of those that are short (control) or of the others. None: the time is
-        over, or the server has stopped. Waits without the GIL."""
+        """Wait, without the GIL, for the next Request of the call queue or the `control` queue of
+        short requests. Return None on timeout, or if the server has stopped.
+        """
         cdef vel_job *job
         cdef Request request
         cdef server_queue queue = SERVER_CONTROL if control else SERVER_CALLS
@@ -246,17 +252,17 @@ cdef class SocketServer:
         return server_has_stopped(self.s)
 
     def counts(self):
-        """(connections, requests so far, connections refused so far)"""
+        """Return (open connections, total requests, total refused connections)."""
         cdef server_counts counts
         server_count(self.s, &counts)
         return counts.connections, counts.requests, counts.refused
 
     def stop(self):
-        """Take no more connections, and discard requests that have not begun. Returns at once."""
+        """Stop accepting connections and discard requests that have not begun. Does not block."""
         server_stop(self.s)
 
     def join(self):
-        """Wait until it has stopped."""
+        """Wait until the server has stopped."""
         if not self._joined:
             self._joined = True
             with nogil:
@@ -264,5 +270,5 @@ cdef class SocketServer:
 
 
 def recovered_sequence(Engine engine not None):
-    """The last one that was in the log when the database was opened."""
+    """Return the last sequence number that was in the log when the database was opened."""
     return engine_recovered(engine.e)

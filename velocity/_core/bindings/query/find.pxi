@@ -1,21 +1,22 @@
-# find, find_one and find_one_and_update, with the plans of simple ones kept by their shape.
-# Included by engine.pyx.
+# find, find_one, count and find_one_and_update, with fast paths for queries that have a cached
+# plan. Included by engine.pyx.
 
 
 cdef class QueryBase(QueryExecutor):
-    """Collection, with what py/queries.py is built on."""
-    cdef dict _shapes           # hash of shapes -> a tuple of _Shape
-    # Of None: (version of the indexes, what plans may use).
+    """Adds the query entry points on which py/embedded/queries.py builds."""
+    cdef dict _shapes           # shape hash -> tuple of _Shape
+    # One entry, under the key None: (index version, the indexes that plans may use).
     cdef readonly dict _usable
 
     def __cinit__(self, engine, name):
-        # Never set again: without a GIL, others may be reading them.
+        # Never reassigned: on free-threaded builds, other threads may be reading them.
         self._shapes, self._usable = {}, {}
 
     def _shape(self, filter, sort, all=False):
-        """The shape of a query, for _cache_plan; None: not simple enough for a plan to be kept.
-        all:
-        there is no limit."""
+        """Return the query's shape for _cache_plan, or None if its plan cannot be cached.
+
+        `all` means that the query has no limit.
+        """
         cdef query_shape read
         cdef _Shape shape = None
         try:
@@ -27,16 +28,18 @@ cdef class QueryBase(QueryExecutor):
         return shape
 
     def _cache_plan(self, _Shape kept, plan, uint64_t version, uint64_t examined, wanted):
-        """Answer queries of this shape by this plan (py/kept_plan.py) from now on. version: of the
-        indexes when it was made. examined: entries it looked at; wanted: documents for which it
-        did, None: all. When it has to look at many times as many, it is not used."""
+        """Cache `plan`, a CachedPlan, for queries of this shape.
+
+        `version` is the index version at planning time. The plan examined `examined` entries for
+        `limit` documents (None: all). It is abandoned by a query that examines many times more.
+        """
         kept.keep(plan, version, examined, wanted)
         others = [other for other in self._shapes.get(kept.hash, ())
                   if not kept.replaces(<_Shape>other)]
         self._shapes[kept.hash] = (kept, *others)[:SHAPES_ALIKE]
 
     def _check_usable(self):
-        """Raise when the database is closed or the collection gone."""
+        """Raise if the database is closed or the collection was dropped."""
         self._check()
 
     @property
@@ -45,13 +48,16 @@ cdef class QueryBase(QueryExecutor):
         return bool(engine_is_cache(self.e))
 
     def _index_version(self):
-        """Changes whenever an index is created or dropped."""
+        """Return a counter that changes whenever an index is created or dropped."""
         return collection_metadata_changes(self.c)
 
     @cython.final
     cdef _Shape _cached_plan(self, object filter, object sort, uint64_t limit, bound_query *a):
-        """A cached plan that suits the query, if its indexes are still the same. limit: UINT64_MAX
-        for none. A replicated log is applied without them: they differ between nodes."""
+        """Return a cached plan that suits the query and whose indexes are unchanged, or None.
+
+        `limit` is UINT64_MAX for no limit. Cached plans differ between nodes, so they are not used
+        while a replicated log is applied.
+        """
         cdef _Shape kept
         if not self._shapes or (self.e.options.deterministic and clock_is_fixed()):
             return None
@@ -71,7 +77,7 @@ cdef class QueryBase(QueryExecutor):
 
     @cython.final
     cdef inline bint _is_current(self, _Shape kept) except -1:
-        """Whether the indexes are those of the plan, and as they were."""
+        """Return whether the indexes are unchanged since the plan was made."""
         if kept.version != collection_metadata_changes(self.c):
             self._shapes.clear()
             return False
@@ -79,8 +85,9 @@ cdef class QueryBase(QueryExecutor):
 
     @cython.final
     cdef inline bint _find_cached(self, object filter, object sort, bound_query *a) except -1:
-        """Put the first document of a query into a.q.records; False: no plan is kept for it that
-        gives it first."""
+        """Put the query's first document into a.q.records. Return False unless a cached plan yields
+        the documents in the requested order.
+        """
         cdef _Shape kept = self._cached_plan(filter, sort, 1, a)
         if kept is None or not kept.is_plain():
             return False
@@ -91,10 +98,10 @@ cdef class QueryBase(QueryExecutor):
                 self._walk(&a.q, NULL)
             return True
         except (IndexGone, SchemaError):
-            return False  # the general way says what is wrong
+            return False  # the general path reports the error
 
     cdef list _find_cached_list(self, object filter, object sort, uint64_t limit, uint64_t skip):
-        """The documents of a query, after those to skip; None: no plan is kept for it."""
+        """Return the query's documents after `skip`, or None if it has no cached plan."""
         cdef bound_query a
         cdef _Shape kept
         cdef bint exact
@@ -115,7 +122,7 @@ cdef class QueryBase(QueryExecutor):
                 return self._run_query(&a.q, None, (), 0, skip, limit)
             return self._run_query(&a.q, rest, kept.order, range_entries(&a, &exact), skip, limit)
         except (IndexGone, SchemaError):
-            return None  # the general way says what is wrong
+            return None  # the general path reports the error
         finally:
             bound_query_close(&a)
 
@@ -132,8 +139,9 @@ cdef class QueryBase(QueryExecutor):
         return known if known is not None else monitored_query(self, "count", self._count, filter)
 
     def _count_cached(self, filter, bint monitored=False):
-        """How many documents match, by a kept plan; None: there is none, or calls are counted and
-        this one is not yet."""
+        """Count the matches with a cached plan. Return None if there is none, or if calls are
+        counted and this one is not `monitored`.
+        """
         cdef bound_query a
         cdef _Shape kept
         cdef uint64_t entries
@@ -154,12 +162,13 @@ cdef class QueryBase(QueryExecutor):
             entries = range_entries(&a, &exact)
             if kept.rest:
                 return self._count_query(&a.q, rest, entries)
-            # The ranges say all, unless some documents have expired, or lists have come since.
+            # The ranges cover the filter, unless documents have expired or an index has become
+            # multikey.
             if not exact or self._is_due() or not kept.is_current(self.c):
                 return None
             return entries
         except (IndexGone, SchemaError):
-            return None  # the general way says what is wrong
+            return None  # the general path reports the error
         finally:
             bound_query_close(&a)
 
@@ -211,7 +220,7 @@ cdef class QueryBase(QueryExecutor):
                           object fields):
         cdef list documents = None
         cdef bint more
-        # Also of a page further on: it must come in the order of those before.
+        # Later pages take this path too: they must continue the order of the earlier ones.
         if (fields is None and type(offset) is int and 0 <= offset < OFFSET_MAX
                 and (limit is None or type(limit) is int and 0 < limit < ATTACHED_MAX)):
             documents = self._find_cached_list(filter, sort,
@@ -258,8 +267,9 @@ cdef class QueryBase(QueryExecutor):
 
     def _claim_nowait(self, filter, update, sort=None, upsert=False, return_new=True, *,
                       fields=None, ttl=None, array_filters=None, consistency=None):
-        """find_one_and_update, if that is short: an index has a document among its first entries.
-        None: nothing was done."""
+        """Run find_one_and_update if a cached plan finds a match among its first index entries.
+        Otherwise change nothing and return None.
+        """
         if consistency is not None:
             self._check_level(consistency, True)
         changes = None if ttl is not None or array_filters is not None else simple_changes(update)
@@ -270,8 +280,10 @@ cdef class QueryBase(QueryExecutor):
     @cython.final
     cdef object _claim_cached(self, object filter, dict changes, object sort, bint return_new,
                               uint64_t entry_limit):
-        """The step under one lock, for a shape whose plan is kept; None: not that way. patience:
-        entries that it may look at, if the plan allows more."""
+        """Claim a document under the commit lock with a cached plan, or return None to fall back.
+
+        `entry_limit` further limits the number of entries that the plan may examine.
+        """
         cdef _Shape kept
         cdef bound_query a
         cdef vel_buffer body
@@ -289,7 +301,7 @@ cdef class QueryBase(QueryExecutor):
             body_encode(changes, self.c.names, &body)
             return self._claim_first(&a.q, &body, clock_wall_ns(), return_new, None)
         except (IndexGone, SchemaError):
-            return None  # the general way says what is wrong
+            return None  # the general path reports the error
         finally:
             bound_query_close(&a)
             buffer_free(&body)
@@ -297,8 +309,11 @@ cdef class QueryBase(QueryExecutor):
     @cython.final
     cdef object _claim_first(self, vel_query *q, const vel_buffer *changes, int64_t now,
                              bint return_new, bytes only):
-        """Merge a body into the first document that a query finds, under one lock; None: not that
-        way, or it has not the fields of `only`, a body, too. The caller closes the query."""
+        """Merge `changes` into the query's first document, under the commit lock.
+
+        Return None if there is no such document, or it does not match the encoded fields `only`.
+        The caller closes the query.
+        """
         cdef vel_write w
         cdef vel_outcome outcome
         cdef vel_error error
@@ -332,7 +347,7 @@ cdef class QueryBase(QueryExecutor):
                     return document_new(self._hold(), self.c.names, outcome.current.data)
                 return document_new(self._hold(), self.c.names, q.records.data)
             if status == VEL_NOT_FOUND or status == VEL_MISMATCH:
-                return None  # the general way looks again
+                return None  # the general path retries
             if status == VEL_E_SCHEMA:
                 raise_unfit(&w, &error)
             self._raise_query(status, &error)
@@ -340,8 +355,10 @@ cdef class QueryBase(QueryExecutor):
             buffer_free(&outcome.current)
 
     def _rewrite(self, Document document, fields, ttl=None, bint merge=False):
-        """Replace a document's fields if it is still this one; the new document, else None. ttl:
-        as for `update`. merge: the other fields stay."""
+        """Replace a document's fields if it is unchanged. Return the new document, or None.
+
+        `ttl` is as for `update`. With `merge`, the other fields are kept.
+        """
         cdef vel_write w
         cdef vel_outcome outcome
         cdef vel_error error

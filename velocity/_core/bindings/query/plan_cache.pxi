@@ -1,28 +1,28 @@
-# Plans that are kept by the shape of their query. Included by engine.pyx.
+# The plan cache, keyed by query shape. Included by engine.pyx.
 #
-# A shape is what a filter and a sort look like without the values (pyquery.h). Its plan is the same
-# for all values, so that a query that comes often costs a look into a dict and the encoding of its
-# keys. py/kept_plan.py says what is kept of a plan.
+# A shape is a filter and a sort without the values (python/pyquery.h). One plan serves all values,
+# so a frequent query costs a dict lookup and the encoding of its keys. CachedPlan, in
+# py/embedded/planner/, defines what is cached.
 
-DEF SHAPES_ALIKE = 4       # of one hash (256 there are) that one handle keeps
-DEF RANGES_STACK_BYTES = 512      # bytes on the stack for the ends of ranges
-DEF SHAPE_FILTERS = 64     # compiled ones that a plan keeps
-DEF ENTRY_LIMIT = 1000        # entries that a kept plan may look at, however few it was made for
-DEF TEMPORARY_USES = 64    # lookups of a temporary plan, after which the walk is tried again
-DEF WALK_SLACK = 64        # entries that a walk may read however few a rival has
-DEF WALK_LEAST = 4.0       # entries that it is expected to read per match: 1 / MATCHES_RESIDUAL
+DEF SHAPES_ALIKE = 4       # plans that a handle caches for each of the 256 hashes
+DEF RANGES_STACK_BYTES = 512      # stack buffer for range bounds
+DEF SHAPE_FILTERS = 64     # compiled filters that a plan caches
+DEF ENTRY_LIMIT = 1000        # entries that a cached plan may always examine
+DEF TEMPORARY_USES = 64    # lookups of a temporary plan before the index walk is retried
+DEF WALK_SLACK = 64        # entries that a walk may read, however few a rival has
+DEF WALK_LEAST = 4.0       # minimum entries expected per match: 1 / MATCHES_RESIDUAL
 
 
-cdef struct bound_query:             # by a kept plan
-    query_shape shape          # and the values
+cdef struct bound_query:             # a cached plan bound to a query's values
+    query_shape shape          # includes the values
     vel_query q
-    vel_buffer bytes           # of the ranges' ends
+    vel_buffer bytes           # the range bounds
     uint8_t stack[RANGES_STACK_BYTES]
     query_range ranges[SHAPE_RANGES]
     size_t range_count
     query_source sources[SHAPE_SOURCES]
     size_t source_count
-    uint64_t budget            # entries after which a rival is cheaper than walking on
+    uint64_t budget            # entries after which a rival is cheaper than continuing
 
 
 cdef inline void bound_query_open(bound_query *a) noexcept:
@@ -41,15 +41,15 @@ cdef inline void bound_query_close(bound_query *a) noexcept:
 
 @cython.final
 cdef class _CachedSource:
-    """What a kept plan reads of one index: fields equal to something, then perhaps a range."""
+    """A cached plan's access to one index: equality on leading fields, then an optional range."""
     cdef Index index
-    cdef uint64_t multikey     # of the index when it was planned
-    cdef uint32_t fields       # of the index that are equal to a value, or to one of a few:
-    cdef uint32_t first[INDEX_FIELDS_MAX]    # place in the filter of the first
-    cdef uint32_t choices[INDEX_FIELDS_MAX]  # how many, one behind the other
-    cdef size_t ranges         # one for each choice of these values
-    cdef uint32_t merged       # leading fields that are the prefix of ranges read together, or 0
-    cdef object range_of       # of the field behind them: values -> (begin, end); None: no range
+    cdef uint64_t multikey     # the index's multikey state at planning time
+    cdef uint32_t fields       # leading fields that equal a value, or one of several
+    cdef uint32_t first[INDEX_FIELDS_MAX]    # position of the first value in the filter
+    cdef uint32_t choices[INDEX_FIELDS_MAX]  # number of consecutive values
+    cdef size_t ranges         # one per combination of these values
+    cdef uint32_t merged       # leading fields that form the prefix of merged ranges, or 0
+    cdef object range_of       # for the next field: values -> (begin, end); None: no range
 
     def __init__(self, source):
         self.index, self.multikey = source.index, source.multikey
@@ -64,8 +64,10 @@ cdef class _CachedSource:
         return index_multikey(self.index.ix) == self.multikey
 
     cdef inline bint ask(self, bound_query *a) except -1:
-        """Add a source for these values; False: nothing can match. The ranges' ends are offsets in
-        the bytes still. Raises SchemaError for what is no value."""
+        """Add a source for the bound values. Return False if nothing can match.
+
+        Range bounds remain offsets until resolve_ranges. Raises SchemaError for an invalid value.
+        """
         cdef bytes first = b"", last = ENTRY_AFTER
         cdef size_t n
         cdef query_source *source = &a.sources[a.source_count]
@@ -83,7 +85,7 @@ cdef class _CachedSource:
         return True
 
     cdef uint64_t entries(self, bound_query *a) except? 0:
-        """How many entries it has for these values. Requires: `a` has no sources."""
+        """Count the entries for the bound values. Requires: `a` has no sources."""
         cdef bint exact
         try:
             if not self.ask(a):
@@ -94,8 +96,9 @@ cdef class _CachedSource:
             a.range_count = a.source_count = a.bytes.size = 0
 
     cdef inline int add_range(self, size_t n, bytes first, bytes last, bound_query *a) except -1:
-        """Append the ends of range n: a choice of values, and behind it `first` and `last`. Without
-        a `first`, the one begins the other."""
+        """Append the bounds of range n: a combination of values, followed by `first` or `last`. If
+        `first` is empty, the lower bound is a prefix of the upper one and shares its bytes.
+        """
         cdef size_t start = a.bytes.size, size
         cdef query_range *made = &a.ranges[a.range_count]
         cdef uint32_t i, place
@@ -125,35 +128,35 @@ cdef class _CachedSource:
 
 @cython.final
 cdef class _Shape:
-    """The plan of all queries of one shape."""
-    cdef tuple parts           # of the shape
-    cdef readonly uint32_t hash  # of these
-    cdef uint64_t version      # of the indexes
-    cdef _CachedSource source   # what is read of the first index; None: all documents are looked at
-    cdef tuple others          # the same of others; None: there is none
-    cdef tuple rivals          # sources that may be cheaper for other values; None: there is none
-    cdef bint temporary        # it stands in for a walk that was abandoned
-    cdef uint64_t uses         # of a temporary one, so far
-    cdef bint joins            # documents of any source count, else those that all have
+    """A query shape and its cached plan."""
+    cdef tuple parts           # the shape
+    cdef readonly uint32_t hash  # of `parts`
+    cdef uint64_t version      # index version
+    cdef _CachedSource source   # access to the first index; None: a full scan
+    cdef tuple others          # accesses to further indexes, or None
+    cdef tuple rivals          # sources that may be cheaper for other values, or None
+    cdef bint temporary        # replaces a walk that was abandoned
+    cdef uint64_t uses         # lookups of a temporary plan
+    cdef bint joins            # the union of the sources; otherwise their intersection
     cdef bint reverse
-    cdef bint distinct         # a document may be met several times
-    cdef object order          # by which documents are sorted afterwards; None: as they come
-    cdef uint64_t documents    # with more in the collection it is planned anew
-    cdef list constants        # (place, value): what the plan holds for
-    cdef list limits           # (place, types, low, high) of the value, likewise
-    cdef tuple rest            # names of the filter that are left to a compiled one
-    cdef tuple rest_places     # of their values
-    cdef dict filters          # those and their types -> the Filter of these names
-    cdef uint64_t each         # entries to look at for each document wanted, at most
-    cdef uint64_t all          # or, when all are wanted
+    cdef bint distinct         # a document may be found more than once
+    cdef object order          # sort to apply afterwards; None: index order
+    cdef uint64_t documents    # replan if the collection grows beyond this
+    cdef list constants        # (position, value): the values for which the plan is valid
+    cdef list limits           # (position, types, low, high): likewise
+    cdef tuple rest            # filter fields left to the residual filter
+    cdef tuple rest_places     # positions of their values
+    cdef dict filters          # those values and their types -> compiled residual filter
+    cdef uint64_t each         # entry limit per requested document
+    cdef uint64_t all          # entry limit if all documents are requested
 
     cdef inline bint is_plain(self) noexcept:
-        """Whether documents come from one index as they are wanted."""
+        """Return whether one index yields the documents in the requested order."""
         return (self.source is not None and self.others is None and self.order is None
                 and not self.joins)
 
     cdef int keep(self, plan, uint64_t version, uint64_t examined, wanted) except -1:
-        """Take over a KeptPlan: see QueryBase._cache_plan."""
+        """Copy a CachedPlan; see QueryBase._cache_plan."""
         cdef list sources = [_CachedSource(source) for source in plan.sources]
         self.version, self.joins, self.reverse = version, plan.kind == "union", plan.reverse
         self.source = sources[0] if sources else None
@@ -170,7 +173,7 @@ cdef class _Shape:
         return 0
 
     cdef bint replaces(self, _Shape other) except -1:
-        """Whether an older plan is obsolete. Rivals both stay: each query selects one of them."""
+        """Return whether an older plan is obsolete. Rivals coexist: each query selects one."""
         if self.parts != other.parts:
             return False
         if self.temporary:
@@ -179,15 +182,16 @@ cdef class _Shape:
                 or self.source.index.ix == other.source.index.ix)
 
     cdef inline bint suits(self, uint64_t limit, bound_query *a) except -1:
-        """Whether it is still a good choice for values that it fits."""
+        """Return whether the plan is still a good choice for values for which it is valid."""
         if self.temporary:
             self.uses += 1
             return self.uses <= TEMPORARY_USES
         return self.rivals is None or self.beats_rivals(limit, a)
 
     cdef bint beats_rivals(self, uint64_t limit, bound_query *a) except -1:
-        """Whether the index counts for these values support the plan, as in py/plan.py. Near the
-        break-even point both rivals pass, so that such queries are not planned every time."""
+        """Return whether the index counts for these values support the plan, as in the planner.
+        Near the break-even point both rivals pass, so that such queries are not planned every time.
+        """
         cdef uint64_t own, rival = UINT64_MAX
         try:
             own = self.source.entries(a)
@@ -205,8 +209,9 @@ cdef class _Shape:
         return True
 
     cdef inline bint is_current(self, vel_collection *c) except -1:
-        """Whether lists, which no other plan will do for, came to none of its indexes since it was
-        made."""
+        """Return whether the plan is still valid: the multikey state of its indexes is unchanged,
+        and the collection has not outgrown it.
+        """
         if self.source is not None and not self.source.is_current():
             return False
         if self.others is not None:
@@ -216,7 +221,7 @@ cdef class _Shape:
         return collection_count(c) <= self.documents
 
     cdef inline bint fits(self, bound_query *a) except -1:
-        """Whether it holds for the values."""
+        """Return whether the plan is valid for the bound values."""
         if self.limits is None and self.constants is None:
             return True
         for place, allowed, low, high in self.limits or ():
@@ -235,8 +240,9 @@ cdef class _Shape:
         return True
 
     cdef inline bint ask(self, bound_query *a) except -1:
-        """Fill in a query for these values; False: nothing can match. Raises SchemaError for what
-        is no value."""
+        """Set up a.q for the bound values. Return False if nothing can match. Raises SchemaError
+        for an invalid value.
+        """
         if not self.source.ask(a) and not self.joins:
             return False
         if self.others is not None:
@@ -252,11 +258,11 @@ cdef class _Shape:
         return a.source_count > 0
 
     cdef Filter rest_filter(self, QueryBase collection, dict filter, bound_query *a):
-        """What the ranges do not say, compiled."""
+        """Return the compiled residual filter: the conditions that the ranges do not cover."""
         cdef Filter found
         cdef uint32_t place
         cdef list key = [<object>a.shape.values[place] for place in self.rest_places]
-        key += [type(value) for value in key]  # 1, 1.0 and True are one key of a dict
+        key += [type(value) for value in key]  # 1, 1.0 and True are equal as dict keys
         known = tuple(key)
         found = self.filters.get(known)
         if found is None:
@@ -267,8 +273,9 @@ cdef class _Shape:
         return found
 
     cdef object prepare(self, QueryBase collection, dict filter, uint64_t limit, bound_query *a):
-        """Fill in a query for these values, as ask does, with what is left to a filter. Returns
-        what has to live as long as the query; None: nothing can match."""
+        """Like `bind`, and also set the limits and the residual filter. Return an object that must
+        outlive the query, or None if nothing can match.
+        """
         cdef Filter rest
         if not self.ask(a):
             return None
@@ -283,7 +290,7 @@ cdef class _Shape:
 
 
 cdef inline void resolve_ranges(bound_query *a) noexcept:
-    """Turn the ends of the ranges from offsets into pointers."""
+    """Convert the range bounds from offsets to pointers."""
     cdef size_t n
     for n in range(a.range_count):
         a.ranges[n].begin = a.bytes.data + <size_t>a.ranges[n].begin
@@ -291,12 +298,12 @@ cdef inline void resolve_ranges(bound_query *a) noexcept:
 
 
 cdef inline double walk_length(double entries, double matches, double limit) noexcept:
-    """The expected number of entries read for `limit` of the matches among them."""
+    """Return the expected number of entries read to find `limit` of the matches."""
     return min(entries, limit * max(entries / max(matches, 1.0), WALK_LEAST))
 
 
 cpdef uint64_t walk_budget(uint64_t rival) noexcept:
-    """Entries after which a walk is abandoned for a plan that reads at most `rival` entries."""
+    """Return the entries after which a walk is abandoned for a plan that reads at most `rival`."""
     return 2 * rival + WALK_SLACK
 
 
@@ -310,7 +317,7 @@ cdef int append(vel_buffer *to, const void *bytes, size_t size) except -1:
 
 
 cdef uint64_t range_entries(const bound_query *a, bint *exact) noexcept:
-    """How many entries are in the ranges. Not exact if some are on disk, or an index is gone."""
+    """Count the entries in the ranges. Clears *exact if a range is unloaded or an index dropped."""
     cdef uint64_t all = 0, count
     cdef size_t i, n
     for i in range(a.source_count):

@@ -1,30 +1,30 @@
-# A filter and a sort that are asked again and again as they are: what their plan needs (ranges of
-# an index, a compiled filter) is made once. Included by engine.pyx.
+# Prepared claims: a filter and a sort that are run repeatedly, and whose index ranges and compiled
+# filter are built once. Included by engine.pyx.
 
 
 @cython.final
 cdef class _Ready:
-    """What a kept plan asks for these values. Constant: any number of threads may use it."""
+    """A cached plan bound to fixed values. Immutable, so any number of threads may use it."""
     cdef _Shape kept
     cdef object rest           # keeps the filter alive
     cdef vel_filter *filter
     cdef uint64_t entry_limit
-    cdef vel_buffer bytes      # of the ranges' ends; owned
+    cdef vel_buffer bytes      # the range bounds; owned
     cdef query_range ranges[SHAPE_RANGES]
-    cdef query_source source   # of the one index
+    cdef query_source source   # the only index
 
     def __dealloc__(self):
         buffer_free(&self.bytes)
 
     cdef void ask(self, vel_query *q) noexcept:
-        """Fill in a query of one document."""
+        """Set up a query for one document."""
         q.sources, q.source_count = &self.source, 1
         q.reverse, q.recheck = self.kept.reverse, True
         q.limit, q.entry_limit, q.filter = 1, self.entry_limit, self.filter
 
 
 cdef _Ready ready_of(_Shape kept, object rest, const bound_query *a):
-    """Take over what a query was filled in with."""
+    """Copy a bound query into a _BoundPlan."""
     cdef _Ready made = _Ready.__new__(_Ready)
     cdef size_t i
     made.kept, made.rest, made.filter, made.entry_limit = kept, rest, a.q.filter, a.q.entry_limit
@@ -40,29 +40,34 @@ cdef _Ready ready_of(_Shape kept, object rest, const bound_query *a):
 
 @cython.final
 cdef class PreparedClaim:
-    """find_one_and_update of one filter, sort and set of fields, for who asks again and again: the
-    plan is looked for once, and the fields that are the same each time are encoded once.
+    """A find_one_and_update with a fixed filter, sort and set of fields, for repeated use.
 
-    It holds the filter, which nobody may change any more. Any thread may use it.
+    The plan is looked up once, and the constant fields are encoded once. The filter is not copied
+    and must not be modified afterwards. Thread-safe.
     """
     cdef QueryBase _collection
     cdef object _filter, _sort
-    cdef dict _listless        # None: it would be the filter
+    cdef dict _listless        # None: always use the filter
     cdef dict _constants
-    cdef tuple _given, _timed  # names
-    cdef bytes _only           # a body; None: any document will do
-    cdef bytes _start          # of the update's body: the number of fields, and the constants
-    cdef tuple _names          # of _given, then _timed: what stands there before the value
-    cdef _Ready _ready         # the last that was made; None: there is none yet
+    cdef tuple _given, _timed  # field names
+    cdef bytes _only           # encoded fields that the document must have, or None
+    cdef bytes _start          # start of the update's body: field count and constants
+    cdef tuple _names          # the bytes before each value of _given, then _timed
+    cdef _Ready _ready         # the latest bound plan, or None
 
     def __init__(self, QueryBase collection not None, dict filter not None, sort,
                  dict constants not None, tuple given=(), tuple timed=(), dict listless=None,
                  dict only=None):
-        """constants: the fields that are set to the same each time. given: names of those whose
-        values each call gives. timed: names of those that are set to the time of the call.
-        listless: a filter that asks for less, and will do as long as no document has a list in a
-        field of which the two ask for different values; an index has to know. only: values that
-        the document has to have which is the first to match."""
+        """Prepare the claim.
+
+        Args:
+            constants: Fields that every call sets to the same values.
+            given: Names of the fields whose values each call passes.
+            timed: Names of the fields that are set to the time of the call.
+            listless: A weaker filter. It is used while an index proves that no document has a list
+                in a field on which the two filters differ.
+            only: Field values that the first matching document must have.
+        """
         fields = {**constants, **dict.fromkeys(given + timed)}
         if has_operators(fields) or len(fields) < len(constants) + len(given) + len(timed):
             raise QueryError("a prepared claim sets fields, each of them once")
@@ -70,7 +75,7 @@ cdef class PreparedClaim:
         self._constants, self._given, self._timed = constants, given, timed
         self._listless = listless
         self._only = None if only is None else self._encoded(only)
-        # A body begins with the number of its fields, and None takes a byte.
+        # A body begins with its field count, and None is encoded as one byte.
         names = [self._encoded({name: None}) for name in given + timed]
         start = self._encoded(fields)
         self._start = start[:len(start) - sum([len(name) - 1 for name in names])]
@@ -78,12 +83,14 @@ cdef class PreparedClaim:
         self._names = (*names[:len(given)], *[name + TIME for name in names[len(given):]])
 
     def take(self, tuple values not None):
-        """Update the first document that matches, and return it as it is then; None: there is
-        none. All is one step: no two callers get the same document in the same state. values: of
-        the fields that are given, in their order.
+        """Atomically update the first matching document and return the result, or None.
 
-        With `only` the result may be False, and nothing was changed then: the first document has
-        other values, or no plan can be kept. The caller has to look for itself."""
+        No two callers get the same document in the same state. `values` are those of the `given`
+        fields, in order.
+
+        With `only`, the result is False if the first document has other values or no plan is
+        cached. Nothing was changed then, and the caller must use the general path.
+        """
         cdef vel_query q
         cdef vel_buffer body
         cdef uint8_t stack[BODY_STACK_BYTES]
@@ -102,22 +109,22 @@ cdef class PreparedClaim:
             try:
                 self._encode(values, now, &body)
                 found = self._collection._claim_first(&q, &body, now, True, self._only)
-                if found is not None or (q.done and not q.records.size):  # or none matches
+                if found is not None or (q.done and not q.records.size):  # or nothing matches
                     return found
             except (IndexGone, SchemaError):
-                pass  # the general way says what is wrong
+                pass  # the general path reports the error
             finally:
                 query_close(&q)
                 buffer_free(&body)
         if self._only is not None:
             if ready is None and self._listless is not None:
-                self._collection.find_one(self._listless, self._sort)  # its plan is kept then
+                self._collection.find_one(self._listless, self._sort)  # caches its plan
             return False
         update = {**self._constants, **dict(zip(self._given, values)),
                   **dict.fromkeys(self._timed, time_decode_ns(now))}
         found = self._collection._claim(self._filter, update, self._sort, False, True)
         if ready is None and found is not None and self._listless is not None:
-            self._collection.find_one(self._listless, self._sort)  # its plan is kept from now on
+            self._collection.find_one(self._listless, self._sort)  # caches its plan
         return found
 
     cdef bytes _encoded(self, dict fields):
@@ -143,7 +150,7 @@ cdef class PreparedClaim:
         return 0
 
     cdef _Ready _prepare(self):
-        """None: no plan can be kept, or nothing can match."""
+        """Bind a cached plan. Return None if there is none, or if nothing can match."""
         cdef _Ready ready = None
         if self._listless is not None:
             ready = self._planned(self._listless)
@@ -157,8 +164,9 @@ cdef class PreparedClaim:
         return ready
 
     cdef bint _has_no_lists(self, _Shape kept) except -1:
-        """Whether no document has a list where _listless counts on it. As long as the plan is
-        current, that stays so."""
+        """Return whether no document has a list where `_listless` assumes none. This remains true
+        while the plan is current.
+        """
         cdef _CachedSource source = kept.source
         paths = {path for path, _ in source.index.fields}
         return not source.multikey & INDEX_MULTIKEY_MASK and all([
@@ -172,11 +180,11 @@ cdef class PreparedClaim:
             kept = self._collection._cached_plan(filter, self._sort, 1, &a)
             if kept is None or not kept.is_plain():
                 return None
-            a.budget = UINT64_MAX  # it follows from the current counts, which the claim outlives
+            a.budget = UINT64_MAX  # it depends on current counts, which the claim outlives
             rest = kept.prepare(self._collection, filter, 1, &a)
             return None if rest is None else ready_of(kept, rest, &a)
         except (IndexGone, SchemaError):
-            return None  # the general way says what is wrong
+            return None  # the general path reports the error
         finally:
             bound_query_close(&a)
 

@@ -1,14 +1,14 @@
-# What queries are made of: declarations, results, ranges. Included by engine.pyx.
+# Declarations, results and index ranges that the query bindings share. Included by engine.pyx.
 
-DEF OFFSET_MAX = 1 << 31   # documents to skip; others are an error, or go the general way
-DEF ATTACHED_MAX = 256     # documents wanted; more are read without the GIL
-DEF ATTACHED_STEPS = 4     # slices read with the GIL, before it is given up
-DEF STEPS = 64             # slices read between two looks at signals
-DEF SHAPE_RANGES = 64      # that a kept plan merges at most
-DEF SHAPE_SOURCES = 8      # indexes that it reads at most
+DEF OFFSET_MAX = 1 << 31   # larger offsets take the general path
+DEF ATTACHED_MAX = 256     # queries with a larger limit run without the GIL
+DEF ATTACHED_STEPS = 4     # slices read before the GIL is released
+DEF STEPS = 64             # slices read between checks for signals
+DEF SHAPE_RANGES = 64      # maximum ranges of a cached plan
+DEF SHAPE_SOURCES = 8      # maximum indexes of a cached plan
 
-MERGED_MAX = SHAPE_RANGES  # ranges of an index that are read together
-SOURCES_MAX = SHAPE_SOURCES  # indexes of a plan that is kept
+MERGED_MAX = SHAPE_RANGES  # for the planner
+SOURCES_MAX = SHAPE_SOURCES  # likewise
 
 cdef extern from "index/index.h" nogil:
     vel_status index_fault_in_next(vel_engine *e, const index_cursor *c, bint locked,
@@ -52,7 +52,7 @@ cdef extern from "query/filter_scan.h" nogil:
     vel_status engine_count_cached(vel_engine *e, vel_collection *c, vel_filter *f,
                                    uint64_t *count)
 
-COUNTING = "\0count"  # in place of a sort, in the shapes of what is counted
+COUNTING = "\0count"  # replaces the sort in the shape of a count
 
 cdef extern from "python/pyquery.h":
     ctypedef struct query_shape:
@@ -108,7 +108,7 @@ AFTER = ENTRY_AFTER
 
 
 cdef object own_copy(object value):
-    """Of a filter that is asked again later: the caller may change it until then."""
+    """Deep-copy a filter for later use, since the caller may modify it."""
     if type(value) is str or type(value) is int or type(value) is float or value is None:
         return value
     if type(value) is dict or isinstance(value, Mapping):
@@ -120,14 +120,15 @@ cdef object own_copy(object value):
 
 @cython.final
 cdef class QueryResult:
-    """Documents that a query found, in order.
+    """The documents that a query found, in order.
 
-    documents: at most `limit`. has_more: others follow. total: how many match, counted when you
-    first ask (in asyncio, await count instead). Writes since then may have changed it.
+    `documents` has at most `limit` items, and `has_more` is true if more follow. `total` is the
+    number of matches. It is counted on first access, so it reflects writes made since the query. In
+    asyncio, await `count` instead.
     """
     cdef readonly list documents
     cdef readonly bint has_more
-    cdef object _total         # a number, or None until asked
+    cdef object _total         # None until counted
     cdef object _collection, _filter
     cdef double _staleness
 
@@ -145,13 +146,13 @@ cdef class QueryResult:
                 return self._total
         total = self._collection.count(self._filter)
         with cython.critical_section(self):
-            if self._total is None:  # another thread may have been first
+            if self._total is None:  # another thread may have set it
                 self._total = total
             return self._total
 
     @property
     def staleness(self):
-        """As that of a Document."""
+        """See Document.staleness."""
         return self._staleness
 
     def _set_staleness(self, double seconds):
@@ -175,17 +176,17 @@ cdef class QueryResult:
         return f"<velocity.QueryResult of {len(self.documents)} documents{more}>"
 
     def _repr_html_(self):
-        from velocity._core.html import table  # only notebooks ask
+        from velocity._core.html import table  # only notebooks need it
         return table(self.documents, "More follow." if self.has_more else "")
 
 
 class IndexGone(Exception):
-    """A plan does not fit any more: its index was dropped, or it is for other values."""
+    """A plan cannot be used: its index was dropped, or it was made for other values."""
 
 
 @cython.final
 cdef class _Sources:
-    """The ranges of a plan as the core wants them. The plan keeps the indexes and the bytes."""
+    """A plan's ranges as C structs. The plan keeps the indexes and the bounds alive."""
     cdef query_source *sources
     cdef query_range *ranges
     cdef size_t count

@@ -1,22 +1,26 @@
-# Running the plans of queries. Included by engine.pyx.
+# Execution of query plans. Included by engine.pyx.
 
 
-DEF CACHED_SHARE = 100  # one of so many documents looked at: cached columns are quicker
+DEF CACHED_SHARE = 100  # cached columns are faster if over 1/n of the documents are examined
 
 
 cdef class QueryExecutor(ColumnsBase):
-    """Collection, with what runs plans that py/plan.py has made."""
+    """Adds the execution of plans made by py/embedded/planner/."""
 
     def _scan_filter(self, filter, limit=None, skip=0):
-        """The documents that match a filter, compiled or not, in no order; limit: most to give,
-        skip: matches to pass over before."""
+        """Return up to `limit` documents that match a filter, compiled or not, after skipping
+        `skip`. The order is unspecified.
+        """
         cdef list documents = []
         self._scan_all(filter, skip, limit, documents)
         return documents
 
     def _group(self, filter, key, paths, fields):
-        """$group in one pass, as grouping.pxd has the arguments: a dict for each group. None when
-        only the stages can tell: a regular expression, or a path that leads through a list."""
+        """Run $group in one pass and return a dict per group. grouping.pxd describes the arguments.
+
+        Return None if the Python stages are needed, as for a regular expression or a path through a
+        list.
+        """
         cdef Filter compiled = None if filter is None else self._filter(filter)
         cdef Grouping grouping = grouping_new(key, paths, fields, self.c.names, self)
         cdef vel_filter *f = NULL if compiled is None else &compiled.f
@@ -43,7 +47,9 @@ cdef class QueryExecutor(ColumnsBase):
 
     @cython.final
     cdef int _walk(self, vel_query *q, vel_sort *order) except -1:
-        """Run a query to its end; what it finds goes to `order`, unless NULL. The caller closes."""
+        """Run a query to completion, passing its matches to `order` unless that is NULL. The caller
+        closes the query.
+        """
         cdef vel_error error
         cdef vel_status status = VEL_OK
         cdef int step
@@ -103,7 +109,7 @@ cdef class QueryExecutor(ColumnsBase):
         return [document_new(hold, self.c.names, sort_record(order, i)) for i in range(skip, end)]
 
     cdef int _ask(self, vel_query *q, _Sources sources, object plan, Filter filter) except -1:
-        """Fill in what a plan asks."""
+        """Set up a query from a plan."""
         query_clear(q)
         q.sources, q.source_count = sources.sources, sources.count
         if plan.kind == "intersection":
@@ -119,7 +125,7 @@ cdef class QueryExecutor(ColumnsBase):
         sort_open(order, self.c.names, wanted, self.e.hash_seed, self.e.hash_mask)
 
     cdef bint _top_cached(self, Filter filter, vel_sort *order) except -1:
-        """Find the first documents in cached columns; False: that cannot be."""
+        """Find the top documents in cached columns. Return False if that is not possible."""
         cdef vel_error error
         cdef vel_status status
         cdef vel_filter *f = NULL if filter is None else &filter.f
@@ -133,7 +139,7 @@ cdef class QueryExecutor(ColumnsBase):
         return not status
 
     cdef object _count_columns(self, Filter filter):
-        """How many documents match, if cached columns know; else None."""
+        """Count the matches in cached columns, or return None if that is not possible."""
         cdef uint64_t count = 0
         cdef vel_status status
         if not column_cache_is_worthwhile(self.c):
@@ -146,8 +152,11 @@ cdef class QueryExecutor(ColumnsBase):
         return None if status else count
 
     def _run(self, plan, Filter filter, order, uint64_t skip, limit, uint64_t budget=0):
-        """(documents, keys examined, documents examined). The documents are None if it was
-        abandoned after `budget` entries; 0: no budget. Raises IndexGone."""
+        """Run a plan and return (documents, keys examined, documents examined).
+
+        `documents` is None if the plan was abandoned after `budget` entries (0: no budget). Raises
+        IndexGone.
+        """
         cdef vel_query q
         cdef _Sources sources
         cdef uint64_t most = UINT64_MAX if limit is None else limit
@@ -170,8 +179,11 @@ cdef class QueryExecutor(ColumnsBase):
 
     cdef list _run_query(self, vel_query *q, Filter filter, object order, uint64_t entries,
                          uint64_t skip, uint64_t limit):
-        """The documents of a query that is filled in. filter: the whole one. order: by which they
-        are sorted afterwards, if any. entries: about as many as it has to look at."""
+        """Run a query that is set up, and return its documents.
+
+        `filter` is the complete filter, `order` the sort to apply afterwards, if any, and `entries`
+        the estimated number of entries to examine.
+        """
         cdef vel_sort sorting
         if not len(order):
             q.skip, q.limit = skip, limit
@@ -190,7 +202,7 @@ cdef class QueryExecutor(ColumnsBase):
             sort_close(&sorting)
 
     def _run_scan(self, Filter filter, order, uint64_t skip, uint64_t limit):
-        """The same without an index."""
+        """Like `_run`, with a full collection scan."""
         cdef vel_sort sorting
         cdef list documents = []
         cdef uint64_t examined = 0
@@ -211,14 +223,14 @@ cdef class QueryExecutor(ColumnsBase):
             sort_close(&sorting)
 
     def _matches(self, Document document, Filter filter):
-        """Whether a document matches a filter of this collection."""
+        """Return whether a document matches a filter of this collection."""
         cdef vel_record r
         record_read(document._record, &r)
         filter_resolve(&filter.f)
         return filter_decide(&filter.f, r.body, r.body_size) == 1
 
     def _sort_documents(self, list documents, order):
-        """These documents in order."""
+        """Return the documents sorted by `order`."""
         cdef vel_sort sorting
         cdef Document document
         cdef vel_error error
@@ -235,7 +247,7 @@ cdef class QueryExecutor(ColumnsBase):
             sort_close(&sorting)
 
     def _count_plan(self, plan, Filter filter):
-        """How many documents a plan finds."""
+        """Count the documents that a plan finds."""
         cdef vel_query q
         cdef _Sources sources
         if plan.kind == "scan":
@@ -249,7 +261,7 @@ cdef class QueryExecutor(ColumnsBase):
             query_close(&q)
 
     cdef object _count_query(self, vel_query *q, Filter filter, uint64_t entries):
-        """The same of a query that is filled in. entries: about as many as it has to look at."""
+        """Count the matches of a query that is set up and examines about `entries` entries."""
         if entries > collection_count(self.c) // CACHED_SHARE:
             found = self._count_columns(filter)
             if found is not None:
@@ -259,8 +271,10 @@ cdef class QueryExecutor(ColumnsBase):
         return q.found
 
     def _count_ranges(self, plan):
-        """How many documents lie in the ranges of a plan that says all, without looking at them;
-        None: they must be looked at, since some have expired, or have several entries by now."""
+        """Count the entries in the ranges of a covering plan, without reading documents.
+
+        Return None if documents may have expired, or an index's multikey state has changed.
+        """
         self._check()
         if self._is_due():
             return None
@@ -273,7 +287,7 @@ cdef class QueryExecutor(ColumnsBase):
         return total
 
     def _with_fields(self, Document document, fields):
-        """A document found, with these fields in place of its own."""
+        """Return a copy of a stored document with its fields replaced."""
         cdef vel_record r
         cdef vel_buffer body, record
         cdef uint8_t body_stack[BODY_STACK_BYTES]
@@ -294,7 +308,7 @@ cdef class QueryExecutor(ColumnsBase):
 
 
 cdef int sort_fields(vel_sort *s, object order) except -1:
-    """order: ((path, 1 or -1), ...)."""
+    """`order` is ((path, 1 or -1), ...)."""
     cdef bytes text
     for path, direction in order:
         text = (<str>path).encode()

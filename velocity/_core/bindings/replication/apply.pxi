@@ -1,10 +1,10 @@
-# Engines whose writes come from a replicated log. Included by engine.pyx.
+# Deterministic engines, which apply a replicated log. Included by engine.pyx.
 #
-# All nodes of a cluster must come to the same state. So the log says the time of each write, an
-# entry removes what has expired, and each batch stores how far the log is applied.
+# All nodes of a cluster must reach the same state. The log therefore fixes the time of each write,
+# expired documents are removed by log entries, and each batch stores the applied position.
 #
-# Eventual collections are written by each node. Others compare its stamps with theirs, so those of
-# a steady engine never go back with the clock.
+# Every node writes eventual collections. Other nodes compare its timestamps with their own, so with
+# `monotonic_stamps` they never rewind with the clock.
 
 cdef extern from "base/base.h" nogil:
     void clock_set_fixed(int64_t ns)
@@ -23,14 +23,15 @@ cdef extern from "write/plain_call.h" nogil:
 
 
 def set_fixed_time(int64_t ns):
-    """The time is this, ns since 1970, for what this thread does; 0: the time of day again."""
+    """Fix this thread's clock at `ns` since the Unix epoch. 0 restores the wall clock."""
     clock_set_fixed(ns)
 
 
 @cython.final
 cdef class Marker:
-    """A document that every batch of an engine stores as well, while it is set. Only one thread may
-    write then."""
+    """The applied-position marker: while it is set, every batch of the engine also stores this
+    document, and only one thread may write.
+    """
 
     cdef Engine engine
     cdef CollectionBase collection
@@ -48,7 +49,7 @@ cdef class Marker:
         buffer_free(&self.body)
 
     def set(self, dict fields):
-        """None: batches store only what is theirs."""
+        """Set the marker's fields, or clear it with None."""
         self.collection.e.marker = NULL
         if fields is None:
             return
@@ -60,11 +61,14 @@ cdef class Marker:
 
 @cython.final
 cdef class BatchApplier:
-    """Executes calls of an entry that write one document each: the many that a log has.
+    """Applies the single-document writes of a log entry, which are most of a log.
 
-    marker: says before each call how far the log is applied. methods: by their names. handles: the
-    collections that are known, by name. read: gives the call of its bytes. failed: gives the reply
-    for an exception, or raises it.
+    Args:
+        marker: Set to the applied position before each call.
+        methods: Collection methods by name.
+        handles: Open collections by name.
+        read: Decodes a call.
+        failed: Returns the reply for an exception, or raises it.
     """
 
     cdef Marker marker
@@ -77,10 +81,13 @@ cdef class BatchApplier:
         self.read, self.failed = read, failed
 
     def run(self, list calls not None, dict state not None, list replies not None):
-        """Go on behind the calls that have replies, up to one that is something else. state: what
-        the marker says, with the clock's time of the last call."""
+        """Apply calls from the first without a reply up to the first of another kind.
+
+        `state` holds the marker's fields, including the clock of the last call.
+        """
         cdef int64_t clock = state["clock"]
-        cdef Py_ssize_t at = len(replies), alone = 0  # calls before `alone` go one by one
+        # Calls before `unbatched_end` are applied singly.
+        cdef Py_ssize_t at = len(replies), alone = 0
         cdef Py_ssize_t count
         cdef _Batch batch
         try:
@@ -106,21 +113,21 @@ cdef class BatchApplier:
             clock_set_fixed(0)
 
     cdef CollectionBase _find(self, name, number):
-        """None: it is not known, or was dropped."""
+        """Return the collection, or None if it is not open or was dropped."""
         cdef CollectionBase found = self.handles.get(name)
         if found is None or found.c.id != number or collection_dropped(found.c):
             return None
         return found
 
     cdef _Batch _gather(self, list calls, Py_ssize_t first, Py_ssize_t end):
-        """Calls in a row, as long as they are plain. Their fields become no Python objects."""
+        """Batch consecutive plain calls, without decoding their fields into Python objects."""
         cdef _Batch batch = _Batch.__new__(_Batch, self.marker.engine)
         cdef vel_plain_call plain
         cdef vel_write *w
         cdef CollectionBase collection = None
-        cdef const uint8_t *named = NULL  # where the call before has its name and number
+        cdef const uint8_t *named = NULL  # collection name and number of the previous call
         cdef size_t named_size = 0
-        cdef vel_names *any_names = self.marker.collection.c.names  # strings and ints have none
+        cdef vel_names *any_names = self.marker.collection.c.names  # unused for strings and ints
         cdef bytes call
         cdef Py_ssize_t at
         for at in range(first, min(end, len(calls))):
@@ -147,8 +154,9 @@ cdef class BatchApplier:
         return batch
 
     cdef bint _store(self, _Batch batch, int64_t now, list replies) except -1:
-        """Apply calls as if each came alone, and add their versions to the replies. False: one is
-        refused, and nothing has changed."""
+        """Apply the calls as if one at a time, and append their versions to the replies. If one is
+        rejected, change nothing and return False.
+        """
         cdef vel_write *w = <vel_write *>batch.writes.data
         cdef vel_outcome outcome
         cdef vel_error error
@@ -162,7 +170,7 @@ cdef class BatchApplier:
         return True
 
     cdef object _call(self, dict call):
-        """The reply of the collection's method. NotImplemented: it is another call."""
+        """Call the collection's method and return the reply, or NotImplemented for other calls."""
         method, named = self.methods.get(call["method"]), call.get("collection")
         args, kwargs = call.get("args"), call.get("kwargs")
         if method is None or type(named) is not list or type(args) is not list:
@@ -177,16 +185,16 @@ cdef class BatchApplier:
 
 
 cdef bint is_merge(list args, kwargs) except -1:
-    """Whether an update only merges fields: others may ask Python for the time, or for ids."""
+    """Return whether an update only merges fields. Others may need the time or ids from Python."""
     return (len(args) > 1 and type(args[1]) is dict and not has_operators(args[1])
             and not (kwargs and "array_filters" in kwargs))
 
 
 def has_expired(Engine engine):
-    """Whether documents are there that an entry should remove."""
+    """Return whether there are expired documents for a log entry to remove."""
     return bool(engine_is_due_now(engine.e))
 
 
 def remove_expired(Engine engine):
-    """Remove what has expired at the time that the clock shows."""
+    """Remove the documents that have expired at the current, possibly fixed, time."""
     engine._reap()

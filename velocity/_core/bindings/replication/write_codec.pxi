@@ -1,5 +1,5 @@
-# Eventual writes on their way from one node's records to another's (write_codec.h).
-# Included by engine.pyx.
+# Encoding and applying remote writes of eventual collections (write/write_codec.h). Included by
+# engine.pyx.
 
 cdef extern from "write/write_codec.h" nogil:
     ctypedef struct vel_remote_write:
@@ -16,8 +16,9 @@ cdef extern from "write/write_codec.h" nogil:
 
 
 def coalesce_changes(changes, dict found not None):
-    """Keep by their ids the documents that changes have written. Returns how many more there are,
-    how many more bytes these take, and the stamp of the last one, or 0."""
+    """Record the latest document of each id in `found`. Return the growth in documents and in
+    bytes, and the timestamp of the last document, or 0.
+    """
     cdef Py_ssize_t count = len(found), size = 0
     cdef Document last = None, before
     cdef tuple change
@@ -30,8 +31,9 @@ def coalesce_changes(changes, dict found not None):
 
 
 def pack_writes(list documents not None, str node not None):
-    """The writes that have made documents on a node, as a list of a message. None: they were not
-    read as they are, or have what needs a marker."""
+    """Encode documents as remote writes of `node`, in the form of a message's list. Return None if
+    one has no record, or has a value that needs a marker.
+    """
     cdef vel_buffer writes, name
     cdef Document document
     memset(&writes, 0, sizeof(writes))
@@ -57,14 +59,14 @@ def pack_writes(list documents not None, str node not None):
 
 @cython.final
 cdef class LastWriteWinsBatch:
-    """A batch of those writes that are newer than what a collection has, each with its note.
+    """A batch of the remote writes that are newer than the local state, with their clock records.
 
-    wins(clock, node, document, note): whether a write is newer than these; one of them may be None.
-    read: gives the value of its bytes, for fields that the core cannot take over.
+    `wins(clock, node, document, clock_record)` returns whether a write is newer than the last two,
+    one of which may be None. `read` decodes fields that the core cannot convert directly.
     """
 
     cdef _Batch batch
-    cdef readonly int64_t newest  # of all writes' clocks
+    cdef readonly int64_t newest  # the highest clock of all writes
 
     def __init__(self, CollectionBase collection not None, CollectionBase notes not None,
                  list writes not None, wins, read):
@@ -102,8 +104,9 @@ cdef class LastWriteWinsBatch:
         return batch.make_record(w, <uint64_t>sent.version, sent.created, sent.expiry)
 
     def apply(self):
-        """Once; returns the batch's sequence. Raises ConflictError when one of the documents was
-        written meanwhile."""
+        """Apply the batch, once, and return its sequence number. Raises ConflictError if one of the
+        documents was written concurrently.
+        """
         self.batch.run()
         return self.batch.seq
 
@@ -115,7 +118,7 @@ cdef int read_remote_write(bytes write, vel_remote_write *out) except -1:
 
 
 cdef int expect_same(vel_write *w, Document found) except -1:
-    """The operation takes effect only while its document is as it was found; None: absent."""
+    """Make the operation conditional on its document still being `found` (None: absent)."""
     w.flags |= WRITE_IF_STAMP
     w.expected_stamp = 0 if found is None else found._stamp
     return 0
