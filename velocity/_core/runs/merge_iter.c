@@ -23,7 +23,7 @@ vel_status runs_corrupt(vel_error *error) {
     return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs contradict one another");
 }
 
-/* --- cursors ---------------------------------------------------------------------------------- */
+/* --- iterators -------------------------------------------------------------------------------- */
 
 vel_status merge_iter_open(merge_iter *c, vel_runs *r, uint32_t from, uint32_t to) {
     vel_status status = VEL_OK;
@@ -54,27 +54,28 @@ void merge_iter_add_tree(merge_iter *c, const vel_btree *t, btree_cursor *at, in
     c->sources[c->count + c->trees++] = (merge_source){.tree = at, .sign = sign};
 }
 
-/* --- the least key ---------------------------------------------------------------------------
+/* --- tournament tree -----------------------------------------------------------------------------
  *
- * The sources play a tournament (Knuth, "Sorting and Searching", 5.4.1). matches[0] has the winner,
- * and matches[n] the loser between the winners of 2n and 2n + 1. When the winner has gone on to its
- * next key, only its own matches are played again.
+ * The sources form a tree of losers (Knuth, "Sorting and Searching", 5.4.1). matches[0] holds the
+ * overall winner, and matches[n] the loser of the match between the winners of 2n and 2n + 1. When
+ * the winner advances to its next key, only the matches on its path are replayed.
  *
- * A player is an offset-value code (Conner, 1977): where its key first differs from the key that
- * has beaten it, the four bytes there, how many of these the key has, and in the lowest byte the
- * source. The lesser code has the lesser key, so most matches compare two numbers and no bytes. */
+ * Each entry is an offset-value code (Conner, 1977): the offset at which its key first differs from
+ * the key that beat it, the four bytes at that offset, how many of those bytes exist, and the
+ * source index in the lowest byte. The smaller code has the smaller key, so most matches compare
+ * two integers instead of key bytes. */
 
 #define CODE_SOURCE 0xFFu
-#define CODE_ENDED (UINT64_MAX - CODE_SOURCE)  /* and 0 is a key that differs nowhere */
+#define CODE_ENDED (UINT64_MAX - CODE_SOURCE)  /* code 0 is a key equal to the winner's */
 
-/* The code of a source's key beside a lesser one that begins with `shared` of its bytes. */
+/* The code of a source's key relative to a smaller key with a common prefix of `shared` bytes. */
 VEL_INLINE uint64_t code_of(const merge_source *s, uint32_t shared) {
-    uint32_t at = shared & ~3u, there = s->size - at < 4 ? s->size - at : 4;
-    uint64_t bytes = __builtin_bswap32(load_u32(s->key + at)) & ~(0xFFFFFFFFull >> 8 * there);
-    return (uint64_t)(0xFFFEu - at) << 48 | bytes << 16 | there << 8;
+    uint32_t at = shared & ~3u, length = s->size - at < 4 ? s->size - at : 4;
+    uint64_t bytes = __builtin_bswap32(load_u32(s->key + at)) & ~(0xFFFFFFFFull >> 8 * length);
+    return (uint64_t)(0xFFFEu - at) << 48 | bytes << 16 | length << 8;
 }
 
-/* A match of two equal codes. Returns the winner; the loser gets its code beside that one. */
+/* Break a tie between equal codes. Returns the winner, and recodes the loser relative to it. */
 static VEL_ONE_COPY uint64_t play_tie(const merge_iter *c, uint64_t *loser, uint64_t code) {
     uint64_t common = code & ~(uint64_t)CODE_SOURCE, one = code - common, other = *loser - common;
     if (!common || common == CODE_ENDED) return code;
@@ -92,7 +93,7 @@ VEL_INLINE uint64_t play(const merge_iter *c, uint64_t *loser, uint64_t code) {
     return winner;
 }
 
-/* Play all matches below one. Returns the winner. */
+/* Play all matches in the subtree of `match`. Returns the winner. */
 static uint64_t play_all(merge_iter *c, uint32_t match) {
     if (match < c->width) {
         c->matches[match] = play_all(c, 2 * match);
@@ -103,7 +104,7 @@ static uint64_t play_all(merge_iter *c, uint32_t match) {
            | i;
 }
 
-/* `status` is that of moving the sources. */
+/* `status` is the result of positioning the sources. */
 static vel_status begin_tournament(merge_iter *c, vel_status status) {
     for (c->width = 1; c->width < c->count + c->trees;) c->width *= 2;
     c->matches[0] = status ? CODE_ENDED : play_all(c, 1);
@@ -136,7 +137,7 @@ static int64_t source_before(const merge_source *s, const uint8_t *key, uint32_t
     return s->sign * (int64_t)btree_count_range(s->tree->tree, key, 0, key, size);
 }
 
-/* Go to the first key of a source that is not less than the one at hand. */
+/* Position a source at its first key >= the iterator's current key. */
 static vel_status source_seek(merge_iter *c, merge_source *s, int64_t *before, vel_error *error) {
     vel_status status = VEL_OK;
     if (s->run) atomic_add_relaxed(&s->run->run->seeks, 1);
@@ -183,7 +184,7 @@ vel_status merge_iter_skip(merge_iter *c, const uint8_t *key, uint32_t size, vel
     return begin_tournament(c, status);
 }
 
-/* Let the winner, whose key is the one at hand, go on to its next one. */
+/* Advance the winning source, whose key is the current one, to its next key. */
 VEL_INLINE vel_status winner_next(merge_iter *c, vel_error *error) {
     uint32_t i = merge_iter_winner(c);
     merge_source *s = &c->sources[i];
@@ -219,7 +220,8 @@ vel_status merge_iter_next(merge_iter *c, vel_error *error) {
     return VEL_OK;
 }
 
-vel_status merge_iter_copy_leaf(merge_iter *c, bool came, run_writer *to, vel_error *error) {
+vel_status merge_iter_copy_leaf(merge_iter *c, bool inserts_only, run_writer *to,
+                                vel_error *error) {
     if (c->matches[0] >= CODE_ENDED || to->filter_pages) return VEL_MISMATCH;
     merge_source *s = &c->sources[merge_iter_winner(c)];
     if (!s->run || !run_begins_leaf(s->run)) return VEL_MISMATCH;
@@ -232,7 +234,8 @@ vel_status merge_iter_copy_leaf(merge_iter *c, bool came, run_writer *to, vel_er
     run_key_copy(c->key, s->key, c->size = s->size);
     vel_status status = run_pass_leaf(s->run, end->key, end->size, error);
     if (status) return status;
-    if (came && s->run->before != load_u32(s->run->nodes->bytes + 8)) return runs_corrupt(error);
+    if (inserts_only && s->run->before != load_u32(s->run->nodes->bytes + 8))
+        return runs_corrupt(error);
     status = run_write_leaf(to, s->run, c->key, c->size, error);
     return begin_tournament(c, status ? status : source_next(s, error));
 }

@@ -1,4 +1,4 @@
-/* merge_range.c: reads a part of a tree out of the runs. See merge_iter.h. */
+/* merge_range.c: reads a key range of a tree from the runs. See merge_iter.h. */
 #include "runs/merge_iter.h"
 
 typedef struct {
@@ -17,7 +17,7 @@ static int order_of(const bound *b, const uint8_t *key, uint32_t size) {
     return bytes_order(b->key, b->size, key, size);
 }
 
-/* The greatest bound of the leaves, one of each run, that a key belongs to. */
+/* Raise *low to the greatest lower bound among the leaves, one per run, where `key` belongs. */
 static vel_status find_low(merge_iter *c, const bound *key, bool below, bound *low,
                            vel_error *error) {
     vel_status status = VEL_OK;
@@ -31,7 +31,8 @@ static vel_status find_low(merge_iter *c, const bound *key, bool below, bound *l
     return status;
 }
 
-/* Read keys up to `end`, but not many more than are wanted. *ended: those were all. */
+/* Read keys up to `end`, stopping early once there are `count` and `key` is passed. Sets *ended if
+ * it did not stop early. */
 static vel_status read_keys(merge_iter *c, const bound *end, const bound *key, uint64_t count,
                             merge_range *out, bool *ended, vel_error *error) {
     vel_status status;
@@ -56,7 +57,7 @@ vel_status merge_iter_read_range(merge_iter *c, uint32_t keyspace, const btree_u
     bound high = unloaded->ends ? bound_of(keyspace + 1, NULL, 0)
                            : bound_of(keyspace, unloaded->high, unloaded->high_size);
     bound at = below && !size ? high : bound_of(keyspace, key, size);
-    bool whole = !below || order_of(&at, high.key, high.size) >= 0, ended = false;
+    bool to_end = !below || order_of(&at, high.key, high.size) >= 0, ended = false;
     int64_t unloaded_at, range_at;
     memset(&out->range, 0, sizeof out->range);
     out->keys = (vel_buffer){0};
@@ -64,12 +65,12 @@ vel_status merge_iter_read_range(merge_iter *c, uint32_t keyspace, const btree_u
     if (!status) status = find_low(c, &at, below, &low, error);
     if (!status) status = merge_iter_seek(c, low.key, low.size, &range_at, error);
     if (!status)
-        status = read_keys(c, whole ? &high : &at, &at, below ? UINT64_MAX : count, out, &ended,
+        status = read_keys(c, to_end ? &high : &at, &at, below ? UINT64_MAX : count, out, &ended,
                            error);
     if (status) return status;
     uint64_t before = (uint64_t)(range_at - unloaded_at), all = before + out->range.count;
     if (range_at < unloaded_at || all > unloaded->count ||
-        (ended && whole && all != unloaded->count))
+        (ended && to_end && all != unloaded->count))
         return runs_corrupt(error);
     const uint8_t *end = ended ? at.key : c->key;
     out->range.high_size = (ended ? at.size : c->size) - KEYSPACE_ID_SIZE;

@@ -1,37 +1,38 @@
-/* run.h: a run is a file of sorted keys. It never changes. Each key has a sign, which says whether
- * the key came or went.
+/* run.h: a sorted run (SSTable), an immutable file of sorted keys. Each key has a sign: inserted
+ * (+1) or deleted (-1).
  *
- * A run holds what changed in all trees during some time. A key begins with the number of its tree,
- * big-endian (write_buffer.h). The sum over all runs is what the trees hold. Opposite signs cancel,
- * so the order of the runs does not matter (merge_iter.h).
+ * A run holds the changes to all trees during some interval. A key starts with the keyspace of its
+ * tree, big-endian (write_buffer.h). The sum over all runs gives the contents of the trees.
+ * Opposite signs cancel, so the order of the runs does not matter (merge_iter.h).
  *
- * There are two families of runs, and the highest bit of a tree's number says which has the tree.
- * Each read of a document on disk asks all runs with maps, so these are joined soon. The other
- * trees have most of the keys, and are read a part at a time, so their runs are joined late.
+ * There are two run groups, selected by the highest bit of the keyspace. Every read of a document
+ * on disk consults all keydir runs, so these are merged eagerly. The other trees have most of the
+ * keys and are read a range at a time, so their runs are merged lazily.
  *
- * File NNNNNNNNNN.run (ten hex digits, the run's id), pages of RUN_PAGE_SIZE bytes. The first is
- * the header:
+ * The file NNNNNNNNNN.run (the run's id in ten hex digits) consists of pages of RUN_PAGE_SIZE
+ * bytes. The first is the header:
  *     0   8  magic "VELRUN01"     8   4  format version (2)     12  4  size of a page
  *     16  8  id                   24  8  salt
  *     32  8  XXH3-64 of bytes 0..32, seed 0                 40  .. zeros
- * Nodes of a B+ tree follow, written from the left to the right, the root last:
+ * The nodes of a B+ tree follow, written left to right with the root last:
  *     0   4  low 32 bits of the XXH3-64 of bytes 4..4096, seeded with salt + number of the page
  *     4   2  level, 0: a leaf     6   2  zero
  *     8   4  count of entries     12  4  bytes in use, this header included
  *     16     entries, then zeros
- *     4012   seven restarts, unless entries reach there; those not in use are zeros
- *   restart: u16 offset of an entry that shares no bytes; u16 count of the entries before it; i64
- *   sum of their signs. A search of the page may begin there.
- *   entry: varint: how many bytes it shares with the key before; varint: 2 * bytes that follow, + 1
- *   if the key went; these bytes; in an inner node then u32 number of the child, and i64 sum of the
- *   signs below it. An inner node's key is greater than all keys left of the child, and not greater
- *   than those in it; the first may be empty. A varint has one byte up to 127, or two.
- * Behind the root a run of maps may have a Bloom filter of the first RUN_HEAD bytes of its keys:
- *     0   4  checksum, as above     4   4  RUN_FILTER_LEVEL     8  RUN_FILTER_WORDS words of 8
+ *     4012   seven restart points, unless entries extend that far; unused ones are zeros
+ *   restart point: u16 offset of an entry that shares no prefix; u16 count of the preceding
+ *   entries; i64 sum of their signs. A search within the page can start there.
+ *   entry: varint length of the prefix shared with the previous key; varint 2 * suffix length, + 1
+ *   if the key is deleted; the suffix. An inner node adds the u32 page number of the child and the
+ *   i64 sum of the signs in its subtree. An inner node's key is greater than all keys left of the
+ *   child and not greater than those in it; the first may be empty. A varint takes one byte up to
+ *   127, otherwise two.
+ * After the root, a keydir run may have a Bloom filter over the first RUN_HEAD bytes of its keys:
+ *     0   4  checksum, as above     4   4  RUN_FILTER_LEVEL     8  RUN_FILTER_WORDS 8-byte words
  *
- * Pages are read by pread and never mapped. So a disk that fails gives an error and not a signal.
+ * Pages are read with pread and never mapped, so a failing disk causes an error, not a signal.
  *
- * Threads: a run does not change, so any thread may read it. A cursor belongs to its thread.
+ * Threads: a run is immutable, so any thread may read it. A cursor belongs to one thread.
  */
 #ifndef VEL_RUN_H
 #define VEL_RUN_H
@@ -47,9 +48,9 @@
 #define RUN_RESTARTS_AT (RUN_PAGE_SIZE - RUN_RESTARTS * RUN_RESTART_SIZE)
 #define RUN_KEY_MAX (KEYSPACE_ID_SIZE + BTREE_KEY_MAX)
 #define RUN_HEIGHT_MAX 12u
-#define RUN_SLACK 16u  /* bytes behind a key that may be read and written: keys go by words */
+#define RUN_SLACK 16u  /* readable and writable bytes after a key, for word-wise access */
 #define RUN_KEY_CAPACITY (RUN_KEY_MAX + RUN_SLACK)
-#define RUN_HEAD 8u    /* bytes: the key space and the tag of a map's key */
+#define RUN_HEAD 8u    /* bytes of a key prefix: the keyspace and tag of a keydir key */
 #define RUN_FILTER_LEVEL 0xFFFFu
 #define RUN_FILTER_WORDS (RUN_PAGE_SIZE / 8 - 1)
 
@@ -59,13 +60,13 @@ VEL_INLINE uint32_t keyspace_group(uint32_t keyspace) { return keyspace / KEYSPA
 VEL_INLINE uint32_t run_keyspace(const uint8_t *key) { return __builtin_bswap32(load_u32(key)); }
 
 VEL_INLINE uint64_t run_key_head(const uint8_t *key) { return __builtin_bswap64(load_u64(key)); }
-/* The word of a filter that has a head. Tags have 30 bits; their words are in their order. */
+/* The index of the filter word for a key prefix. Tags have 30 bits and map to words in order. */
 VEL_INLINE uint64_t run_filter_word(uint64_t head, uint32_t pages) {
-    uint32_t place = ((uint32_t)head << 2) + (uint32_t)(head >> 32) * 0x9E3779B1u;
-    return (uint64_t)place * pages * RUN_FILTER_WORDS >> 32;
+    uint32_t mixed = ((uint32_t)head << 2) + (uint32_t)(head >> 32) * 0x9E3779B1u;
+    return (uint64_t)mixed * pages * RUN_FILTER_WORDS >> 32;
 }
 
-/* The size of the common beginning of two keys. Both have RUN_SLACK. */
+/* The length of the common prefix of two keys. Both must have RUN_SLACK. */
 VEL_INLINE uint32_t run_keys_share(const uint8_t *a, uint32_t a_size, const uint8_t *b,
                                    uint32_t b_size) {
     uint32_t size = a_size < b_size ? a_size : b_size;
@@ -77,22 +78,22 @@ VEL_INLINE uint32_t run_keys_share(const uint8_t *a, uint32_t a_size, const uint
     }
     return size;
 }
-/* bytes_order of keys that begin with `shared` equal bytes, and no more. */
+/* bytes_order for keys whose common prefix is exactly `shared` bytes long. */
 VEL_INLINE int run_keys_order(const uint8_t *a, uint32_t a_size, const uint8_t *b, uint32_t b_size,
                               uint32_t shared) {
     return shared < a_size && shared < b_size ? a[shared] - b[shared] : (int)a_size - (int)b_size;
 }
-/* memcpy of a few bytes. Both places have RUN_SLACK. */
+/* memcpy for short keys. Source and destination must have RUN_SLACK. */
 VEL_INLINE void run_key_copy(uint8_t *to, const uint8_t *from, uint32_t size) {
     memcpy(to, from, RUN_SLACK);
     for (uint32_t at = RUN_SLACK; at < size; at += RUN_SLACK) memcpy(to + at, from + at, RUN_SLACK);
 }
 
-/* What the list of runs says of one. */
+/* A run's entry in the run manifest. */
 typedef struct {
     uint64_t id, salt;
     uint64_t entries;
-    uint32_t pages;       /* with the header */
+    uint32_t pages;  /* including the header */
     uint32_t root, height, group;
 } run_info;
 
@@ -100,53 +101,52 @@ typedef struct {
     run_info info;
     int fd;
     bool synced;
-    uint32_t holds;       /* atomic: run_hold, run_release */
-    uint64_t seeks;       /* atomic: of cursors over several runs (merge_iter.h) */
+    uint32_t holds;       /* atomic reference count: run_hold, run_release */
+    uint64_t seeks;       /* atomic: seeks by merge iterators (merge_iter.h) */
     char path[VEL_PATH_MAX];
 } vel_run;
 
-/* Open a run that is listed. The caller gets one hold on it. VEL_E_CORRUPT: the file is missing, or
- * it is another one. VEL_E_IO, VEL_E_NOMEM. */
+/* Open a run that the run manifest lists. The caller receives one reference. Returns VEL_OK;
+ * VEL_E_CORRUPT if the file is missing or is a different run; VEL_E_IO or VEL_E_NOMEM. */
 vel_status run_open_listed(const vel_directory *in, const run_info *info, vel_run **out,
                            vel_error *error);
 VEL_INLINE void run_hold(vel_run *r) { atomic_add_relaxed(&r->holds, 1); }
-/* Give up a hold. The last one closes the file. */
+/* Release a reference. Releasing the last one closes the file. */
 void run_release(vel_run *r);
-/* Sync the file. Its name in the directory is not synced. */
+/* Sync the file, but not its directory entry. */
 vel_status run_sync(vel_run *r, vel_error *error);
 
 /* --- run_read.c ------------------------------------------------------------------------------- */
 
-/* A node that a cursor is in, and the cursor's place in it. */
+/* A node on a cursor's path, and the cursor's position in it. */
 typedef struct {
-    uint32_t number;          /* of the page; 0: none was read */
-    uint32_t at, left;        /* the next entry, and how many are still to come */
-    bool again;               /* the entry at hand is yet to be given */
-    bool deleted;                /* the entry: its sign, */
-    uint32_t child;           /* in inner nodes its child */
+    uint32_t number;          /* page number; 0 if no page is loaded */
+    uint32_t at, left;        /* offset of the next entry; entries remaining */
+    bool pending;             /* the current entry has not been returned yet */
+    bool deleted;             /* sign of the current entry */
+    uint32_t child;           /* its child, in an inner node */
     int64_t sum;
-    uint32_t size, shared;    /* of its key; bytes that the page takes of the key before */
+    uint32_t size, shared;  /* length of its key, and of the prefix shared with the previous key */
     uint8_t key[RUN_KEY_CAPACITY];
     uint8_t bytes[RUN_PAGE_SIZE + RUN_SLACK];
 } run_node;
 
-/* Inner pages and pages of filters that were read and checked, so that a seek reads one page of a
- * run at most. The oldest makes room. Zeroed: none. */
+/* The page cache holds verified inner pages and filter pages, so that a seek reads at most one page
+ * per run. The oldest page is evicted first. A zeroed cache is empty. */
 #define RUN_CACHED_PAGES 1536u
-#define RUN_PAGE_HINTS 32768u  /* so many that the pages of two runs seldom share one */
+#define RUN_PAGE_HINTS 32768u  /* enough that pages of two runs rarely collide */
 typedef struct {
-    uint64_t seed;            /* of its checksum, which tells pages of all runs apart */
-    uint32_t level;           /* 0: no page is there */
+    uint64_t seed;            /* checksum seed, which identifies a page across all runs */
+    uint32_t level;           /* 0: the slot is empty */
 } run_page_name;
 typedef struct {
-    uint16_t hints[RUN_PAGE_HINTS];  /* by seed: the place that a page was given last */
-    uint16_t oldest;                 /* place */
+    uint16_t hints[RUN_PAGE_HINTS];  /* by seed: the slot last assigned to that page */
+    uint16_t oldest;          /* slot to evict next */
     run_page_name names[RUN_CACHED_PAGES];
     uint8_t bytes[RUN_CACHED_PAGES][RUN_PAGE_SIZE];
 } run_page_cache;
 
-/* Pages in a row that were read together, for a cursor that will come to all leaves. Zeroed: none.
- */
+/* Consecutive pages read in one call, for a cursor that visits every leaf. Zeroed: empty. */
 #define RUN_READAHEAD_PAGES 8u
 typedef struct {
     uint32_t first, count;
@@ -155,44 +155,45 @@ typedef struct {
 
 typedef struct {
     vel_run *run;
-    run_page_cache *cache;          /* the caller's; NULL: none */
-    run_readahead *readahead;         /* likewise */
-    int64_t before;           /* after run_seek: the sum of the signs of all keys before */
-    uint32_t low_size;        /* after run_seek: no key of the leaf is less than `low` */
+    run_page_cache *cache;    /* owned by the caller; may be NULL */
+    run_readahead *readahead;  /* owned by the caller; may be NULL */
+    int64_t before;           /* after run_seek: sum of the signs of all preceding keys */
+    uint32_t low_size;        /* after run_seek: `low` is a lower bound of the leaf's keys */
     uint8_t low[RUN_KEY_CAPACITY];
     run_node nodes[];         /* by level */
 } run_cursor;
 
-/* Make a cursor. The run must stay held. The caller frees the cursor by free. VEL_OK or
- * VEL_E_NOMEM. */
+/* Create a cursor. The caller must keep a reference to the run, and frees the cursor with free.
+ * Returns VEL_OK or VEL_E_NOMEM. */
 vel_status run_cursor_new(vel_run *r, run_cursor **out);
-/* Go before the first key that is not less than this one. With `below` go to the leaf where the
- * greatest key less than this one belongs. The key has RUN_SLACK. VEL_OK, VEL_E_CORRUPT,
- * VEL_E_IO. */
+/* Position the cursor before the first key >= `key`. With `below`, go to the leaf where the
+ * greatest key less than `key` belongs. The key must have RUN_SLACK. Returns VEL_OK, VEL_E_CORRUPT
+ * or VEL_E_IO. */
 vel_status run_seek(run_cursor *c, const uint8_t *key, uint32_t size, bool below, vel_error *error);
-/* VEL_NOT_FOUND if the run surely has no key that begins with this head, else as run_seek. The
- * cursor stays where it is. Without `cache` it does not ask the filter. */
+/* Return VEL_NOT_FOUND if the Bloom filter excludes the key prefix `head`, otherwise the same as
+ * run_seek. The cursor does not move. Without `cache` the filter is not checked. */
 vel_status run_may_have(run_cursor *c, uint64_t head, vel_error *error);
-/* As run_seek for a key after the one at hand, without `below`. It is quicker if that is near. */
+/* Like run_seek without `below`, for a key after the current one. Faster if it is nearby. */
 vel_status run_skip(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error);
-/* Go to the next key. c->nodes[0] then has it. VEL_OK, VEL_END, or an error as above. */
+/* Advance to the next key, in c->nodes[0]. Returns VEL_OK, VEL_END or an error of run_seek. */
 vel_status run_next(run_cursor *c, vel_error *error);
-/* Whether the key at hand is the first of a leaf that is well filled. */
+/* Whether the current key is the first of a well-filled leaf. */
 bool run_begins_leaf(const run_cursor *c);
-/* From there go to the leaf's last key, if that is less than this one; c->before then is the sum of
- * the leaf's signs. Else stay, and return VEL_MISMATCH. VEL_OK, VEL_E_CORRUPT. */
+/* From the first key of a leaf, advance to its last key if that is less than `key`; c->before is
+ * then the sum of the leaf's signs. Otherwise stay and return VEL_MISMATCH. Also returns VEL_OK or
+ * VEL_E_CORRUPT. */
 vel_status run_pass_leaf(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error);
-/* Read all keys of a run, and ask its filter for each. VEL_OK, VEL_E_*. */
+/* Read all keys of a run and check each against its Bloom filter. Returns VEL_OK or VEL_E_*. */
 vel_status run_verify(vel_run *r, vel_error *error);
 
 /* --- run_write.c ------------------------------------------------------------------------------ */
 
 typedef struct {
-    uint8_t *page;            /* being filled; NULL: none was begun */
+    uint8_t *page;            /* page being filled; NULL before the first */
     uint32_t used, count, restarts;
-    uint32_t plain;           /* an entry that ends before it needs no restart and no new page */
-    uint64_t pages;           /* written on this level */
-    int64_t sum;              /* of the signs in the page and below */
+    uint32_t plain;  /* an entry that ends by this offset needs no restart point or new page */
+    uint64_t pages;           /* pages written at this level */
+    int64_t sum;              /* sum of the signs in the page's subtree */
     uint8_t restart[RUN_RESTARTS][RUN_RESTART_SIZE];
     uint32_t first_size, last_size;
     uint8_t first[RUN_KEY_CAPACITY], last[RUN_KEY_CAPACITY];
@@ -201,35 +202,35 @@ typedef struct {
 typedef struct {
     vel_run *run;
     const vel_directory *in;
-    vel_buffer pages;         /* not written yet */
+    vel_buffer pages;         /* buffered, not yet written */
     uint64_t written;         /* bytes */
-    vel_buffer filter;        /* words */
-    uint32_t filter_pages;    /* 0: the run gets none */
+    vel_buffer filter;        /* Bloom filter words */
+    uint32_t filter_pages;    /* 0: the run has no filter */
     run_level levels[RUN_HEIGHT_MAX];
 } run_writer;
 
-/* Begin a run with the id, salt and family of `info`, for so many keys at most. The caller calls
- * run_write_end. VEL_OK or VEL_E_NOMEM. */
+/* Start a run of at most `keys` keys, with the id, salt and group of `info`. Returns VEL_OK or
+ * VEL_E_NOMEM. The caller calls run_write_end. */
 vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64_t keys,
                            run_writer **out);
-/* Add a key. It must be greater than the key before, and have RUN_SLACK. */
+/* Append a key. It must be greater than the previous key and have RUN_SLACK. */
 vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool inserted,
                      vel_error *error);
-/* The same for all keys of the leaf that run_pass_leaf has passed. `first` is its first key.
- * Requires: the run gets no filter. */
+/* Append all keys of the leaf that run_pass_leaf just passed. `first` is its first key. Requires:
+ * the run has no filter. */
 vel_status run_write_leaf(run_writer *w, const run_cursor *from, const uint8_t *first,
                           uint32_t first_size, vel_error *error);
-/* End the run, without syncing it, and free the writer, which may be NULL. `status` is that of the
- * calls before. The caller gets one hold on *out. After a failure, or if no key was added, *out is
- * NULL and there is no file. */
+/* Finish the run without syncing it, and free the writer, which may be NULL. `status` is the result
+ * of the preceding calls. The caller receives one reference to *out. After a failure, or if no key
+ * was added, *out is NULL and no file remains. */
 vel_status run_write_end(run_writer *w, vel_status status, vel_run **out, vel_error *error);
-/* Remove the file of a run, and give up a hold. */
+/* Remove a run's file and release one reference. */
 void run_discard(const vel_directory *in, vel_run *r);
 
 /* --- run_flush.c --------------------------------------------------------------------------- */
 
-/* Write the net changes of a journal that is not empty: a run for each family, as run_write_begin
- * and run_write_end do. After a failure there is none. */
+/* Flush the net changes of a non-empty write buffer to one run per group, as run_write_begin and
+ * run_write_end do. After a failure no run remains. */
 vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
                       const run_info infos[RUN_GROUPS], vel_run *out[RUN_GROUPS],
                       vel_error *error);

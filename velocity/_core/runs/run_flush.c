@@ -1,12 +1,12 @@
-/* run_flush.c: sorts a journal into a run. See run.h. */
+/* run_flush.c: sorts a write buffer and writes it to runs. See run.h. */
 #include "base/radix.h"
 #include "base/xxh3.h"
 #include "runs/run.h"
 
-#define STRINGS_AHEAD 16u   /* are being fetched while one is written */
-#define GATHER_AHEAD 512u   /* bytes, likewise */
-#define RECENT_MAX 65536u   /* keys that came, which are looked for when one goes */
-#define TRIED 32768u        /* entries, after which it is known whether that pays */
+#define PREFETCH_KEYS 16u   /* prefetch distance while writing */
+#define PREFETCH_BYTES 512u  /* prefetch distance while collecting items */
+#define RECENT_MAX 65536u   /* recent inserts that a delete is matched against */
+#define TRIAL_ENTRIES 32768u  /* entries after which cancel_pairs stops if it finds few pairs */
 
 _Static_assert(WRITE_BUFFER_SLACK >= RUN_SLACK && WRITE_BUFFER_SLACK >= STRING_SLACK,
                "read in place");
@@ -16,50 +16,51 @@ VEL_INLINE bool are_equal(const uint8_t *a, const uint8_t *b) {
     return load_u32(b) == size && run_keys_share(a + 4, size, b + 4, size) == size;
 }
 
-typedef struct { size_t keydirs, deleted; } counts;  /* of entries */
+typedef struct { size_t keydirs, deleted; } counts;  /* numbers of entries */
 
-/* An item for each entry: its key space, and the address of its string. With the family in the
- * lowest bit, a few key spaces differ in one byte. */
-static counts gather(const vel_write_buffer *j, radix_item *item) {
-    counts met = {0};
+/* Create an item for each entry: its keyspace and the address of its key. The group is moved to the
+ * lowest bit, so that a small set of keyspaces differs in only one byte. */
+static counts collect_items(const vel_write_buffer *j, radix_item *item) {
+    counts totals = {0};
     for (const write_buffer_chunk *chunk = j->first; chunk; chunk = chunk->next) {
         for (uint32_t at = 0; at < chunk->used; at += 5 + load_u32(chunk->bytes + at + 1)) {
             const uint8_t *entry = chunk->bytes + at;
             uint32_t keyspace = run_keyspace(entry + 5);
-            __builtin_prefetch(entry + GATHER_AHEAD);
+            __builtin_prefetch(entry + PREFETCH_BYTES);
             *item++ =
                 (radix_item){keyspace << 1 | keyspace_group(keyspace), (uintptr_t)(entry + 1)};
-            met.keydirs += keyspace_group(keyspace) == RUN_GROUP_KEYDIRS;
-            met.deleted += !*entry;
+            totals.keydirs += keyspace_group(keyspace) == RUN_GROUP_KEYDIRS;
+            totals.deleted += !*entry;
         }
     }
-    return met;
+    return totals;
 }
 
-/* Take out keys that came and went soon after, as most do in a queue: that costs a fraction of
- * sorting them. `recent` has room for `count` items. Returns how many are left. */
+/* Remove keys that were inserted and deleted soon afterwards, as most are in a queue workload. This
+ * costs a fraction of sorting them. `recent` has capacity for `count` items. Returns the number of
+ * remaining items. */
 static size_t cancel_pairs(radix_item *items, radix_item *recent, size_t count) {
-    size_t places = RECENT_MAX, pairs = 0, left = 0;
-    while (places > count) places /= 2;
-    memset(recent, 0, places * sizeof *recent);
-    for (size_t i = 0; i < count && (i != TRIED || pairs > TRIED / 32); i++) {
+    size_t slots = RECENT_MAX, pairs = 0, kept = 0;
+    while (slots > count) slots /= 2;
+    memset(recent, 0, slots * sizeof *recent);
+    for (size_t i = 0; i < count && (i != TRIAL_ENTRIES || pairs > TRIAL_ENTRIES / 32); i++) {
         const uint8_t *string = radix_string(NULL, items[i].value);
         uint64_t hash = xxh3_64(string + 4, load_u32(string), 0) | (uint64_t)1 << 63;
-        radix_item *came = &recent[hash & (places - 1)];
+        radix_item *insert = &recent[hash & (slots - 1)];
         if (string[-1]) {
-            *came = (radix_item){hash, i};
-        } else if (came->key == hash &&
-                   are_equal(string, radix_string(NULL, items[came->value].value))) {
-            items[i].value = items[came->value].value = came->key = 0;
+            *insert = (radix_item){hash, i};
+        } else if (insert->key == hash &&
+                   are_equal(string, radix_string(NULL, items[insert->value].value))) {
+            items[i].value = items[insert->value].value = insert->key = 0;
             pairs++;
         }
     }
     for (size_t i = 0; i < count; i++)
-        if (items[i].value) items[left++] = items[i];
-    return left;
+        if (items[i].value) items[kept++] = items[i];
+    return kept;
 }
 
-/* Write the keys that came or went in the end. */
+/* Write the keys whose signs do not cancel. */
 static vel_status write_sums(run_writer *w, const radix_item *items, size_t count,
                              vel_error *error) {
     vel_status status = VEL_OK;
@@ -68,8 +69,8 @@ static vel_status write_sums(run_writer *w, const radix_item *items, size_t coun
         uint32_t size = load_u32(string);
         int sum = string[-1] ? 1 : -1;
         for (next = i + 1; next < count; next++) {
-            if (next + STRINGS_AHEAD < count) {
-                const uint8_t *later = radix_string(NULL, items[next + STRINGS_AHEAD].value);
+            if (next + PREFETCH_KEYS < count) {
+                const uint8_t *later = radix_string(NULL, items[next + PREFETCH_KEYS].value);
                 __builtin_prefetch(later - 1);
                 __builtin_prefetch(later + 2 * RUN_SLACK);
             }
@@ -83,7 +84,7 @@ static vel_status write_sums(run_writer *w, const radix_item *items, size_t coun
     return status;
 }
 
-/* Sort and write the key spaces of one family. The items are in the order of key spaces. */
+/* Sort and write the keyspaces of one run group. The items are ordered by keyspace. */
 static vel_status write_group(run_writer *w, radix_item *items, size_t count, radix_item *spare,
                               vel_error *error) {
     vel_status status = VEL_OK;
@@ -101,17 +102,17 @@ static vel_status write_group(run_writer *w, radix_item *items, size_t count, ra
 vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
                       const run_info infos[RUN_GROUPS], vel_run *out[RUN_GROUPS],
                       vel_error *error) {
-    vel_buffer room = {0};
-    vel_status status = buffer_reserve(&room, 2 * j->count * sizeof(radix_item));
+    vel_buffer scratch = {0};
+    vel_status status = buffer_reserve(&scratch, 2 * j->count * sizeof(radix_item));
     memset(out, 0, RUN_GROUPS * sizeof *out);
     if (status) return status;
-    radix_item *items = (radix_item *)(void *)room.data;
-    counts met = gather(j, items);
-    size_t count = met.deleted ? cancel_pairs(items, items + j->count, j->count) : j->count;
+    radix_item *items = (radix_item *)(void *)scratch.data;
+    counts totals = collect_items(j, items);
+    size_t count = totals.deleted ? cancel_pairs(items, items + j->count, j->count) : j->count;
     radix_sort(items, items + count, count);
     for (uint32_t group = 0; group < RUN_GROUPS && !status; group++) {
         run_writer *w;
-        size_t keys = group == RUN_GROUP_KEYDIRS ? met.keydirs : j->count - met.keydirs;
+        size_t keys = group == RUN_GROUP_KEYDIRS ? totals.keydirs : j->count - totals.keydirs;
         status = run_write_begin(in, &infos[group], keys, &w);
         if (!status) status = write_group(w, items, count, items + count, error);
         status = run_write_end(w, status, &out[group], error);
@@ -120,6 +121,6 @@ vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
         if (out[group]) run_discard(in, out[group]);
         out[group] = NULL;
     }
-    buffer_free(&room);
+    buffer_free(&scratch);
     return status;
 }

@@ -44,7 +44,7 @@ static const char *read_header(const uint8_t *p, size_t size, run_manifest *out)
     return NULL;
 }
 
-static bool items_fit(const run_manifest *l) {
+static bool items_are_valid(const run_manifest *l) {
     for (uint32_t i = 0; i < l->run_count; i++) {
         const run_info *r = &l->runs[i];
         if (r->id >= l->next_run || r->root >= r->pages || !r->root || !r->height ||
@@ -73,7 +73,7 @@ static vel_status load(const vel_directory *in, const char *path, run_manifest *
     const uint8_t *p = out->data.data;
     const char *why = read_header(p, out->data.size, out);
     if (why == OTHER_FORMAT && load_u32(p + 8) < RUN_MANIFEST_FORMAT) return VEL_NOT_FOUND;
-    if (!why && !items_fit(out)) why = "an item is impossible";
+    if (!why && !items_are_valid(out)) why = "an item is impossible";
     if (!why) return VEL_OK;
     return vel_fail(error, VEL_E_CORRUPT, 0, path, 0, "the list of runs is damaged: %s", why);
 }
@@ -101,7 +101,7 @@ vel_status run_manifest_commit(const vel_directory *in, vel_error *error) {
 
 vel_status run_manifest_stage(const vel_directory *in, const run_manifest *l, vel_error *error) {
     char path[VEL_PATH_MAX];
-    vel_buffer there = {0}, data = {0};
+    vel_buffer current = {0}, data = {0};
     size_t runs = l->run_count * sizeof(run_info),
            trees = l->tree_count * sizeof(run_manifest_tree);
     size_t totals = l->segment_count * sizeof(run_manifest_segment);
@@ -126,10 +126,10 @@ vel_status run_manifest_stage(const vel_directory *in, const run_manifest *l, ve
     data.size = HEADER_SIZE + runs + trees + totals;
     store_u64(p + data.size, xxh3_64(p, data.size, 0));
     data.size += CHECKSUM_SIZE;
-    bool same = !file_load(in, path, RUN_MANIFEST_SIZE_MAX, &there, NULL) &&
-                there.size == data.size && !memcmp(there.data, data.data, data.size);
+    bool same = !file_load(in, path, RUN_MANIFEST_SIZE_MAX, &current, NULL) &&
+                current.size == data.size && !memcmp(current.data, data.data, data.size);
     status = same ? VEL_END : file_stage(in, path, data.data, data.size, error);
-    buffer_free(&there);
+    buffer_free(&current);
     buffer_free(&data);
     return status;
 }
@@ -139,5 +139,5 @@ void run_manifest_remove(const vel_directory *in) {
     run_manifest_path(path, sizeof path, in);
     if (!file_exists(in, path)) return;
     file_discard(in, path);
-    (void)directory_sync(in, NULL);  /* a list that comes back names runs that are gone: no harm */
+    (void)directory_sync(in, NULL);  /* harmless if the file reappears: its runs are gone */
 }

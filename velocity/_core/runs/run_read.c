@@ -1,4 +1,4 @@
-/* run_read.c: see run.h. Finding keys in a run, and going on from there. */
+/* run_read.c: seeks and iterates within a run. See run.h. */
 #include "base/bloom.h"
 #include "base/xxh3.h"
 #include "log/fileio.h"
@@ -20,7 +20,7 @@ vel_status run_cursor_new(vel_run *r, run_cursor **out) {
     return VEL_OK;
 }
 
-/* Read *count pages from one on, or as many as there are. */
+/* Read up to *count pages starting at page `number`. *count receives the number read. */
 static vel_status pages_fetch(const run_cursor *c, uint32_t number, uint8_t *to, uint32_t *count,
                               vel_error *error) {
     size_t got = 0;
@@ -30,8 +30,8 @@ static vel_status pages_fetch(const run_cursor *c, uint32_t number, uint8_t *to,
     return status || *count ? status : corrupt(c, number, "the file ends inside it", error);
 }
 
-static vel_status leaf_fetch_ahead(const run_cursor *c, uint32_t number, uint8_t *to,
-                                   vel_error *error) {
+static vel_status leaf_readahead(const run_cursor *c, uint32_t number, uint8_t *to,
+                                 vel_error *error) {
     run_readahead *a = c->readahead;
     if (number - a->first >= a->count) {
         a->first = number;
@@ -46,7 +46,7 @@ static vel_status leaf_fetch_ahead(const run_cursor *c, uint32_t number, uint8_t
 static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number, uint8_t *to,
                             vel_error *error) {
     const vel_run *r = c->run;
-    vel_status status = c->readahead && !level ? leaf_fetch_ahead(c, number, to, error)
+    vel_status status = c->readahead && !level ? leaf_readahead(c, number, to, error)
                                            : pages_fetch(c, number, to, &(uint32_t){1}, error);
     if (status) return status;
     if (load_u32(to) != (uint32_t)xxh3_64(to + 4, RUN_PAGE_SIZE - 4, r->info.salt + number))
@@ -57,28 +57,28 @@ static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number
     return VEL_OK;
 }
 
-/* The same among the pages that are kept. *out holds until the next one is asked for. */
-static vel_status page_keep(const run_cursor *c, uint32_t level, uint32_t number,
-                            const uint8_t **out, vel_error *error) {
-    run_page_cache *kept = c->cache;
+/* page_read through the page cache. *out is valid until the next call. */
+static vel_status page_cached(const run_cursor *c, uint32_t level, uint32_t number,
+                              const uint8_t **out, vel_error *error) {
+    run_page_cache *cached = c->cache;
     uint64_t seed = c->run->info.salt + number;
-    uint16_t *place = &kept->hints[seed % RUN_PAGE_HINTS];
+    uint16_t *slot = &cached->hints[seed % RUN_PAGE_HINTS];
     vel_status status = VEL_OK;
-    if (kept->names[*place].seed != seed || kept->names[*place].level != level) {
-        *place = kept->oldest;
-        kept->oldest = (uint16_t)((*place + 1u) % RUN_CACHED_PAGES);
-        status = page_read(c, level, number, kept->bytes[*place], error);
-        kept->names[*place] = (run_page_name){seed, status ? 0 : level};
+    if (cached->names[*slot].seed != seed || cached->names[*slot].level != level) {
+        *slot = cached->oldest;
+        cached->oldest = (uint16_t)((*slot + 1u) % RUN_CACHED_PAGES);
+        status = page_read(c, level, number, cached->bytes[*slot], error);
+        cached->names[*slot] = (run_page_name){seed, status ? 0 : level};
     }
-    *out = kept->bytes[*place];
+    *out = cached->bytes[*slot];
     return status;
 }
 
 static vel_status node_read(run_cursor *c, uint32_t level, uint32_t number, vel_error *error) {
-    const uint8_t *kept;
+    const uint8_t *cached;
     if (!level || !c->cache) return page_read(c, level, number, c->nodes[level].bytes, error);
-    vel_status status = page_keep(c, level, number, &kept, error);
-    if (!status) memcpy(c->nodes[level].bytes, kept, RUN_PAGE_SIZE);
+    vel_status status = page_cached(c, level, number, &cached, error);
+    if (!status) memcpy(c->nodes[level].bytes, cached, RUN_PAGE_SIZE);
     return status;
 }
 
@@ -89,13 +89,13 @@ vel_status run_may_have(run_cursor *c, uint64_t head, vel_error *error) {
     if (!c->cache || first == info->pages) return VEL_OK;
     uint64_t word = run_filter_word(head, info->pages - first);
     vel_status status =
-        page_keep(c, RUN_FILTER_LEVEL, first + (uint32_t)(word / RUN_FILTER_WORDS), &page, error);
+        page_cached(c, RUN_FILTER_LEVEL, first + (uint32_t)(word / RUN_FILTER_WORDS), &page, error);
     if (status) return status;
-    bool denies = bloom_excludes(load_u64(page + 8 + word % RUN_FILTER_WORDS * 8), head);
-    return denies ? VEL_NOT_FOUND : VEL_OK;
+    bool excluded = bloom_excludes(load_u64(page + 8 + word % RUN_FILTER_WORDS * 8), head);
+    return excluded ? VEL_NOT_FOUND : VEL_OK;
 }
 
-/* Go to the first entry of a page, which is read unless it is the one at hand. */
+/* Position a node at the first entry of a page, reading the page unless it is already loaded. */
 static vel_status node_open(run_cursor *c, uint32_t level, uint32_t number, vel_error *error) {
     run_node *n = &c->nodes[level];
     if (number != n->number) {
@@ -106,7 +106,7 @@ static vel_status node_open(run_cursor *c, uint32_t level, uint32_t number, vel_
     n->at = RUN_PAGE_HEAD;
     n->left = load_u32(n->bytes + 8);
     n->size = 0;
-    n->again = false;
+    n->pending = false;
     return VEL_OK;
 }
 
@@ -115,10 +115,10 @@ VEL_INLINE uint32_t varint_read(const uint8_t *bytes, uint32_t *at) {
     return vel_likely(low < 128) ? low : (low & 127) | (uint32_t)bytes[(*at)++] << 7;
 }
 
-/* An entry as it lies in a page. */
+/* The decoded layout of an entry in a page. */
 typedef struct { uint32_t shared, rest, at, end; bool deleted; } entry;
 
-/* Read the entry at a place. `before`: the size of the key before. False: it is damaged. */
+/* Decode the entry at `at`. `before` is the previous key's length. Returns false if corrupt. */
 VEL_INLINE bool entry_read(const run_node *n, bool inner, uint32_t at, uint32_t before, entry *x) {
     x->shared = varint_read(n->bytes, &at);
     uint32_t rest = varint_read(n->bytes, &at);
@@ -130,23 +130,23 @@ VEL_INLINE bool entry_read(const run_node *n, bool inner, uint32_t at, uint32_t 
                       x->end <= load_u32(n->bytes + 12));
 }
 
-/* Make an entry the one at hand, but for the bytes of its key. */
-VEL_INLINE vel_status node_take(run_cursor *c, run_node *n, const entry *x, vel_error *error) {
+/* Make an entry the current one. Does not copy its key. */
+VEL_INLINE vel_status node_set_entry(run_cursor *c, run_node *n, const entry *x, vel_error *error) {
     n->deleted = x->deleted;
     n->size = x->shared + x->rest;
     n->at = x->end;
     if (n == c->nodes) return VEL_OK;
     n->child = load_u32(n->bytes + x->end - 12);
     n->sum = load_i64(n->bytes + x->end - 8);
-    bool there = n->child && n->child < c->run->info.pages;
-    return there ? VEL_OK : corrupt(c, n->number, "an entry has no child", error);
+    bool valid = n->child && n->child < c->run->info.pages;
+    return valid ? VEL_OK : corrupt(c, n->number, "an entry has no child", error);
 }
 
-/* VEL_OK, VEL_END behind the last, VEL_E_CORRUPT. */
+/* Returns VEL_OK, VEL_END after the last entry, or VEL_E_CORRUPT. */
 VEL_INLINE vel_status node_next(run_cursor *c, run_node *n, vel_error *error) {
     entry x;
-    if (n->again) {
-        n->again = false;
+    if (n->pending) {
+        n->pending = false;
         return VEL_OK;
     }
     if (!n->left) return VEL_END;
@@ -155,10 +155,11 @@ VEL_INLINE vel_status node_next(run_cursor *c, run_node *n, vel_error *error) {
     run_key_copy(n->key + x.shared, n->bytes + x.at, x.rest);
     n->shared = x.shared;
     n->left--;
-    return node_take(c, n, &x, error);
+    return node_set_entry(c, n, &x, error);
 }
 
-/* In a page that was just opened, go before the last restart that is less than a key. */
+/* In a newly opened page, move to just before the last restart point whose key is less than
+ * `key`. */
 static void node_jump(run_cursor *c, run_node *n, const uint8_t *key, uint32_t size) {
     const uint8_t *last = NULL;
     entry x;
@@ -178,9 +179,10 @@ static void node_jump(run_cursor *c, run_node *n, const uint8_t *key, uint32_t s
     c->before = (int64_t)((uint64_t)c->before + load_u64(last + 4));
 }
 
-/* Go on to the last entry that is less than a key, or with `equal` not greater; the entry at hand
- * is such a one. c->before gets the sums of the entries that are left behind. Most entries need no
- * comparison: one that shares more with the entry before than the key does is less, too. */
+/* Advance to the last entry less than `key` or, with `equal`, not greater than it. The current
+ * entry must satisfy that condition. Adds the sums of the skipped entries to c->before. Most
+ * entries need no comparison: one that shares a longer prefix with its predecessor than `key` does
+ * is also less. */
 VEL_INLINE vel_status node_pass(run_cursor *c, run_node *n, bool inner, const uint8_t *key,
                                 uint32_t size, bool equal, vel_error *error) {
     uint32_t matched = run_keys_share(n->key, n->size, key, size), left = n->left;
@@ -200,11 +202,11 @@ VEL_INLINE vel_status node_pass(run_cursor *c, run_node *n, bool inner, const ui
     }
     c->before = (int64_t)((uint64_t)c->before + before);
     n->left = left;
-    return node_take(c, n, &last, error);
+    return node_set_entry(c, n, &last, error);
 }
 
-/* The child that a key belongs to: that of the entry at hand, or a later one. Adds up what is left
- * of it, and notes the bound. */
+/* Find the child where `key` belongs, starting at the current entry. Sums the signs to its left and
+ * records its lower bound. */
 static vel_status route(run_cursor *c, run_node *n, const uint8_t *key, uint32_t size, bool below,
                         uint32_t *child, vel_error *error) {
     vel_status status = node_pass(c, n, true, key, size, !below, error);
@@ -216,21 +218,21 @@ static vel_status route(run_cursor *c, run_node *n, const uint8_t *key, uint32_t
     return status;
 }
 
-/* Go down from a page, which is below `level`, and to the key in its leaf. */
-static vel_status go_down(run_cursor *c, uint32_t level, uint32_t number, const uint8_t *key,
+/* Descend from page `number`, which is one level below `level`, to the key's position in a leaf. */
+static vel_status descend(run_cursor *c, uint32_t level, uint32_t number, const uint8_t *key,
                           uint32_t size, bool below, vel_error *error) {
     vel_status status = VEL_OK;
     while (level-- > 0 && !status) {
         run_node *n = &c->nodes[level];
         status = node_open(c, level, number, error);
         if (!status) node_jump(c, n, key, size);
-        if (!status && level) status = node_next(c, n, error);  /* a page has an entry */
+        if (!status && level) status = node_next(c, n, error);  /* pages are never empty */
         if (!status && level) status = route(c, n, key, size, below, &number, error);
     }
     run_node *leaf = c->nodes;
     if (!status) status = node_next(c, leaf, error);
     if (status) return status == VEL_END ? VEL_OK : status;
-    if ((leaf->again = bytes_order(leaf->key, leaf->size, key, size) >= 0)) return VEL_OK;
+    if ((leaf->pending = bytes_order(leaf->key, leaf->size, key, size) >= 0)) return VEL_OK;
     status = node_pass(c, leaf, false, key, size, false, error);
     c->before += leaf->deleted ? -1 : 1;
     return status;
@@ -240,7 +242,7 @@ vel_status run_seek(run_cursor *c, const uint8_t *key, uint32_t size, bool below
                     vel_error *error) {
     c->before = 0;
     c->low_size = 0;
-    return go_down(c, c->run->info.height, c->run->info.root, key, size, below, error);
+    return descend(c, c->run->info.height, c->run->info.root, key, size, below, error);
 }
 
 vel_status run_skip(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error) {
@@ -250,12 +252,12 @@ vel_status run_skip(run_cursor *c, const uint8_t *key, uint32_t size, vel_error 
         vel_status status = node_next(c, n, error);
         if (status == VEL_END) continue;
         if (status) return status;
-        n->again = bytes_order(n->key, n->size, key, size) > 0;
-        if (n->again) continue;
+        n->pending = bytes_order(n->key, n->size, key, size) > 0;
+        if (n->pending) continue;
         status = route(c, n, key, size, false, &number, error);
-        return status ? status : go_down(c, level, number, key, size, false, error);
+        return status ? status : descend(c, level, number, key, size, false, error);
     }
-    return go_down(c, 0, 0, key, size, false, error);
+    return descend(c, 0, 0, key, size, false, error);
 }
 
 static VEL_ONE_COPY vel_status next_leaf(run_cursor *c, vel_error *error) {
@@ -266,7 +268,8 @@ static VEL_ONE_COPY vel_status next_leaf(run_cursor *c, vel_error *error) {
         level++;
     for (; !status && level; level--) {
         status = node_open(c, level - 1, c->nodes[level].child, error);
-        if (!status) status = node_next(c, &c->nodes[level - 1], error);  /* a page has an entry */
+        /* Pages are never empty. */
+        if (!status) status = node_next(c, &c->nodes[level - 1], error);
     }
     return status;
 }
@@ -286,8 +289,8 @@ bool run_begins_leaf(const run_cursor *c) {
 vel_status run_pass_leaf(run_cursor *c, const uint8_t *key, uint32_t size, vel_error *error) {
     run_node *leaf = c->nodes;
     c->before = 0;
-    vel_status status = go_down(c, 1, leaf->number, key, size, false, error);
-    if (status || (!leaf->left && !leaf->again)) return status;
+    vel_status status = descend(c, 1, leaf->number, key, size, false, error);
+    if (status || (!leaf->left && !leaf->pending)) return status;
     status = node_open(c, 0, leaf->number, error);
     if (!status) status = node_next(c, leaf, error);
     return status ? status : VEL_MISMATCH;

@@ -1,4 +1,4 @@
-/* run_write.c: see run.h. Writing a run, from the left to the right. */
+/* run_write.c: writes a run, left to right. See run.h. */
 #include "base/bloom.h"
 #include "base/xxh3.h"
 #include "log/fileio.h"
@@ -7,15 +7,16 @@
 
 #include <fcntl.h>
 
-#define PAGES_TOGETHER (256u * RUN_PAGE_SIZE)  /* bytes written by one call */
-/* Bytes between two syncs. The keeper lists no journal while it waits for one, so each is short. */
-#define SYNCED_TOGETHER (16u * PAGES_TOGETHER)
-#define FILTER_PAGE_KEYS 4096u  /* 8 bits each: one question of 30 is answered wrongly */
-#define FILTER_PAGES_MAX (RUN_CACHED_PAGES / 3 * 2)  /* the rest is for the smaller runs */
-#define FILTER_KEYS_MIN 256u    /* fewer lie in one leaf, which a cursor keeps */
+#define WRITE_BYTES (256u * RUN_PAGE_SIZE)  /* bytes per write call */
+/* Bytes between syncs. The checkpointer cannot take a checkpoint while it waits for a sync, so each
+ * must be short. */
+#define SYNC_BYTES (16u * WRITE_BYTES)
+#define FILTER_PAGE_KEYS 4096u  /* 8 bits per key: about one false positive in 30 */
+#define FILTER_PAGES_MAX (RUN_CACHED_PAGES / 3 * 2)  /* leaves cache space for smaller runs */
+#define FILTER_KEYS_MIN 256u    /* fewer keys fit in one leaf, which a cursor retains */
 #define CHILD_SIZE 12u
-#define SIZES_MAX 4u  /* bytes of the two varints of an entry */
-#define RESTART_SHARED_MAX 48u  /* bytes that a restart may repeat */
+#define SIZES_MAX 4u            /* maximum bytes of an entry's two varints */
+#define RESTART_SHARED_MAX 48u  /* maximum prefix bytes that a restart point repeats */
 
 static const char RUN_MAGIC[8] = {'V', 'E', 'L', 'R', 'U', 'N', '0', '1'};
 
@@ -86,11 +87,11 @@ vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64
     if (!w) return VEL_E_NOMEM;
     w->in = in;
     w->run = run_new(in, info);
-    if (!w->run || buffer_reserve(&w->pages, PAGES_TOGETHER)) return VEL_E_NOMEM;
+    if (!w->run || buffer_reserve(&w->pages, WRITE_BYTES)) return VEL_E_NOMEM;
     w->run->info.pages = 1;
     header_make(info, w->pages.data);
     w->pages.size = RUN_PAGE_SIZE;
-    /* A filter that readers cannot keep would spare them nothing. */
+    /* A filter too large for the page cache would save no reads. */
     uint64_t pages = keys / FILTER_PAGE_KEYS + 1, bytes = pages * RUN_FILTER_WORDS * 8;
     if (info->group != RUN_GROUP_KEYDIRS || keys < FILTER_KEYS_MIN || pages > FILTER_PAGES_MAX)
         return VEL_OK;
@@ -100,19 +101,19 @@ vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64
     return VEL_OK;
 }
 
-static vel_status file_make(const vel_directory *in, vel_run *r, vel_error *error) {
+static vel_status create_file(const vel_directory *in, vel_run *r, vel_error *error) {
     return in->read_only ? file_open_temporary(r->path, &r->fd, error)
                          : file_open(in, r->path, O_RDWR | O_CREAT | O_TRUNC, &r->fd, error);
 }
 
 static vel_status pages_flush(run_writer *w, vel_error *error) {
     vel_run *r = w->run;
-    vel_status status = w->written ? VEL_OK : file_make(w->in, r, error);
+    vel_status status = w->written ? VEL_OK : create_file(w->in, r, error);
     if (!status)
         status = file_write(r->fd, r->path, w->written, w->pages.data, w->pages.size, error);
     w->written += w->pages.size;
     w->pages.size = 0;
-    if (!status && w->written % SYNCED_TOGETHER == 0 && !w->in->read_only)
+    if (!status && w->written % SYNC_BYTES == 0 && !w->in->read_only)
         status = file_sync(r->fd, r->path, error);
     return status;
 }
@@ -121,7 +122,7 @@ static vel_status too_large(const run_writer *w, vel_error *error) {
     return vel_fail(error, VEL_E_TOO_LARGE, 0, w->run->path, 0, "a run is too large");
 }
 
-/* Where the next page is made. */
+/* The buffer position of the next page. */
 static uint8_t *page_begin(const run_writer *w) { return w->pages.data + w->pages.size; }
 
 static vel_status page_end(run_writer *w, uint32_t level, vel_error *error) {
@@ -131,10 +132,10 @@ static vel_status page_end(run_writer *w, uint32_t level, vel_error *error) {
     store_u32(page, (uint32_t)xxh3_64(page + 4, RUN_PAGE_SIZE - 4, info->salt + info->pages));
     w->pages.size += RUN_PAGE_SIZE;
     if (!++info->pages) return too_large(w, error);
-    return w->pages.size == PAGES_TOGETHER ? pages_flush(w, error) : VEL_OK;
+    return w->pages.size == WRITE_BYTES ? pages_flush(w, error) : VEL_OK;
 }
 
-/* Write the page of a level; *number: its own. */
+/* Write a level's current page. *number receives its page number. */
 static vel_status node_write(run_writer *w, uint32_t level, uint32_t *number, vel_error *error) {
     run_level *l = &w->levels[level];
     uint8_t *page = memcpy(page_begin(w), l->page, l->used);
@@ -153,13 +154,13 @@ typedef struct {
     const uint8_t *key;
     uint32_t size;
     bool deleted;
-    uint32_t child;           /* of an inner node */
+    uint32_t child;  /* inner nodes only */
     int64_t sum;
 } run_entry;
 
 static vel_status level_add(run_writer *w, uint32_t level, const run_entry *x, vel_error *error);
 
-/* Write the page of a level, and give the level above its entry. */
+/* Write a level's current page and add an entry for it to the level above. */
 static vel_status level_end(run_writer *w, uint32_t level, vel_error *error) {
     run_level *l = &w->levels[level];
     run_entry up = {.key = l->first, .size = l->first_size, .sum = l->sum};
@@ -169,14 +170,14 @@ static vel_status level_end(run_writer *w, uint32_t level, vel_error *error) {
     return level + 1 == RUN_HEIGHT_MAX ? too_large(w, error) : level_add(w, level + 1, &up, error);
 }
 
-/* Begin a page with a key. */
+/* Start a new page whose first key is `key`. */
 static vel_status level_begin(run_writer *w, uint32_t level, const uint8_t *key, uint32_t size,
                               vel_error *error) {
     run_level *l = &w->levels[level];
     vel_status status = l->count ? level_end(w, level, error) : VEL_OK;
     if (!l->page && !(l->page = malloc(RUN_PAGE_SIZE))) return VEL_E_NOMEM;
     l->used = RUN_PAGE_HEAD;
-    /* What parts the leaf from the one before: as short as it can be. */
+    /* For a leaf, use the shortest key that separates it from the previous leaf. */
     l->first_size = level      ? size
                     : l->pages ? run_keys_share(l->last, l->last_size, key, size) + 1
                                : 0;
@@ -184,7 +185,7 @@ static vel_status level_begin(run_writer *w, uint32_t level, const uint8_t *key,
     return status;
 }
 
-/* Returns where the entry goes on. */
+/* Returns the position just after the key. */
 VEL_INLINE uint8_t *entry_write(run_level *l, const run_entry *x, uint32_t shared) {
     uint32_t rest = x->size - shared;
     uint8_t *to = varint_write(varint_write(l->page + l->used, shared), 2 * rest + x->deleted);
@@ -257,7 +258,7 @@ vel_status run_write_leaf(run_writer *w, const run_cursor *from, const uint8_t *
     memcpy(l->restart, leaf->bytes + RUN_RESTARTS_AT, sizeof l->restart);
     l->count = load_u32(leaf->bytes + 8);
     l->used = load_u32(leaf->bytes + 12);
-    l->restarts = RUN_RESTARTS;  /* it gets no more */
+    l->restarts = RUN_RESTARTS;  /* no more restart points are added */
     l->plain = 0;
     l->sum = from->before;
     run_key_copy(l->last, leaf->key, leaf->size);
@@ -266,7 +267,7 @@ vel_status run_write_leaf(run_writer *w, const run_cursor *from, const uint8_t *
     return VEL_OK;
 }
 
-/* Write the last page of each level, up to the one that has no other beside it, and the filter. */
+/* Write the last page of each level up to the root, the only page at its level, then the filter. */
 static vel_status write_rest(run_writer *w, vel_error *error) {
     run_info *info = &w->run->info;
     vel_status status = VEL_OK;
