@@ -1,4 +1,4 @@
-/* active_calls.c: who is inside an engine: close waits for them. See engine.h. */
+/* active_calls.c: counts the active calls that close must wait for. See engine.h. */
 #include "db/engine.h"
 
 vel_status engine_enter(vel_engine *e) {

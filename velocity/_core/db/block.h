@@ -1,6 +1,6 @@
-/* block.h: a document's block in the slab; engine.h has its layout.
+/* block.h: a document's block in the slab. engine.h describes its layout.
  *
- * Threads: each function says what it requires.
+ * Threads: see the requirements of each function.
  */
 #ifndef VEL_BLOCK_H
 #define VEL_BLOCK_H
@@ -9,10 +9,10 @@
 
 #define BLOCK_COLD ((uint64_t)1 << 63)
 #define BLOCK_VISITED ((uint64_t)1 << 62)
-#define BLOCK_EXPIRES ((uint64_t)1 << 61)  /* it has an expiry; known also when it is on disk */
+#define BLOCK_EXPIRES ((uint64_t)1 << 61)  /* has an expiry; also set in a cold block */
 #define BLOCK_ADDRESS (((uint64_t)1 << LOG_ADDRESS_BITS) - 1)
-/* The bits that a header has, whether the record is in memory or on disk: its location, the size of
- * the operation as size_class, and whether it expires. */
+/* The log pointer: the header bits that are the same whether the record is in memory or cold. They
+ * hold the log address, the operation's size as a size_class, and the expiry flag. */
 #define BLOCK_LOG_POINTER (BLOCK_VISITED - 1)
 _Static_assert(LOG_ADDRESS_BITS + SIZE_CLASS_BITS == 61, "a header has 64 bits");
 
@@ -20,7 +20,7 @@ VEL_INLINE uint64_t block_header_make(uint64_t address, uint32_t record_size, bo
     return address | (uint64_t)size_class(op_size(record_size)) << LOG_ADDRESS_BITS |
            (expires ? BLOCK_EXPIRES : 0);
 }
-/* Bytes of the operation, or some more (class_size). */
+/* The size of the operation in bytes, rounded up to its size class (class_size). */
 VEL_INLINE uint32_t block_bytes(uint64_t header) {
     return class_size((uint8_t)(header >> LOG_ADDRESS_BITS));
 }
@@ -35,9 +35,9 @@ VEL_INLINE bool block_is_cold(const vel_engine *e, const uint8_t *block) {
     return atomic_get_relaxed(&e->has_cold) && (block_header(block) & BLOCK_COLD);
 }
 
-/* The block of the document at a location, or 0 if that document has changed. The block itself may
- * be another one than before: the record may have moved to disk. Requires: pinned, or commit_lock.
- */
+/* The block of the document at a log address, or 0 if the document has changed since. It may be a
+ * different block than before, because the record may have been evicted. Requires: pinned, or
+ * commit_lock. */
 vel_ref engine_find_address(const vel_engine *e, const vel_collection *c, uint64_t hash,
                             uint64_t address);
 

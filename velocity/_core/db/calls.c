@@ -2,15 +2,16 @@
 #include "db/calls.h"
 
 vel_calls *calls_begin(vel_calls **at) {
-    vel_calls *there = atomic_get_acquire(at);
-    if (there) return there;
-    vel_calls *made = calloc(1, sizeof *made);
-    if (!made) return NULL;
-    made->slow_ns = INT64_MAX;
-    if (__atomic_compare_exchange_n(at, &there, made, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
-        return made;
-    free(made);
-    return there;
+    vel_calls *existing = atomic_get_acquire(at);
+    if (existing) return existing;
+    vel_calls *created = calloc(1, sizeof *created);
+    if (!created) return NULL;
+    created->slow_ns = INT64_MAX;
+    if (__atomic_compare_exchange_n(at, &existing, created, false, __ATOMIC_ACQ_REL,
+                                    __ATOMIC_ACQUIRE))
+        return created;
+    free(created);
+    return existing;
 }
 
 uint64_t calls_count(const vel_calls *c, vel_call kind) {
@@ -22,7 +23,7 @@ uint64_t calls_count(const vel_calls *c, vel_call kind) {
 
 vel_call calls_kind(const vel_write *w, bool with_current) {
     if (w->kind == WRITE_DELETE) return CALL_DELETE;
-    if (w->flags & WRITE_IF_STAMP) return CALL_UPDATE;  /* by operators */
+    if (w->flags & WRITE_IF_STAMP) return CALL_UPDATE;  /* an update with operators */
     if (with_current) return CALL_SWAP;
     return w->kind == WRITE_MERGE ? CALL_UPDATE : CALL_PUT;
 }

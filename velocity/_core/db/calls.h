@@ -1,7 +1,7 @@
-/* calls.h: counts the calls to an engine by their kind, and keeps how long they took.
+/* calls.h: counts the calls to an engine by kind and records their latency.
  *
- * Nothing is counted until calls_begin. Then every call is. Quick calls wait neither for the disk
- * nor for a lock. Only one in CALL_SAMPLE of these is timed, and stands for all, because reading
+ * Counting starts with calls_begin and then covers every call. Of the calls that wait for neither
+ * the disk nor a lock, only one in CALL_SAMPLE is timed and weighted accordingly, because reading
  * the clock takes a third as long as reading a document.
  *
  * Thread-safe. The thread that holds the GIL counts without an atomic instruction.
@@ -22,11 +22,11 @@ typedef enum {
 #ifdef VEL_FREE_THREADED
 #define CALL_STRIPES THREAD_STRIPES
 #else
-#define CALL_STRIPES (THREAD_STRIPES + 1)  /* the last one is for the GIL's holder */
+#define CALL_STRIPES (THREAD_STRIPES + 1)  /* the last is for the thread that holds the GIL */
 #endif
 
 typedef struct vel_calls {
-    int64_t slow_ns;  /* atomic; queries that take as long are told of */
+    int64_t slow_ns;  /* atomic: queries that take at least this long are logged */
     struct {
         uint64_t counts[CALL_KINDS];
         char pad[64 - CALL_KINDS % 8 * 8];
@@ -34,14 +34,13 @@ typedef struct vel_calls {
     vel_histogram times[CALL_KINDS];
 } vel_calls;
 
-/* Begin to count, for good. Returns the counters at *at, which it makes if there are none. NULL: no
- * memory. */
+/* Enable counting permanently. Returns the counters at *at, allocating them if necessary, or NULL
+ * if out of memory. */
 vel_calls *calls_begin(vel_calls **at);
 uint64_t calls_count(const vel_calls *c, vel_call kind);
 VEL_INLINE vel_histogram *calls_times(vel_calls *c, vel_call kind) { return &c->times[kind]; }
 
-/* Count a call of a thread that holds the GIL. Returns whether to time it even if it does not
- * wait. */
+/* Count a call made with the GIL held. Returns whether to time it even if it does not block. */
 VEL_INLINE bool calls_add(vel_calls *c, vel_call kind) {
 #ifdef VEL_FREE_THREADED
     return atomic_add_relaxed(&c->stripes[thread_stripe()].counts[kind], 1) % CALL_SAMPLE == 0;
@@ -51,20 +50,21 @@ VEL_INLINE bool calls_add(vel_calls *c, vel_call kind) {
     return before % CALL_SAMPLE == 0;
 #endif
 }
-/* The same before the call. Returns the time if the call is to be timed, else 0. */
+/* calls_add at the start of a call. Returns the start time if the call is sampled, otherwise 0. */
 VEL_INLINE int64_t calls_start(vel_calls *c, vel_call kind) {
     return vel_unlikely(c != NULL) && vel_unlikely(calls_add(c, kind)) ? clock_monotonic_ns() : 0;
 }
-/* Note the end of a call that did not wait. */
+/* Record the latency of a sampled call that did not block. */
 VEL_INLINE void calls_end(vel_calls *c, vel_call kind, int64_t start) {
     histogram_add(&c->times[kind], clock_monotonic_ns() - start, CALL_SAMPLE);
 }
 
-/* Which call a write was. with_current: it was asked for the document, too. */
+/* The kind of call that a write is. `with_current`: the caller also requested the document. */
 vel_call calls_kind(const vel_write *w, bool with_current);
-/* Count a write that began at `now`, by clock_wall_ns, and time it if it waited. With the GIL. */
+/* Count a write that started at `now` (clock_wall_ns), and time it if it blocked or is sampled.
+ * Requires the GIL. */
 void calls_add_write(vel_calls *c, vel_call kind, int64_t now, bool waited);
-/* Count and time a call, which began at `start`, of a thread without the GIL. */
+/* Count and time a call that started at `start` in a thread without the GIL. */
 void calls_add_detached(vel_calls *c, vel_call kind, int64_t start);
 
 #endif

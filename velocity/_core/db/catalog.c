@@ -21,7 +21,7 @@ void collection_free(vel_collection *c) {
     free(c);
 }
 
-/* Room for one collection more. */
+/* Reserve capacity for one more collection. */
 static vel_status collections_reserve(vel_engine *e) {
     uint32_t count = e->collection_count, all = e->collection_capacity, alive = all;
     if (array_reserve(e->collections, count, all, 1, 16)) return VEL_E_NOMEM;
@@ -82,9 +82,9 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
 }
 
 vel_collection *catalog_by_id(vel_engine *e, uint32_t id) {
-    /* In the order of the locks: a check takes the one that is not held. */
+    /* mutex_is_held briefly takes a lock that is not held, so the lock order applies here too. */
     vel_assert(!e->opened || mutex_is_held(&e->commit_lock) || mutex_is_held(&e->catalog_lock));
-    /* Ids rise with the index. */
+    /* Ids increase with the index. */
     uint32_t low = 0, high = e->collection_count;
     while (low < high) {
         uint32_t middle = (low + high) / 2;
@@ -156,7 +156,7 @@ vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t 
 
 void collection_release(vel_collection *c) {
     if (__atomic_sub_fetch(&c->handles, 1, __ATOMIC_ACQ_REL)) return;
-    /* One that is dropped gets no new handle, but may have got one before it was. */
+    /* A dropped collection gets no new handles, but may have got one just before the drop. */
     if (!atomic_get_acquire(&c->dropped) || atomic_get_acquire(&c->handles)) return;
     vel_names *names = atomic_exchange_acq_rel(&c->names, NULL);
     if (!names) return;

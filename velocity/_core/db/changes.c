@@ -1,18 +1,18 @@
-/* changes.c: readers of the change feed, and what they find in the log. See changes.h. */
+/* changes.c: feed readers, and reading changes from the log. See changes.h. */
 #include "db/changes.h"
 
 #include "db/engine.h"
 #include "db/wake.h"
 #include "log/pins.h"
 
-/* The last frame that is acknowledged, or may be: that is not going to be undone. */
+/* The last frame that can no longer be rolled back, and so is or may be acknowledged. */
 static uint64_t visible_seq(const vel_engine *e) {
     return e->options.sync_writes ? atomic_get_acquire(&e->log.durable_seq)
                                   : atomic_get_acquire(&e->log.seq);
 }
 
-/* The segment with frame seq, if the log has all frames from it on as they were written; else NULL
- * and *floor. Requires commit_lock. */
+/* The segment that contains frame `seq`, if the log has every frame from there on as originally
+ * written. Otherwise returns NULL and sets *floor. Requires commit_lock. */
 static vel_segment *find_segment(const vel_log *log, uint64_t seq, uint64_t *floor) {
     log_requires_lock(log);
     uint64_t next = log->seq + 1;
@@ -39,8 +39,8 @@ static vel_status open_locked(vel_changes *r, uint64_t since, uint32_t position,
     if (since == CHANGES_NOW) {
         since = visible_seq(e);
     } else {
-        bool lost = since > e->log.seq;  /* a power failure took what the caller has seen */
-        if (position != UINT32_MAX && since) {  /* in the middle of a batch: it is read again */
+        bool lost = since > e->log.seq;  /* a power failure lost frames that the caller saw */
+        if (position != UINT32_MAX && since) {  /* resuming within a batch: read it again */
             r->skip = position + 1;
             since--;
         }
@@ -53,7 +53,7 @@ static vel_status open_locked(vel_changes *r, uint64_t since, uint32_t position,
     }
     r->at = since == e->log.seq ? e->ring.tail : e->ring.head;
     const vel_segment *last = e->log.count ? e->log.list[e->log.count - 1] : NULL;
-    if (last && last->last_seq == since) {  /* nothing is to be stepped over */
+    if (last && last->last_seq == since) {  /* at the end: no frames to skip */
         r->segment = last->id;
         r->at = last->tail;
     }
@@ -77,7 +77,7 @@ vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64
 void changes_close(vel_changes *r) {
     vel_engine *e = r->engine;
     buffer_free(&r->window);
-    if (engine_is_inherited(e)) return;  /* the locks are as they were in the parent */
+    if (engine_is_inherited(e)) return;  /* the locks still have the parent's state */
     pthread_mutex_lock(&e->commit_lock);
     vel_changes **at = &e->changes;
     while (*at && *at != r) at = &(*at)->next;
@@ -104,8 +104,8 @@ vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns) {
     int64_t left, end = clock_monotonic_ns() + ns;
     pthread_mutex_lock(&e->watch_lock);
     for (;;) {
-        bool news = visible_seq(e) > seq || (r->collection && collection_dropped(r->collection));
-        status = news ? VEL_OK : VEL_BUSY;
+        bool changed = visible_seq(e) > seq || (r->collection && collection_dropped(r->collection));
+        status = changed ? VEL_OK : VEL_BUSY;
         if (atomic_get_seq(&r->stopped)) status = VEL_END;
         else if (atomic_get_seq(&e->closing)) status = VEL_E_CLOSED;
         if (status != VEL_BUSY || (left = end - clock_monotonic_ns()) <= 0) break;
@@ -138,10 +138,10 @@ uint64_t changes_held(const vel_engine *e) {
 typedef struct {
     vel_changes *r;
     vel_segment *segment;
-    uint64_t tail, last_seq;  /* of the segment, when it was looked up */
-    uint64_t limit;     /* the last sequence that may be given out */
+    uint64_t tail, last_seq;  /* of the segment, at the time of the lookup */
+    uint64_t limit;     /* last sequence number that may be returned */
     uint64_t from;      /* offset of the window's first byte */
-    uint64_t checked;   /* offset up to which the window has operations that were checked */
+    uint64_t checked;   /* offset up to which the window's operations are verified */
     vel_buffer *out;
     size_t *count;
     vel_error *error;
@@ -151,18 +151,18 @@ static vel_status scan_corrupt(const change_scan *k, const char *why) {
     return vel_fail(k->error, VEL_E_CORRUPT, 0, k->segment->path, k->r->at, "damage: %s", why);
 }
 
-/* Have at least `size` bytes from r->at on in the window. */
+/* Ensure that the window holds at least `size` bytes starting at r->at. */
 static vel_status window_fill(change_scan *k, uint64_t size) {
     vel_changes *r = k->r;
     if (r->at >= k->from && r->at + size <= k->from + r->window.size) return VEL_OK;
     if (size > k->tail - r->at) return scan_corrupt(k, "it runs past the end");
-    uint64_t wanted = size > CHANGES_WINDOW ? size : CHANGES_WINDOW;
-    if (wanted > k->tail - r->at) wanted = k->tail - r->at;
+    uint64_t length = size > CHANGES_WINDOW ? size : CHANGES_WINDOW;
+    if (length > k->tail - r->at) length = k->tail - r->at;
     r->window.size = 0;
-    vel_status status = buffer_reserve(&r->window, wanted);
+    vel_status status = buffer_reserve(&r->window, length);
     size_t got = 0;
     if (!status)
-        status = segment_read(k->segment, r->at, r->window.data, wanted, &got,
+        status = segment_read(k->segment, r->at, r->window.data, length, &got,
                            k->error);
     if (!status && got < size) return scan_corrupt(k, "the file ends inside it");
     if (status) return status;
@@ -175,15 +175,15 @@ static const uint8_t *window_at(const change_scan *k) {
     return k->r->window.data + (k->r->at - k->from);
 }
 
-/* Begin frame seq + 1, or step over one before it. One that lies in the window is checked whole; of
- * a larger one each operation is, which has a checksum of its own. */
+/* Start frame seq + 1, or skip an earlier frame. A frame that fits in the window is verified as a
+ * whole; in a larger one, each operation is verified by its own checksum. */
 static vel_status frame_begin(change_scan *k) {
     vel_changes *r = k->r;
     vel_status status = window_fill(k, FRAME_HEADER_SIZE);
     if (status) return status;
     const uint8_t *p = window_at(k);
     uint64_t length = load_u32(p), seq = load_u64(p + 8);
-    uint64_t there = k->from + r->window.size - r->at;
+    uint64_t available = k->from + r->window.size - r->at;
     segment_frame frame;
     const char *why;
     if (length < FRAME_HEADER_SIZE || length % 8 || length > k->tail - r->at)
@@ -193,7 +193,7 @@ static vel_status frame_begin(change_scan *k) {
         return VEL_OK;
     }
     r->next_frame = r->at + length;
-    if (length <= there) {
+    if (length <= available) {
         if (frame_read(p, length, 0, k->segment->salt, &frame, &why)) return scan_corrupt(k, why);
         k->checked = r->next_frame;
     }
@@ -242,7 +242,7 @@ static vel_status op_next(change_scan *k) {
     return VEL_OK;
 }
 
-/* Read on in one segment: to its end, to the limit, or until enough was found. Requires: pinned. */
+/* Read from one segment until its end, the limit, or a full batch. Requires: pinned. */
 static vel_status scan_segment(change_scan *k) {
     vel_changes *r = k->r;
     vel_status status = VEL_OK;
@@ -259,7 +259,8 @@ static vel_status scan_segment(change_scan *k) {
     return status;
 }
 
-/* Look up the segment of frame seq + 1, and pin it. VEL_END: there is no such frame yet. */
+/* Look up the segment of frame seq + 1 and take an epoch pin. Returns VEL_END if that frame does
+ * not exist yet. */
 static vel_status scan_begin(change_scan *k, epoch_slot **slot) {
     vel_changes *r = k->r;
     vel_engine *e = r->engine;
@@ -273,7 +274,7 @@ static vel_status scan_begin(change_scan *k, epoch_slot **slot) {
     if (!status) {
         k->tail = k->segment->tail;
         k->last_seq = k->segment->last_seq;
-        *slot = epoch_pin_take();  /* it is not closed before the pin is given back */
+        *slot = epoch_pin_take();  /* keeps the segment open until the pin is released */
     }
     pthread_mutex_unlock(&e->commit_lock);
     if (!status && k->segment->id != r->segment) {

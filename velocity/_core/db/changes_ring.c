@@ -1,16 +1,16 @@
-/* changes_ring.c: the change feed of a memory-only engine: its last records, while somebody reads.
- * See changes.h. */
+/* changes_ring.c: the change feed of a memory-only engine: a ring buffer of its latest records,
+ * kept while a reader exists. See changes.h. */
 
 #include "db/changes.h"
 #include "db/engine.h"
 
 vel_status ring_open(vel_change_ring *r, vel_engine *e) {
     engine_requires_lock(e);
-    uint64_t most = e->options.max_memory / 16, capacity = CHANGES_RING_MAX;
-    while (most && capacity > most) capacity /= 2;
+    uint64_t limit = e->options.max_memory / 16, capacity = CHANGES_RING_MAX;
+    while (limit && capacity > limit) capacity /= 2;
     vel_status status = slab_charge(&e->slab, (int64_t)capacity);
     if (status) return status;
-    uint8_t *data = malloc(capacity);  /* memory that is not used yet takes no pages */
+    uint8_t *data = malloc(capacity);  /* untouched memory uses no physical pages */
     if (!data) {
         slab_uncharge(&e->slab, capacity);
         return VEL_E_NOMEM;
@@ -45,9 +45,9 @@ static void copy_out(const vel_change_ring *r, uint64_t from, uint8_t *to, uint6
 
 static uint64_t ring_size(const change_item *x) { return sizeof *x + vel_align8(x->size); }
 
-/* The ring has no room for frame seq. It forgets all up to that frame, so that every reader learns
- * that it has missed something, also one that was at the end. */
-static void forget_all(vel_change_ring *r, uint64_t seq) {
+/* Frame `seq` does not fit. Discard everything up to that frame, so that every reader detects the
+ * loss, including one that was at the end. */
+static void discard_all(vel_change_ring *r, uint64_t seq) {
     r->head = r->tail += 8;
     r->floor = seq;
 }
@@ -68,8 +68,8 @@ bool ring_add(vel_change_ring *r, uint64_t seq, uint32_t position, const vel_col
     r->scratch.size = 0;
     bool fits = size <= r->capacity && !buffer_reserve(&r->scratch, size);
     if (fits) ring_reserve(r, size);
-    if (!fits || r->floor == seq) {  /* it is too large, or the batch pushes itself out */
-        forget_all(r, seq);
+    if (!fits || r->floor == seq) {  /* too large, or the batch overwrote its own start */
+        discard_all(r, seq);
         return false;
     }
     memset(r->scratch.data, 0, size);
@@ -80,7 +80,7 @@ bool ring_add(vel_change_ring *r, uint64_t seq, uint32_t position, const vel_col
     return true;
 }
 
-/* The ring is short, and what is read is copied: its holder of commit_lock is not long about it. */
+/* The ring is small and reading only copies, so commit_lock is held briefly. */
 vel_status ring_read(const vel_change_ring *ring, vel_changes *r, vel_buffer *out, size_t *count) {
     change_item x;
     if (!ring->data) return VEL_E_CLOSED;

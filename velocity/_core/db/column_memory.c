@@ -1,7 +1,7 @@
 /* column_memory.c: see column_memory.h. */
 #include "db/column_memory.h"
 
-#define CELL_SIZE (sizeof(uint8_t) + sizeof(int64_t))  /* of a row in a column */
+#define CELL_SIZE (sizeof(uint8_t) + sizeof(int64_t))  /* bytes per row of a column */
 
 void cached_column_clear(cached_column *column) {
     free(column->types);
@@ -41,7 +41,7 @@ uint64_t column_cache_memory(const vel_collection *c, size_t capacity) {
     return memory;
 }
 
-/* realloc that leaves an array as it is when it fails, and says so. */
+/* realloc that, on failure, returns the original array and sets *failed. */
 static void *resized(void *array, size_t size, bool *failed) {
     void *moved = realloc(array, size);
     *failed |= !moved;
@@ -64,7 +64,6 @@ vel_status column_cache_reserve(vel_engine *e, vel_collection *c, size_t capacit
     return VEL_OK;
 }
 
-/* Forget the rows, not what was asked for. */
 void column_cache_invalidate(vel_engine *e, vel_collection *c) {
     column_cache *x = c->columns;
     for (uint32_t i = 0; i < x->count; i++) cached_column_clear(&x->columns[i]);
@@ -100,7 +99,7 @@ void column_cache_free(vel_engine *e, vel_collection *c) {
     pthread_rwlock_unlock(&c->columns_lock);
 }
 
-/* Whether no field was asked for since. */
+/* Whether no column has been requested since `before`. */
 static bool is_idle(vel_collection *c, int64_t before) {
     pthread_rwlock_rdlock(&c->columns_lock);
     bool idle = c->columns != NULL;
@@ -115,11 +114,11 @@ bool column_cache_trim(vel_engine *e, int64_t before) {
     for (uint32_t i = 0;; i++) {
         pthread_mutex_lock(&e->commit_lock);
         vel_collection *c = i < e->collection_count ? e->collections[i] : NULL;
-        /* One that is being made has no columns, and may be freed again. */
-        bool passed_over = c && c->dropped && c->table.directory;
+        /* A collection that is being created has no columns and may still be freed. */
+        bool skip = c && c->dropped && c->table.directory;
         pthread_mutex_unlock(&e->commit_lock);
         if (!c) return any;
-        if (passed_over || !is_idle(c, before)) continue;
+        if (skip || !is_idle(c, before)) continue;
         column_cache_free(e, c);
         any = true;
     }

@@ -1,4 +1,4 @@
-/* hash_mask.c: which bits of a hash engines know: see engine.h. */
+/* hash_mask.c: the bits of a hash that engines use. See engine.h. */
 #include "db/engine.h"
 
 static uint64_t hash_mask = UINT64_MAX;

@@ -4,8 +4,8 @@
 #include "db/engine.h"
 #include "db/wake.h"
 
-#define RANGE_KEYS 256u         /* brought in together */
-#define RANGE_KEYS_BACKGROUND 2048u /* likewise, when nobody waits for them */
+#define RANGE_KEYS 256u         /* keys faulted in at a time */
+#define RANGE_KEYS_BACKGROUND 2048u  /* the same, for background loading */
 
 void keyspaces_begin(vel_keyspaces *s) {
     memset(s, 0, sizeof *s);
@@ -61,7 +61,7 @@ void keyspaces_add_keydir(vel_engine *e, vel_collection *c) {
     if (c->records_keydir) c->keydir = KEYSPACE_KEYDIR | e->keyspaces.next++;
 }
 
-/* The first listed tree of a collection; they are in the order of collections. */
+/* The index of a collection's first tree. The run manifest is sorted by collection. */
 static uint32_t first_listed(const run_manifest *l, uint32_t collection) {
     uint32_t low = 0, high = l->tree_count;
     while (low < high) {
@@ -106,12 +106,12 @@ void keyspaces_adopted(vel_engine *e, uint32_t collection) {
     if (waiting) return;
     buffer_free(&s->manifest.data);
     background_wake_flusher(e);  /* documents may have expired */
-    if (!e->options.bounded) background_wake_checkpointer(e);  /* it reads them into memory */
+    if (!e->options.bounded) background_wake_checkpointer(e);  /* to start warm-up */
 }
 
 static vel_status open_runs(vel_keyspaces *s, vel_runs *runs, merge_iter *in) {
     merge_iter_close(in);
-    if (s->read && !s->pages) s->pages = calloc(1, sizeof *s->pages);  /* NULL: it does without */
+    if (s->read && !s->pages) s->pages = calloc(1, sizeof *s->pages);  /* optional: may stay NULL */
     vel_status status = merge_iter_open(in, runs, 0, RUNS_MAX);
     if (status) merge_iter_close(in);
     for (uint32_t i = 0; i < in->count; i++) in->sources[i].run->cache = s->pages;
@@ -125,7 +125,7 @@ static vel_status add_memtable(vel_engine *e, vel_memtable **sorted, const vel_w
                         keyspaces_reader(&e->keyspaces, keyspace));
 }
 
-/* Let the reader read a key space as it is now, or with `head` the keys that begin so. */
+/* Prepare the reader for the current state of a keyspace or, with `head`, of one key prefix. */
 static vel_status open_reader(vel_engine *e, uint32_t keyspace, const uint64_t *head,
                               vel_error *error) {
     engine_requires_lock(e);
@@ -148,12 +148,12 @@ static vel_status open_reader(vel_engine *e, uint32_t keyspace, const uint64_t *
 vel_status keyspaces_seek(vel_engine *e, uint32_t keyspace, const uint8_t *key, uint32_t size,
                           vel_error *error) {
     engine_requires_lock(e);
-    uint8_t whole[RUN_KEY_MAX];
-    store_u32(whole, __builtin_bswap32(keyspace));
-    memcpy(whole + KEYSPACE_ID_SIZE, key, size);
+    uint8_t full_key[RUN_KEY_MAX];
+    store_u32(full_key, __builtin_bswap32(keyspace));
+    memcpy(full_key + KEYSPACE_ID_SIZE, key, size);
     vel_status status = open_reader(e, keyspace, NULL, error);
     merge_iter *in = keyspaces_reader(&e->keyspaces, keyspace);
-    return status ? status : merge_iter_seek(in, whole, KEYSPACE_ID_SIZE + size, NULL, error);
+    return status ? status : merge_iter_seek(in, full_key, KEYSPACE_ID_SIZE + size, NULL, error);
 }
 
 vel_status keyspaces_find(vel_engine *e, uint32_t keyspace, uint32_t tag, vel_error *error) {

@@ -1,16 +1,17 @@
-/* keyspaces.h: connects the trees of an engine with the runs on disk. It notes what changes in the
- * trees, and reads parts of them back.
+/* keyspaces.h: connects an engine's trees to the sorted runs (SSTables) on disk. It records changes
+ * to the trees and faults key ranges back in.
  *
- * Each index has a key space, and so have the ordered ids of each collection. A key space is a
- * number that is never used again. The journal gathers the changes of all trees, and a thread
- * writes them to runs (checkpoint/checkpoint.h). After the opening a tree is one gap. Reads and
- * writes then bring the parts that they need from the runs.
+ * Each index has a keyspace, as do the ordered ids of each collection. A keyspace is a number that
+ * is never reused. The write buffer collects the changes to all trees, and the checkpointer flushes
+ * it to runs (checkpoint/checkpoint.h). After open, a tree is a single unloaded range. Reads and
+ * writes then fault in the ranges they need from the runs.
  *
- * The reader adds the journals that are not written yet to the runs, and so sees all as it is now.
- * Then any part may leave memory at any time (evict.h), and a write need not bring in what it
- * changes. Without `read`, a part is brought in before it changes, and stays.
+ * If `read` is set, the reader (a merge iterator) merges the unflushed write buffers with the runs
+ * and so sees the current state. Any range may then be evicted at any time (keydir/evict.h), and a
+ * write need not fault in the range it changes. Without `read`, a range is faulted in before it
+ * changes and stays resident.
  *
- * Threads: commit_lock guards everything except `runs`, which have locks of their own.
+ * Threads: commit_lock guards everything except `runs`, which have their own locks.
  */
 #ifndef VEL_KEYSPACES_H
 #define VEL_KEYSPACES_H
@@ -22,122 +23,121 @@
 struct vel_collection;
 struct vel_engine;
 
-/* A journal that was taken to be written. */
+/* An immutable write buffer: one that is being flushed. */
 typedef struct {
     vel_write_buffer write_buffer;
-    vel_memtable *memtable;    /* owned */
+    vel_memtable *memtable;  /* owned */
 } immutable_buffer;
 void immutable_buffer_free(immutable_buffer *t);
-/* There are four at most: the keeper's, a writer's, one that was begun when neither could be
- * written, and that of an undo. */
+/* There are at most four: the checkpointer's, a writer's, one started when neither could be
+ * flushed, and that of a rollback. */
 #define IMMUTABLE_MAX 4u
 _Static_assert(2 * (IMMUTABLE_MAX + 1) <= MERGE_TREES_MAX,
-               "the reader has two trees of each journal");
+               "the reader has two trees per write buffer");
 
 typedef struct {
     vel_write_buffer write_buffer;
-    bool read;                /* the reader adds `write_buffer` to the runs */
-    vel_memtable *memtable;    /* owned: of `write_buffer` */
-    immutable_buffer immutable[IMMUTABLE_MAX];  /* it adds these, too; those that cannot be written
-                                                 * stay */
+    bool read;                /* the reader includes `write_buffer` */
+    vel_memtable *memtable;   /* owned: sorted view of `write_buffer` */
+    /* The reader also includes these. A buffer whose flush failed stays here. */
+    immutable_buffer immutable[IMMUTABLE_MAX];
     vel_runs runs[RUN_GROUPS];
-    merge_iter readers[RUN_GROUPS];  /* over all runs of each */
-    run_page_cache *pages;         /* owned: the readers' */
-    uint32_t next;            /* key space, without KEYSPACE_KEYDIR */
-    uint32_t expiries;        /* key space of what expires, in all collections (keydir/keydir.h) */
-    uint64_t first_run;       /* where the log was read instead: older ones are of no use */
-    uint64_t next_run;        /* id; who writes runs */
-    uint64_t evict_at;         /* bytes in the slab at which shed looks next; UINT64_MAX: never */
-    uint64_t no_evict_seq;      /* no document leaves a table until the log is on disk up to here */
-    uint64_t tail_reads;      /* that opening would make for the journal (keydir.h); read relaxed */
-    uint64_t buffer_limit;            /* bytes that the journal may take; UINT64_MAX: any */
-    void (*relieve_stall)(struct vel_engine *e);  /* checkpoint_relieve_stall in
-                                               * checkpoint/checkpoint.h */
-    void (*evict)(struct vel_engine *e);  /* checkpoint_evict, likewise */
-    /* See checkpoint_rebuild in checkpoint/checkpoint.h. */
+    merge_iter readers[RUN_GROUPS];  /* over all runs of each group */
+    run_page_cache *pages;    /* owned: page cache of the readers */
+    uint32_t next;            /* next keyspace, without KEYSPACE_KEYDIR */
+    uint32_t expiries;        /* keyspace of all collections' expiries (keydir/keydir.h) */
+    uint64_t first_run;       /* after a rebuild from the log: runs with lower ids are obsolete */
+    uint64_t next_run;        /* next run id; used by threads that write runs */
+    uint64_t evict_at;        /* slab bytes that trigger the next eviction; UINT64_MAX: never */
+    uint64_t no_evict_seq;    /* evict no document from a table until this frame is durable */
+    uint64_t tail_reads;      /* reads needed to replay the write buffer's changes at open
+                               * (keydir/keydir.h); read relaxed */
+    uint64_t buffer_limit;    /* maximum bytes of the write buffer; UINT64_MAX: unlimited */
+    /* Set to the checkpoint_* functions of the same names (checkpoint/checkpoint.h). */
+    void (*relieve_stall)(struct vel_engine *e);
+    void (*evict)(struct vel_engine *e);
     vel_status (*rebuild)(struct vel_engine *e, vel_error *error);
-    bool lost;                /* the runs are not what the trees are: nobody may open with them */
+    bool lost;                /* the runs do not match the trees and must not be used at open */
     char text[VEL_WHAT_MAX];  /* why a run could not be read or written; "" when none */
-    /* The trees that the runs had at the last closing. They are needed until the indexes of every
-     * collection are made, and no document may change before that. `waiting` counts those that are
-     * not taken yet. */
+    /* The run manifest that was loaded at open. It is needed until the indexes of every collection
+     * are created, and no document may change before then. `waiting` counts its trees that are not
+     * adopted yet. */
     run_manifest manifest;
-    bool closed_cleanly;      /* so the list has no tree of an index that was dropped */
-    uint64_t opened_seq;      /* the log's sequence at opening */
-    struct runs_tail *tail;   /* documents that the runs do not know as they are; replay/tail.h */
+    bool closed_cleanly;      /* if set, `manifest` has no tree of a dropped index */
+    uint64_t opened_seq;      /* the log's sequence number at open */
+    struct runs_tail *tail;   /* documents changed since the checkpoint (replay/tail.h) */
     uint32_t waiting;         /* atomic */
-    bool replaying;           /* opening applies the log to what the runs have */
-    bool refused;             /* opening has failed with them, and does without; `text` says why */
-    bool stale;               /* the file RUNS does not fit the log, or hardly; read relaxed */
-    bool storing_manifest;             /* atomic: it is being written */
-    bool checkpointer_notified;         /* that the journal is short of room */
-    bool load_all_requested;           /* the keeper was told that gaps are in use; read relaxed */
+    bool replaying;           /* open is replaying the log tail on top of the runs */
+    bool refused;             /* open failed with the runs and retries without them; see `text` */
+    bool stale;               /* the run manifest is invalid or far out of date; read relaxed */
+    bool storing_manifest;    /* atomic: the run manifest is being written */
+    bool checkpointer_notified;  /* notified that the write buffer is nearly full */
+    bool load_all_requested;  /* the checkpointer is to load all unloaded ranges; read relaxed */
 } vel_keyspaces;
 
-/* The reader of a key space. */
+/* The merge iterator that reads a keyspace. */
 VEL_INLINE merge_iter *keyspaces_reader(vel_keyspaces *s, uint32_t keyspace) {
     return &s->readers[keyspace_group(keyspace)];
 }
-/* The count of runs in the family that has most. Takes no lock. */
+/* The number of runs in the largest group. Takes no lock. */
 VEL_INLINE uint32_t keyspaces_most_runs(const vel_keyspaces *s) {
     uint32_t trees = atomic_get_relaxed(&s->runs[RUN_GROUP_TREES].count);
     uint32_t keydirs = atomic_get_relaxed(&s->runs[RUN_GROUP_KEYDIRS].count);
     return trees > keydirs ? trees : keydirs;
 }
-/* Whether the journal should be written now, before it has used up its room. Takes no lock. */
+/* Whether to flush the write buffer now, before it reaches its limit. Takes no lock. */
 VEL_INLINE bool keyspaces_should_flush(const vel_keyspaces *s) {
     return atomic_get_relaxed(&s->write_buffer.bytes) >= s->buffer_limit / 8 * 5;
 }
-/* Let the readers give up their runs. Requires: commit_lock. */
+/* Close the readers, releasing their runs. Requires: commit_lock. */
 void keyspaces_close_readers(vel_keyspaces *s);
 
-/* Give a new tree the key space that it has in the runs. `definition` is that of run_manifest_tree.
- * Returns the tree's item of the list, or NULL if the tree must be built, as when several items
- * match. Requires: commit_lock, or the engine is being opened. */
+/* Give a new tree the keyspace that it has in the runs. `definition` is as in run_manifest_tree.
+ * Returns the tree's entry in the run manifest, or NULL if the tree must be built, for example when
+ * several entries match. Requires: commit_lock, or the engine is being opened. */
 const run_manifest_tree *keyspaces_adopt(struct vel_engine *e, vel_btree *t, uint32_t collection,
                                          uint64_t definition);
-/* Whether documents must stay as they are until all indexes are made. Requires: commit_lock. */
+/* Whether documents must not change until all indexes are created. Requires: commit_lock. */
 bool keyspaces_adoption_pending(const struct vel_engine *e);
-/* Note that the indexes of a collection are made. Requires: commit_lock. */
+/* Record that a collection's indexes have been created. Requires: commit_lock. */
 void keyspaces_adopted(struct vel_engine *e, uint32_t collection);
 
-/* Put its reader before the first key of a key space that is not less than this one. keyspaces_next
- * then goes to the next key of that space, or returns VEL_END. Both return VEL_OK or VEL_E_*.
- * Require: commit_lock throughout. */
+/* Position a keyspace's reader before its first key >= `key`. keyspaces_next then advances to the
+ * next key of the keyspace, or returns VEL_END. Both otherwise return VEL_OK or VEL_E_*. Requires:
+ * commit_lock, held throughout. */
 vel_status keyspaces_seek(struct vel_engine *e, uint32_t keyspace, const uint8_t *key,
                           uint32_t size, vel_error *error);
 vel_status keyspaces_next(struct vel_engine *e, uint32_t keyspace, vel_error *error);
-/* As keyspaces_seek, for the keys of a map that begin with a tag, and no others
- * (merge_iter_find). */
+/* Like keyspaces_seek, but only for the keydir keys that start with `tag` (merge_iter_find). */
 vel_status keyspaces_find(struct vel_engine *e, uint32_t keyspace, uint32_t tag, vel_error *error);
-/* Call it with the status of a read of the runs. After damage it builds all trees anew and returns
- * VEL_BUSY: the caller begins again. Requires: commit_lock. */
+/* Handle the status of a read from the runs. After corruption or an I/O error, rebuild all trees
+ * and return VEL_BUSY, so that the caller retries. Requires: commit_lock. */
 vel_status keyspaces_repair(struct vel_engine *e, vel_status status, vel_error *error);
-/* Bytes in the slab that the reader has sorted journals into. Requires: commit_lock. */
+/* Slab bytes used by the memtables. Requires: commit_lock. */
 uint64_t keyspaces_memtable_memory(const vel_keyspaces *s);
 
 void keyspaces_begin(vel_keyspaces *s);
 void keyspaces_close(vel_keyspaces *s);
-/* Whether the journal gets what changes. A read-only engine needs it while opening applies the
- * log. */
+/* Whether changes are recorded in the write buffer. A read-only engine records them only while open
+ * replays the log. */
 bool keyspaces_is_recording(const struct vel_engine *e);
-/* Give an empty tree a new key space, if the journal gets what changes. */
+/* Assign a new keyspace to an empty tree, if changes are recorded. */
 void keyspaces_add(struct vel_engine *e, vel_btree *t);
-/* Give a new collection a key space for its map, if the engine keeps runs. */
+/* Assign a keyspace to a new collection's keydir, if the engine uses runs. */
 void keyspaces_add_keydir(struct vel_engine *e, struct vel_collection *c);
 
-/* Bring the part of a tree that a key belongs to into memory, unless it is there. `latch` is the
- * one that the tree's readers use; it is NULL if they hold commit_lock. Returns VEL_OK; VEL_BUSY if
- * the disk must be read and `nonblock` is set; VEL_E_*. After damage all trees are built anew: then
- * VEL_BUSY comes without `nonblock`, too, and the caller begins again. Requires: commit_lock. */
+/* Fault in the range of a tree that contains `key`, unless it is resident. `latch` is the one that
+ * the tree's readers use, or NULL if they hold commit_lock. Returns VEL_OK; VEL_BUSY if a disk read
+ * is needed and `nonblock` is set; or VEL_E_*. After corruption all trees are rebuilt and VEL_BUSY
+ * is returned even without `nonblock`; the caller then retries. Requires: commit_lock. */
 vel_status keyspaces_fault_in(struct vel_engine *e, vel_btree *t, vel_latch *latch,
                               const uint8_t *key, uint32_t size, bool nonblock, vel_error *error);
-/* Bring in the part that a cursor has stopped before. The caller then seeks again. Returns as
+/* Fault in the range at which a cursor stopped. The caller then seeks again. Returns the same as
  * keyspaces_fault_in. */
 vel_status keyspaces_fault_in_next(struct vel_engine *e, vel_btree *t, vel_latch *latch,
                                    const btree_cursor *c, bool nonblock, vel_error *error);
-/* Bring in some keys that a tree has only on disk. *at is the gap that the call before has found;
- * it is zeroed for the first call. Returns VEL_END if there is no gap left, else as
+/* Fault in some of a tree's unloaded keys. *at is the unloaded range that the previous call found,
+ * zeroed for the first call. Returns VEL_END if no unloaded range remains, otherwise the same as
  * keyspaces_fault_in. */
 vel_status keyspaces_fault_in_some(struct vel_engine *e, vel_btree *t, vel_latch *latch,
                                    btree_unloaded *at, vel_error *error);

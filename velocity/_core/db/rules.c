@@ -4,7 +4,7 @@
 
 #include "db/engine.h"
 
-#define SUSPECTS_MAX ((size_t)64 << 10)  /* bytes of ids noted at once */
+#define SUSPECTS_MAX ((size_t)64 << 10)  /* maximum bytes of recorded ids */
 
 void rules_free(vel_rules *r) {
     if (!r) return;
@@ -39,7 +39,7 @@ vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body,
     return status;
 }
 
-static void note(vel_rules *r, const uint8_t *id, size_t size) {
+static void add_suspect(vel_rules *r, const uint8_t *id, size_t size) {
     if (r->suspects.size + size + 2 > SUSPECTS_MAX || buffer_reserve(&r->suspects, size + 2)) {
         r->suspects_complete = false;
         return;
@@ -53,8 +53,8 @@ vel_status rules_check_next(vel_rules *r, const uint8_t *id, size_t id_size, con
                             size_t body_size, vel_error *error) {
     if (!r->next) return VEL_OK;
     vel_status status = schema_fit(r->next, body, body_size, SCHEMA_FILL, NULL, error);
-    if (status == VEL_MISMATCH) return VEL_OK;  /* evolve_fill will see to it */
+    if (status == VEL_MISMATCH) return VEL_OK;  /* evolve_fill handles it */
     if (status != VEL_E_SCHEMA || r->both) return status;
-    note(r, id, id_size);
+    add_suspect(r, id, id_size);
     return VEL_OK;
 }

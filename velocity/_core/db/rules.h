@@ -1,4 +1,4 @@
-/* rules.h: the schema that the writes of a collection must fit. evolve.h changes it.
+/* rules.h: the schema state of a collection, which validates its writes. evolve.h changes it.
  *
  * Threads: commit_lock. Functions that do not require it take it.
  */
@@ -14,23 +14,23 @@ typedef struct vel_collection vel_collection;
 /* Guarded by commit_lock. The thread that evolves the schema reads `next` without it. */
 typedef struct vel_rules {
     vel_schema *schema;      /* NULL: none */
-    vel_schema *next;        /* what it is being changed to, NULL: nothing */
+    vel_schema *next;        /* target of a schema change in progress; NULL: none */
     bool evolving;
-    bool both;               /* writes must fit `next`, too */
-    bool suspects_complete;          /* no id had to be left out of `suspects` */
-    vel_buffer suspects;        /* ids of documents that may not fit `next`: u16 size, bytes */
+    bool both;               /* writes must also conform to `next` */
+    bool suspects_complete;  /* no id was omitted from `suspects` */
+    vel_buffer suspects;     /* ids of documents that may not conform to `next`: u16 size, bytes */
 } vel_rules;
 
 void rules_free(vel_rules *r);
-/* Set the schema for writes (NULL: none) without checking the documents, at opening or creating.
- * The collection owns it from now on, also after a failure. Takes commit_lock. VEL_OK, VEL_E_NOMEM.
- */
+/* Set the schema for writes (NULL: none) without validating existing documents, at open or create.
+ * The collection takes ownership, even on failure. Takes commit_lock. Returns VEL_OK or
+ * VEL_E_NOMEM. */
 vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema);
-/* Judge a body as schema_fit does, by the schema there is now. Takes commit_lock. */
+/* Validate a body against the current schema, as schema_fit does. Takes commit_lock. */
 vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
                           int mode, vel_buffer *out, vel_error *error);
-/* Check a whole document against `next` before it is written (evolve.h). Requires commit_lock.
- * VEL_OK or VEL_E_SCHEMA. */
+/* Validate a complete document against `next` before it is written (evolve.h). Requires
+ * commit_lock. Returns VEL_OK or VEL_E_SCHEMA. */
 vel_status rules_check_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,
                             size_t body_size, vel_error *error);
 

@@ -1,10 +1,10 @@
 /* stamp.c: see stamp.h. */
 #include "db/engine.h"
 
-/* 2026-01-01 in ns since 1970. A clock before it is wrong itself: it stood still without power. */
+/* 2026-01-01 in ns since 1970. A clock before this is itself wrong: it stopped without power. */
 #define CLOCK_EARLIEST ((int64_t)1767225600 * 1000000000)
 
-/* Whether the clock was ahead. */
+/* Whether the timestamps are ahead of a plausible clock. */
 static bool are_ahead(const vel_stamps *s, int64_t now) {
     return s->last - now > STAMP_AHEAD_MAX && now > CLOCK_EARLIEST;
 }
@@ -13,7 +13,7 @@ int64_t stamp_rewind(vel_engine *e) {
     engine_requires_lock(e);
     vel_stamps *s = &e->stamps;
     if (e->options.monotonic_stamps) return s->last;
-    int64_t now = clock_wall_ns();  /* the caller read it before it waited */
+    int64_t now = clock_wall_ns();  /* the caller's reading predates its wait */
     if (!are_ahead(s, now) || s->unsaved) return s->last;
     for (uint32_t i = 0; i < e->log.count; i++)
         if (e->log.list[i]->cleaned_stamp > now) return s->last;

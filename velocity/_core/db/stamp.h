@@ -1,11 +1,11 @@
-/* stamp.h: stamps, the times at which documents were written.
+/* stamp.h: commit timestamps, the times at which documents were written.
  *
- * Each stamp is above the one before, whatever the clock does. So stamps also tell which of two
- * writes came first. But a clock that was ahead, and is set right, would keep the stamps in the
- * future until that time has come. So stamps that are more than STAMP_AHEAD_MAX ahead go back with
- * the clock. One order must survive this: compaction drops a tombstone if everything older was
- * cleaned after the tombstone was written. So before stamps go back, no segment may say that it was
- * cleaned in the future.
+ * Timestamps increase strictly, regardless of the clock, so they also order writes. However, after
+ * a clock that ran ahead is corrected, they would stay in the future until real time caught up.
+ * Timestamps more than STAMP_AHEAD_MAX ahead therefore rewind to the clock. One ordering must
+ * survive a rewind: compaction drops a tombstone if every older segment was cleaned after the
+ * tombstone was written. So timestamps rewind only when no segment has a cleaned_stamp in the
+ * future.
  *
  * Threads: requires commit_lock.
  */
@@ -20,21 +20,21 @@ struct vel_engine;
 
 typedef struct {
     int64_t last;           /* ns since 1970 */
-    int64_t future;         /* the last one before they went back; 0: they never did */
-    uint64_t steps;         /* how often they did */
-    bool unsaved;           /* the manifest on disk has segments that were cleaned in the future */
+    int64_t future;         /* the highest timestamp before a rewind; 0: never rewound */
+    uint64_t steps;         /* number of rewinds */
+    bool unsaved;           /* the stored manifest still has a cleaned_stamp in the future */
 } vel_stamps;
 
-/* Both return the time that the next stamp must be above. */
+/* Both return the time that the next timestamp must exceed. */
 int64_t stamp_rewind(struct vel_engine *e);
 VEL_INLINE int64_t stamp_before(struct vel_engine *e, const vel_stamps *s, int64_t now) {
     if (vel_likely(now > s->last)) return now - 1;
     return vel_likely(s->last - now <= STAMP_AHEAD_MAX) ? s->last : stamp_rewind(e);
 }
-/* Make segments forget that they were cleaned in the future, because that keeps stamps from going
- * back. Returns whether the manifest must be stored for it. The caller then clears `unsaved`. */
+/* Reset every cleaned_stamp that is in the future, because it prevents a rewind. Returns whether
+ * the manifest must be stored; the caller clears `unsaved` after storing it. */
 bool stamp_forget_cleaned(struct vel_engine *e);
-/* The time of the newest document, if it lies in the future; else 0. */
+/* The newest document's timestamp if it is in the future, otherwise 0. */
 int64_t stamp_future(const struct vel_engine *e);
 
 #endif

@@ -5,21 +5,21 @@
 
 #include <unistd.h>
 
-#define WAY_US 20
+#define YIELD_US 20
 #define RETRY_DELAY ((int64_t)1000000000)  /* ns */
-#define CACHE_SMALL ((uint64_t)64 << 20)  /* bytes: huge pages would waste more than they gain */
+#define CACHE_SMALL ((uint64_t)64 << 20)  /* below this, huge pages waste more than they gain */
 
-void background_yield(void) { usleep(WAY_US); }
+void background_yield(void) { usleep(YIELD_US); }
 
-/* runs: a thread that was never wanted before is started by the flusher. Requires wake_lock. */
-static void wake_locked(vel_engine *e, bool *wanted, pthread_cond_t *cond, bool runs) {
-    *wanted = true;
-    pthread_cond_signal(runs ? cond : &e->flusher_wake);
+/* If the thread is not started yet, wake the flusher, which starts it. Requires wake_lock. */
+static void wake_locked(vel_engine *e, bool *requested, pthread_cond_t *cond, bool started) {
+    *requested = true;
+    pthread_cond_signal(started ? cond : &e->flusher_wake);
 }
 
-static void wake(vel_engine *e, bool *wanted, pthread_cond_t *cond, const bool *runs) {
+static void wake(vel_engine *e, bool *requested, pthread_cond_t *cond, const bool *started) {
     pthread_mutex_lock(&e->wake_lock);
-    wake_locked(e, wanted, cond, !runs || *runs);
+    wake_locked(e, requested, cond, !started || *started);
     pthread_mutex_unlock(&e->wake_lock);
 }
 
@@ -47,24 +47,24 @@ void background_retry_later(vel_engine *e) {
 }
 
 void background_unlock_filled(vel_engine *e) {
-    bool asks = (!e->options.bounded || e->cache.budget > CACHE_SMALL) &&
+    bool requested = (!e->options.bounded || e->cache.budget > CACHE_SMALL) &&
                 background_request_region(e);
     pthread_mutex_unlock(&e->commit_lock);
-    if (asks) background_wake_preallocator(e);
+    if (requested) background_wake_preallocator(e);
 }
 
 bool background_wait_space(vel_engine *e, uint64_t *seen) {
     pthread_mutex_lock(&e->wake_lock);
-    uint64_t pass = e->passes_begun + 1;  /* the first that knows of what is garbage by now */
+    uint64_t pass = e->passes_begun + 1;  /* the first pass that sees the current garbage */
     wake_locked(e, &e->compaction_requested, &e->compactor_wake, e->compactor_started);
     e->space_waiters++;
     while (!e->stop && e->reclaim_count == *seen && e->passes_ended < pass)
         pthread_cond_wait(&e->space_wake, &e->wake_lock);
     e->space_waiters--;
-    bool made = e->reclaim_count != *seen;
+    bool reclaimed = e->reclaim_count != *seen;
     *seen = e->reclaim_count;
     pthread_mutex_unlock(&e->wake_lock);
-    return made;
+    return reclaimed;
 }
 
 void background_notify_pass(vel_engine *e, pass_event event) {

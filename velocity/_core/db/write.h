@@ -1,6 +1,6 @@
-/* write.h: one operation of a batch, as engine_apply takes it (apply.h).
+/* write.h: one operation of a batch, the input of engine_apply (apply.h).
  *
- * Threads: plain data of the caller.
+ * Threads: plain data, owned by the caller.
  */
 #ifndef VEL_WRITE_H
 #define VEL_WRITE_H
@@ -9,44 +9,47 @@
 
 typedef enum {
     WRITE_PUT = 1, WRITE_MERGE, WRITE_DELETE, WRITE_CHECK, WRITE_UNCHANGED,
-    WRITE_FILL, /* store a document as its schema wants it; nothing when it is so or absent */
-    WRITE_RECORD  /* store `body`, which is a whole record, as it is: with its version and times */
+    WRITE_FILL,  /* make a document conform to its schema; no-op if it does or is absent */
+    WRITE_RECORD  /* store `body`, a complete record, unchanged, including version and times */
 } vel_write_kind;
 typedef enum {
     REQUIRE_NONE, REQUIRE_ABSENT, REQUIRE_PRESENT,
-    REQUIRE_PRESENT_OR_SKIP, /* with WRITE_IF_STAMP: skip the operation if the document is gone */
+    /* With WRITE_IF_STAMP: skip the operation if the document is absent. */
+    REQUIRE_PRESENT_OR_SKIP,
     REQUIRE_UNWRITTEN        /* with WRITE_UNCHANGED: expiry and eviction do not count */
 } vel_require;
 enum {
-    WRITE_KEEP_EXPIRY = 1,   /* a present document keeps its expiry */
+    WRITE_KEEP_EXPIRY = 1,   /* an existing document keeps its expiry */
     WRITE_IF_VERSION = 2,    /* must be present with expected_version */
     WRITE_IF_MATCHES = 4,    /* must be present and match body `expected` */
-    WRITE_IF_STAMP = 8,      /* expected_stamp: the record's before the batch, 0: absent; for
-                              * WRITE_UNCHANGED a change_count */
-    WRITE_IF_EXPIRY = 16,    /* the record's expiry is expected_stamp, passed or not */
-    WRITE_AUTOMATIC = 32,    /* a removal by expiry or eviction: a condition that fails skips only
-                              * this operation, and REQUIRE_UNWRITTEN ignores it */
-    WRITE_NO_DEFAULTS = 64,  /* fields that are missing stay so, or are refused as required */
-    WRITE_NEW_STAMP = 128    /* of a WRITE_RECORD: its time of change is that of the batch */
+    /* expected_stamp is the record's timestamp before the batch (0: absent), or a change_count for
+     * WRITE_UNCHANGED. */
+    WRITE_IF_STAMP = 8,
+    WRITE_IF_EXPIRY = 16,    /* the record's expiry must equal expected_stamp, expired or not */
+    /* A removal by expiry or eviction: a failed condition skips only this operation, and
+     * REQUIRE_UNWRITTEN ignores it. */
+    WRITE_AUTOMATIC = 32,
+    WRITE_NO_DEFAULTS = 64,  /* apply no defaults; a missing required field is rejected */
+    WRITE_NEW_STAMP = 128    /* with WRITE_RECORD: use the batch's timestamp as the update time */
 };
 
-/* One operation of a batch. It is plain data. The caller sets times and ids, because engine_apply
- * uses no clock and no random numbers. */
+/* One operation of a batch. The caller supplies times and ids, because engine_apply uses neither
+ * the clock nor random numbers. */
 typedef struct vel_write {
     vel_collection *collection;
     uint64_t hash;                 /* engine_hash of the id */
-    const uint8_t *id, *body, *expected;  /* bytes owned by the caller for the call */
+    const uint8_t *id, *body, *expected;  /* owned by the caller; valid during the call */
     uint32_t id_size, body_size, expected_size;
     uint8_t kind, require, flags;
-    uint8_t existed;               /* out: the document was present (before this operation) */
+    uint8_t existed;               /* out: the document was present before this operation */
     uint64_t expected_version;
     int64_t expected_stamp;
     int64_t expiry;                /* absolute, ns; 0: none */
-    uint64_t version;              /* out: the version after, 0 for deletes and checks */
+    uint64_t version;              /* out: the new version; 0 for deletes and checks */
 } vel_write;
 
-/* Begin an operation without conditions, fields and expiry. (Field by field: compilers clear a
- * struct of this size by an instruction that takes longer than the stores.) */
+/* Initialize an operation with no conditions, fields or expiry. It assigns each member, because
+ * compilers clear a struct of this size with an instruction that is slower than the stores. */
 VEL_INLINE void write_begin(vel_write *w, vel_collection *c, uint64_t hash, const void *id,
                             size_t id_size, uint8_t kind, uint8_t require) {
     w->collection = c;

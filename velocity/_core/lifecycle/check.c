@@ -12,10 +12,10 @@
         if (!(condition)) { *why = (text); return VEL_E_CORRUPT; }        \
     } while (0)
 
-/* What the tables name, added up. */
+/* Totals over all blocks in the hash tables. */
 typedef struct {
-    struct { uint64_t bytes, count; } *segments;  /* by position */
-    uint64_t block_bytes;      /* of all blocks, in the slab */
+    struct { uint64_t bytes, count; } *segments;  /* by position in the segment list */
+    uint64_t block_bytes;      /* slab bytes of all blocks */
     uint64_t cached, cached_bytes;
     uint64_t expiring;
 } totals;
@@ -82,19 +82,19 @@ static vel_status check_collection(vel_engine *e, vel_collection *c, uint64_t *s
           "the ordered ids are not those of the table");
     if (!status) status = column_cache_check(e, c, why);
     if (!status) status = index_check(e, c, why);
-    /* Behind it: it brings in what trees have on disk only. */
+    /* This must come last, because the checks fault in the trees' unloaded ranges. */
     t->block_bytes += c->table.memory + c->ids.memory + index_memory(c);
     return status;
 }
 
 static vel_status check_totals(const vel_engine *e, const totals *t, const char **why) {
     uint64_t used = t->block_bytes + e->limbo.bytes + keyspaces_memtable_memory(&e->keyspaces) +
-                    (e->cache.small.runs + e->cache.main.runs) * CACHE_RUN_SIZE;
+                    (e->cache.small.chunks + e->cache.main.chunks) * CACHE_CHUNK_SIZE;
     for (uint64_t i = 0; i < e->undo_count; i++)
         if (e->undo[i].old_ref) used += slab_block_size(&e->slab, e->undo[i].old_ref);
     CHECK(used == e->slab.used, "the slab has blocks that nothing names");
     CHECK(t->expiring == e->expiry.live, "documents that expire are miscounted");
-    /* A follower counts anew when it is brought to the present state. */
+    /* A read-only follower recounts when it has caught up. */
     bool counts = e->log.map && !(e->options.read_only && e->log.obsolete);
     for (uint32_t i = 0; counts && i < e->log.map->count; i++) {
         const vel_segment *s = e->log.map->items[i].segment;
@@ -108,7 +108,7 @@ static vel_status check_totals(const vel_engine *e, const totals *t, const char 
     return VEL_OK;
 }
 
-/* Whether all tables are whole: not where the disk fails, or closing has given up the runs. */
+/* Make all hash tables fully resident. Fails if the disk fails or close has discarded the runs. */
 static bool fault_in_tables(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         vel_collection *c = e->collections[i];
