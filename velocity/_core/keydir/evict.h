@@ -1,8 +1,9 @@
-/* evict.h: bounds the memory of tables, trees and expiries in the bounded modes.
+/* evict.h: bounds the memory of hash tables, trees and the expiry heap in the bounded modes.
  *
- * They may take what the cache leaves free of its budget, and a share more. Beyond that the largest
- * leave memory; the runs and the journals have all of them (keyspaces.h). Whoever makes them grow
- * calls shed, so no thread can fall behind.
+ * They may use the part of the cache's budget that the cache leaves free, plus a fixed share.
+ * Beyond that, the largest are evicted; the runs and write buffers hold all their contents
+ * (db/keyspaces.h). Every thread that grows them calls evict_if_needed, so eviction cannot fall
+ * behind.
  *
  * Threads: commit_lock.
  */
@@ -11,18 +12,18 @@
 
 #include "db/engine.h"
 
-#define EVICT_SHARE 4u  /* of the cache's budget */
+#define EVICT_SHARE 4u  /* the extra share is the cache's budget divided by this */
 
-/* Bytes in use, without retired blocks: those go by themselves. */
+/* Bytes in use, excluding retired blocks, which are reclaimed anyway. */
 VEL_INLINE uint64_t evict_memory_used(const vel_engine *e) {
     return e->slab.used + e->slab.charged - e->limbo.bytes;
 }
-/* Requires: the caller needs nothing that it has brought in, and no batch is being applied. */
+/* Requires: the caller no longer needs anything it faulted in, and no batch is being applied. */
 VEL_INLINE void evict_if_needed(vel_engine *e) {
     engine_requires_lock(e);
     if (vel_unlikely(evict_memory_used(e) > e->keyspaces.evict_at)) e->keyspaces.evict(e);
 }
-/* Let the next call of shed look, whether memory has grown or not. */
+/* Make the next evict_if_needed run an eviction check even if memory has not grown. */
 VEL_INLINE void evict_request(vel_engine *e) {
     engine_requires_lock(e);
     if (e->keyspaces.read && engine_evicts_tables(e)) e->keyspaces.evict_at = 0;

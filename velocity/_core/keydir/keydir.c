@@ -62,7 +62,7 @@ vel_status keydir_list(merge_iter *in, uint32_t keyspace, vel_buffer *out, vel_e
     return status == VEL_END ? VEL_OK : status;
 }
 
-/* --- what expires ----------------------------------------------------------------------------- */
+/* --- expiries --------------------------------------------------------------------------------- */
 
 static void store_time(uint8_t *to, int64_t time) {
     store_u64(to, __builtin_bswap64((uint64_t)time ^ (uint64_t)1 << 63));
@@ -80,7 +80,7 @@ void expiries_record(vel_engine *e, const vel_collection *c, uint64_t hash, uint
     write_buffer_add(&e->keyspaces.write_buffer, e->keyspaces.expiries, key, sizeof key, inserted);
 }
 
-/* Those that come first of what the heap lacks, and all of the same time. */
+/* Load the earliest expiries that the heap lacks, never splitting entries with the same time. */
 static vel_status fault_in_expiries(vel_engine *e, vel_error *error) {
     uint8_t first[8];
     const merge_iter *in = keyspaces_reader(&e->keyspaces, e->keyspaces.expiries);

@@ -1,9 +1,9 @@
-/* keydir.h: what the runs say of documents: where each one is, and when it expires.
+/* keydir.h: the log address and expiry of each document, as stored in the sorted runs (SSTables).
  *
- * The *map* of a collection has a key for each document:
- *   tag of its id's hash, big-endian (4); place in the log, big-endian (8): see BLOCK_LOG_POINTER
- * The expiries of all collections share one key space:
- *   time, its sign inverted (8); collection (4); hash (8); place (8); all big-endian
+ * The *keydir* of a collection has one key per document:
+ *   tag of the id's hash (4); log pointer (8), see BLOCK_LOG_POINTER; both big-endian
+ * The expiries of all collections share one keyspace:
+ *   time with its sign bit inverted (8); collection (4); hash (8); log pointer (8); all big-endian
  *
  * Threads: commit_lock, except for keydir_list.
  */
@@ -14,12 +14,12 @@
 #include "db/block.h"
 
 #define KEYDIR_KEY_SIZE 12u
-#define KEYDIR_LARGE (1u << 18)  /* documents: of more, few are changed twice in one journal */
-#define KEYDIR_DECOMPRESS_COST 3u     /* reads of a leaf take as long as one of a packed document */
+#define KEYDIR_LARGE (1u << 18)  /* documents above which few change twice per write buffer */
+#define KEYDIR_DECOMPRESS_COST 3u  /* cost of reading a compressed document, in leaf reads */
 #define EXPIRIES_KEY_SIZE 28u
-#define EXPIRIES_SLICE 4096u  /* come into the heap together */
+#define EXPIRIES_SLICE 4096u  /* expiries loaded into the heap at a time */
 
-/* Note in the journal that a document came to a place, or went. */
+/* Record the insertion or deletion of a document's keydir key in the write buffer. */
 VEL_INLINE void keydir_record(vel_engine *e, const vel_collection *c, uint64_t hash,
                               uint64_t header, bool inserted) {
     if (!c->records_keydir) return;
@@ -35,29 +35,30 @@ VEL_INLINE void keydir_record(vel_engine *e, const vel_collection *c, uint64_t h
     store_u64(key + 4, __builtin_bswap64(header & BLOCK_LOG_POINTER));
 }
 
-/* Reads a map in the order of tags, during one hold of commit_lock. */
+/* Reads a keydir in tag order. Valid only while commit_lock is held continuously. */
 typedef struct {
     vel_engine *e;
     const vel_collection *c;
     vel_error *error;
     bool begun;
-    uint64_t tag, pointer;      /* of the document at hand; tag TABLE_TAGS: there is no more */
+    uint64_t tag, pointer;  /* of the current document; tag is TABLE_TAGS at the end */
 } keydir_cursor;
-/* Go to the first document whose tag is not less than this one, but never back; or go to the next
- * one. VEL_OK, VEL_E_*. */
+/* keydir_skip advances to the first document whose tag is >= `tag` and never moves backward.
+ * keydir_next advances to the next document. Both return VEL_OK or VEL_E_*. */
 vel_status keydir_skip(keydir_cursor *m, uint64_t tag);
 vel_status keydir_next(keydir_cursor *m);
-/* As keydir_skip for a new cursor that is only asked for the documents of this tag. */
+/* Like keydir_skip, for a new cursor that reads only the documents with this tag. */
 vel_status keydir_find(keydir_cursor *m, uint64_t tag);
-/* VEL_E_CORRUPT unless the document at hand can be there. Requires: its part is away. */
+/* Return VEL_E_CORRUPT if the current entry is invalid. Requires: its partition is not resident. */
 vel_status keydir_check(const keydir_cursor *m);
 
-/* Append place and tag of each document of a map to *out, as radix_item. VEL_OK, VEL_E_*. */
+/* Append the log pointer and tag of each document in a keydir to *out, as radix_item. Returns
+ * VEL_OK or VEL_E_*. */
 vel_status keydir_list(merge_iter *in, uint32_t keyspace, vel_buffer *out, vel_error *error);
 
 void expiries_record(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
                      int64_t expiry, bool inserted);
-/* Bring in what expires next, until the heap has all that is due at `now`. */
+/* Fault in the earliest expiries until the heap has every entry that is due at `now`. */
 vel_status expiries_fault_in(vel_engine *e, int64_t now, vel_error *error);
 
 #endif

@@ -5,7 +5,7 @@
 #include "keydir/evict.h"
 #include "keydir/tag_filter.h"
 
-#define SLICE_DOCUMENTS 4096u  /* are brought in together by who wants all */
+#define SLICE_DOCUMENTS 4096u  /* documents per step when faulting in a whole table */
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
@@ -52,11 +52,11 @@ void partitions_end(vel_engine *e) {
     for (uint32_t i = 0; !engine_evicts_tables(e); i++) {
         pthread_mutex_lock(&e->commit_lock);
         vel_collection *c = i < e->collection_count ? e->collections[i] : NULL;
-        bool whole = c && c->partitions && !c->partitions->left;
+        bool resident = c && c->partitions && !c->partitions->left;
         pthread_mutex_unlock(&e->commit_lock);
         if (!c) return;
-        if (!whole) continue;
-        epoch_wait();  /* for those who looked before the last part came */
+        if (!resident) continue;
+        epoch_wait();  /* for readers that probed before the last partition was loaded */
         pthread_mutex_lock(&e->commit_lock);
         ended = c->partitions;
         atomic_set_release(&c->partitions, NULL);
@@ -66,47 +66,47 @@ void partitions_end(vel_engine *e) {
     }
 }
 
-/* --- bringing in ------------------------------------------------------------------------------ */
+/* --- faulting in ------------------------------------------------------------------------------ */
 
-/* Documents that were read of the map. */
+/* Documents read from the keydir. */
 typedef struct {
     keydir_cursor keydir;
-    vel_buffer hashes, places;  /* of u64; places become references */
-} arrivals;
+    vel_buffer hashes, pointers;  /* u64 arrays; insert_batch turns pointers into vel_ref */
+} load_batch;
 
-/* Note the document at hand if the table lacks it, and go on. */
-static vel_status read_document(arrivals *a) {
+/* Add the cursor's current document to the batch if the table lacks it, then advance. */
+static vel_status read_document(load_batch *a) {
     keydir_cursor *m = &a->keydir;
     uint64_t hash = table_hash(m->tag);
     if (!partition_is_nonresident(m->c, hash)) return keydir_next(m);
     vel_status status = keydir_check(m);
     if (!status) status = buffer_reserve(&a->hashes, sizeof hash);
-    if (!status) status = buffer_reserve(&a->places, sizeof m->pointer);
+    if (!status) status = buffer_reserve(&a->pointers, sizeof m->pointer);
     if (status) return status;
     if (!engine_find_address(m->e, m->c, hash, m->pointer & BLOCK_ADDRESS)) {
         store_u64(a->hashes.data + a->hashes.size, hash);
-        store_u64(a->places.data + a->places.size, m->pointer);
+        store_u64(a->pointers.data + a->pointers.size, m->pointer);
         a->hashes.size += sizeof hash;
-        a->places.size += sizeof m->pointer;
+        a->pointers.size += sizeof m->pointer;
     }
     return keydir_next(m);
 }
 
-/* Put a block for each document that was read into the table. */
-static vel_status put_in(vel_engine *e, vel_collection *c, arrivals *a) {
-    size_t count = a->hashes.size / sizeof(uint64_t), made = 0;
+/* Insert a cold block into the table for each document of the batch. */
+static vel_status insert_batch(vel_engine *e, vel_collection *c, load_batch *a) {
+    size_t count = a->hashes.size / sizeof(uint64_t), allocated = 0;
     const uint64_t *hashes = (const uint64_t *)(const void *)a->hashes.data;
-    uint64_t *refs = (uint64_t *)(void *)a->places.data;
+    uint64_t *refs = (uint64_t *)(void *)a->pointers.data;
     if (!count) return VEL_OK;
     vel_status status = table_reserve(&c->table, hashes, count);
-    for (; made < count && !status; made++) {
+    for (; allocated < count && !status; allocated++) {
         vel_ref ref;
         if ((status = slab_alloc(&e->slab, sizeof *refs, &ref))) break;
-        store_u64(slab_at(&e->slab, ref), refs[made] | BLOCK_COLD);
-        refs[made] = ref;
+        store_u64(slab_at(&e->slab, ref), refs[allocated] | BLOCK_COLD);
+        refs[allocated] = ref;
     }
     partitions_move_begin(c, SEQ_MOVING);
-    for (size_t i = 0; i < made; i++) {
+    for (size_t i = 0; i < allocated; i++) {
         if (status) slab_free(&e->slab, refs[i]);
         else table_insert(&c->table, hashes[i], refs[i]);
     }
@@ -115,26 +115,26 @@ static vel_status put_in(vel_engine *e, vel_collection *c, arrivals *a) {
     return status;
 }
 
-/* `status` is that of reading them. */
-static vel_status arrive(vel_engine *e, vel_collection *c, arrivals *a, vel_status status) {
-    if (!status) status = put_in(e, c, a);
+/* `status` is the result of reading the batch. */
+static vel_status finish_batch(vel_engine *e, vel_collection *c, load_batch *a, vel_status status) {
+    if (!status) status = insert_batch(e, c, a);
     buffer_free(&a->hashes);
-    buffer_free(&a->places);
+    buffer_free(&a->pointers);
     return status;
 }
 
-/* Bring in parts from *at on, until there are `enough` documents. *at gets the next one. */
+/* Fault in partitions from *at until `enough` documents are read. Sets *at to the next one. */
 static vel_status fault_in_partitions(vel_engine *e, vel_collection *c, uint64_t *at, size_t enough,
                                       vel_error *error) {
     vel_partitions *p = c->partitions;
-    arrivals a = {.keydir = {.e = e, .c = c, .error = error}};
+    load_batch a = {.keydir = {.e = e, .c = c, .error = error}};
     vel_status status = keydir_skip(&a.keydir, *at << p->shift);
-    for (uint64_t met = 0, last = *at; !status && a.keydir.tag < TABLE_TAGS; met++) {
-        if (a.keydir.tag >> p->shift != last && met >= enough) break;
+    for (uint64_t seen = 0, last = *at; !status && a.keydir.tag < TABLE_TAGS; seen++) {
+        if (a.keydir.tag >> p->shift != last && seen >= enough) break;
         last = a.keydir.tag >> p->shift;
         status = read_document(&a);
     }
-    if ((status = arrive(e, c, &a, status))) return status;
+    if ((status = finish_batch(e, c, &a, status))) return status;
     for (; *at < a.keydir.tag >> p->shift; ++*at) {
         if (!partition_bit_is_set(p, *at)) continue;
         atomic_set_release(&p->nonresident[*at / 64],
@@ -147,14 +147,14 @@ static vel_status fault_in_partitions(vel_engine *e, vel_collection *c, uint64_t
 vel_status partitions_fault_in_tags(vel_engine *e, vel_collection *c, const radix_item *tags,
                                     size_t count, vel_error *error) {
     engine_requires_lock(e);
-    arrivals a = {.keydir = {.e = e, .c = c, .error = error}};
+    load_batch a = {.keydir = {.e = e, .c = c, .error = error}};
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status; i++) {
         status = count == 1 ? keydir_find(&a.keydir, tags->key)
                             : keydir_skip(&a.keydir, tags[i].key);
         while (!status && a.keydir.tag == tags[i].key) status = read_document(&a);
     }
-    return arrive(e, c, &a, status);
+    return finish_batch(e, c, &a, status);
 }
 
 static vel_status fault_in_tag(vel_engine *e, vel_collection *c, uint64_t tag, vel_error *error) {
@@ -169,7 +169,7 @@ vel_status partitions_fault_in(vel_engine *e, vel_collection *c, uint64_t hash, 
     vel_error own;
     if (vel_likely(!partition_is_nonresident(c, hash)) || e->keyspaces.replaying) return VEL_OK;
     uint64_t tag = table_tag(hash), partition = tag >> c->partitions->shift;
-    /* A part may change while it is away if the reader sees that. */
+    /* A partition may change while not resident if the reader includes the write buffer. */
     bool by_tag = e->keyspaces.read && !(c->partition_seq & SEQ_REBUILDING);
     if (by_tag && (table_has_tag(&c->table, hash) || tag_filter_excludes(c->filter, tag)))
         return VEL_OK;
@@ -181,7 +181,7 @@ vel_status partitions_fault_in(vel_engine *e, vel_collection *c, uint64_t hash, 
     return keyspaces_repair(e, status, error);
 }
 
-/* The first part from `at` on that is away; p->count: there is none. */
+/* The first partition at or after `at` that is not resident, or p->count if there is none. */
 static uint64_t next_nonresident(const vel_partitions *p, uint64_t at) {
     while (at < p->count && !partition_bit_is_set(p, at))
         at += at % 64 == 0 && !p->nonresident[at / 64] ? 64 : 1;

@@ -1,44 +1,47 @@
-/* partition.h: the documents that a table lacks, and bringing them in from the map (keydir.h).
+/* partition.h: tracks the documents that are missing from a hash table, and faults them in from the
+ * keydir (keydir.h).
  *
- * A part has the documents whose tags begin with the same bits. It is *away* if the table may lack
- * some of them. After opening a table is empty, and all of its parts are away. In the bounded modes
- * documents on disk leave the table again, and then their part is away, too.
+ * A partition consists of the documents whose tags share their leading bits. It is *not resident*
+ * if the table may lack some of them. After open, a table is empty and no partition is resident. In
+ * the bounded modes cold documents are evicted from the table again, which also makes their
+ * partition not resident.
  *
- * The documents of one tag come and leave together. So a table that has one of them has all.
+ * Documents with the same tag are faulted in and evicted together, so a table that has one of them
+ * has all.
  *
- * A caller that asks for a tag gets its whole part, as long as the table is likely to fit in
- * memory. A *sparse* table gets that tag alone.
+ * A lookup of a tag faults in its whole partition as long as the table is likely to fit in memory.
+ * A *sparse* table faults in only that tag.
  *
- * Threads: commit_lock, unless a function says otherwise. */
+ * Threads: commit_lock, unless stated otherwise. */
 #ifndef VEL_PARTITION_H
 #define VEL_PARTITION_H
 
 #include "keydir/keydir.h"
 
 #define PARTITION_BITS_MAX 20u
-#define PARTITION_DOCUMENTS 128u  /* a part has half to all of it when it is made */
-#define COLD_ENTRY_BYTES 24u    /* about as many takes a document on disk: its block and its slot */
+#define PARTITION_DOCUMENTS 128u  /* a new partition has between half this and this many */
+#define COLD_ENTRY_BYTES 24u    /* approximate bytes per cold document: block and slot */
 
 typedef struct vel_partitions {
     uint32_t shift, count;
-    uint32_t left;            /* that are away */
+    uint32_t left;            /* partitions that are not resident */
     bool sparse;
-    uint64_t hand;            /* of table_walk: where documents leave next */
-    struct vel_partitions *coarser;  /* owned: what these replaced; readers may still look at it */
-    uint64_t nonresident[];          /* a bit for each; atomic */
+    uint64_t hand;            /* table_walk cursor: where eviction continues */
+    struct vel_partitions *coarser;  /* owned: the predecessor, which readers may still use */
+    uint64_t nonresident[];   /* atomic: one bit per partition */
 } vel_partitions;
 
 VEL_INLINE bool partition_bit_is_set(const vel_partitions *p, uint64_t partition) {
     return atomic_get_acquire(&p->nonresident[partition / 64]) >> partition % 64 & 1;
 }
-/* Whether the part of a hash is away. Requires: pinned, or commit_lock. */
+/* Whether the partition of a hash is not resident. Requires: pinned, or commit_lock. */
 VEL_INLINE bool partition_is_nonresident(const vel_collection *c, uint64_t hash) {
     const vel_partitions *p = atomic_get_acquire(&c->partitions);
     return vel_unlikely(p != NULL) && partition_bit_is_set(p, table_tag(hash) >> p->shift);
 }
 
-/* Bits of a collection's turn. While one is set, the table may have only some documents of a tag:
- * for a moment, or until partitions_set_resident. */
+/* Bits of a collection's partition_seq. While one is set, the table may hold only some documents of
+ * a tag: briefly for SEQ_MOVING, and until partitions_set_resident for SEQ_REBUILDING. */
 #define SEQ_MOVING 1u
 #define SEQ_REBUILDING 2u
 #define SEQ_STEP 4u
@@ -51,64 +54,65 @@ VEL_INLINE void partitions_move_begin(vel_collection *c, uint64_t bit) {
 VEL_INLINE void partitions_move_end(vel_collection *c, uint64_t bit) {
     atomic_set_release(&c->partition_seq, (c->partition_seq & ~bit) + SEQ_STEP);
 }
-/* Whether a probe has met all documents of a tag. `seen_seq` was taken before it; `any`: it met
- * one.
- * Requires: pinned throughout, or commit_lock. */
+/* Whether a probe has seen all documents with a tag. `seen_seq` was read before the probe; `any` is
+ * whether it found one. Requires: pinned throughout, or commit_lock. */
 VEL_INLINE bool partitions_probe_complete(const vel_collection *c, uint64_t hash, uint64_t seen_seq,
                                           bool any) {
     return ((any && seen_seq % SEQ_STEP == 0) || !partition_is_nonresident(c, hash)) &&
            partitions_seq(c) == seen_seq;
 }
 
-/* Parts for a table of `count` documents, none of them away; NULL: no memory. */
+/* Allocate partitions for `count` documents, all resident. Returns NULL if out of memory. */
 vel_partitions *partitions_new(uint64_t count);
-/* Mark all `count` documents of an empty table as away. VEL_OK or VEL_E_NOMEM. */
+/* Mark all `count` documents of an empty table as not resident. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status partitions_open(const vel_engine *e, vel_collection *c, uint64_t count);
 void partitions_close(vel_collection *c);
-/* The table has all documents. */
+/* Mark all partitions as resident. */
 void partitions_set_resident(vel_collection *c);
-/* Forget the parts of tables that are whole for good. Requires: not commit_lock, not pinned. */
+/* Free the partition state of tables that are fully resident and are never evicted. Requires:
+ * commit_lock is not held; not pinned. */
 void partitions_end(vel_engine *e);
 
-/* Let the table have all documents with this tag, until commit_lock is given up. Returns VEL_OK;
- * VEL_BUSY if the disk must be read and `nonblock` is set; else as keyspaces_repair. */
+/* Fault in all documents with this tag. They stay resident until commit_lock is released. Returns
+ * VEL_OK; VEL_BUSY if a disk read is needed and `nonblock` is set; otherwise the same as
+ * keyspaces_repair. */
 vel_status partitions_fault_in(vel_engine *e, vel_collection *c, uint64_t hash, bool nonblock,
                                vel_error *error);
-/* Bring in the documents of some tags alone: the keys of `tags`, in order and each once. Opening
- * does this with what the log has changed behind the runs. partitions_fault_in then brings nothing,
- * until the runs have these changes. VEL_OK, VEL_E_*. */
+/* Fault in only the documents with certain tags: the keys of `tags`, sorted and unique. Open does
+ * this for the documents that the log tail changes. partitions_fault_in then loads nothing until
+ * the runs contain those changes. Returns VEL_OK or VEL_E_*. */
 vel_status partitions_fault_in_tags(vel_engine *e, vel_collection *c, const radix_item *tags,
                                     size_t count, vel_error *error);
-/* Bring in some thousand documents from the tag *tag on. The table then has all from there to
- * below the new *tag. As keyspaces_repair. */
+/* Fault in a few thousand documents, starting at *tag, and advance *tag. The table then has all
+ * documents from the old *tag up to, but excluding, the new one. Returns as keyspaces_repair. */
 vel_status partitions_fault_in_next(vel_engine *e, vel_collection *c, uint64_t *tag,
                                     vel_error *error);
-/* Bring in all that is away. As keyspaces_repair. */
+/* Fault in all partitions that are not resident. Returns as keyspaces_repair. */
 vel_status partitions_fault_in_all(vel_engine *e, vel_collection *c, vel_error *error);
 
 /* --- partition_read.c: for readers. Without the GIL, not pinned, and without commit_lock. ----- */
 
-/* Call `visit` for the block of each document with the tag of a hash, pinned, until it returns
- * another status than VEL_OK. locked: the caller does hold commit_lock. Returns that status,
- * VEL_OK, or as engine_readable and partitions_fault_in. */
+/* Call `visit`, pinned, for the block of each document with the tag of `hash`, until it returns a
+ * status other than VEL_OK. Set `locked` if the caller does hold commit_lock. Returns that status,
+ * VEL_OK, or an error of engine_readable or partitions_fault_in. */
 typedef vel_status (*block_visit)(void *context, const uint8_t *block);
 vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
                             block_visit visit, void *context, vel_error *error);
-/* Let the table have about `count` documents from a cursor of table_walk on, or more: all whose
- * tags are below *end. They stay until partitions_unpin. Call that also after a failure. VEL_OK,
- * VEL_E_*. */
+/* Fault in and pin about `count` or more documents, starting at a table_walk cursor: all whose tags
+ * are below *end. They stay resident until partitions_unpin, which must be called even after a
+ * failure. Returns VEL_OK or VEL_E_*. */
 vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
                           uint64_t *end, vel_error *error);
 VEL_INLINE void partitions_unpin(vel_collection *c) {
     __atomic_sub_fetch(&c->partition_pins, 1, __ATOMIC_RELEASE);
 }
-/* table_walk below the tag `end`, into TABLE_WALK_MIN slots. Requires: pinned, or commit_lock. */
+/* table_walk for tags below `end`, into TABLE_WALK_MIN slots. Requires: pinned, or commit_lock. */
 size_t partitions_walk(const vel_collection *c, uint64_t *cursor, uint64_t end, uint64_t *slots,
                        bool *done);
 
 /* --- partition_evict.c ------------------------------------------------------------------------ */
 
-/* Take documents on disk out of a table until about `bytes` are free. Requires: keyspaces.read. */
+/* Evict cold documents from a table until about `bytes` are freed. Requires: keyspaces.read. */
 void partitions_evict(vel_engine *e, vel_collection *c, uint64_t bytes);
 
 #endif

@@ -1,8 +1,8 @@
-/* partition_evict.c: documents on disk leave their table. See partition.h. */
+/* partition_evict.c: evicts cold documents from a hash table. See partition.h. */
 #include "keydir/partition.h"
 
-#define BLOCKS_AHEAD 16u  /* are being fetched while one is looked at */
-#define TAG_BLOCKS_MAX 64u  /* more documents of one tag stay */
+#define PREFETCH_BLOCKS 16u  /* prefetch distance */
+#define TAG_BLOCKS_MAX 64u  /* a tag with more documents is not evicted */
 
 static void mark_nonresident(vel_partitions *p, uint64_t partition) {
     if (partition_bit_is_set(p, partition)) return;
@@ -11,8 +11,8 @@ static void mark_nonresident(vel_partitions *p, uint64_t partition) {
     p->left++;
 }
 
-/* Let the parts of a table be as small as its documents ask for. */
-static void fit(vel_collection *c) {
+/* Create or split a table's partitions to suit its document count. */
+static void refine_partitions(vel_collection *c) {
     vel_partitions *old = c->partitions;
     if (old && (old->count == 1u << PARTITION_BITS_MAX ||
                 (uint64_t)old->count * 4 * PARTITION_DOCUMENTS >= c->documents))
@@ -25,8 +25,9 @@ static void fit(vel_collection *c) {
     atomic_set_release(&c->partitions, p);
 }
 
-/* From which location on documents stay: a write that may be undone needs its own in the table. */
-static uint64_t first_staying(const vel_engine *e) {
+/* The log address from which documents must not be evicted: a write that may be rolled back needs
+ * its document in the table. */
+static uint64_t eviction_limit(const vel_engine *e) {
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
     if (e->keyspaces.no_evict_seq > durable) return 0;
     for (uint64_t i = 0; i < e->undo_count; i++)
@@ -34,8 +35,8 @@ static uint64_t first_staying(const vel_engine *e) {
     return UINT64_MAX;
 }
 
-/* Take all documents of a tag out, or none. */
-static void evict_tag(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t staying,
+/* Evict all documents with a tag, or none. */
+static void evict_tag(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t limit,
                       epoch_group *left) {
     vel_ref refs[TAG_BLOCKS_MAX + 1];
     table_probe probe;
@@ -43,7 +44,7 @@ static void evict_tag(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t 
     table_probe_begin(&c->table, hash, &probe);
     for (; (refs[count] = table_probe_next(&probe, &position)); count++) {
         uint64_t header = block_header(slab_at(&e->slab, refs[count]));
-        if (!(header & BLOCK_COLD) || (header & BLOCK_ADDRESS) >= staying) return;
+        if (!(header & BLOCK_COLD) || (header & BLOCK_ADDRESS) >= limit) return;
         if (count == TAG_BLOCKS_MAX) return;
     }
     mark_nonresident(c->partitions, table_tag(hash) >> c->partitions->shift);
@@ -56,10 +57,10 @@ static void evict_tag(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t 
 void partitions_evict(vel_engine *e, vel_collection *c, uint64_t bytes) {
     engine_requires_lock(e);
     uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
-    uint64_t staying = first_staying(e), before = c->table.used, passed = 0;
+    uint64_t limit = eviction_limit(e), before = c->table.used, passed = 0;
     epoch_group left;
     left.count = 0;
-    fit(c);
+    refine_partitions(c);
     vel_partitions *p = c->partitions;
     partitions_move_begin(c, SEQ_MOVING);
     while (slots && p && passed < TABLE_TAGS &&
@@ -71,9 +72,9 @@ void partitions_evict(vel_engine *e, vel_collection *c, uint64_t bytes) {
         if (done) p->hand = 0;
         p->sparse = true;
         for (size_t i = 0; i < count; i++) {
-            if (i + BLOCKS_AHEAD < count)
-                __builtin_prefetch(slab_at(&e->slab, table_slot_ref(slots[i + BLOCKS_AHEAD])));
-            evict_tag(e, c, slots[i], staying, &left);
+            if (i + PREFETCH_BLOCKS < count)
+                __builtin_prefetch(slab_at(&e->slab, table_slot_ref(slots[i + PREFETCH_BLOCKS])));
+            evict_tag(e, c, slots[i], limit, &left);
         }
         for (size_t i = 0; i < count; i++) table_tighten(&c->table, slots[i]);
     }

@@ -1,11 +1,11 @@
-/* partition_read.c: reads tables whose documents come and leave meanwhile. See partition.h. */
+/* partition_read.c: reads hash tables during concurrent fault-in and eviction. See partition.h. */
 #include "keydir/partition.h"
 
 #include "db/wake.h"
 #include "keydir/evict.h"
 #include "keydir/read.h"
 
-/* The blocks that the table has under a tag, as vel_ref. Requires: pinned. */
+/* List the blocks that the table has for a tag, as vel_ref. Requires: pinned. */
 static vel_status list_blocks(const vel_collection *c, uint64_t hash, vel_buffer *refs) {
     table_probe probe;
     uint32_t position;
@@ -20,14 +20,14 @@ static vel_status list_blocks(const vel_collection *c, uint64_t hash, vel_buffer
     return VEL_OK;
 }
 
-/* The same with all that the map has. It takes *pin before it gives up the lock. */
+/* list_blocks after faulting in the tag from the keydir. Takes *pin before releasing the lock. */
 static vel_status fault_in_blocks(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
                                   vel_buffer *refs, epoch_slot **pin, vel_error *error) {
     if (!locked) pthread_mutex_lock(&e->commit_lock);
     vel_status status = engine_readable(e, c);
     if (!status && !locked) evict_if_needed(e);
     if (!status) status = partitions_fault_in(e, c, hash, false, error);
-    if (status == VEL_BUSY && !locked) status = VEL_OK;  /* after damage the table has all */
+    if (status == VEL_BUSY && !locked) status = VEL_OK;  /* a rebuild leaves the table resident */
     *pin = epoch_pin_take();
     if (!status) status = list_blocks(c, hash, refs);
     if (!locked) pthread_mutex_unlock(&e->commit_lock);
@@ -56,7 +56,7 @@ vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, boo
 vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
                           uint64_t *end, vel_error *error) {
     uint64_t documents = collection_count(c), from = cursor >> 32;
-    uint64_t wanted = count < documents ? from + count * TABLE_TAGS / documents : TABLE_TAGS;
+    uint64_t target = count < documents ? from + count * TABLE_TAGS / documents : TABLE_TAGS;
     bool evicts = engine_evicts_tables(e);
     vel_status status = VEL_OK;
     if (evicts) pthread_mutex_lock(&e->commit_lock);
@@ -64,7 +64,7 @@ vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uin
     atomic_add_relaxed(&c->partition_pins, 1);
     if (evicts) pthread_mutex_unlock(&e->commit_lock);
     *end = atomic_get_acquire(&c->partitions) ? from : TABLE_TAGS;
-    while (!status && *end <= wanted && *end < TABLE_TAGS) {
+    while (!status && *end <= target && *end < TABLE_TAGS) {
         if (*end > from) background_yield();
         pthread_mutex_lock(&e->commit_lock);
         status = engine_usable(e);

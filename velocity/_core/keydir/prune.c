@@ -28,7 +28,7 @@ void reap_prune(vel_engine *e) {
     if (expiry_is_stale(&e->expiry)) expiry_filter(&e->expiry, entry_is_current, e);
 }
 
-/* The same for sure: a document on disk is read. One that cannot be read counts as current. */
+/* An exact entry_is_current, which reads cold documents. An unreadable one counts as current. */
 static bool entry_is_due(vel_engine *e, const expiry_entry *entry) {
     vel_collection *c = catalog_by_id(e, entry->collection);
     table_probe probe;
@@ -64,6 +64,6 @@ static uint64_t collect(vel_engine *e) {
 
 void engine_collect(vel_engine *e) {
     if (!collect(e)) return;
-    epoch_wait();  /* for those who read when the first try told what they may hold */
+    epoch_wait();  /* for the readers that were pinned during the first attempt */
     collect(e);
 }

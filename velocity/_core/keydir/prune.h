@@ -1,19 +1,19 @@
-/* prune.h: frees what nobody reads, and entries that are stale.
+/* prune.h: reclaims retired blocks and removes stale expiry entries.
  *
- * Threads: each function says what it requires.
+ * Threads: see the requirements of each function.
  */
 #ifndef VEL_PRUNE_H
 #define VEL_PRUNE_H
 
 #include "db/engine.h"
 
-/* Wait for readers and free what was replaced or deleted before. Without the GIL. */
+/* Wait for readers, then free the blocks retired before this call. Call without the GIL. */
 void engine_collect(vel_engine *e);
-/* Take entries out of the heap whose documents were replaced or deleted, when they are the
- * majority. Requires commit_lock. */
+/* Remove the expiry entries of replaced or deleted documents, if they are the majority of the heap.
+ * Requires commit_lock. */
 void reap_prune(vel_engine *e);
-/* Take entries out of the heap that are due at `now` and whose documents another process has
- * replaced or deleted. Requires commit_lock. */
+/* Pop the expiry entries that are due at `now` and whose documents another process has replaced or
+ * deleted. Requires commit_lock. */
 void reap_follow(vel_engine *e, int64_t now);
 
 #endif

@@ -6,7 +6,7 @@
 #include "keydir/keydir.h"
 #include "keydir/tag_filter.h"
 
-/* New documents, and many that are replaced, are in the newest one. */
+/* New documents, and many replaced ones, are in the newest segment. */
 VEL_INLINE vel_segment *segment_of(const vel_log *log, uint64_t address) {
     const log_item *newest = &log->map->items[log->map->count - 1];
     return address >= newest->first ? newest->segment : log_segment(log, address);
@@ -27,11 +27,11 @@ VEL_INLINE void count_live(vel_engine *e, const vel_collection *c, uint64_t hash
 
 static void publish_cached(vel_engine *e, vel_collection *c, uint64_t hash, vel_ref old,
                            vel_ref with) {
-    bool leaves = old && !block_is_cold(e, slab_at(&e->slab, old));
-    bool enters = !block_is_cold(e, slab_at(&e->slab, with));
-    if (leaves && enters) cache_replace(e, old, with);
-    else if (enters) cache_insert(e, c, with, hash);
-    else if (leaves) cache_remove(e, c, old);
+    bool was_cached = old && !block_is_cold(e, slab_at(&e->slab, old));
+    bool is_cached = !block_is_cold(e, slab_at(&e->slab, with));
+    if (was_cached && is_cached) cache_replace(e, old, with);
+    else if (is_cached) cache_insert(e, c, with, hash);
+    else if (was_cached) cache_remove(e, c, old);
 }
 
 void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old,
@@ -43,7 +43,7 @@ void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_publ
     if (!old->ref) atomic_set_relaxed(&c->documents, c->documents + 1);
     if (!old->ref && vel_unlikely(c->filter != NULL)) tag_filter_add(c->filter, table_tag(hash));
     count_live(e, c, hash, with, 1);
-    /* A document that keeps its expiry keeps its entry, too. */
+    /* A document that keeps its expiry also keeps its heap entry. */
     if (with->expiry && with->expiry != old->expiry)
         expiry_push(&e->expiry, with->expiry, c->id, hash);
     if (old->ref) count_live(e, c, hash, old, -1);
@@ -53,7 +53,7 @@ void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_publ
 void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old) {
     engine_requires_lock(e);
     table_remove(&c->table, hash, old->ref);
-    /* An undo would put it back without the others of its tag, if these had left. */
+    /* If the others with its tag were evicted, a rollback would restore this document alone. */
     if (e->options.sync_writes && table_has_tag(&c->table, hash))
         e->keyspaces.no_evict_seq = e->log.seq;
     atomic_set_relaxed(&c->documents, c->documents - 1);

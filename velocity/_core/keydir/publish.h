@@ -1,4 +1,4 @@
-/* publish.h: changes what readers see of a document: its slot, counts, expiry and cache.
+/* publish.h: makes a change to a document visible to readers: slot, counts, expiry and cache.
  *
  * Threads: commit_lock.
  */
@@ -7,16 +7,16 @@
 
 #include "db/engine.h"
 
-/* Size and expiry of a record that a publish function adds or takes away. size 0: none. */
+/* The block, size and expiry of a record that is published or removed. Size 0: no record. */
 typedef struct { vel_ref ref; uint32_t size; int64_t expiry; } vel_published;
 
-/* These functions change what is published: slot, counts, live bytes, expiry and cache. Apply, undo
- * and expiry all use them. They cannot fail. They require commit_lock and expiry_reserve, and
- * table_reserve for an insert. The caller retires the old block. */
+/* These functions update the published state: slot, counts, live bytes, expiry and cache. Apply,
+ * rollback and expiry all use them. They cannot fail. They require commit_lock and expiry_reserve,
+ * and table_reserve for an insert. The caller retires the old block. */
 void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old,
                  const vel_published *with);
 void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old);
-/* Prefetch what they read for a document. */
+/* Prefetch the memory that they read for a document. */
 void publish_prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash);
 
 #endif

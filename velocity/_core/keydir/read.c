@@ -1,5 +1,5 @@
-/* read.c: reads. They take no lock: pin, probe, copy, unpin. A record on disk is read by code
- * without the GIL, in a pin slot of its own, and then offered to the cache. */
+/* read.c: the read path. Reads take no lock: pin, probe, copy, unpin. A cold record is read without
+ * the GIL, under a separate epoch pin, and then offered to the cache. */
 #include "keydir/read.h"
 
 #include "db/block.h"
@@ -9,10 +9,10 @@
 #include "keydir/partition.h"
 #include "keydir/tag_filter.h"
 
-/* A batch of so many writes mostly loads new documents. One in WARM_SAMPLE tells if it does. */
-#define WARM_SAMPLED 1000u
-#define WARM_SAMPLE 16u
-#define READ_AHEAD 16  /* keys in flight in a batch read: the knee measured on this layout */
+/* A batch this large usually inserts new documents. One group in PRELOAD_SAMPLE is checked. */
+#define PRELOAD_SAMPLE_MIN 1000u
+#define PRELOAD_SAMPLE 16u
+#define GROUP_SIZE 16  /* keys in flight in a batch read; more bring no measurable gain */
 
 bool engine_is_expired(int64_t expiry) {
     return vel_unlikely(expiry) && expiry <= clock_wall_ns();
@@ -60,7 +60,7 @@ void engine_prefetch_record(const vel_engine *e, const vel_collection *c, uint64
     prefetch(e, c, hash, prefetch_block);
 }
 
-/* The block of an id among those in memory; VEL_BUSY when one on disk has to be looked at.
+/* Find the block of an id among the records in memory. Returns VEL_BUSY if the disk must be read.
  * Requires: pinned. */
 VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c, uint64_t hash,
                                     const uint8_t *id, size_t id_size, vel_ref *out) {
@@ -83,7 +83,7 @@ VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c
         if (partition_is_nonresident(c, hash)) return VEL_BUSY;
         uint64_t now = partitions_seq(c);
         if (now == seen_seq) return VEL_NOT_FOUND;
-        seen_seq = now;  /* it may have come or left meanwhile */
+        seen_seq = now;  /* it may have been faulted in or evicted concurrently */
     }
 }
 
@@ -93,7 +93,7 @@ vel_status engine_readable(const vel_engine *e, const vel_collection *c) {
     return vel_unlikely(atomic_get_acquire(&c->dropped)) ? VEL_NOT_FOUND : VEL_OK;
 }
 
-/* Where documents go for good, an id that is not there is a miss. */
+/* In cache mode, a read of an absent id counts as a miss. */
 VEL_INLINE void count_read(vel_engine *e, vel_status status) {
     if (!e->options.bounded) return;
     if (!status) counter_add(&e->cache_hits, 1);
@@ -189,18 +189,18 @@ void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t head
     background_unlock_filled(e);
 }
 
-/* A search for an id among the documents of its tag. */
+/* A search for an id among the documents with its tag. */
 typedef struct {
     vel_engine *e;
     const vel_key *key;
     vel_buffer *out;
     vel_error *error;
-    size_t at;                /* of its record in `out` */
-    uint64_t cold;            /* the header of its block if it came from disk, else 0 */
+    size_t at;                /* offset of its record in `out` */
+    uint64_t cold;            /* its block's header if it was read from disk, otherwise 0 */
 } search;
 
-/* block_visit. VEL_END: this is the one. */
-static vel_status copy_if_sought(void *context, const uint8_t *block) {
+/* A block_visit callback. Returns VEL_END on a match. */
+static vel_status copy_if_match(void *context, const uint8_t *block) {
     search *s = context;
     size_t base = s->at = s->out->size;
     s->cold = block_is_cold(s->e, block) ? block_header(block) : 0;
@@ -222,7 +222,7 @@ static vel_status copy_if_sought(void *context, const uint8_t *block) {
 static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, vel_buffer *out,
                                 vel_error *error) {
     search s = {e, key, out, error, 0, 0};
-    vel_status status = partitions_visit(e, c, key->hash, false, copy_if_sought, &s, error);
+    vel_status status = partitions_visit(e, c, key->hash, false, copy_if_match, &s, error);
     if (status != VEL_END) return status;
     key->at = s.at + 1;
     if (s.cold) engine_admit(e, c, key->hash, s.cold, out->data + s.at);
@@ -254,8 +254,8 @@ static vel_status copy_resident(vel_engine *e, vel_key *key, const uint8_t *bloc
     return VEL_OK;
 }
 
-/* One group of keys, pinned. Those that are done count in *done. VEL_BUSY: the next one may be on
- * disk. */
+/* Read one group of keys, adding the number completed to *done. Returns VEL_BUSY if the next key
+ * may be on disk. Requires: pinned. */
 static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
                              vel_buffer *arena, size_t *done) {
     for (size_t i = 0; i < count; i++) {
@@ -290,7 +290,7 @@ vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
                             bool attached, vel_buffer *arena, vel_error *error) {
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status;) {
-        size_t n = count - i < READ_AHEAD ? count - i : READ_AHEAD;
+        size_t n = count - i < GROUP_SIZE ? count - i : GROUP_SIZE;
         epoch_slot *slot = attached ? epoch_slot_attached() : epoch_pin_take();
         if (attached) epoch_pin(slot);
         status = engine_readable(e, c);
@@ -302,9 +302,9 @@ vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
     return status;
 }
 
-/* --- ahead of writing ------------------------------------------------------------------------- */
+/* --- preloading for writes -------------------------------------------------------------------- */
 
-/* Whether a record on disk may have to be read to find an id. Requires: pinned. */
+/* Whether finding an id may require a disk read. Requires: pinned. */
 static bool may_be_cold(const vel_engine *e, const vel_collection *c, uint64_t hash) {
     table_probe probe;
     uint32_t position;
@@ -323,7 +323,7 @@ bool engine_may_read_disk(const vel_engine *e, const vel_collection *c, uint64_t
     return cold;
 }
 
-/* Leave out the writes whose ids are surely new. Returns how many are left. */
+/* Remove the writes whose ids the tag filter proves to be new. Returns the number that remain. */
 static size_t without_new(vel_engine *e, const vel_write **writes, size_t count) {
     size_t left = 0;
     pthread_mutex_lock(&e->commit_lock);
@@ -336,14 +336,15 @@ static size_t without_new(vel_engine *e, const vel_write **writes, size_t count)
     return left;
 }
 
-/* engine_preload for READ_AHEAD writes at most. Returns whether that was worth it: a document was
- * on disk, or the filter has let many through, as it does while it is begun. */
-static bool warm_group(vel_engine *e, const vel_write *writes, size_t count, vel_buffer *unused) {
-    const vel_write *group[READ_AHEAD];
+/* engine_preload for at most GROUP_SIZE writes. Returns whether it was worthwhile: a document was
+ * cold, or the tag filter passed many ids, as it does while it is being built. */
+static bool preload_group(vel_engine *e, const vel_write *writes, size_t count,
+                          vel_buffer *unused) {
+    const vel_write *group[GROUP_SIZE];
     size_t n = 0, cold = 0;
     bool found = false;
     epoch_slot *slot = epoch_pin_take();
-    for (const vel_write *w = writes; w < writes + count && w < writes + READ_AHEAD; w++) {
+    for (const vel_write *w = writes; w < writes + count && w < writes + GROUP_SIZE; w++) {
         if (w->kind == WRITE_UNCHANGED || engine_readable(e, w->collection)) continue;
         group[n++] = w;
         prefetch_home(e, w->collection, w->hash);
@@ -353,18 +354,19 @@ static bool warm_group(vel_engine *e, const vel_write *writes, size_t count, vel
         if (may_be_cold(e, group[j]->collection, group[j]->hash)) group[cold++] = group[j];
     epoch_pin_give(slot);
     if (cold > 1) cold = without_new(e, group, cold);
-    for (size_t j = 0; j < cold; j++)  /* the batch reads again what failed, and tells of it */
+    /* Errors are ignored: the batch repeats a failed read and reports the error. */
+    for (size_t j = 0; j < cold; j++)
         found |= !engine_read_cold(e, group[j]->collection, group[j]->hash, group[j]->id,
                                    group[j]->id_size, unused, NULL);
-    return found || cold > READ_AHEAD / 4;
+    return found || cold > GROUP_SIZE / 4;
 }
 
 void engine_preload(vel_engine *e, const vel_write *writes, size_t count) {
     vel_buffer unused = {0};
-    bool all = count < WARM_SAMPLED;
-    for (size_t i = 0; i < count && !all; i += WARM_SAMPLE * READ_AHEAD)
-        all = warm_group(e, writes + i, count - i, &unused);
-    for (size_t i = 0; i < count && all; i += READ_AHEAD)
-        warm_group(e, writes + i, count - i, &unused);
+    bool all = count < PRELOAD_SAMPLE_MIN;
+    for (size_t i = 0; i < count && !all; i += PRELOAD_SAMPLE * GROUP_SIZE)
+        all = preload_group(e, writes + i, count - i, &unused);
+    for (size_t i = 0; i < count && all; i += GROUP_SIZE)
+        preload_group(e, writes + i, count - i, &unused);
     buffer_free(&unused);
 }

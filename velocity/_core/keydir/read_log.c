@@ -1,4 +1,4 @@
-/* read_log.c: reads records from their places in the log. See read.h. */
+/* read_log.c: reads records from the log by address. See read.h. */
 #include "db/block.h"
 #include "db/engine.h"
 #include "keydir/read.h"
@@ -23,10 +23,10 @@ vel_status engine_read_address(vel_engine *e, uint64_t header, vel_buffer *out, 
                                vel_error *error) {
     uint64_t address = header & BLOCK_ADDRESS, offset;
     vel_segment *s = log_segment(&e->log, address);
-    size_t most = block_bytes(header), got, size = 0;
-    vel_status status = buffer_reserve(out, most);
+    size_t max_size = block_bytes(header), got, size = 0;
+    vel_status status = buffer_reserve(out, max_size);
     uint8_t *to = out->data + out->size;
-    if (!status) status = segment_read_op(s, address, to, most, &got, &offset, error);
+    if (!status) status = segment_read_op(s, address, to, max_size, &got, &offset, error);
     if (status) return status;
     if (got >= OP_HEADER_SIZE) size = load_u32(to);
     status = logged_put_check(s, offset, to, size, size && size <= got, error);

@@ -4,9 +4,9 @@
 #include "base/bloom.h"
 #include "keydir/keydir.h"
 
-#define SHARE 8u         /* of the cache's budget */
-#define WORD_TAGS 3u     /* when a filter is begun, if there is room; twice as many in the end */
-#define SLICE_TAGS 512u  /* take about as long to read as a lookup */
+#define SHARE 8u         /* all filters together use the cache's budget divided by this */
+#define WORD_TAGS 3u     /* tags per word in a new filter, memory permitting; doubles over time */
+#define SLICE_TAGS 512u  /* tags that take about as long to read as one lookup */
 
 void tag_filter_add(tag_filter *f, uint64_t tag) {
     *tag_filter_word(f, tag) |= bloom_bits(tag);
@@ -29,20 +29,21 @@ void tag_filter_free(vel_engine *e, vel_collection *c) {
     c->filter = NULL;
 }
 
-/* A collection's part of the words, among so many documents in all. */
+/* A collection's share of the filter words, given `all` documents in total. */
 static uint64_t share_of(const vel_engine *e, const vel_collection *c, uint64_t all) {
     uint64_t words = e->cache.budget / SHARE / sizeof(uint64_t);
     return 1 + (uint64_t)((double)words * (double)c->documents / (double)all);
 }
 
-/* Without memory the collection has none. Others lose theirs if it is far above their share. */
-static void begin(vel_engine *e, vel_collection *c) {
+/* Replace a collection's filter with an empty one, or with none if out of memory. Frees other
+ * collections' filters that far exceed their share. */
+static void rebuild(vel_engine *e, vel_collection *c) {
     uint64_t all = 1, words = 1 + c->documents / WORD_TAGS;
     for (uint32_t i = 0; i < e->alive_count; i++) all += e->alive[i]->documents;
     if (words > share_of(e, c, all)) words = share_of(e, c, all);
     tag_filter *f = c->filter;
     if (f && f->count >= words - words / 4 && f->tags - f->tags / 4 <= c->documents) {
-        f->tags_max = 2 * f->tags;  /* a new one would be hardly better */
+        f->tags_max = 2 * f->tags;  /* a new filter would be little better */
         return;
     }
     for (uint32_t i = 0; i < e->alive_count; i++) {
@@ -52,7 +53,7 @@ static void begin(vel_engine *e, vel_collection *c) {
     }
     tag_filter_free(e, c);
     if (!(c->filter = calloc(1, bytes_for(words)))) return;
-    (void)slab_charge(&e->slab, (int64_t)bytes_for(words));  /* this slab has no budget */
+    (void)slab_charge(&e->slab, (int64_t)bytes_for(words));  /* cannot fail: no slab budget */
     c->filter->count = words;
     c->filter->tags = c->documents;
     c->filter->tags_max = 2 * c->documents;
@@ -60,7 +61,7 @@ static void begin(vel_engine *e, vel_collection *c) {
 
 vel_status tag_filter_miss(vel_engine *e, vel_collection *c, uint64_t tag, vel_error *error) {
     engine_requires_lock(e);
-    if (!c->filter || c->filter->tags > c->filter->tags_max) begin(e, c);
+    if (!c->filter || c->filter->tags > c->filter->tags_max) rebuild(e, c);
     tag_filter *f = c->filter;
     if (!f) return VEL_OK;
     f->misses[tag % FILTER_MISSES] = (uint32_t)tag + 1;

@@ -1,9 +1,9 @@
-/* tag_filter.h: tells without reading the runs that no document has a tag. An insert asks that.
+/* tag_filter.h: proves that no document has a tag without reading the runs. Inserts use it.
  *
- * It is a Bloom filter with all bits of a tag in one word. It is never stored. Each lookup that
- * finds nothing reads the next slice of the map into it, so only the callers that will gain pay for
- * it. It is begun anew after as many inserts as the collection had documents. All filters together
- * take a part of the cache's budget. With too many documents for that, more lookups read the runs.
+ * It is a Bloom filter that keeps all bits of a tag in one word. It is never stored. Each failed
+ * lookup adds the next slice of the keydir to it, so only workloads that benefit pay for it. It is
+ * rebuilt after as many inserts as the collection had documents. All filters together use a share
+ * of the cache's budget; if there are too many documents for that, more lookups read the runs.
  *
  * Threads: commit_lock.
  */
@@ -12,14 +12,15 @@
 
 #include "db/engine.h"
 
-/* A write looks for its document twice: ahead of commit_lock, and under it. */
+/* Recent misses are cached, because a write looks up its document twice: before taking commit_lock
+ * and while holding it. */
 #define FILTER_MISSES 1024u
 
 typedef struct tag_filter {
-    uint64_t known;           /* it has all tags below this one */
-    uint64_t tags, tags_max;  /* that it has or will get; with more it may be begun anew */
-    uint64_t count;           /* of words */
-    uint32_t misses[FILTER_MISSES];  /* 1 + a tag that was looked for in vain */
+    uint64_t known;           /* the filter covers all tags below this one */
+    uint64_t tags, tags_max;  /* tags added or still to add; above tags_max it may be rebuilt */
+    uint64_t count;           /* number of words */
+    uint32_t misses[FILTER_MISSES];  /* 1 + a tag that was not found */
     uint64_t words[];
 } tag_filter;
 
@@ -30,10 +31,10 @@ VEL_INLINE void tag_filter_prefetch(tag_filter *f, uint64_t tag) {
     if (f) __builtin_prefetch(tag_filter_word(f, tag));
 }
 void tag_filter_add(tag_filter *f, uint64_t tag);
-/* Whether surely no document has the tag. f may be NULL. */
+/* Whether the filter proves that no document has the tag. f may be NULL. */
 bool tag_filter_excludes(tag_filter *f, uint64_t tag);
-/* Note that the map has no document with this tag. VEL_OK, or as keydir_next. Requires:
- * keyspaces.read. */
+/* Record that the keydir has no document with this tag. Returns VEL_OK or an error of keydir_next.
+ * Requires: keyspaces.read. */
 vel_status tag_filter_miss(vel_engine *e, vel_collection *c, uint64_t tag, vel_error *error);
 void tag_filter_free(vel_engine *e, vel_collection *c);
 

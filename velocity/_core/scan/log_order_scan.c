@@ -5,9 +5,9 @@
 #include "keydir/read.h"
 #include "log/compressed.h"
 
-#define PIECE_MAX ((uint64_t)1 << 20)  /* bytes read at a time */
-#define PIECE_SPARSE ((size_t)64 << 10)
-#define GAP_MAX ((uint64_t)16 << 10)   /* bytes between two documents that are read along */
+#define CHUNK_MAX ((uint64_t)1 << 20)  /* bytes read at a time */
+#define SPARSE_CHUNK_MAX ((size_t)64 << 10)
+#define GAP_MAX ((uint64_t)16 << 10)   /* largest gap between documents that is read through */
 
 vel_status log_scan_open(vel_log_scan *s, vel_engine *e, vel_collection *c, bool locked,
                          vel_error *error) {
@@ -16,14 +16,14 @@ vel_status log_scan_open(vel_log_scan *s, vel_engine *e, vel_collection *c, bool
     return locked ? partitions_fault_in_all(e, c, error) : VEL_OK;
 }
 
-/* Let the documents of the last slice leave the table, and bring in those of the next one. */
-static vel_status hold_next(vel_log_scan *s, size_t count) {
+/* Unpin the documents of the previous slice, and fault in and pin those of the next. */
+static vel_status pin_next_slice(vel_log_scan *s, size_t count) {
     if (s->held) partitions_unpin(s->c);
     s->held = true;
     return partitions_pin(s->e, s->c, s->cursor, count, &s->end, s->error);
 }
 
-static bool holds_more(const vel_log_scan *s) { return log_scan_reached(s) < s->end; }
+static bool slice_has_more(const vel_log_scan *s) { return log_scan_reached(s) < s->end; }
 
 void log_scan_close(vel_log_scan *s) {
     if (s->held) partitions_unpin(s->c);
@@ -35,13 +35,13 @@ void log_scan_close(vel_log_scan *s) {
 static vel_status add_pointer(vel_log_scan *s, uint64_t header) {
     vel_status status = buffer_reserve(&s->pointers, sizeof(radix_item));
     if (status) return status;
-    radix_item place = {header & BLOCK_ADDRESS, header};
-    memcpy(s->pointers.data + s->pointers.size, &place, sizeof place);
-    s->pointers.size += sizeof place;
+    radix_item pointer = {header & BLOCK_ADDRESS, header};
+    memcpy(s->pointers.data + s->pointers.size, &pointer, sizeof pointer);
+    s->pointers.size += sizeof pointer;
     return VEL_OK;
 }
 
-/* Visit the documents of a part of the table that are in memory, and note the others. */
+/* Visit the in-memory documents of one slice of the table, and collect pointers to the rest. */
 static vel_status visit_memory(vel_log_scan *s, size_t *found, log_scan_visit visit,
                                void *context) {
     vel_engine *e = s->e;
@@ -63,7 +63,7 @@ static vel_status visit_memory(vel_log_scan *s, size_t *found, log_scan_visit vi
     return status;
 }
 
-/* Check and visit a document whose operation was read. at: its offset in the segment. */
+/* Verify and visit a document whose operation has been read. `at` is its offset in the segment. */
 static vel_status visit_op(vel_log_scan *s, const vel_segment *segment, uint64_t at,
                            const uint8_t *op, size_t got, uint64_t header, log_scan_visit visit,
                            void *context) {
@@ -72,14 +72,15 @@ static vel_status visit_op(vel_log_scan *s, const vel_segment *segment, uint64_t
     return status ? status : visit(context, op + OP_HEADER_SIZE, header);
 }
 
-/* Visit the first places, as many as one piece of the file has. Returns how many. */
-static size_t visit_piece(vel_log_scan *s, vel_segment *segment, const radix_item *pointers,
+/* Visit as many of the leading pointers as one chunk of the segment covers. Returns their
+ * number. */
+static size_t visit_dense(vel_log_scan *s, vel_segment *segment, const radix_item *pointers,
                           size_t count, log_scan_visit visit, void *context, vel_status *status) {
     uint64_t start = pointers[0].key, end = 0;
     size_t got = 0, n = 0;
     while (n < count && log_segment(&s->e->log, pointers[n].key) == segment) {
         uint64_t at = (pointers[n].key - start) * 8, size = block_bytes(pointers[n].value);
-        if (n && (at > end + GAP_MAX || at + size > PIECE_MAX)) break;
+        if (n && (at > end + GAP_MAX || at + size > CHUNK_MAX)) break;
         end = at + size;
         n++;
     }
@@ -94,20 +95,20 @@ static size_t visit_piece(vel_log_scan *s, vel_segment *segment, const radix_ite
     return n;
 }
 
-/* Bytes to read of a SEGMENT_SPARSE: up to the last of the places that follow closely. It goes by
- * their addresses, which count the holes, too. */
+/* Bytes to read from a SEGMENT_SPARSE: through the last of the closely spaced pointers. This is an
+ * upper bound, because log addresses also count the address gaps. */
 static size_t sparse_size(const radix_item *pointers, size_t count) {
     uint64_t size = block_bytes(pointers[0].value);
     for (size_t n = 1; n < count; n++) {
         uint64_t at = (pointers[n].key - pointers[0].key) * 8,
                  end = at + block_bytes(pointers[n].value);
-        if (at > size + COMPRESSED_BLOCK || end > PIECE_SPARSE) break;
+        if (at > size + COMPRESSED_BLOCK || end > SPARSE_CHUNK_MAX) break;
         size = end;
     }
     return size;
 }
 
-/* The same as visit_piece in a SEGMENT_SPARSE, where operations are found by walking. */
+/* visit_dense for a SEGMENT_SPARSE, where operations are located by walking the chunk. */
 static size_t visit_sparse(vel_log_scan *s, vel_segment *segment, const radix_item *pointers,
                            size_t count, log_scan_visit visit, void *context, vel_status *status) {
     uint64_t from, at = 0, address = pointers[0].key;
@@ -154,9 +155,9 @@ vel_status log_scan_chunk(vel_log_scan *s, log_scan_visit visit, void *context) 
     vel_segment *segment = log_segment(&s->e->log, pointers->key);
     vel_status status = VEL_OK;
     s->chunk.size = 0;
-    s->at += (segment->kind == SEGMENT_SPARSE ? visit_sparse : visit_piece)(
+    s->at += (segment->kind == SEGMENT_SPARSE ? visit_sparse : visit_dense)(
         s, segment, pointers, count, visit, context, &status);
-    /* Its files may be gone then. */
+    /* The segment files of a dropped collection may already be removed. */
     if (status == VEL_E_CORRUPT && atomic_get_acquire(&s->c->dropped)) return VEL_NOT_FOUND;
     return status;
 }
@@ -166,9 +167,9 @@ static vel_status visit_nothing(void *context, const uint8_t *record, uint64_t h
 }
 
 vel_status log_scan_collect(vel_log_scan *s, size_t count) {
-    vel_status status = hold_next(s, count);
+    vel_status status = pin_next_slice(s, count);
     s->pointers.size = 0;
-    while (holds_more(s) && !status && s->pointers.size < count * sizeof(radix_item)) {
+    while (slice_has_more(s) && !status && s->pointers.size < count * sizeof(radix_item)) {
         size_t found = 0;
         epoch_slot *slot = epoch_pin_take();
         status = engine_readable(s->e, s->c);
@@ -179,11 +180,11 @@ vel_status log_scan_collect(vel_log_scan *s, size_t count) {
 }
 
 vel_status log_scan_next(vel_log_scan *s, size_t count, log_scan_visit visit, void *context) {
-    vel_status status = s->locked ? VEL_OK : hold_next(s, count);
+    vel_status status = s->locked ? VEL_OK : pin_next_slice(s, count);
     epoch_slot *slot = s->locked ? NULL : epoch_pin_take();
     if (!status && slot) status = engine_readable(s->e, s->c);
     s->pointers.size = 0;
-    for (size_t found = 0; found < count && holds_more(s) && !status;)
+    for (size_t found = 0; found < count && slice_has_more(s) && !status;)
         status = visit_memory(s, &found, visit, context);
     if (!status) status = sort_pointers(s);
     while (!status && !log_scan_ended(s)) status = log_scan_chunk(s, visit, context);

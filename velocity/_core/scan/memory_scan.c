@@ -4,19 +4,19 @@
 #include "db/block.h"
 #include "keydir/read.h"
 
-/* So the whole bitmap is read a few times only, and blocks that are replaced meanwhile wait for
- * some tens of milliseconds. */
+/* Slices are sized so that the whole bitmap is read only a few times, while blocks retired during a
+ * slice wait only tens of milliseconds to be reclaimed. */
 #define SLICE_MIN ((size_t)1 << 20)
 #define SLICES_MAX 8
-#define TABLE_CHUNKS 64            /* of up to 4,096 documents, in the table's order */
-#define BATCH 512                  /* records taken out of the bitmap at a time */
+#define TABLE_CHUNKS 64            /* of up to 4,096 documents each, in hash table order */
+#define BATCH 512                  /* records taken from the bitmap at a time */
 
 void memory_marks_free(memory_marks *m) {
     free(m->bits);
     *m = (memory_marks){0};
 }
 
-/* The bitmap has a bit for each reference of the slab, whatever it stands for. */
+/* The bitmap has one bit for every possible slab reference, whether or not it is a document. */
 static vel_status grow_bits(memory_marks *m, vel_ref ref) {
     size_t words = (ref >> SLAB_REF_REGION_SHIFT << SLAB_REF_REGION_SHIFT) / 64 +
                    ((size_t)1 << SLAB_REF_REGION_SHIFT) / 64;
@@ -30,10 +30,10 @@ static vel_status grow_bits(memory_marks *m, vel_ref ref) {
 
 vel_status memory_mark(const vel_collection *c, memory_marks *m, vel_walk *walk, size_t *count) {
     uint64_t slots[TABLE_WALK_MIN];
-    size_t wanted = collection_count(c) / SLICES_MAX;
-    if (wanted < SLICE_MIN) wanted = SLICE_MIN;
+    size_t target = collection_count(c) / SLICES_MAX;
+    if (target < SLICE_MIN) target = SLICE_MIN;
     *count = 0;
-    while (!walk->done && *count < wanted) {
+    while (!walk->done && *count < target) {
         size_t found = table_walk(&c->table, &walk->cursor, slots, TABLE_WALK_MIN, &walk->done);
         for (size_t i = 0; i < found; i++) {
             vel_ref ref = table_slot_ref(slots[i]);
@@ -67,10 +67,10 @@ vel_status memory_read(const vel_engine *e, memory_marks *m, records_visit visit
     return status ? status : visit(context, records, count);
 }
 
-typedef struct { vel_engine *e; record_visit visit; void *context; int64_t now; } visiting;
+typedef struct { vel_engine *e; record_visit visit; void *context; int64_t now; } visitor;
 
 static vel_status visit_each(void *context, const uint8_t **records, size_t count) {
-    const visiting *v = context;
+    const visitor *v = context;
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status; i++) {
         memory_prefetch(records, i, count);
@@ -88,7 +88,7 @@ vel_status memory_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
             status = engine_visit_next(e, c, walk, visit, context, error);
         return status;
     }
-    visiting v = {e, visit, context, clock_wall_ns()};
+    visitor v = {e, visit, context, clock_wall_ns()};
     memory_marks marks = {0};
     size_t count;
     epoch_slot *slot = epoch_pin_take();

@@ -1,50 +1,50 @@
-/* memory_scan.h: reads the documents of a collection in the order of their addresses. This is
- * several times as quick as the random order of the table.
+/* memory_scan.h: reads the documents of a collection in memory address order, which is several
+ * times faster than the random order of the hash table.
  *
- * It first marks the blocks in a bitmap, and then reads the bitmap from front to back.
+ * It first marks the blocks in a bitmap and then reads the bitmap sequentially.
  *
- * Threads: a scan belongs to one thread, without the GIL, beside any writers. Stay pinned from the
- * marking to the end of the reading.
+ * Threads: a scan belongs to one thread, without the GIL, and runs concurrently with writers. The
+ * thread must stay pinned from marking until reading is complete.
  */
 #ifndef VEL_MEMORY_SCAN_H
 #define VEL_MEMORY_SCAN_H
 
 #include "scan/scan.h"
 
-/* Above so many bytes of slab for each document, the bitmap costs more than it saves. */
+/* Above this many slab bytes per document, the bitmap costs more than it saves. */
 #define MEMORY_SHARE 16384u
 
 /* Zeroed: nothing marked. */
 typedef struct {
-    uint64_t *bits;            /* by reference of the slab: blocks that are to be read; all zero
-                                * after the reading */
-    size_t words;              /* of 64 bits */
+    uint64_t *bits;            /* blocks to read, indexed by vel_ref; all zero after reading */
+    size_t words;              /* number of 64-bit words */
 } memory_marks;
 
 void memory_marks_free(memory_marks *m);
 
-/* Mark the documents that a walk comes to next: about a million, or in a large collection a share
- * of all. *count: how many. Requires: pinned. VEL_OK or VEL_E_NOMEM. */
+/* Mark the next documents of a walk: about a million, or a fixed fraction of a large collection.
+ * *count receives their number. Requires: pinned. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status memory_mark(const vel_collection *c, memory_marks *m, vel_walk *walk, size_t *count);
 
-/* Call visit for the marked records, some hundred at a time, also expired ones. The visitor may
- * change the list. If it returns another status than VEL_OK, the reading ends with that status.
- * Requires: pinned since the marking. */
+/* Call `visit` for the marked records, including expired ones, a few hundred at a time. The visitor
+ * may modify the array. A status other than VEL_OK stops the scan and is returned. Requires: pinned
+ * since marking. */
 typedef vel_status (*records_visit)(void *context, const uint8_t **records, size_t count);
 vel_status memory_read(const vel_engine *e, memory_marks *m, records_visit visit, void *context);
 
-/* Whether this order is quicker: all documents are in memory, and they are not a few among many
- * others. */
+/* Whether address order is faster: all documents are in memory, and they are not a tiny fraction of
+ * the slab. */
 VEL_INLINE bool memory_order_is_faster(const vel_engine *e, const vel_collection *c) {
     return !atomic_get_relaxed(&e->has_cold) &&
            atomic_get_relaxed(&e->slab.memory) / MEMORY_SHARE < collection_count(c);
 }
 
-/* engine_visit_next for some hundred thousand documents, in the cheaper order. Pins by itself. */
+/* Like engine_visit_next, for several hundred thousand documents, in the cheaper order. Takes its
+ * own epoch pin. */
 vel_status memory_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
                              void *context, vel_error *error);
 
-/* Start fetching a record that is visited soon. */
+/* Prefetch a record that will be visited soon. */
 #define MEMORY_PREFETCH 24
 VEL_INLINE void memory_prefetch(const uint8_t *const *records, size_t at, size_t count) {
     if (at + MEMORY_PREFETCH >= count) return;

@@ -1,11 +1,10 @@
-/* scan.c: reads of whole collections: visit every record, list the ids. A walk is pinned for a
- * chunk of the table at a time, never across chunks. */
+/* scan.c: see scan.h. A walk is pinned for one slice of the hash table, never across slices. */
 #include "scan/scan.h"
 
 #include "keydir/partition.h"
 #include "keydir/read.h"
 
-#define WALK_AHEAD 16  /* records being fetched ahead of the one visited */
+#define PREFETCH_RECORDS 16  /* prefetch distance */
 
 typedef struct {
     vel_engine *e;
@@ -15,7 +14,7 @@ typedef struct {
     vel_buffer cold;
 } visitor;
 
-/* block_visit */
+/* A block_visit callback. */
 static inline vel_status visit_block(void *context, const uint8_t *block) {
     visitor *v = context;
     const uint8_t *record;
@@ -45,8 +44,8 @@ vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
     if (!status) count = partitions_walk(c, &walk->cursor, end, slots, &walk->done);
     partitions_unpin(c);
     for (size_t i = 0; i < count && !status; i++) {
-        if (i + WALK_AHEAD < count) {
-            const uint8_t *ahead = slab_at(&e->slab, table_slot_ref(slots[i + WALK_AHEAD]));
+        if (i + PREFETCH_RECORDS < count) {
+            const uint8_t *ahead = slab_at(&e->slab, table_slot_ref(slots[i + PREFETCH_RECORDS]));
             __builtin_prefetch(ahead);
             __builtin_prefetch(ahead + 64);
         }
@@ -92,7 +91,7 @@ static vel_status collect_id(void *context, vel_engine *e, const uint8_t *record
     return VEL_OK;
 }
 
-/* Sort by bytes: first by an 8-byte prefix held beside the position, ties by the bytes. */
+/* Sort by an 8-byte prefix stored with each id, and compare the full bytes only on ties. */
 typedef struct { uint64_t prefix; const uint8_t *id; uint32_t size; } sort_key;
 
 static int compare_keys(const void *a, const void *b) {
@@ -114,7 +113,7 @@ static vel_status sort_ids(id_list *list) {
     qsort(keys, list->count, sizeof *keys, compare_keys);
     size_t kept = 0;
     for (size_t i = 0; i < list->count; i++) {
-        /* A document deleted and put back during the walk may have been met twice. */
+        /* A document deleted and reinserted during the walk may have been visited twice. */
         if (kept && compare_keys(&keys[i - 1], &keys[i]) == 0) continue;
         list->ids[kept++] = (vel_id){(uint64_t)(keys[i].id - list->arena->data), keys[i].size};
     }
