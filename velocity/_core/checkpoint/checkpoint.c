@@ -1,4 +1,4 @@
-/* checkpoint.c: see checkpoint.h. The keeper's work. */
+/* checkpoint.c: the checkpointer's work. See checkpoint.h. */
 #include "checkpoint/checkpoint.h"
 
 #include "checkpoint/warm_up.h"
@@ -7,7 +7,7 @@
 #include "keydir/evict.h"
 #include "keydir/partition.h"
 
-#define LIST_WAIT ((int64_t)5000000000)  /* ns */
+#define MANIFEST_WAIT ((int64_t)5000000000)  /* ns */
 
 static uint64_t write_buffer_full = WRITE_BUFFER_FULL;
 
@@ -29,7 +29,7 @@ bool checkpoint_is_due(const vel_engine *e) {
             (keyspaces_most_runs(s) || atomic_get_relaxed(&s->write_buffer.count)));
 }
 
-/* --- writing ---------------------------------------------------------------------------------- */
+/* --- flushing --------------------------------------------------------------------------------- */
 
 static run_info next_run(vel_engine *e, uint32_t group) {
     uint64_t id = atomic_add_relaxed(&e->keyspaces.next_run, 1);
@@ -44,18 +44,18 @@ static vel_status write_runs(vel_engine *e, const vel_write_buffer *j, vel_run *
     return runs_flush(j, e->directory, infos, out, error);
 }
 
-/* The next opening has to build the trees from the documents. */
-static void note_lost(vel_engine *e, const vel_error *error) {
+/* Mark the runs as unusable: the next open must rebuild the trees from the documents. */
+static void mark_lost(vel_engine *e, const vel_error *error) {
     engine_requires_lock(e);
     atomic_set_relaxed(&e->keyspaces.lost, true);
     snprintf(e->keyspaces.text, sizeof e->keyspaces.text, "%.300s", error->what);
 }
 
-/* A journal on its way to the list of runs. */
+/* A flush in progress. */
 typedef struct {
     vel_write_buffer write_buffer;
-    immutable_buffer *read;      /* where the reader finds it meanwhile; NULL: it needs none */
-    uint32_t older[RUN_GROUPS];  /* runs: a writer may add the next ones first */
+    immutable_buffer *read;      /* where the reader finds the buffer; NULL if not needed */
+    uint32_t older[RUN_GROUPS];  /* runs that precede it: a writer may add newer ones first */
     vel_run *runs[RUN_GROUPS];
     vel_status status;
     vel_error error;
@@ -83,7 +83,7 @@ static void flush_begin(vel_engine *e, flush *f) {
     atomic_set_relaxed(&j->bytes, 0);
 }
 
-/* Needs no lock. VEL_BUSY: runs are no longer written. */
+/* Requires no lock. Sets the status VEL_BUSY if runs are no longer being written. */
 static void flush_write(vel_engine *e, flush *f) {
     error_begin(&f->error);
     if (f->write_buffer.lost) f->status = VEL_E_NOMEM;
@@ -92,16 +92,15 @@ static void flush_write(vel_engine *e, flush *f) {
     if (!f->read) write_buffer_free(&f->write_buffer);
 }
 
-/* The reader exchanges the journal for its runs in one step. */
+/* Replace the write buffer with its runs, atomically for the reader. */
 static void flush_end(vel_engine *e, flush *f) {
     engine_requires_lock(e);
-    if (f->status < 0) note_lost(e, &f->error);
+    if (f->status < 0) mark_lost(e, &f->error);
     for (uint32_t group = 0; group < RUN_GROUPS; group++)
         if (f->runs[group])
             runs_add(&e->keyspaces.runs[group], f->runs[group], f->older[group]);
     if (f->read && !f->status) immutable_buffer_free(f->read);
-    keyspaces_close_readers(&e->keyspaces);  /* they would keep the files of runs that were
-                                              * joined */
+    keyspaces_close_readers(&e->keyspaces);  /* they would keep merged runs' files open */
     evict_request(e);
 }
 
@@ -121,21 +120,20 @@ void checkpoint_flush_if_full(vel_engine *e) {
 
 void checkpoint_relieve_stall(vel_engine *e) {
     engine_requires_lock(e);
-    if (e->keyspaces.write_buffer.bytes <= e->keyspaces.buffer_limit) return;  /* another one has
-                                                                                * made
-                                                                        * room */
+    /* Another thread may have flushed it already. */
+    if (e->keyspaces.write_buffer.bytes <= e->keyspaces.buffer_limit) return;
     atomic_set_relaxed(&e->keyspaces.stale, true);
-    /* Where joining is far behind, too, the journal takes more. */
+    /* If merging is also far behind, let the write buffer exceed its limit. */
     if (keyspaces_most_runs(&e->keyspaces) < RUNS_MAX / 2) checkpoint_flush(e);
     background_wake_checkpointer(e);
 }
 
-/* Who kills the process then finds little behind the runs. */
+/* Take a checkpoint, so that recovery after a crash has only a short log tail to replay. */
 static void flush_and_store(vel_engine *e) {
     checkpoint_snapshot m;
     vel_error error;
     flush f;
-    /* Once the runs are lost nothing merges them, and the journal must still be emptied. */
+    /* Unusable runs are never merged, but the write buffer must still be emptied. */
     if (keyspaces_most_runs(&e->keyspaces) >= RUNS_MAX - 1 &&
         !atomic_get_relaxed(&e->keyspaces.lost))
         return;
@@ -154,7 +152,7 @@ static void flush_and_store(vel_engine *e) {
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = f.status;
     if (!status) status = log_sync(&e->log, &e->commit_lock, m.seq, &error);
-    /* Else the old list holds on, and more lies behind it. */
+    /* On failure the old run manifest stays valid, with a longer log tail. */
     (void)checkpoint_store(e, &m, status, &error);
     pthread_mutex_lock(&e->wake_lock);
     atomic_set_release(&e->keyspaces.storing_manifest, false);
@@ -168,7 +166,7 @@ static bool manifest_is_stale(const vel_engine *e) {
 }
 
 void checkpoint_await_manifest(vel_engine *e) {
-    int64_t left, end = clock_monotonic_ns() + LIST_WAIT;
+    int64_t left, end = clock_monotonic_ns() + MANIFEST_WAIT;
     background_wake_checkpointer(e);
     pthread_mutex_lock(&e->wake_lock);
     while (!atomic_get_relaxed(&e->closing) && manifest_is_stale(e) &&
@@ -181,30 +179,31 @@ static void checkpoint_if_due(vel_engine *e) {
     if (checkpoint_is_due(e)) flush_and_store(e);
 }
 
-/* --- joining ---------------------------------------------------------------------------------- */
+/* --- merging ---------------------------------------------------------------------------------- */
 
 typedef struct {
     vel_engine *e;
-    uint32_t busy[RUN_GROUPS];  /* the runs up to there are being joined, or older */
+    uint32_t busy[RUN_GROUPS];  /* runs before this index are being merged, or are older */
     uint32_t *keyspaces;
     size_t count;
     bool closing;
-} merging;
+} merge_state;
 
 static int compare_numbers(const void *a, const void *b) {
     const uint32_t *x = a, *y = b;
     return (*x > *y) - (*x < *y);
 }
 
-/* All key spaces in use, in order. */
-static vel_status list_keyspaces(merging *j) {
+/* List all keyspaces in use, in ascending order. */
+static vel_status list_keyspaces(merge_state *j) {
     vel_engine *e = j->e;
     vel_buffer found = {0};
     vel_status status = VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
     for (uint32_t i = 0; i < e->collection_count && !status; i++) {
         const vel_collection *c = e->collections[i];
-        if (!c->table.directory) continue;  /* a dropped one needs its map until it is cleared */
+        /* A dropped collection needs its keydir until it is cleared. */
+        if (!c->table.directory) continue;
         uint32_t count = c->indexes ? c->indexes->count : 0;
         if ((status = buffer_reserve(&found, (count + 2) * sizeof(uint32_t)))) break;
         uint32_t *to = (uint32_t *)(void *)(found.data + found.size);
@@ -217,7 +216,7 @@ static vel_status list_keyspaces(merging *j) {
         store_u32(found.data + found.size, e->keyspaces.expiries);
         found.size += sizeof(uint32_t);
     }
-    /* Those of indexes that are still to be made. */
+    /* Include the keyspaces of indexes that are not created yet. */
     const run_manifest *l = &e->keyspaces.manifest;
     for (uint32_t i = 0; e->keyspaces.waiting && i < l->tree_count && !status; i++) {
         if ((status = buffer_reserve(&found, sizeof(uint32_t)))) break;
@@ -232,11 +231,11 @@ static vel_status list_keyspaces(merging *j) {
 }
 
 static bool keyspace_exists(void *context, uint32_t keyspace) {
-    const merging *j = context;
+    const merge_state *j = context;
     return j->count && bsearch(&keyspace, j->keyspaces, j->count, sizeof keyspace, compare_numbers);
 }
 
-/* How many keys the runs of a family would have if nothing had gone. */
+/* The number of keys that a group's runs would have without deleted keys. */
 static uint64_t count_live_keys(vel_engine *e, uint32_t group) {
     pthread_mutex_lock(&e->commit_lock);
     uint64_t keydirs = 0, trees = e->keyspaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
@@ -253,9 +252,9 @@ static uint64_t count_live_keys(vel_engine *e, uint32_t group) {
 
 static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max);
 
-/* A long join does not hold up the journal, nor the joins of the runs that come meanwhile. */
+/* A long merge must not delay flushes, or merges of the runs that they produce. */
 static bool should_continue(void *context) {
-    merging *j = context;
+    merge_state *j = context;
     if (j->closing) return true;
     if (checkpoint_is_due(j->e)) {
         flush_and_store(j->e);
@@ -267,26 +266,26 @@ static bool should_continue(void *context) {
 static bool merge_group(vel_engine *e, uint32_t group, const uint32_t busy[RUN_GROUPS],
                         uint64_t pages_max) {
     vel_runs *runs = &e->keyspaces.runs[group];
-    merging j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
-    merge_pick choice;
+    merge_state j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
+    merge_pick pick;
     vel_error error;
     if (atomic_get_relaxed(&e->keyspaces.lost) || e->options.read_only ||
-        !runs_pick_merge(runs, busy[group], count_live_keys(e, group), pages_max, &choice))
+        !runs_pick_merge(runs, busy[group], count_live_keys(e, group), pages_max, &pick))
         return false;
     memcpy(j.busy, busy, sizeof j.busy);
-    j.busy[group] = choice.to;
+    j.busy[group] = pick.to;
     error_begin(&error);
     const run_info info = next_run(e, group);
     const merge_callbacks callbacks = {keyspace_exists, should_continue, &j};
     vel_status status = list_keyspaces(&j);
-    if (!status) status = runs_merge(runs, e->directory, &choice, &info, &callbacks, &error);
+    if (!status) status = runs_merge(runs, e->directory, &pick, &info, &callbacks, &error);
     free(j.keyspaces);
     if (!status || status == VEL_E_CLOSED) return !status;
     runs_reset_seeks(runs);
-    if (choice.sought && file_error_is_disk_full(&error)) return false;  /* the runs do as they
-                                                                          * are */
+    /* A merge that only speeds up seeks is optional: the runs remain usable. */
+    if (pick.sought && file_error_is_disk_full(&error)) return false;
     pthread_mutex_lock(&e->commit_lock);
-    note_lost(e, &error);
+    mark_lost(e, &error);
     pthread_mutex_unlock(&e->commit_lock);
     return false;
 }
@@ -300,9 +299,9 @@ bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
     return merge_any(e, (uint32_t[RUN_GROUPS]){0}, pages_max);
 }
 
-/* --- bringing in ------------------------------------------------------------------------------ */
+/* --- faulting in ------------------------------------------------------------------------------ */
 
-/* Some of a tree's gaps; false: it has none. `at` is zeroed for another tree. */
+/* Fault in part of a tree. Returns false if it has no unloaded range. Reset *at for each tree. */
 static bool fault_in_some(vel_engine *e, uint32_t collection, uint32_t index, btree_unloaded *at) {
     vel_error error;
     vel_status status = VEL_END;
@@ -319,7 +318,7 @@ static bool fault_in_some(vel_engine *e, uint32_t collection, uint32_t index, bt
     return !status;
 }
 
-/* The ordered ids count as one; 0: there is no such collection. */
+/* The number of trees, counting the ordered ids; 0 if there is no such collection. */
 static uint32_t tree_count(vel_engine *e, uint32_t collection) {
     pthread_mutex_lock(&e->commit_lock);
     const vel_collection *c = collection < e->alive_count ? e->alive[collection] : NULL;
@@ -340,14 +339,14 @@ static void fault_in_all(vel_engine *e) {
 
 void checkpoint_run(vel_engine *e) {
     vel_error error;
-    if (atomic_get_acquire(&e->keyspaces.waiting)) return;  /* opening is not done */
+    if (atomic_get_acquire(&e->keyspaces.waiting)) return;  /* open has not finished */
     if (warm_up_is_due(e)) e->warm_up_failed = warm_up_all(e, checkpoint_if_due, &error) != VEL_OK;
     partitions_end(e);
-    bool behind = atomic_get_relaxed(&e->keyspaces.load_all_requested), merged = false;
+    bool load_all = atomic_get_relaxed(&e->keyspaces.load_all_requested), merged = false;
     do {
         if (merged || checkpoint_is_due(e)) flush_and_store(e);
-        if (behind) fault_in_all(e);
-        behind = false;
+        if (load_all) fault_in_all(e);
+        load_all = false;
         merged = !atomic_get_relaxed(&e->closing) && checkpoint_merge(e, UINT64_MAX);
     } while (merged || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e)));
 }

@@ -1,12 +1,12 @@
-/* checkpoint.h: keeps the runs (db/keyspaces.h). It writes them from the journal, joins them and
- * lists them, so that the next opening can use them.
+/* checkpoint.h: maintains the sorted runs (SSTables; db/keyspaces.h). It flushes the write buffer
+ * to runs, merges them and stores the run manifest, so that the next open can use them.
  *
- * The list describes one moment. Everything that was written to the log up to then is on disk, and
- * is in the runs that the list names. A run that was joined to others stays until a list without it
- * is stored.
+ * The run manifest describes one checkpoint snapshot. Everything written to the log before the
+ * snapshot is durable and is contained in the listed runs. The input of a merge is removed only
+ * after a run manifest without it is stored.
  *
- * Threads: the keeper (background.h) writes, joins and lists. The thread that opens or closes the
- * engine calls the other functions, while nobody else uses the engine.
+ * Threads: the checkpointer (background.h) flushes, merges and stores the run manifest. The thread
+ * that opens or closes the engine calls the other functions, while no other thread uses the engine.
  */
 #ifndef VEL_CHECKPOINT_H
 #define VEL_CHECKPOINT_H
@@ -15,93 +15,95 @@
 #include "log/manifest.h"
 #include "replay/tail.h"
 
-#define WRITE_BUFFER_FULL ((uint64_t)4 << 20)  /* bytes that are worth a run */
-/* So many reads that opening would make after a kill are worth a run, too. */
+#define WRITE_BUFFER_FULL ((uint64_t)4 << 20)  /* bytes that trigger a flush */
+/* A flush is also triggered when recovery after a crash would need this many reads. */
 #define TAIL_READS_FULL 80000u
-#define WRITE_BUFFER_LIMIT (WRITE_BUFFER_FULL / 5 * 8)  /* in the bounded modes a writer makes the
-                                                         * run */
-/* For a journal that fills, one that is written, sorting, filters, and the pages that are kept. */
+/* In the bounded modes, a writer flushes the buffer itself above this size. */
+#define WRITE_BUFFER_LIMIT (WRITE_BUFFER_FULL / 5 * 8)
+/* Memory for the active and immutable write buffers, sorting, Bloom filters and the page cache. */
 #define CHECKPOINT_MEMORY ((uint64_t)36 << 20)
 
-/* Whether the journal is worth a run, and whether the keeper has something to do. Take no lock. */
+/* Whether the write buffer should be flushed, and whether the checkpointer has work. Neither takes
+ * a lock. */
 bool checkpoint_buffer_full(const vel_engine *e);
 bool checkpoint_is_due(const vel_engine *e);
-/* For tests: the journal is written when it has so many bytes; 0: as usual. This holds for all
- * engines. */
+/* For tests: flush the write buffers of all engines at this size. 0 restores the default. */
 void write_buffer_full_set(uint64_t bytes);
-/* The same when very much is noted at once: runs get larger, so that there are not too many.
- * Requires: commit_lock. */
+/* Flush the write buffer if it is full, during bulk changes. The threshold grows with the number of
+ * runs, to keep that number bounded. Requires: commit_lock. */
 void checkpoint_flush_if_full(vel_engine *e);
-/* Wait until RUNS fits the log, five seconds at most. Called after segments were replaced and
- * before the manifest says so. Requires: not commit_lock. */
+/* Wait up to five seconds until the run manifest matches the log. Called after segments are
+ * replaced and before the manifest records that. Requires: commit_lock is not held. */
 void checkpoint_await_manifest(vel_engine *e);
-/* Called by a writer when the journal has used up its room. Requires: commit_lock. */
+/* Called by a writer when the write buffer has reached its limit. Requires: commit_lock. */
 void checkpoint_relieve_stall(vel_engine *e);
-/* Write the journal to a run. After a failure, which is noted, there are no runs when the database
- * is next opened. Requires: commit_lock. */
+/* Flush the write buffer to runs. A failure is recorded, and the next open then finds no runs.
+ * Requires: commit_lock. */
 void checkpoint_flush(vel_engine *e);
-/* Join some of the runs, if that pays and they have at most `pages_max` pages. Returns whether it
- * did. */
+/* Merge some runs, if that is worthwhile and they have at most `pages_max` pages. Returns whether
+ * it merged any. */
 bool checkpoint_merge(vel_engine *e, uint64_t pages_max);
-/* Do the keeper's work until there is none left: write, join and list runs. In the modes that hold
- * everything in memory also bring in the parts of trees that are only on disk. */
+/* Do the checkpointer's work until none is left: flush, merge and store the run manifest. In the
+ * modes that keep everything in memory, also fault in the unloaded ranges of all trees. */
 void checkpoint_run(vel_engine *e);
 
-/* The work of shed (keydir/evict.h); evict.c has it. */
+/* The implementation of evict_if_needed (keydir/evict.h), in evict.c. */
 void checkpoint_evict(vel_engine *e);
 
 /* --- checkpoint_store.c ----------------------------------------------------------------------- */
 
-/* What is to be listed. */
+/* A checkpoint snapshot: the contents of the next run manifest. */
 typedef struct {
     run_manifest l;
-    uint64_t seq;             /* up to where the log must be on disk */
-    bool deferred;            /* the manifest has other segments yet (log.h) */
+    uint64_t seq;             /* the log must be durable up to this frame */
+    bool deferred;            /* the manifest still lists replaced segments (log.h) */
     uint32_t count;
-    vel_run *runs[RUN_GROUPS * RUNS_MAX];  /* held */
+    vel_run *runs[RUN_GROUPS * RUNS_MAX];  /* holds a reference to each */
     vel_buffer trees, totals;
 } checkpoint_snapshot;
-/* Describe the present. VEL_OK, VEL_E_NOMEM; VEL_BUSY: not now. Requires: commit_lock, and the
- * journal was taken under it. The caller calls checkpoint_store, also after a failure. */
+/* Capture the current state. Returns VEL_OK, VEL_E_NOMEM, or VEL_BUSY if that is not possible now.
+ * Requires: commit_lock, held since the write buffer was made immutable. The caller calls
+ * checkpoint_store, even after a failure. */
 vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m);
-/* Add a run. */
+/* Add a run to the snapshot. */
 VEL_INLINE void checkpoint_hold_run(checkpoint_snapshot *m, vel_run *run) {
     run_hold(m->runs[m->count++] = run);
 }
-/* Store the list. `status` is the result of the steps before: after a failure nothing is stored. */
+/* Store the run manifest. `status` is the result of the preceding steps; if it is a failure,
+ * nothing is stored. */
 vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status status,
                             vel_error *error);
-/* Write what the journal still has, and list the runs. */
+/* Flush the rest of the write buffer and store the run manifest. */
 void checkpoint_close(vel_engine *e);
 
 /* --- checkpoint_open.c, checkpoint_rebuild.c, checkpoint_check.c ------------------------------ */
 
-/* Read the list, and take up the runs if they fit the log. Then no document is in memory, and what
- * the log has behind them is to be applied: see keyspaces.tail. Returns VEL_OK; VEL_NOT_FOUND:
- * there are none that fit; VEL_E_NOMEM. Requires: the log's end is known. */
+/* Load the run manifest and adopt the runs if they match the log. No document is then in memory,
+ * and the log tail remains to be replayed; see keyspaces.tail. Returns VEL_OK, VEL_NOT_FOUND if
+ * there are no matching runs, or VEL_E_NOMEM. Requires: the end of the log is known. */
 vel_status checkpoint_open(vel_engine *e);
-/* Remove the runs and the list that did not fit. Requires: checkpoint_open returned VEL_NOT_FOUND,
- * and the tables were filled from the log. */
+/* Remove the runs and the run manifest that did not match. Requires: checkpoint_open returned
+ * VEL_NOT_FOUND, and the hash tables were rebuilt from the log. */
 void checkpoint_clear(vel_engine *e);
-/* Take up the ordered ids. VEL_OK, VEL_E_NOMEM, VEL_E_MEMORY_LIMIT. Requires: checkpoint_open
- * returned VEL_OK, and the tail was applied. */
+/* Adopt the ordered ids. Returns VEL_OK, VEL_E_NOMEM or VEL_E_MEMORY_LIMIT. Requires:
+ * checkpoint_open returned VEL_OK, and the log tail was replayed. */
 vel_status checkpoint_adopt_ids(vel_engine *e, vel_error *error);
-/* Call it when all indexes are made. If the runs did not get what the log had behind them, it calls
- * checkpoint_rebuild. VEL_OK, VEL_E_*. Requires: commit_lock. */
+/* Call when all indexes are created. If the changes of the log tail could not be flushed to runs,
+ * it calls checkpoint_rebuild. Returns VEL_OK or VEL_E_*. Requires: commit_lock. */
 vel_status checkpoint_end_tail(vel_engine *e, vel_error *error);
 
-/* Call it when a run is damaged. It builds all trees that are not whole in memory from the
- * documents, and writes all trees anew. Writers wait meanwhile. *error says what is wrong with the
- * run. VEL_OK, VEL_E_*. Requires: commit_lock. */
+/* Call when a run is corrupt, with *error describing the problem. Rebuilds every tree that is not
+ * fully resident from the documents, and rewrites all trees to new runs. Writers are blocked until
+ * it returns. Returns VEL_OK or VEL_E_*. Requires: commit_lock. */
 vel_status checkpoint_rebuild(vel_engine *e, vel_error *error);
-/* Read all runs that the next opening would take up. Returns the first problem. *documents gets the
- * place and the tag of each document, as radix_item. */
+/* Read all runs that the next open would adopt. Returns the first problem found. *documents
+ * receives the log pointer and tag of each document, as radix_item. */
 vel_status checkpoint_verify(const vel_directory *in, const vel_manifest *m, vel_buffer *documents,
                              vel_error *error);
 
 #ifdef VEL_DEBUG
-/* Check that the runs hold the same keys as the trees. Requires: the engine is closed. VEL_OK or
- * VEL_E_CORRUPT with *why. */
+/* Check that the runs hold the same keys as the trees. Requires: the engine is closed. Returns
+ * VEL_OK, or VEL_E_CORRUPT with *why. */
 vel_status checkpoint_check(vel_engine *e, const char **why);
 #endif
 

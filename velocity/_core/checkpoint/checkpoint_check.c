@@ -1,4 +1,4 @@
-/* checkpoint_check.c: whether the runs say what the trees say (debug). See checkpoint.h. */
+/* checkpoint_check.c: checks that the runs match the trees (debug). See checkpoint.h. */
 #include "checkpoint/checkpoint.h"
 #include "index/index.h"
 
@@ -13,7 +13,7 @@ static vel_status check_tree(merge_iter *c, const vel_btree *t, const char **why
     btree_seek(t, &at, NULL, 0, false);
     while (btree_next(&at)) {
         vel_status status = merge_iter_next(c, &error);
-        if (status < 0) return VEL_OK;  /* a disk that fails */
+        if (status < 0) return VEL_OK;  /* a failing disk, not a mismatch */
         *why = "the runs do not have what a tree has";
         if (status || c->sum != 1 || memcmp(c->key, key, sizeof key) ||
             bytes_order(c->key + sizeof key, c->size - sizeof key, at.key, at.size))

@@ -1,4 +1,4 @@
-/* checkpoint_open.c: see checkpoint.h. Taking the runs up when a database is opened. */
+/* checkpoint_open.c: adopts the runs when a database is opened. See checkpoint.h. */
 #include "base/report.h"
 #include "checkpoint/checkpoint.h"
 #include "checkpoint/rebuild.h"
@@ -14,8 +14,8 @@ static bool is_listed(const run_manifest *l, uint64_t id) {
     return false;
 }
 
-/* Remove runs that no list names: nothing else ever would. */
-static void clear(const vel_engine *e, const run_manifest *l, uint64_t below) {
+/* Remove the runs with ids below `below` that the run manifest omits. Nothing else removes them. */
+static void remove_unlisted(const vel_engine *e, const run_manifest *l, uint64_t below) {
     char path[VEL_PATH_MAX];
     struct dirent *entry;
     uint64_t id;
@@ -33,11 +33,11 @@ static void clear(const vel_engine *e, const run_manifest *l, uint64_t below) {
 void checkpoint_clear(vel_engine *e) {
     if (e->options.read_only) return;
     run_manifest_remove(e->directory);
-    clear(e, &e->keyspaces.manifest, e->keyspaces.first_run);
+    remove_unlisted(e, &e->keyspaces.manifest, e->keyspaces.first_run);
 }
 
-/* An id that no run in the directory has, nor a later one. */
-static uint64_t free_run(const vel_engine *e) {
+/* An id greater than that of every run in the directory. */
+static uint64_t first_unused_run_id(const vel_engine *e) {
     struct dirent *entry;
     uint64_t id, next = 1;
     DIR *d;
@@ -48,8 +48,9 @@ static uint64_t free_run(const vel_engine *e) {
     return next;
 }
 
-/* The position of the segment up to which the runs go, if the log has the same ones up to there. */
-static bool find_place(const vel_engine *e, const run_manifest *l, uint32_t *position) {
+/* Find the position of the last segment that the runs cover. Returns false unless the log has the
+ * same segments up to that point. */
+static bool find_position(const vel_engine *e, const run_manifest *l, uint32_t *position) {
     uint64_t hash = 0;
     *position = 0;
     for (uint32_t i = 0; i < e->log.count && l->segment; i++) {
@@ -62,8 +63,8 @@ static bool find_place(const vel_engine *e, const run_manifest *l, uint32_t *pos
     return !l->segment;
 }
 
-/* Whether the log that a manifest lists has the same, too. */
-static bool fits(const vel_manifest *m, const run_manifest *l) {
+/* Whether a manifest lists the same segments as the run manifest, up to its last one. */
+static bool matches_manifest(const vel_manifest *m, const run_manifest *l) {
     uint64_t hash = 0;
     for (uint32_t i = 0; i < m->segment_count; i++) {
         hash = run_manifest_hash(hash, m->segments[i].id, m->segments[i].salt);
@@ -72,7 +73,7 @@ static bool fits(const vel_manifest *m, const run_manifest *l) {
     return false;
 }
 
-/* Read a run to its end, and put it on a list if it has maps. */
+/* Verify a whole run, and add it to `keydirs` if it is a keydir run. */
 static vel_status verify_run(const vel_directory *in, const run_info *info, vel_runs *keydirs,
                              vel_error *error) {
     vel_run *run;
@@ -102,7 +103,8 @@ vel_status checkpoint_verify(const vel_directory *in, const vel_manifest *m, vel
     vel_status status = m->clean ? run_manifest_load(in, &l, error) : VEL_NOT_FOUND;
     if (!m->clean) return VEL_OK;
     runs_begin(&keydirs, RUN_GROUP_KEYDIRS);
-    if (!status && (!fits(m, &l) || run_manifest_most_runs(&l) >= RUNS_MAX)) status = VEL_NOT_FOUND;
+    if (!status && (!matches_manifest(m, &l) || run_manifest_most_runs(&l) >= RUNS_MAX))
+        status = VEL_NOT_FOUND;
     for (uint32_t i = 0; !status && i < l.run_count; i++)
         status = verify_run(in, &l.runs[i], &keydirs, error);
     if (!status) status = list_documents(&keydirs, &l, documents, error);
@@ -121,8 +123,8 @@ static vel_status open_runs(vel_engine *e, const run_manifest *l, vel_error *err
     return status;
 }
 
-/* The ordered ids need no definition. */
-static vel_status take_ids(vel_engine *e) {
+/* The ordered ids need no definition, so they are adopted before the indexes. */
+static vel_status adopt_ids(vel_engine *e) {
     const run_manifest *l = &e->keyspaces.manifest;
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < l->tree_count && !status; i++) {
@@ -130,7 +132,7 @@ static vel_status take_ids(vel_engine *e) {
         vel_collection *c =
             x->definition == TREE_IDS ? catalog_by_id(e, x->collection) : NULL;
         uint64_t count = x->count;
-        if (!c || e->slab.budget) continue;  /* max_memory is spent on them only by a scan */
+        if (!c || e->slab.budget) continue;  /* under max_memory, only a scan builds them */
         keyspaces_add(e, &c->ids);
         c->ids.keyspace = x->keyspace;
         if (e->keyspaces.tail) tail_ids(e, c, &count);
@@ -140,9 +142,9 @@ static vel_status take_ids(vel_engine *e) {
     return status;
 }
 
-/* The runs are not used, and stay until opening has done without. error: why, if that is worth a
- * word. */
-static void forget(vel_engine *e, const vel_error *error) {
+/* Open without the runs. Their files stay until that has succeeded. `error` is the reason to log,
+ * or NULL. */
+static void reject_runs(vel_engine *e, const vel_error *error) {
     vel_keyspaces *s = &e->keyspaces;
     if (error) {
         snprintf(s->text, sizeof s->text, "indexes were built anew: %.250s", error->what);
@@ -152,10 +154,11 @@ static void forget(vel_engine *e, const vel_error *error) {
     buffer_free(&s->manifest.data);
     s->manifest = (run_manifest){0};
     s->stale = true;
-    s->first_run = s->next_run = free_run(e);
+    s->first_run = s->next_run = first_unused_run_id(e);
 }
 
-/* Whether all collections are still there: else their documents count in the segments. */
+/* Whether all listed collections still exist. Otherwise the segment totals include documents of
+ * dropped ones. */
 static bool has_collections(vel_engine *e, const run_manifest *l) {
     for (uint32_t i = 0; i < l->tree_count; i++)
         if (l->trees[i].definition == TREE_KEYDIR && !catalog_by_id(e, l->trees[i].collection))
@@ -163,14 +166,14 @@ static bool has_collections(vel_engine *e, const run_manifest *l) {
     return true;
 }
 
-/* The documents of all collections are in the runs only. */
+/* Adopt the keydirs of all collections, with no document resident. */
 static vel_status adopt_keydirs(vel_engine *e) {
     vel_keyspaces *s = &e->keyspaces;
     const run_manifest *l = &s->manifest;
     vel_status status = VEL_OK;
     s->next = l->next_keyspace;
     s->next_run = l->next_run;
-    for (uint32_t i = 0; i < e->collection_count; i++) {  /* some may be newer than the list */
+    for (uint32_t i = 0; i < e->collection_count; i++) {  /* some may be newer than the runs */
         keyspaces_add_keydir(e, e->collections[i]);
         if (ids_buffered_only(e->collections[i])) keyspaces_add(e, &e->collections[i]->ids);
     }
@@ -183,7 +186,7 @@ static vel_status adopt_keydirs(vel_engine *e) {
         } else if (x->definition == TREE_KEYDIR) {
             vel_collection *c = catalog_by_id(e, x->collection);
             c->keydir = x->keyspace;
-            ids_close(c);  /* until take_ids */
+            ids_close(c);  /* until adopt_ids */
             c->documents = x->count;
             status = partitions_open(e, c, x->count);
         }
@@ -200,11 +203,12 @@ static vel_status adopt_keydirs(vel_engine *e) {
     return status;
 }
 
-/* A staged list is the newer one. It does not fit until the manifest has followed. */
+/* A staged run manifest is the newer one, but matches the log only once the manifest that goes with
+ * it has been stored. */
 static vel_status load_manifest(vel_engine *e, vel_error *error) {
     run_manifest *l = &e->keyspaces.manifest;
     uint32_t position;
-    if (run_manifest_load_staged(e->directory, l) && find_place(e, l, &position))
+    if (run_manifest_load_staged(e->directory, l) && find_position(e, l, &position))
         return e->options.read_only ? VEL_OK : run_manifest_commit(e->directory, error);
     buffer_free(&l->data);
     return run_manifest_load(e->directory, l, error);
@@ -217,45 +221,46 @@ vel_status checkpoint_open(vel_engine *e) {
     vel_error error;
     uint32_t position = 0;
     if (s->refused) {
-        forget(e, NULL);
+        reject_runs(e, NULL);
         return VEL_NOT_FOUND;
     }
     vel_status status = load_manifest(e, &error);
-    if (!status && (!find_place(e, l, &position) || run_manifest_most_runs(l) > RUNS_MAX * 3 / 4 ||
+    if (!status && (!find_position(e, l, &position) ||
+                    run_manifest_most_runs(l) > RUNS_MAX * 3 / 4 ||
                     l->segment_count != (l->segment ? position + 1 : 0) || !has_collections(e, l)))
         status = VEL_NOT_FOUND;
-    bool behind = log->count && (position + 1 < log->count ||
-                                 l->offset < log->list[position]->tail);
-    /* Tests may have documents share their hashes. */
-    if (!status && behind && e->hash_mask != UINT64_MAX)
+    bool has_tail = log->count && (position + 1 < log->count ||
+                                   l->offset < log->list[position]->tail);
+    /* A test's hash mask may make documents share their hashes. */
+    if (!status && has_tail && e->hash_mask != UINT64_MAX)
         status = VEL_NOT_FOUND;
     if (!status) status = open_runs(e, l, &error);
-    if (!status && behind) status = tail_new(position, l->offset, &s->tail);
+    if (!status && has_tail) status = tail_new(position, l->offset, &s->tail);
     if (!status) status = adopt_keydirs(e);
     if (!status || status == VEL_E_NOMEM) return status;
-    forget(e, status == VEL_NOT_FOUND ? NULL : &error);
+    reject_runs(e, status == VEL_NOT_FOUND ? NULL : &error);
     return VEL_NOT_FOUND;
 }
 
 vel_status checkpoint_adopt_ids(vel_engine *e, vel_error *error) {
     vel_keyspaces *s = &e->keyspaces;
     if (s->tail) tail_sort(s->tail);
-    clear(e, &s->manifest, UINT64_MAX);
+    remove_unlisted(e, &s->manifest, UINT64_MAX);
     s->opened_seq = e->log.seq;
     s->stale = s->tail != NULL;
-    /* Nobody asks for those of collections that were dropped since. */
+    /* The trees of collections dropped since the checkpoint are never adopted. */
     for (uint32_t i = 0; i < s->manifest.tree_count; i++)
         s->waiting += tree_awaits_adoption(&s->manifest.trees[i]) &&
                       catalog_by_id(e, s->manifest.trees[i].collection) != NULL;
-    vel_status status = take_ids(e);
+    vel_status status = adopt_ids(e);
     if (!status) status = expiries_fault_in(e, INT64_MIN, error);
     if (s->write_buffer.count) checkpoint_flush(e);
-    /* Else the runs would bring documents in as they were. */
+    /* Otherwise the runs would fault in outdated versions of documents. */
     if (!status && s->tail && s->lost) status = rebuild_nonresident(e, error);
     return status || s->waiting ? status : checkpoint_end_tail(e, error);
 }
 
-static void end_notes(vel_engine *e) {
+static void stop_recording(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         vel_collection *c = e->collections[i];
         c->records_keydir = false;
@@ -272,8 +277,8 @@ vel_status checkpoint_end_tail(vel_engine *e, vel_error *error) {
     tail_free(s->tail);
     s->tail = NULL;
     if (s->write_buffer.count) checkpoint_flush(e);
-    if (!keyspaces_is_recording(e)) end_notes(e);
+    if (!keyspaces_is_recording(e)) stop_recording(e);
     if (!s->lost) return VEL_OK;
     snprintf(error->what, sizeof error->what, "%s", s->text);
-    return checkpoint_rebuild(e, error);  /* what the tail had is in no run */
+    return checkpoint_rebuild(e, error);  /* no run has the changes of the log tail */
 }

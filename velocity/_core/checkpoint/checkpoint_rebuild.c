@@ -10,13 +10,13 @@
 
 typedef struct { vel_btree tree; index_multikey_state lists; index_state state; } contents;
 
-/* Exchange what an index has for nothing. Who reads it waits for commit_lock then. */
-static vel_status empty(vel_engine *e, vel_index *ix, contents *old) {
+/* Swap an index's tree for an empty one. Its readers then wait for commit_lock. */
+static vel_status clear_index(vel_engine *e, vel_index *ix, contents *old) {
     vel_btree tree;
     vel_status status = btree_open(&tree, &e->slab);
     if (status) return status;
     keyspaces_add(e, &tree);
-    tree.shape = ix->tree.shape + 1;  /* ways in the old one are wrong */
+    tree.shape = ix->tree.shape + 1;  /* invalidates paths into the old tree */
     latch_close(&ix->latch);
     *old = (contents){ix->tree, ix->lists, index_state_of(ix)};
     ix->tree = tree;
@@ -26,16 +26,16 @@ static vel_status empty(vel_engine *e, vel_index *ix, contents *old) {
     return VEL_OK;
 }
 
-/* Build the indexes of a collection that are not whole in memory. */
-static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
+/* Rebuild the indexes of a collection that are not fully resident. */
+static vel_status rebuild_indexes(vel_engine *e, vel_collection *c, vel_error *error) {
     uint32_t count = c->indexes ? c->indexes->count : 0, emptied = 0;
     contents *old = calloc(count + 1, sizeof *old);
     vel_status status = old ? VEL_OK : VEL_E_NOMEM;
     for (uint32_t i = 0; i < count && !status; i++) {
         vel_index *ix = c->indexes->at[i];
-        /* index_fill takes all that are being built. */
+        /* index_fill fills every index that is being built, so those are cleared too. */
         if (!ix->tree.unloaded_count && index_state_of(ix) != INDEX_BUILDING) continue;
-        status = empty(e, ix, &old[i]);
+        status = clear_index(e, ix, &old[i]);
         emptied += !status;
     }
     if (!status && emptied) status = index_fill(e, c, error);
@@ -43,7 +43,7 @@ static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
         vel_index *ix = c->indexes->at[i];
         if (!old[i].tree.root) continue;
         latch_close(&ix->latch);
-        if (status) {  /* it is tried again by who needs it next */
+        if (status) {  /* the next operation that needs the index retries */
             old[i].tree.shape = ix->tree.shape + 1;
             btree_close(&ix->tree);
             ix->tree = old[i].tree;
@@ -58,8 +58,8 @@ static vel_status fill(vel_engine *e, vel_collection *c, vel_error *error) {
     return status;
 }
 
-/* Write all of a tree to the journal, in a key space that the runs do not know. */
-static void rewrite_trees(vel_engine *e, vel_btree *t) {
+/* Record all keys of a tree in the write buffer, under a new keyspace. */
+static void rewrite_tree(vel_engine *e, vel_btree *t) {
     btree_cursor at;
     keyspaces_add(e, t);
     btree_seek(t, &at, NULL, 0, false);
@@ -69,7 +69,7 @@ static void rewrite_trees(vel_engine *e, vel_btree *t) {
     }
 }
 
-/* The same of where a document is, and when it expires; the heap gets what it lacks. */
+/* Record a document's keydir and expiry keys, and add its expiry to the heap if it is missing. */
 static vel_status write_document(vel_engine *e, const vel_collection *c, uint64_t slot,
                                  vel_buffer *cold, vel_error *error) {
     const uint8_t *block = slab_at(&e->slab, table_slot_ref(slot)), *record;
@@ -103,7 +103,7 @@ static vel_status write_keydir(vel_engine *e, vel_collection *c, vel_error *erro
     return status;
 }
 
-/* What the runs knew of all documents. After a failure nobody may open with them. */
+/* Rewrite all keydirs and expiries. After a failure the runs must not be used at open. */
 static vel_status write_keydirs(vel_engine *e, vel_error *error) {
     vel_status status = VEL_OK;
     e->keyspaces.expiries = e->keyspaces.next++;
@@ -128,16 +128,16 @@ vel_status checkpoint_rebuild(vel_engine *e, vel_error *error) {
         vel_collection *c = e->alive[i];
         if (c->dropped) continue;
         if (c->ids.unloaded_count || ids_buffered_only(c)) ids_close(c);
-        status = fill(e, c, error);
+        status = rebuild_indexes(e, c, error);
     }
     if (status) return status;
     for (uint32_t i = 0; i < e->alive_count; i++) {
         vel_collection *c = e->alive[i];
         if (c->dropped) continue;
-        if (c->ids.root && c->ids.keyspace < first_keyspace) rewrite_trees(e, &c->ids);
+        if (c->ids.root && c->ids.keyspace < first_keyspace) rewrite_tree(e, &c->ids);
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
             if (c->indexes->at[n]->tree.keyspace < first_keyspace)
-                rewrite_trees(e, &c->indexes->at[n]->tree);
+                rewrite_tree(e, &c->indexes->at[n]->tree);
     }
     atomic_set_release(&s->waiting, 0);
     keyspaces_close_readers(s);

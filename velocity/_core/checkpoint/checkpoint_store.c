@@ -1,11 +1,11 @@
-/* checkpoint_store.c: see checkpoint.h. Listing the runs, also when the database is closed. */
+/* checkpoint_store.c: stores the run manifest, at checkpoints and at close. See checkpoint.h. */
 #include "checkpoint/checkpoint.h"
 #include "ddl/catalog_change.h"
 #include "index/index.h"
 #include "log/segment.h"
 #include "write/ids.h"
 
-#define MERGED_AT_CLOSE 4096u  /* pages: more are left to the next time */
+#define MERGED_AT_CLOSE 4096u  /* pages; larger merges are left until after the next open */
 
 static void describe_index(const vel_index *ix, run_manifest_tree *to) {
     *to = (run_manifest_tree){.definition = ix->definition,
@@ -17,13 +17,13 @@ static void describe_index(const vel_index *ix, run_manifest_tree *to) {
                               .ever = ix->lists.ever};
 }
 
-/* Whether an index may be taken over: what is not known of its lists is found out by building it
- * anew. */
-static bool is_whole(const vel_index *ix) {
+/* Whether the next open may adopt an index. One whose multikey state is uncertain is rebuilt, which
+ * determines that state. */
+static bool is_adoptable(const vel_index *ix) {
     return index_state_of(ix) == INDEX_READY && !ix->lists.unsure;
 }
 
-/* Every tree that is whole. */
+/* Describe every tree that can be adopted. */
 static vel_status describe(vel_engine *e, vel_buffer *trees) {
     vel_status status = buffer_reserve(trees, sizeof(run_manifest_tree));
     if (status) return status;
@@ -33,7 +33,7 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         const vel_collection *c = e->collections[i];
         uint32_t count = c->indexes ? c->indexes->count : 0;
-        /* While one that was dropped is being cleared, its documents count in the segments. */
+        /* While a dropped collection is being cleared, the segment totals include its documents. */
         if (c->dropped && c->documents && c->table.directory) return VEL_BUSY;
         if (c->dropped) continue;
         status = buffer_reserve(trees, (count + 2) * sizeof(run_manifest_tree));
@@ -43,7 +43,7 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
         if (c->ids_complete || ids_buffered_only(c))
             *to++ = (run_manifest_tree){TREE_IDS, c->documents, 0, c->ids.keyspace, c->id, 0, 0};
         for (uint32_t n = 0; n < count; n++)
-            if (is_whole(c->indexes->at[n])) describe_index(c->indexes->at[n], to++);
+            if (is_adoptable(c->indexes->at[n])) describe_index(c->indexes->at[n], to++);
         trees->size = (size_t)((uint8_t *)to - trees->data);
     }
     return VEL_OK;
@@ -59,7 +59,7 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     uint64_t hash = 0;
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *x = e->log.list[i];
-        if (x->tail == SEGMENT_HEADER_SIZE) break;  /* one without frames may not stay */
+        if (x->tail == SEGMENT_HEADER_SIZE) break;  /* a segment without frames may be removed */
         m->l.segments = hash = run_manifest_hash(hash, x->id, x->salt);
         m->l.segment = x->id;
         m->l.offset = x->tail;
@@ -84,14 +84,15 @@ static void remove_obsolete_runs(vel_engine *e) {
         runs_remove_obsolete(&e->keyspaces.runs[group], e->directory);
 }
 
-/* A list fits only the segments that it was made for. So a manifest with others is stored between
- * the list's two steps: whenever the process ends, the old list or the staged one fits. */
+/* A run manifest matches only the segments it was built for. A manifest with different segments is
+ * therefore stored between staging and committing the run manifest: whenever the process crashes,
+ * either the old or the staged run manifest matches. */
 static vel_status store(vel_engine *e, const checkpoint_snapshot *m, vel_error *error) {
     vel_status status = run_manifest_stage(e->directory, &m->l, error);
     if (status) return status == VEL_END ? VEL_OK : status;
     if (m->deferred) {
         log_end_deferral(&e->log, &e->commit_lock);
-        (void)catalog_store(e, error);  /* compaction stores one, too, and tells of a failure */
+        (void)catalog_store(e, error);  /* compaction also stores it and reports failures */
     }
     return run_manifest_commit(e->directory, error);
 }
@@ -99,15 +100,15 @@ static vel_status store(vel_engine *e, const checkpoint_snapshot *m, vel_error *
 vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status status,
                             vel_error *error) {
     run_info infos[RUN_GROUPS * RUNS_MAX];
-    bool named = true;
+    bool entries_synced = true;
     if (!status && atomic_get_relaxed(&e->keyspaces.lost)) status = VEL_E_CORRUPT;
     for (uint32_t i = 0; i < m->count && !status; i++) {
         infos[i] = m->runs[i]->info;
-        named &= m->runs[i]->synced;
+        entries_synced &= m->runs[i]->synced;
         status = run_sync(m->runs[i], error);
     }
-    /* Else power loss could leave the list without a run. */
-    if (!status && !named) status = directory_sync(e->directory, error);
+    /* Otherwise a power failure could keep the run manifest but lose one of its runs. */
+    if (!status && !entries_synced) status = directory_sync(e->directory, error);
     m->l.next_run = atomic_get_relaxed(&e->keyspaces.next_run);
     m->l.run_count = m->count;
     m->l.runs = infos;
@@ -133,7 +134,7 @@ void checkpoint_close(vel_engine *e) {
     pthread_mutex_lock(&e->commit_lock);
     vel_status status = s->waiting ? VEL_BUSY : checkpoint_capture(e, &m);
     pthread_mutex_unlock(&e->commit_lock);
-    if (status == VEL_BUSY) return;  /* nobody has used it: what is listed still holds */
+    if (status == VEL_BUSY) return;  /* nothing changed: the run manifest is still valid */
     if (!m.count && !status) status = VEL_NOT_FOUND;
     if (!checkpoint_store(e, &m, status, &error)) return;
     for (uint32_t group = 0; group < RUN_GROUPS; group++)

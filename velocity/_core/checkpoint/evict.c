@@ -1,25 +1,25 @@
-/* evict.c: chooses what leaves memory. See keydir/evict.h. */
+/* evict.c: chooses the trees, tables and expiries to evict. See keydir/evict.h. */
 #include "checkpoint/checkpoint.h"
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "keydir/partition.h"
 #include "write/defragment.h"
 
-/* Memory may grow by a step until the next look. So what was just brought in is used before it
- * leaves, and a look takes a few milliseconds at most. */
+/* Memory may grow by one step between eviction checks. Data that was just faulted in is therefore
+ * used before it is evicted, and a check takes at most a few milliseconds. */
 #define STEP_SHARE 64u
 #define STEP_MIN ((uint64_t)64 << 10)
 #define STEP_MAX ((uint64_t)1 << 20)
-#define IDLE_SHARE 16u     /* of the budget may lie between blocks: journals come and go there */
-#define EVICTED_MIN 4096u  /* bytes: what is smaller stays */
+#define IDLE_SHARE 16u     /* 1/16 of the budget may be fragmentation, which memtables reuse */
+#define EVICTED_MIN 4096u  /* bytes; smaller structures are not evicted */
 
-/* One walk over all that may leave. */
+/* One pass over all evictable structures. */
 typedef struct {
     vel_engine *e;
     uint64_t limit;           /* bytes */
-    uint64_t least;           /* what has so many bytes leaves, while there is an excess */
-    uint64_t largest;         /* out: of what is smaller */
-    uint64_t building;        /* out: bytes of ordered ids being built; they do not count */
+    uint64_t threshold;       /* evict structures of at least this size while over the limit */
+    uint64_t largest;         /* out: size of the largest structure below the threshold */
+    uint64_t building;        /* out: bytes of ordered ids being built, exempt from the limit */
 } survey;
 
 static int64_t excess(const survey *s) {
@@ -27,15 +27,15 @@ static int64_t excess(const survey *s) {
                      s->limit);
 }
 
-static bool leaves(survey *s, uint64_t bytes) {
-    if (bytes < s->least && bytes > s->largest) s->largest = bytes;
-    return bytes >= s->least && excess(s) > 0;
+static bool should_evict(survey *s, uint64_t bytes) {
+    if (bytes < s->threshold && bytes > s->largest) s->largest = bytes;
+    return bytes >= s->threshold && excess(s) > 0;
 }
 
-/* A tree that leaves is one gap again. */
+/* An evicted tree becomes a single unloaded range again. */
 static void survey_tree(survey *s, vel_btree *t, vel_latch *latch) {
     vel_btree unloaded, old;
-    if (t->height == 1 || !leaves(s, t->memory)) return;
+    if (t->height == 1 || !should_evict(s, t->memory)) return;
     if (btree_open_unloaded(&unloaded, t->slab, t, t->count)) return;
     if (latch) latch_close(latch);
     old = *t;
@@ -52,7 +52,7 @@ static void survey_collection(survey *s, vel_collection *c) {
         survey_tree(s, &ix->tree, &ix->latch);
     }
     if (!atomic_get_acquire(&c->partition_pins) &&
-        leaves(s, (c->table.used - c->cached) * COLD_ENTRY_BYTES))
+        should_evict(s, (c->table.used - c->cached) * COLD_ENTRY_BYTES))
         partitions_evict(s->e, c, (uint64_t)excess(s));
 }
 
@@ -61,7 +61,7 @@ static void survey_all(survey *s) {
     s->largest = 0;
     for (uint32_t i = 0; i < e->alive_count; i++)
         if (!e->alive[i]->dropped) survey_collection(s, e->alive[i]);
-    if (e->expiry.capacity <= 2 * EXPIRIES_SLICE || !leaves(s, e->expiry_charged)) return;
+    if (e->expiry.capacity <= 2 * EXPIRIES_SLICE || !should_evict(s, e->expiry_charged)) return;
     expiry_evict_all(&e->expiry);
     slab_uncharge(&e->slab, e->expiry_charged);
     e->expiry_charged = 0;
@@ -77,13 +77,13 @@ void checkpoint_evict(vel_engine *e) {
     const vel_cache *cache = &e->cache;
     uint64_t step = cache->budget / STEP_SHARE;
     step = step < STEP_MIN ? STEP_MIN : step > STEP_MAX ? STEP_MAX : step;
-    survey s = {.e = e, .least = UINT64_MAX};
+    survey s = {.e = e, .threshold = UINT64_MAX};
     s.limit = cache->budget + cache->budget / EVICT_SHARE;
     if (excess(&s) > 0 && may_evict(e)) survey_all(&s);
     s.limit += s.building;
-    /* Half a step is left for the next time: tables give back their slots late. */
+    /* Leave half a step for the next check, because tables release their slots late. */
     while (excess(&s) > (int64_t)step / 2 && s.largest >= EVICTED_MIN) {
-        s.least = s.largest - s.largest / 4;
+        s.threshold = s.largest - s.largest / 4;
         survey_all(&s);
     }
     if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_evict(e)) defragment(e, step);

@@ -1,5 +1,4 @@
-/* index_build.c: creates indexes, beside writers or when a database is opened. See index_build.h.
- */
+/* index_build.c: creates indexes, concurrently with writers or at open. See index_build.h. */
 #include "checkpoint/index_build.h"
 
 #include "checkpoint/checkpoint.h"
@@ -9,7 +8,7 @@
 #include "replay/tail.h"
 #include "write/cache_mode.h"
 
-#define LISTED_AT_ONCE 65536u  /* entries: a smaller index is built again in a moment */
+#define CHECKPOINT_MIN 65536u  /* entries; a smaller index is cheap to rebuild */
 
 vel_status index_name_document(vel_status status, const uint8_t *record, vel_error *error) {
     char why[VEL_WHAT_MAX];
@@ -20,15 +19,15 @@ vel_status index_name_document(vel_status status, const uint8_t *record, vel_err
                     (const char *)record_id(record));
 }
 
-/* Make the index ready for readers, or remove it. */
+/* Make the index available to readers, or remove it after a failure. */
 static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_error *error) {
     if (!status) status = index_check_unique(e, ix, error);
     pthread_mutex_lock(&e->commit_lock);
     if (!status) status = index_build_status(e, ix);
     if (status) index_remove(e, ix);
     else atomic_set_release(&ix->state, INDEX_READY);
-    /* An opening after a kill would build it again, unless the list of runs has it. */
-    bool lists = !status && ix->tree.write_buffer && ix->tree.count >= LISTED_AT_ONCE;
+    /* Recovery after a crash would rebuild the index unless the run manifest lists it. */
+    bool lists = !status && ix->tree.write_buffer && ix->tree.count >= CHECKPOINT_MIN;
     if (lists) atomic_set_relaxed(&e->keyspaces.stale, true);
     evict_request(e);
     evict_if_needed(e);
@@ -37,7 +36,7 @@ static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_er
     return status;
 }
 
-/* Put a new index on the list. Writers maintain it from now on, for the tags below `covered`. */
+/* Register a new index. From now on writers maintain it for the tags below `covered`. */
 static vel_status begin(vel_engine *e, vel_collection *c, const index_definition *d,
                         uint64_t covered, vel_index **out, vel_error *error) {
     vel_status status = index_new(c, d, out, error);
@@ -64,11 +63,11 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
     return status;
 }
 
-/* Take an index over from the runs, if they have it. */
-static bool take(vel_engine *e, vel_index *ix) {
+/* Adopt an index from the runs, if they contain it. */
+static bool adopt(vel_engine *e, vel_index *ix) {
     const run_manifest_tree *x = keyspaces_adopt(e, &ix->tree, ix->collection->id, ix->definition);
     vel_error error;
-    /* After a crash, the old hash could be that of another index, which was dropped. */
+    /* After a crash, the old definition hash could belong to a different, dropped index. */
     if (!x && e->keyspaces.closed_cleanly)
         x = keyspaces_adopt(e, &ix->tree, ix->collection->id, ix->old_definition);
     if (!x) return false;
@@ -92,24 +91,24 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
                             size_t count, vel_error *error) {
     vel_status status = engine_enter(e);
     if (status) return status;
-    vel_index **made = calloc(count + 1, sizeof *made);
+    vel_index **indexes = calloc(count + 1, sizeof *indexes);
     size_t begun = 0;
-    if (!made) status = VEL_E_NOMEM;
+    if (!indexes) status = VEL_E_NOMEM;
     while (!status && begun < count)
-        if (!(status = begin(e, c, &d[begun], TABLE_TAGS, &made[begun], error))) begun++;
+        if (!(status = begin(e, c, &d[begun], TABLE_TAGS, &indexes[begun], error))) begun++;
     pthread_mutex_lock(&e->commit_lock);
-    size_t taken = 0;
-    for (size_t i = 0; !status && i < begun; i++) taken += take(e, made[i]);
-    if (!status && taken < begun) status = index_fill(e, c, error);
+    size_t adopted = 0;
+    for (size_t i = 0; !status && i < begun; i++) adopted += adopt(e, indexes[i]);
+    if (!status && adopted < begun) status = index_fill(e, c, error);
     keyspaces_adopted(e, c->id);
     if (!status && !e->keyspaces.waiting) status = checkpoint_end_tail(e, error);
     pthread_mutex_unlock(&e->commit_lock);
     for (size_t i = 0; i < begun; i++) {
-        if (status || index_state_of(made[i]) != INDEX_READY)
-            status = finish(e, made[i], status, error);
-        index_release(made[i]);
+        if (status || index_state_of(indexes[i]) != INDEX_READY)
+            status = finish(e, indexes[i], status, error);
+        index_release(indexes[i]);
     }
-    free(made);
+    free(indexes);
     engine_leave(e);
     return status;
 }

@@ -6,12 +6,12 @@
 #include "index/index_list.h"
 #include "scan/log_order_scan.h"
 
-#define BULK_LOAD_MAX ((size_t)256 << 20)  /* bytes of entries that are sorted together */
+#define BULK_LOAD_MAX ((size_t)256 << 20)  /* bytes of entries sorted at a time */
 
 typedef struct {
     vel_engine *e;
     vel_collection *c;
-    bulk_load *of;             /* by position in the collection's list; owned */
+    bulk_load *of;  /* owned; indexed like the collection's index list */
     index_keys keys;
     vel_error *error;
 } filler;
@@ -24,7 +24,7 @@ static vel_status insert_bulk(filler *f) {
     return status;
 }
 
-/* log_scan_visit */
+/* A log_scan_visit callback. */
 static vel_status add_document(void *context, const uint8_t *record, uint64_t header) {
     (void)header;
     filler *f = context;

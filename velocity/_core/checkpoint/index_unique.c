@@ -1,5 +1,4 @@
-/* index_unique.c: looks for keys that several documents have in a unique index that was just built.
- * See index_build.h. */
+/* index_unique.c: searches a newly built unique index for duplicate keys. See index_build.h. */
 #include "checkpoint/index_build.h"
 #include "db/block.h"
 #include "db/engine.h"
@@ -12,7 +11,7 @@
 typedef struct {
     vel_engine *e;
     vel_index *ix;
-    vel_buffer cold;          /* a record on disk */
+    vel_buffer cold;  /* buffer for a cold record */
     vel_error *error;
 } search;
 
@@ -21,17 +20,17 @@ typedef struct {
     size_t count;
 } conflicts;
 
-/* A document of a hash that counts: its id is appended to *ids. VEL_END: none. Requires:
- * commit_lock. */
+/* Append the id of an unexpired document with this hash to *ids. Returns VEL_END if there is none.
+ * Requires: commit_lock. */
 static vel_status live_id(search *w, uint64_t hash, int64_t now, vel_buffer *ids) {
     engine_requires_lock(w->e);
     vel_engine *e = w->e;
     table_probe probe;
     uint32_t position;
     vel_ref ref;
-    vel_status brought;
-    while ((brought = partitions_fault_in(e, w->ix->collection, hash, false, w->error)))
-        if (brought != VEL_BUSY) return brought;
+    vel_status loaded;
+    while ((loaded = partitions_fault_in(e, w->ix->collection, hash, false, w->error)))
+        if (loaded != VEL_BUSY) return loaded;
     table_probe_begin(&w->ix->collection->table, hash, &probe);
     while ((ref = table_probe_next(&probe, &position))) {
         const uint8_t *record;
@@ -51,10 +50,10 @@ static vel_status live_id(search *w, uint64_t hash, int64_t now, vel_buffer *ids
     return VEL_END;
 }
 
-/* Two entries of one key were met: whether they are still there, and their documents count.
- * *first_counts: the document of `a` does. */
+/* Given two entries with the same key, add a conflict if both still exist and their documents are
+ * live. *first_live is set to whether that holds for `a`. */
 static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uint64_t a, uint64_t b,
-                               int64_t now, conflicts *found, bool *first_counts) {
+                               int64_t now, conflicts *found, bool *first_live) {
     uint8_t entry[INDEX_ENTRY_MAX];
     vel_buffer ids = {0};
     size_t split = 0;
@@ -70,7 +69,7 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
         if (!status)
             status = btree_has(&w->ix->tree, entry, size + INDEX_HASH_SIZE)
                          ? live_id(w, hashes[i], now, &ids) : VEL_END;
-        if (!i) *first_counts = !status;
+        if (!i) *first_live = !status;
     }
     pthread_mutex_unlock(&w->e->commit_lock);
     if (!status) {
@@ -85,7 +84,7 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
     return status == VEL_END ? VEL_OK : status;
 }
 
-/* The next entries of a walk, from disk too. */
+/* Read the cursor's next entries, faulting them in if necessary. */
 static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t *count,
                        vel_buffer *keys) {
     vel_status status;
@@ -97,8 +96,8 @@ static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t
     return status;
 }
 
-/* Look at neighbours in the whole index: documents of one key come one behind the other, also those
- * that have expired, which do not count. */
+/* Compare adjacent entries across the whole index. Documents with the same key are consecutive, but
+ * include expired ones, which do not conflict. */
 static vel_status find_conflicts(search *w, conflicts *found) {
     index_cursor cursor;
     uint64_t hashes[INDEX_SLICE], last_hash = 0;
@@ -113,12 +112,12 @@ static vel_status find_conflicts(search *w, conflicts *found) {
         const uint8_t *at = keys.data;
         for (size_t i = 0; i < count && !status && found->count < INDEX_CONFLICTS_MAX; i++) {
             uint32_t size = load_u32(at);
-            bool keeps = size == last_size && memcmp(last, at + 4, size) == 0;
-            if (keeps)
-                status = add_conflict(w, last, size, last_hash, hashes[i], now, found, &keeps);
+            bool keep_last = size == last_size && memcmp(last, at + 4, size) == 0;
+            if (keep_last)
+                status = add_conflict(w, last, size, last_hash, hashes[i], now, found, &keep_last);
             memcpy(last, at + 4, size);
             last_size = size;
-            if (!keeps) last_hash = hashes[i];
+            if (!keep_last) last_hash = hashes[i];
             at += 4 + size;
         }
         keys.size = 0;
@@ -131,7 +130,7 @@ static vel_status find_conflicts(search *w, conflicts *found) {
 vel_status index_build_status(const vel_engine *e, const vel_index *ix) {
     engine_requires_lock(e);
     if (atomic_get_relaxed(&e->closing)) return VEL_E_CLOSED;
-    /* A dropped collection gives back its documents before its indexes. */
+    /* A dropped collection frees its documents before its indexes. */
     return index_state_of(ix) == INDEX_DROPPED || ix->collection->dropped ? VEL_NOT_FOUND : VEL_OK;
 }
 
@@ -141,7 +140,7 @@ vel_status index_check_unique(vel_engine *e, vel_index *ix, vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
     if (index_state_of(ix) != INDEX_DROPPED) atomic_set_release(&ix->state, INDEX_CHECKING);
     pthread_mutex_unlock(&e->commit_lock);
-    /* A write that is undone would stay in the index if that covered its document only later. */
+    /* A rolled-back write would stay in an index that covered its document only after the write. */
     vel_status status = engine_wait_synced(e, atomic_get_acquire(&e->log.seq), error);
     if (status || !ix->unique) return status;
     status = find_conflicts(&w, &found);

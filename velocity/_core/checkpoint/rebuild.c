@@ -1,6 +1,7 @@
-/* rebuild.c: see rebuild.h. The catalog comes from the manifest, and the documents from the
- * segments, met from the newest operation to the oldest: the first one of an id is its present
- * state. Bounded modes need only its place, the others copy the records. */
+/* rebuild.c: see rebuild.h. The catalog comes from the manifest and the documents from the
+ * segments, which are processed from the newest operation to the oldest: the first operation seen
+ * for an id is its current state. The bounded modes need only its log pointer; the others copy the
+ * record. */
 #include "checkpoint/rebuild.h"
 
 #include "checkpoint/checkpoint.h"
@@ -11,7 +12,7 @@
 
 #define PREFETCH_DISTANCE 12
 
-static vel_status keep_define(recovery *r, const segment_op *op) {
+static vel_status save_define(recovery *r, const segment_op *op) {
     if (array_reserve(r->define_at, r->define_count, r->define_capacity, 1, 64)) return VEL_E_NOMEM;
     vel_status status = buffer_reserve(&r->defines, 8 + op->payload_size);
     if (status) return status;
@@ -40,7 +41,7 @@ static vel_status rebuild_document(recovery *r, vel_segment *s, vel_collection *
     store_u64(block, cold ? header | BLOCK_COLD : header);
     if (!cold) memcpy(block + e->record_offset, record, size);
     table_insert(&c->table, x->hash, ref);
-    if (r->nonresident) return VEL_OK;  /* it is counted */
+    if (r->nonresident) return VEL_OK;  /* already counted */
     c->documents++;
     s->live_bytes += block_bytes(header);
     s->live_count++;
@@ -56,8 +57,8 @@ static vel_status rebuild_document(recovery *r, vel_segment *s, vel_collection *
     return VEL_OK;
 }
 
-/* Whether the table has the document of an operation whose segment is in memory. Only when it has
- * all records in memory, too. */
+/* Whether the hash table has the document of an operation in the loaded segment. Requires: the
+ * table has no cold documents. */
 static bool is_in_table(const recovery *r, const vel_collection *c, const log_entry *x) {
     const vel_engine *e = r->e;
     const uint8_t *record = r->data.data + entry_offset(x) + OP_HEADER_SIZE;
@@ -72,8 +73,8 @@ static bool is_in_table(const recovery *r, const vel_collection *c, const log_en
     return false;
 }
 
-/* *fresh: nothing newer was met of the operation's id. */
-static vel_status meet(recovery *r, const vel_collection *c, const log_entry *x, bool *fresh) {
+/* Sets *fresh if no newer operation on the same id has been seen. */
+static vel_status mark_seen(recovery *r, const vel_collection *c, const log_entry *x, bool *fresh) {
     if (atomic_get_relaxed(&r->e->has_cold) || entry_kind(x) == OP_DELETE)
         return seen_add(&r->seen, x->collection, x->hash, x->check, fresh);
     *fresh = !(r->seen.count && seen_has(&r->seen, x->collection, x->hash, x->check)) &&
@@ -92,7 +93,7 @@ static vel_status rebuild_entry(recovery *r, vel_segment *s, const log_entry *x)
     if (entry_kind(x) == OP_DEFINE) {
         segment_op op;
         view_op(r, x, &op);
-        return keep_define(r, &op);
+        return save_define(r, &op);
     }
     if (!r->nonresident) {
         if (x->stamp > s->max_stamp) s->max_stamp = x->stamp;
@@ -101,14 +102,14 @@ static vel_status rebuild_entry(recovery *r, vel_segment *s, const log_entry *x)
         else s->tombstone_bytes += x->size;
     }
     if (!c) return VEL_OK;  /* dropped */
-    vel_status status = meet(r, c, x, &fresh);
+    vel_status status = mark_seen(r, c, x, &fresh);
     if (status || !fresh || entry_kind(x) != OP_PUT) return status;
-    /* It stayed in the cache when its part left. */
+    /* It stayed in the cache when its partition was evicted. */
     if (r->nonresident && engine_find_address(r->e, c, x->hash, entry_address(x))) return VEL_OK;
     return rebuild_document(r, s, c, x);
 }
 
-/* The entries of a sealed segment, which is loaded into r->data. */
+/* Load a sealed segment into r->data and get its entries. */
 static vel_status entries_of(recovery *r, vel_segment *s, vel_entries *scanned,
                              const vel_entries **out) {
     vel_status status = segment_load(s, &r->data, r->error);
@@ -119,7 +120,7 @@ static vel_status entries_of(recovery *r, vel_segment *s, vel_entries *scanned,
     return entries_scan(&r->entries, s, r->data.data, r->e->hash_seed, r->error);
 }
 
-/* Start fetching what an entry some steps ahead will touch: it is all cache misses. */
+/* Prefetch the memory that a later entry will access; every access would be a CPU cache miss. */
 static void prefetch_entry(const recovery *r, const log_entry *x) {
     const vel_collection *c = catalog_by_id(r->e, x->collection);
     if (atomic_get_relaxed(&r->e->has_cold)) seen_prefetch(&r->seen, x->collection, x->hash);
@@ -156,13 +157,13 @@ vel_status rebuild_defines(recovery *r) {
             loaded = true;
             if (status) break;
             view_op(r, &x->entries[n], &op);
-            status = keep_define(r, &op);
+            status = save_define(r, &op);
         }
     }
     return status;
 }
 
-/* Add the tags of a segment's operations, above them the collection. */
+/* Append the tag of each operation in a segment, with its collection id in the upper 32 bits. */
 static vel_status add_tags(const vel_entries *all, uint64_t from, vel_buffer *tags) {
     vel_status status = VEL_OK;
     for (size_t i = 0; i < all->count && !status; i++) {
@@ -176,7 +177,7 @@ static vel_status add_tags(const vel_entries *all, uint64_t from, vel_buffer *ta
     return status;
 }
 
-/* Sort the tags, and leave each once. Returns how many there are. */
+/* Sort and deduplicate the tags. *count receives their number. */
 static vel_status sort_tags(vel_buffer *tags, size_t *count) {
     size_t all = tags->size / sizeof(radix_item);
     vel_status status = buffer_reserve(tags, tags->size);
@@ -215,17 +216,17 @@ vel_status rebuild_changed(recovery *r) {
 }
 
 uint64_t rebuild_presize(recovery *r) {
-    uint64_t bytes = 0, most, told = 0;
+    uint64_t bytes = 0, limit, total = 0;
     for (uint32_t i = 0; i < r->e->log.count; i++) bytes += r->e->log.list[i]->tail;
-    most = bytes / (OP_SIZE_MIN + RECORD_HEADER_SIZE);
+    limit = bytes / (OP_SIZE_MIN + RECORD_HEADER_SIZE);
     for (uint32_t i = 0; i < r->m.collection_count; i++) {
         uint64_t documents = r->m.collections[i].documents;
         vel_collection *c = catalog_by_id(r->e, r->m.collections[i].id);
-        if (documents > most - told) documents = most - told;
-        told += documents;
+        if (documents > limit - total) documents = limit - total;
+        total += documents;
         if (c) table_presize(&c->table, documents);
     }
-    return told;
+    return total;
 }
 
 vel_status rebuild_names(recovery *r) {

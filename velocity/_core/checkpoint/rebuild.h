@@ -1,7 +1,8 @@
-/* rebuild.h: fills the tables from the log alone: where the runs do not help, and for recovery.c.
+/* rebuild.h: fills the hash tables from the log alone, when the runs are unusable, and provides the
+ * steps of recovery.c.
  *
- * A recovery belongs to the thread that opens the engine, which nobody else can see yet: it takes
- * no locks but those that the functions it calls take. engine_recover frees what it holds.
+ * A `recovery` belongs to the thread that opens the engine, which no other thread can access yet,
+ * so these functions take no locks themselves. engine_recover frees its contents.
  */
 #ifndef VEL_REBUILD_H
 #define VEL_REBUILD_H
@@ -14,38 +15,39 @@
 typedef struct {
     vel_engine *e;
     vel_manifest m;
-    vel_entries *scanned;     /* per list position: entries of segments walked in step 2 */
-    vel_entries entries;      /* of the sealed segment being walked in step 3 */
-    uint64_t *found; size_t found_count, found_capacity;  /* ids of .seg files in the directory */
-    vel_buffer defines;       /* payloads met, newest first: u32 collection, u32 size, bytes */
+    vel_entries *scanned;     /* by list position: entries of the segments scanned in step 2 */
+    vel_entries entries;      /* of the sealed segment being scanned in step 3 */
+    uint64_t *found; size_t found_count, found_capacity;  /* ids of the .seg files found */
+    vel_buffer defines;       /* define payloads, newest first: u32 collection, u32 size, bytes */
     size_t *define_at; size_t define_count, define_capacity;
-    vel_seen seen;            /* ids met; when records are in memory, only deleted ones */
-    vel_buffer data;          /* the segment being walked */
-    bool nonresident;                /* only what tables lack is wanted (keydir/partition.h) */
-    uint64_t durable_seq;     /* the highest that anything read so far gives */
-    bool changed;             /* the directory no longer is as the manifest says */
-    bool headerless;          /* the segment last opened has no whole header: it never was synced */
+    vel_seen seen;            /* ids seen; only deleted ones if records are loaded into memory */
+    vel_buffer data;          /* the segment being scanned */
+    bool nonresident;         /* load only non-resident partitions (keydir/partition.h) */
+    uint64_t durable_seq;     /* highest durable sequence number read so far */
+    bool changed;             /* the directory no longer matches the manifest */
+    bool headerless;          /* the last opened segment has no complete header: never synced */
     vel_error *error;
 } recovery;
 
-/* Take over seeds and counters from the manifest. */
+/* Load the seeds and counters from the manifest. */
 void rebuild_seeds(recovery *r);
-/* Take over collections and their names from it. */
+/* Load the collections and their field names from the manifest. */
 vel_status rebuild_catalog(recovery *r);
-/* Make room in the tables for the documents that the manifest tells of. Returns how many. */
+/* Presize the hash tables for the document counts in the manifest. Returns their total. */
 uint64_t rebuild_presize(recovery *r);
-/* Meet the operations of list[position], newest first. Requires: those of newer segments were met,
- * and seen_open. Frees its entries in r->scanned. */
+/* Process the operations of list[position], newest first, and free its entries in r->scanned.
+ * Requires: seen_open; all newer segments were processed. */
 vel_status rebuild_segment(recovery *r, uint32_t position);
-/* Note the newest stamp, and the names defined in the segments that step 2 has walked. It replaces
- * rebuild_segment where the runs have everything else. */
+/* Collect the newest timestamp and the name definitions from the segments scanned in step 2.
+ * Replaces rebuild_segment when the runs provide everything else. */
 vel_status rebuild_defines(recovery *r);
-/* Put into the tables those documents that the log changes behind the runs. */
+/* Fault in the documents that the log tail changes. */
 vel_status rebuild_changed(recovery *r);
-/* Add the names that were defined since the manifest was written. Requires: all segments met. */
+/* Add the names defined since the manifest was written. Requires: all segments were processed. */
 vel_status rebuild_names(recovery *r);
 
-/* Put in what tables lack, because a run is damaged. VEL_OK, VEL_E_*. Requires: commit_lock. */
+/* Load all non-resident documents from the log, because a run is corrupt. Returns VEL_OK or
+ * VEL_E_*. Requires: commit_lock. */
 vel_status rebuild_nonresident(vel_engine *e, vel_error *error);
 
 #endif

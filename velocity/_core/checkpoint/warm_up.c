@@ -6,26 +6,26 @@
 #include "keydir/read.h"
 #include "scan/log_order_scan.h"
 
-#define TOGETHER 64u                 /* documents that come under one hold of commit_lock */
-#define NOTED_MAX ((size_t)4 << 20)  /* documents that are sorted together */
+#define LOCKED_BATCH 64u              /* documents installed per acquisition of commit_lock */
+#define SORTED_MAX ((size_t)4 << 20)  /* documents sorted at a time */
 
-typedef struct { const uint8_t *record; uint64_t header; } arrival;
-typedef struct { arrival *at; size_t count, capacity; } arrivals;
+typedef struct { const uint8_t *record; uint64_t header; } loaded_record;
+typedef struct { loaded_record *at; size_t count, capacity; } load_batch;
 
-/* log_scan_visit */
-static vel_status note(void *context, const uint8_t *record, uint64_t header) {
-    arrivals *a = context;
+/* A log_scan_visit callback. */
+static vel_status add_record(void *context, const uint8_t *record, uint64_t header) {
+    load_batch *a = context;
     if (array_reserve(a->at, a->count, a->capacity, 1, 1024)) return VEL_E_NOMEM;
-    a->at[a->count++] = (arrival){record, header};
+    a->at[a->count++] = (loaded_record){record, header};
     return VEL_OK;
 }
 
-static vel_status put_in(vel_engine *e, vel_collection *c, const arrivals *a) {
+static vel_status install_batch(vel_engine *e, vel_collection *c, const load_batch *a) {
     vel_status status = VEL_OK;
     for (size_t i = 0; i < a->count && !status;) {
         pthread_mutex_lock(&e->commit_lock);
         status = engine_usable(e);
-        for (size_t n = 0; n < TOGETHER && i < a->count && !status; n++, i++) {
+        for (size_t n = 0; n < LOCKED_BATCH && i < a->count && !status; n++, i++) {
             const uint8_t *record = a->at[i].record;
             uint64_t hash = engine_hash(e, record_id(record), record_id_size(record));
             status = engine_put_in_memory(e, c, hash, a->at[i].header, record);
@@ -38,19 +38,19 @@ static vel_status put_in(vel_engine *e, vel_collection *c, const arrivals *a) {
 static vel_status warm_up_collection(vel_engine *e, vel_collection *c,
                                      void (*periodic)(vel_engine *e), vel_error *error) {
     vel_log_scan log_scan;
-    arrivals a = {0};
+    load_batch a = {0};
     vel_status status = log_scan_open(&log_scan, e, c, false, error);
     while (!status && !(log_scan.done && log_scan_ended(&log_scan))) {
         if (log_scan_ended(&log_scan)) {
-            status = log_scan_collect(&log_scan, NOTED_MAX);
+            status = log_scan_collect(&log_scan, SORTED_MAX);
             continue;
         }
         a.count = 0;
         epoch_slot *slot = epoch_pin_take();
         status = engine_readable(e, c);
-        if (!status) status = log_scan_chunk(&log_scan, note, &a);
+        if (!status) status = log_scan_chunk(&log_scan, add_record, &a);
         epoch_pin_give(slot);
-        if (!status) status = put_in(e, c, &a);
+        if (!status) status = install_batch(e, c, &a);
         if (atomic_get_relaxed(&e->closing)) status = VEL_E_CLOSED;
         if (periodic) periodic(e);
     }
@@ -59,7 +59,7 @@ static vel_status warm_up_collection(vel_engine *e, vel_collection *c,
     return collection_dropped(c) ? VEL_OK : status;
 }
 
-/* Whether no write can be undone whose old document is on disk only. */
+/* Whether no pending write can be rolled back, which could restore a cold block. */
 static bool is_settled(vel_engine *e) {
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
     return !e->undo_count || e->undo[e->undo_count - 1].seq <= durable;
@@ -80,8 +80,8 @@ vel_status warm_up_all(vel_engine *e, void (*periodic)(vel_engine *e), vel_error
     pthread_mutex_lock(&e->commit_lock);
     bool settled = is_settled(e);
     pthread_mutex_unlock(&e->commit_lock);
-    if (!settled) return VEL_OK;  /* it is due again */
-    epoch_wait();  /* for those who still look at a block without a record */
+    if (!settled) return VEL_OK;  /* warm-up remains due */
+    epoch_wait();  /* for readers that still use a cold block */
     atomic_set_release(&e->has_cold, 0);
     return VEL_OK;
 }

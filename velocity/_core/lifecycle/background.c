@@ -10,21 +10,22 @@
 #include "query/column_cache.h"
 #include "write/reap.h"
 
-/* ns: the wall clock may be set; look again after this. */
+/* The longest wait for an expiry, in ns, because the wall clock may be adjusted. */
 #define REAP_CHECK_MAX ((int64_t)1000000000)
 #define TRIM_AFTER ((int64_t)1000000000)  /* ns without a write */
-#define REST_MAX ((int64_t)250000000)     /* ns */
-#define REST_TIMES 8
+#define THROTTLE_MAX ((int64_t)250000000)  /* ns */
+#define THROTTLE_FACTOR 8
 
-/* ns until the flusher has work: 0 now, -1 nothing to wait for. Says so in flusher_idle, under the
- * lock that writers hold. */
+/* Nanoseconds until the flusher has work: 0 for now, -1 if none is pending. Sets flusher_idle
+ * accordingly, under the lock that writers hold. */
 static int64_t flusher_delay(vel_engine *e, bool reap_failed) {
     int64_t delay = -1, next = engine_next_expiry(e);
     pthread_mutex_lock(&e->commit_lock);
     bool dirty = e->directory && e->log.seq > atomic_get_relaxed(&e->log.durable_seq) &&
                  !atomic_get_relaxed(&e->log.failed);
     bool trims = e->slab.trims;
-    /* Without a log a write only tells of memory to give back, and not while that is awaited. */
+    /* Without a log, a write wakes the flusher only to trim memory, and not if a trim is
+     * pending. */
     e->flusher_idle = !dirty && (e->directory || !trims);
     pthread_mutex_unlock(&e->commit_lock);
     if (trims) delay = TRIM_AFTER;
@@ -38,8 +39,8 @@ static int64_t flusher_delay(vel_engine *e, bool reap_failed) {
     return delay;
 }
 
-/* A manifest that knows the segments sealed since: the next opening has less to read. */
-static void keep_opening_fast(vel_engine *e, uint64_t *stored) {
+/* Store a manifest that lists newly sealed segments, so that the next open has less to read. */
+static void update_manifest(vel_engine *e, uint64_t *stored) {
     vel_error error;
     uint64_t sealed = atomic_get_relaxed(&e->log.seal_count);
     if (sealed == *stored || pthread_mutex_trylock(&e->catalog_lock)) return;
@@ -47,21 +48,21 @@ static void keep_opening_fast(vel_engine *e, uint64_t *stored) {
     pthread_mutex_unlock(&e->catalog_lock);
 }
 
-/* Returns whether expired documents could not be removed: then it is tried again later, not at
- * once. */
+/* Returns true if reaping failed, so that it is retried after a delay rather than immediately. */
 static bool flusher_work(vel_engine *e, uint64_t *stored) {
     vel_error error;
     bool more, reap_failed;
     if (e->directory) {
-        /* A failure is latched in the log, and said in health and by the next write. */
+        /* A failure puts the log in the failed state; health and the next write report it. */
         (void)log_sync_all(&e->log, &e->commit_lock, &error);
-        /* In sync_writes mode what a background thread wrote, which waited for nothing. */
+        /* In sync_writes mode, announce the writes of background threads, which await no sync. */
         if (e->options.sync_writes) changes_wake(e);
         (void)log_seal(&e->log, &e->commit_lock, false, &error);
         catalog_rewind_stamps(e);
-        keep_opening_fast(e, stored);
+        update_manifest(e, stored);
     }
-    /* What is still due then comes after the next sync, which others wait for. */
+    /* Documents still due at this deadline are reaped after the next sync, which others wait
+     * for. */
     int64_t end = clock_monotonic_ns() + e->options.flush_interval;
     do reap_failed = engine_reap(e, clock_wall_ns(), &more, &error) != VEL_OK;
     while (more && !reap_failed && !atomic_get_relaxed(&e->closing) && clock_monotonic_ns() < end);
@@ -69,27 +70,28 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     evict_if_needed(e);
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
-    bool pays = e->directory && compaction_is_worthwhile(e);
+    bool worthwhile = e->directory && compaction_is_worthwhile(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffers_trim();
-    if (pays) background_wake_compactor(e);
+    if (worthwhile) background_wake_compactor(e);
     if (checkpoint_is_due(e)) background_wake_checkpointer(e);
     return reap_failed;
 }
 
-/* Give back columns that nobody has read for long; *looked: when that was looked at. */
-static void trim_columns(vel_engine *e, int64_t *looked) {
+/* Free the columns that have not been read recently. *checked_at is the time of the last check. */
+static void trim_columns(vel_engine *e, int64_t *checked_at) {
     int64_t now = clock_monotonic_ns();
-    if (!atomic_get_relaxed(&e->column_memory) || now - *looked < COLUMN_CACHE_IDLE) return;
+    if (!atomic_get_relaxed(&e->column_memory) || now - *checked_at < COLUMN_CACHE_IDLE) return;
     column_cache_trim(e, now - COLUMN_CACHE_IDLE);
-    *looked = now;
+    *checked_at = now;
 }
 
-/* A small database that is written fast would be rewritten all the time. So the compactor rests
- * after a pass that took so many ns, unless a whole segment is written meanwhile. */
-static void compactor_rest(vel_engine *e, int64_t took) {
+/* A small database with a high write rate would be rewritten constantly. The compactor therefore
+ * pauses in proportion to `took`, the last pass's duration in ns, unless a full segment is
+ * written. */
+static void compactor_throttle(vel_engine *e, int64_t took) {
     uint64_t sealed = atomic_get_relaxed(&e->log.seal_count);
-    int64_t left = took < REST_MAX / REST_TIMES ? REST_TIMES * took : REST_MAX;
+    int64_t left = took < THROTTLE_MAX / THROTTLE_FACTOR ? THROTTLE_FACTOR * took : THROTTLE_MAX;
     int64_t end = clock_monotonic_ns() + left;
     pthread_mutex_lock(&e->wake_lock);
     while (!e->stop && !e->space_waiters && atomic_get_relaxed(&e->log.seal_count) == sealed &&
@@ -113,9 +115,9 @@ static void *compactor_main(void *argument) {
         bool again;
         do {
             int64_t begun = clock_monotonic_ns();
-            /* A failure's text is kept for health. */
+            /* The message of a failure is kept for the health checks. */
             vel_status status = engine_compact(e, COMPACT_WORTHWHILE, &reclaimed, &error);
-            compactor_rest(e, clock_monotonic_ns() - begun);
+            compactor_throttle(e, clock_monotonic_ns() - begun);
             pthread_mutex_lock(&e->commit_lock);
             again = !status && reclaimed && compaction_is_worthwhile(e) &&
                     !atomic_get_relaxed(&e->closing);
@@ -124,13 +126,13 @@ static void *compactor_main(void *argument) {
     }
 }
 
-/* A region of memory whose pages are there: touching a huge page first takes 0.2 ms and more. */
-static void prepare_memory(vel_engine *e) {
+/* Map and prefault a slab region: the first touch of a huge page takes 0.2 ms or more. */
+static void preallocate_region(vel_engine *e) {
     pthread_mutex_lock(&e->commit_lock);
-    bool wanted = e->spare_requested;
+    bool requested = e->spare_requested;
     e->spare_requested = false;
     pthread_mutex_unlock(&e->commit_lock);
-    uint8_t *base = wanted ? slab_spare_map() : NULL;
+    uint8_t *base = requested ? slab_spare_map() : NULL;
     if (!base) return;
     pthread_mutex_lock(&e->commit_lock);
     slab_spare_add(&e->slab, base);
@@ -164,8 +166,7 @@ static void retry_failures(vel_engine *e) {
     compaction_retry(e);
 }
 
-/* Wait for work or for the end of the engine. Returns whether a retry is due. Requires wake_lock.
- */
+/* Wait for work or shutdown. Returns whether a retry is due. Requires wake_lock. */
 static bool preallocator_wait(vel_engine *e) {
     for (;;) {
         int64_t left = e->retry_at - clock_monotonic_ns();
@@ -180,25 +181,26 @@ static void *preallocator_main(void *argument) {
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
-        bool retries = preallocator_wait(e), prepares = e->preallocation_requested, stop = e->stop;
+        bool retries = preallocator_wait(e), preallocates = e->preallocation_requested;
+        bool stop = e->stop;
         if (retries) e->retry_at = 0;
         e->preallocation_requested = false;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
         if (retries) retry_failures(e);
-        if (!prepares) continue;
-        prepare_memory(e);
+        if (!preallocates) continue;
+        preallocate_region(e);
         if (e->directory) log_preallocate(&e->log, &e->commit_lock);
     }
 }
 
-/* Start the others when they are first wanted: an idle database has one thread. One that cannot be
- * started is tried again when it is next wanted. Requires wake_lock. */
+/* Start the other threads on their first request, so that an idle database has one thread. A thread
+ * that fails to start is retried on its next request. Requires wake_lock. */
 static void start_requested(vel_engine *e) {
     if (e->stop) return;
     if (e->compaction_requested && !e->compactor_started) {
         e->compactor_started = !thread_start(&e->compactor, compactor_main, e);
-        if (!e->compactor_started) {  /* nobody must wait for it */
+        if (!e->compactor_started) {  /* release the writers that wait for a pass */
             e->passes_ended = ++e->passes_begun;
             pthread_cond_broadcast(&e->space_wake);
         }
@@ -209,9 +211,9 @@ static void start_requested(vel_engine *e) {
         e->checkpointer_started = !thread_start(&e->checkpointer, checkpointer_main, e);
 }
 
-/* Woken from idleness by the first write: let others join it for a flush interval, or until a
- * document expires. Requires wake_lock. */
-static void gather(vel_engine *e) {
+/* After a write wakes the idle flusher, let more writes accumulate for one flush interval, or until
+ * a document expires. Requires wake_lock. */
+static void wait_for_more_writes(vel_engine *e) {
     int64_t left, end = clock_monotonic_ns() + e->options.flush_interval;
     while (!e->stop && (left = end - clock_monotonic_ns()) > 0) {
         start_requested(e);
@@ -222,8 +224,8 @@ static void gather(vel_engine *e) {
     }
 }
 
-/* Wait for the time, a wish or the end of the engine, and start the threads asked for meanwhile.
- * Returns whether it was the time; delay < 0: there is none. Requires wake_lock. */
+/* Wait for the timeout, a request or shutdown, starting any threads that are requested. Returns
+ * whether it timed out; a negative delay means no timeout. Requires wake_lock. */
 static bool flusher_wait(vel_engine *e, int64_t delay) {
     int64_t left = delay, end = clock_monotonic_ns() + delay;
     for (;;) {
@@ -243,9 +245,9 @@ static void *flusher_main(void *argument) {
     vel_engine *e = argument;
     bool reap_failed = false, trimmed = true;
     uint64_t stored = 0;
-    int64_t columns_looked = 0;
+    int64_t columns_checked_at = 0;
     for (;;) {
-        trim_columns(e, &columns_looked);
+        trim_columns(e, &columns_checked_at);
         int64_t delay = flusher_delay(e, reap_failed);
         int64_t wait = delay;
         if (delay < 0 && (!trimmed || atomic_get_relaxed(&e->column_memory)))
@@ -260,7 +262,7 @@ static void *flusher_main(void *argument) {
         }
         trimmed = !e->directory;
         e->flush_requested = false;
-        if (delay < 0 && e->directory) gather(e);
+        if (delay < 0 && e->directory) wait_for_more_writes(e);
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
@@ -293,11 +295,11 @@ vel_status background_start(vel_engine *e, vel_error *error) {
     return vel_fail(error, VEL_E_IO, failed, NULL, 0, "cannot start a background thread");
 }
 
-/* Calls that began before go on meanwhile and read what runs: nothing of it is written here. */
+/* Calls that started earlier still run and read the thread state flags, so they are not reset. */
 void background_stop(vel_engine *e) {
     if (!e->threads_started) return;
     stop_threads(e);
-    pthread_join(e->flusher, NULL);  /* nobody else starts one */
+    pthread_join(e->flusher, NULL);  /* only the flusher starts the other threads */
     if (e->compactor_started) pthread_join(e->compactor, NULL);
     if (e->preallocator_started) pthread_join(e->preallocator, NULL);
     if (e->checkpointer_started) pthread_join(e->checkpointer, NULL);

@@ -1,13 +1,14 @@
-/* background.h: the threads of an engine: a flusher, and three more once they are wanted.
+/* background.h: an engine's background threads: the flusher, and three more that start on demand.
  *
- * The flusher syncs the log every flush_interval, seals full segments, removes expired documents,
- * frees what readers held and gives back memory that large documents have left. The compactor
- * rewrites segments when there is enough garbage. The preparer gets memory and room in the log
- * ready before writes need them. After a second without a write the flusher gives these back. The
- * preparer also retries what a full or failing disk has refused. The keeper writes and joins runs
- * (checkpoint.h). All four sleep without a deadline while they have nothing to do.
+ * The flusher syncs the log every flush_interval, seals full segments, reaps expired documents,
+ * reclaims retired blocks and releases memory that large documents left unused. The compactor
+ * rewrites segments when they contain enough garbage. The preallocator preallocates memory and log
+ * space for future writes; the flusher releases these after one second without a write. The
+ * preallocator also retries operations that failed on a full or failing disk. The checkpointer
+ * flushes the write buffer and merges runs (checkpoint.h). All four sleep without a timeout while
+ * they have no work.
  *
- * Threads: the thread that opens or closes the engine calls start and stop. It holds no lock,
+ * Threads: the thread that opens or closes the engine calls start and stop. It must hold no lock,
  * because the four threads take the engine's locks.
  */
 #ifndef VEL_BACKGROUND_H
@@ -17,9 +18,9 @@
 
 struct vel_engine;
 
-/* VEL_OK, or VEL_E_IO when a thread cannot be started: then none runs. */
+/* Returns VEL_OK, or VEL_E_IO if a thread cannot be started, in which case none is running. */
 vel_status background_start(struct vel_engine *e, vel_error *error);
-/* Let the threads finish what they are doing, and join them. Called once. */
+/* Let the threads finish their current work, and join them. Called once. */
 void background_stop(struct vel_engine *e);
 
 #endif

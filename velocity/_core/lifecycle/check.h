@@ -1,6 +1,6 @@
-/* check.h: whether an engine's parts agree with each other: slab, tables, log, cache and counts.
+/* check.h: checks that an engine's slab, hash tables, log, cache and counters are consistent.
  *
- * In debug builds only. Threads: requires commit_lock, and no reader.
+ * Debug builds only. Threads: requires commit_lock and no active reader.
  */
 #ifndef VEL_CHECK_H
 #define VEL_CHECK_H

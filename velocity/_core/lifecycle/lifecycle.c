@@ -1,4 +1,4 @@
-/* lifecycle.c: opening, closing, and who may use an engine. */
+/* lifecycle.c: see lifecycle.h. */
 #include "lifecycle/lifecycle.h"
 
 #include "base/random.h"
@@ -28,7 +28,7 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
     const char *path = e->options.data_dir;
     vel_status status = e->options.existing ? VEL_OK : directory_make(path, error);
     if (!status) status = directory_open(e->directory, path, error);
-    e->options.data_dir = e->directory->path; /* the caller's goes */
+    e->options.data_dir = e->directory->path;  /* the caller's string may be freed */
     e->directory->read_only = e->options.read_only;
     if (!status) status = engine_refuse_foreign(e, error);
     if (!status && !e->options.read_only)
@@ -39,10 +39,11 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
     return status;
 }
 
-#define MEMORY_ASIDE_MAX ((uint64_t)64 << 10)  /* bytes */
+#define RESERVED_MAX ((uint64_t)64 << 10)  /* bytes */
 
-/* A transaction compares change counts, also across a restart or failover. So the counts of
- * existing collections start at the time in ns, above any that an earlier opening has reached. */
+/* A transaction compares change counts, even across a restart or failover. The counts of existing
+ * collections therefore start at the current time in ns, above any value reached in an earlier
+ * session. */
 static void start_change_counts(vel_engine *e) {
     uint64_t now = (uint64_t)clock_wall_ns();
     for (uint32_t i = 0; i < e->collection_count; i++) e->collections[i]->change_count = now;
@@ -52,14 +53,14 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
     const vel_options *o = &e->options;
     vel_status status = random_bytes(&e->hash_seed, sizeof e->hash_seed, error);
     if (!status) status = random_bytes(e->uuid, sizeof e->uuid, error);
-    /* A part of max_memory is for the small arrays that are not charged one by one (limbo, scratch,
-     * undo). */
-    uint64_t aside = o->max_memory / 16 < MEMORY_ASIDE_MAX ? o->max_memory / 16 : MEMORY_ASIDE_MAX;
-    uint64_t budget = o->max_memory - aside;
-    bool drops = engine_is_cache(e);
-    if (!status) status = slab_open(&e->slab, o->bounded && !drops ? 0 : budget);
-    if (!status && o->bounded) status = cache_open(&e->cache, drops ? budget : o->cache_size);
-    if (!status && drops) status = slab_charge(&e->slab, (int64_t)(budget - e->cache.budget));
+    /* Reserve part of max_memory for the small arrays that are not charged individually (limbo,
+     * scratch, undo). */
+    uint64_t reserved = o->max_memory / 16 < RESERVED_MAX ? o->max_memory / 16 : RESERVED_MAX;
+    uint64_t budget = o->max_memory - reserved;
+    bool is_cache = engine_is_cache(e);
+    if (!status) status = slab_open(&e->slab, o->bounded && !is_cache ? 0 : budget);
+    if (!status && o->bounded) status = cache_open(&e->cache, is_cache ? budget : o->cache_size);
+    if (!status && is_cache) status = slab_charge(&e->slab, (int64_t)(budget - e->cache.budget));
     if (!status && e->directory) status = open_directory(e, error);
     e->recovered_seq = e->log.seq;
     start_change_counts(e);
@@ -67,7 +68,7 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
     return status;
 }
 
-/* A part of max_memory is for the journal of runs. What is there already may take it. */
+/* Reserve part of max_memory for the write buffer. Data that is already loaded may occupy it. */
 static void reserve_write_buffer(vel_engine *e) {
     if (!e->slab.budget || !e->directory) return;
     uint64_t part = e->options.max_memory / 16;
@@ -84,8 +85,8 @@ static void enable_memtables(vel_engine *e) {
     pthread_mutex_unlock(&e->commit_lock);
 }
 
-/* What every debug build looks at before it closes. */
-static void assert_whole(vel_engine *e) {
+/* The consistency checks that every debug build runs at close. */
+static void assert_consistent(vel_engine *e) {
 #ifdef VEL_DEBUG
     const char *why = "";
     if (engine_check(e, &why) == VEL_E_CORRUPT || checkpoint_check(e, &why) == VEL_E_CORRUPT)
@@ -95,7 +96,7 @@ static void assert_whole(vel_engine *e) {
 #endif
 }
 
-/* Free everything but the names, which need the interpreter. */
+/* Free everything except the names, which require the interpreter. */
 static void release(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) {
         index_drop_all(e, e->collections[i]);
@@ -125,7 +126,8 @@ static void release(vel_engine *e) {
     if (e->directory) directory_close(e->directory);
 }
 
-/* refused: why the runs are not to be used; "" when they are, and then what was wrong with them. */
+/* If `refused` is not empty, the runs are not used and it holds the reason. Otherwise it receives
+ * the reason if the runs make this attempt fail. */
 static vel_status open_once(const vel_options *options, char *refused, vel_engine **out,
                             vel_error *error) {
     vel_engine *e = calloc(1, sizeof *e);
@@ -158,14 +160,14 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->keyspaces.refused = *refused;
     memcpy(e->keyspaces.text, refused, sizeof e->keyspaces.text);
     e->index_batch = calloc(1, sizeof *e->index_batch);
-    bool buffer_limit = e->index_batch && (e->directory || !options->data_dir);
-    vel_status status = buffer_limit ? log_open(&e->log, e->directory) : VEL_E_NOMEM;
+    bool allocated = e->index_batch && (e->directory || !options->data_dir);
+    vel_status status = allocated ? log_open(&e->log, e->directory) : VEL_E_NOMEM;
     e->log.segment_synced = catalog_store;
     e->log.context = e;
     e->log.writers_wait = e->options.sync_writes;
     if (!status && e->options.read_only) open_files_raise_limit(&e->log.files);
     if (!status) status = open_parts(e, error);
-    /* Whether there is room for all is said at once. */
+    /* Warm up now, so that open fails if the documents exceed max_memory. */
     if (!status && e->options.max_memory && warm_up_is_due(e)) status = warm_up_all(e, NULL, error);
     if (status) {
         if (e->keyspaces.replaying && (status == VEL_E_CORRUPT || status == VEL_E_IO))
@@ -215,7 +217,7 @@ static vel_status store_all(vel_engine *e, vel_error *error) {
 
 vel_status engine_close(vel_engine *e, vel_error *error) {
     if (engine_is_inherited(e)) {
-        atomic_set_seq(&e->closed, 1);  /* the memory and the files are the parent's affair */
+        atomic_set_seq(&e->closed, 1);  /* the parent owns the memory and the files */
         return VEL_OK;
     }
     if (__atomic_exchange_n(&e->closing, 1, __ATOMIC_SEQ_CST)) {
@@ -232,7 +234,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
     bool stores = e->directory && !e->options.read_only;
     vel_status status = stores ? store_all(e, error) : VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
-    assert_whole(e);
+    assert_consistent(e);
     release(e);
     pthread_mutex_unlock(&e->commit_lock);
     atomic_set_release(&e->released, 1);

@@ -14,7 +14,8 @@ static const char *const POINTS[FAULT_POINTS] = {
     [FAULT_REMOVE] = "remove", [FAULT_SYNC_DIRECTORY] = "sync_directory", [FAULT_MAP] = "map",
 };
 
-static pthread_mutex_t watcher_lock = PTHREAD_MUTEX_INITIALIZER; /* never held over Python code */
+/* Never held across Python code. */
+static pthread_mutex_t watcher_lock = PTHREAD_MUTEX_INITIALIZER;
 static PyObject *watcher;                                        /* owned; NULL: none */
 
 static void call_watcher(const file_event *event) {
@@ -22,7 +23,7 @@ static void call_watcher(const file_event *event) {
     pthread_mutex_lock(&watcher_lock);
     PyObject *callable = Py_XNewRef(watcher);
     pthread_mutex_unlock(&watcher_lock);
-    /* The call on files may be made on the way to an exception. */
+    /* The file operation may occur while an exception is being raised. */
     PyObject *type, *value, *traceback;
     PyErr_Fetch(&type, &value, &traceback);
     if (callable) {

@@ -1,13 +1,13 @@
-/* recovery.c: from a directory to a running engine.
+/* recovery.c: recovers an engine from its directory.
  *
- * 1. The manifest gives seeds, collections and the segments known when it was written; newer log
- *    segments are found by listing, left-overs are deleted.
- * 2. Segments that were not sealed are walked from the oldest: frames must be whole and their
- *    sequences follow on. Where that ends, all at or below the durable sequence must have been
- *    read, else it is damage; above it is a torn tail: cut off, and what follows is dropped.
- * 3. The runs know where all documents are. What the log has behind them is applied. Without runs
- *    all operations are met from the newest to the oldest: the first one of an id is its present
- *    state.
+ * 1. The manifest provides the seeds, the collections and the segments known when it was written.
+ *    Newer log segments are found by listing the directory, and leftover files are deleted.
+ * 2. Unsealed segments are scanned, oldest first. Frames must be intact and have consecutive
+ *    sequence numbers. If the scan stops before it has read the durable sequence number, the log is
+ *    corrupt. Anything later is a torn tail: it is truncated, and later segments are dropped.
+ * 3. The runs provide the location of every document, and the log tail is replayed on top. Without
+ *    runs, all operations are processed from newest to oldest: the first one seen for an id is its
+ *    current state.
  */
 #include "lifecycle/recovery.h"
 
@@ -20,7 +20,7 @@
 
 #include <fcntl.h>
 
-/* --- step 1: what is there -------------------------------------------------------------------- */
+/* --- step 1: finding the files ---------------------------------------------------------------- */
 
 static vel_status remember_file(recovery *r, uint64_t id) {
     if (array_reserve(r->found, r->found_count, r->found_capacity, 1, 64)) return VEL_E_NOMEM;
@@ -47,7 +47,7 @@ static vel_status list_files(recovery *r, bool *foreign) {
     return status;
 }
 
-/* Whether a directory without a manifest, once listed, may become a database. */
+/* Whether a directory without a manifest may become a database. Requires: list_files. */
 static vel_status may_create(const recovery *r, bool foreign) {
     if (r->found_count)
         return vel_fail(r->error, VEL_E_CORRUPT, 0, r->e->directory->path, 0,
@@ -120,7 +120,7 @@ static vel_status open_segment(recovery *r, const manifest_segment *m, uint64_t 
     s->tail = s->sealed ? m->size : size < SEGMENT_SIZE_MAX ? size : SEGMENT_SIZE_MAX;
     s->synced = s->sealed ? s->tail : 0;
     s->cleaned_stamp = m ? m->cleaned_stamp : 0;
-    /* One that compaction left behind is no part of the log, and may be of a later state. */
+    /* A compaction leftover is not part of the log, and may reflect a later state. */
     if ((m || h.kind == SEGMENT_LOG) && h.durable_seq > r->durable_seq)
         r->durable_seq = h.durable_seq;
     *out = s;
@@ -138,7 +138,8 @@ static bool in_manifest(const vel_manifest *m, uint64_t id) {
     return false;
 }
 
-/* Those of format 1 get addresses in their order. Owns: the log, or nobody after a failure. */
+/* Segments of format 1 are assigned addresses in order. The log takes ownership of the segment; on
+ * failure it is freed. */
 static vel_status append_segment(vel_log *log, vel_segment *s) {
     log_assign_address(log, s);
     vel_status status = log_add_segment(log, s);
@@ -168,14 +169,14 @@ static vel_status open_segments(recovery *r) {
             r->changed = true;
             status = append_segment(log, s);
         } else if (r->headerless) {
-            /* A compaction's output, or a log segment: then those after it do not follow on. */
+            /* Skip it. If it was a log segment, not compaction output, step 2 finds the gap. */
             status = VEL_OK;
         }
     }
     return status;
 }
 
-/* --- step 2: where the log ends --------------------------------------------------------------- */
+/* --- step 2: finding the end of the log ------------------------------------------------------- */
 
 static vel_status corruption(recovery *r, const vel_segment *s, uint64_t at, uint64_t seq,
                              const char *why) {
@@ -184,8 +185,8 @@ static vel_status corruption(recovery *r, const vel_segment *s, uint64_t at, uin
                     (unsigned long long)seq, (unsigned long long)r->durable_seq, why);
 }
 
-/* Walk an unsealed segment. *torn: it ends before its file's data does, or before the durable
- * sequence could be reached. */
+/* Scan an unsealed segment. Sets *torn if its valid frames end before the data in its file does, or
+ * if its sequence numbers do not continue the log. */
 static vel_status walk_segment(recovery *r, vel_segment *s, vel_entries *entries, bool *torn) {
     vel_engine *e = r->e;
     uint64_t at = SEGMENT_HEADER_SIZE;
@@ -226,15 +227,15 @@ static vel_status walk_segment(recovery *r, vel_segment *s, vel_entries *entries
     return VEL_OK;
 }
 
-/* Requires: the segment was walked last. */
+/* Requires: this is the most recently scanned segment. */
 static vel_status seal_found(recovery *r, vel_segment *s) {
     r->changed = true;
     s->allocated = s->synced = s->tail;
     s->sealed = true;
     bool writes = !r->e->options.read_only;
     vel_status status = VEL_OK;
-    /* Written anew: after a sync that failed, the system may take for clean what is not on disk,
-     * and another sync would say that all is well. */
+    /* Rewrite the data: after a failed sync, the kernel may treat unwritten pages as clean, and
+     * another sync would falsely succeed. */
     if (writes) status = file_write(s->fd, s->path, 0, r->data.data, s->tail, r->error);
     if (writes && !status) status = file_truncate(s->fd, s->path, s->tail, r->error);
     if (writes && !status) status = file_sync(s->fd, s->path, r->error);
@@ -261,11 +262,11 @@ static vel_status find_end(recovery *r) {
     vel_status status = VEL_OK;
     const vel_segment *last = log->count ? log->list[log->count - 1] : NULL;
     uint64_t end = last ? last->tail : 0;
-    char end_path[VEL_PATH_MAX];  /* where the log ends, also when that segment is dropped */
+    char end_path[VEL_PATH_MAX];  /* where the log ends, even if that segment is dropped */
     snprintf(end_path, sizeof end_path, "%s", last ? last->path : r->e->directory->path);
     r->scanned = calloc(log->count + 1, sizeof *r->scanned);
     if (!r->scanned) return VEL_E_NOMEM;
-    log->seq = r->m.sealed_seq;  /* also when the segments that reached it were compacted away */
+    log->seq = r->m.sealed_seq;  /* even if the segments that reached it were compacted away */
     for (uint32_t i = 0; i < log->count && !status; i++) {
         vel_segment *s = log->list[i];
         bool torn;
@@ -278,7 +279,7 @@ static vel_status find_end(recovery *r) {
         snprintf(end_path, sizeof end_path, "%s", s->path);
         end = s->tail;
         bool empty = s->tail == SEGMENT_HEADER_SIZE;
-        if (torn || empty) {  /* also when its first frame is missing: nothing follows on */
+        if (torn || empty) {  /* a missing first frame also ends the log */
             snprintf(r->e->torn_text, sizeof r->e->torn_text,
                      "a torn tail was %s at %.200s offset %llu",
                      r->e->options.read_only ? "passed over" : "cut off", s->path,
@@ -295,7 +296,7 @@ static vel_status find_end(recovery *r) {
     return status;
 }
 
-/* --- left-overs ------------------------------------------------------------------------------- */
+/* --- leftover files --------------------------------------------------------------------------- */
 
 static bool in_log(const vel_log *log, uint64_t id) {
     for (uint32_t i = 0; i < log->count; i++)
@@ -303,8 +304,8 @@ static bool in_log(const vel_log *log, uint64_t id) {
     return false;
 }
 
-/* Remove segments that are not in the log: left over from a compaction, dropped as torn, without a
- * header. Requires: no manifest lists them any more. */
+/* Remove the segments that are not in the log: compaction leftovers, torn segments and headerless
+ * ones. Requires: no manifest lists them any more. */
 static vel_status remove_segments(const recovery *r) {
     char path[VEL_PATH_MAX];
     vel_status status = VEL_OK;
@@ -316,8 +317,8 @@ static vel_status remove_segments(const recovery *r) {
     return status;
 }
 
-/* Remove what older versions have kept to open quickly. One that stays does no harm. */
-static void clear_older(const recovery *r) {
+/* Remove the hint and checkpoint files of older versions. Failing to remove one is harmless. */
+static void remove_legacy_files(const recovery *r) {
     char path[VEL_PATH_MAX];
     struct dirent *entry;
     uint64_t id;
@@ -334,9 +335,9 @@ static void clear_older(const recovery *r) {
     closedir(d);
 }
 
-/* --- all of it -------------------------------------------------------------------------------- */
+/* --- the whole recovery ----------------------------------------------------------------------- */
 
-/* Fill the tables from the log alone. */
+/* Fill the hash tables from the log alone. */
 static vel_status rebuild_all(recovery *r) {
     vel_engine *e = r->e;
     uint64_t documents = rebuild_presize(r);
@@ -347,7 +348,7 @@ static vel_status rebuild_all(recovery *r) {
     return status;
 }
 
-/* Take up the runs, and apply what the log has behind them. */
+/* Adopt the runs and replay the log tail. */
 static vel_status recover_from_runs(recovery *r) {
     vel_engine *e = r->e;
     const runs_tail *tail = e->keyspaces.tail;
@@ -360,12 +361,12 @@ static vel_status recover_from_runs(recovery *r) {
     return status ? status : checkpoint_adopt_ids(e, r->error);
 }
 
-/* The directory itself may be new, whoever made it. One whose parent may not be read is left to
- * those who may. */
-static vel_status keep_directory(const recovery *r) {
+/* Sync the directory's own entry, which may be new regardless of who created it. If the parent is
+ * not readable, that is left to processes that can read it. */
+static vel_status sync_directory_entry(const recovery *r) {
     vel_status status = directory_sync_name(r->e->directory, r->error);
-    bool refused = r->error->sys_errno == EACCES || r->error->sys_errno == EPERM;
-    return status && refused ? VEL_OK : status;
+    bool denied = r->error->sys_errno == EACCES || r->error->sys_errno == EPERM;
+    return status && denied ? VEL_OK : status;
 }
 
 static vel_status recover(recovery *r) {
@@ -375,13 +376,13 @@ static vel_status recover(recovery *r) {
     if (!status) status = manifest_load(e->directory, &r->m, r->error);
     if (status == VEL_NOT_FOUND) {
         status = may_create(r, foreign);
-        if (!status) status = keep_directory(r);
+        if (!status) status = sync_directory_entry(r);
         return status ? status : catalog_store(e, r->error);
     }
     if (!status) rebuild_seeds(r);
     if (!status) status = open_segments(r);
     if (!status) status = find_end(r);
-    /* An owner may have created collections, and written to them, while the log was read. */
+    /* An owner may have created collections, and written to them, while the log was being read. */
     if (!status && e->options.read_only)
         status = manifest_reload_collections(e->directory, &r->m, r->error);
     if (!status) status = rebuild_catalog(r);
@@ -397,13 +398,13 @@ static vel_status recover(recovery *r) {
     atomic_set_relaxed(&e->log.durable_seq, e->log.seq);
     if (e->options.read_only) return VEL_OK;
     status = sessions_begin(e->directory, e->log.seq, e->log.next_address, r->error);
-    /* What the system holds may not be on disk: the manifest's name, which is served from now on,
-     * and names of segments that were found, which the next one lists. After a clean close,
-     * catalog_store syncs the directory. */
+    /* Directory entries may not be durable yet: that of the manifest, whose state is served from
+     * now on, and those of the discovered segments, which the next manifest lists. After a clean
+     * close, catalog_store syncs the directory. */
     if (!status && !r->m.clean) status = directory_sync(e->directory, r->error);
     if (!status && (r->changed || r->m.clean || !r->m.whole)) status = catalog_store(e, r->error);
     if (!status) status = remove_segments(r);
-    if (!status) clear_older(r);
+    if (!status) remove_legacy_files(r);
     return status;
 }
 
@@ -411,7 +412,7 @@ vel_status engine_refuse_foreign(vel_engine *e, vel_error *error) {
     vel_error own;
     recovery r = {.e = e, .error = error ? error : &own};
     bool foreign = false;
-    /* Listed before the manifest is looked for: who makes a database writes that first. */
+    /* List before checking for the manifest: a process that creates a database writes it first. */
     vel_status status = list_files(&r, &foreign);
     if (!status && !manifest_exists(e->directory)) status = may_create(&r, foreign);
     free(r.found);

@@ -42,7 +42,7 @@ void engine_stats(vel_engine *e, vel_stats *out) {
                         (e->collection_count - e->alive_count) * sizeof(vel_collection) +
                         e->limbo.capacity * sizeof *e->limbo.items +
                         e->keyspaces.write_buffer.bytes;
-    /* Tables and trees live in the slab, too. */
+    /* Hash tables and trees are also allocated in the slab. */
     out->record_memory = e->slab.used - out->table_memory - out->index_memory -
                          keyspaces_memtable_memory(&e->keyspaces);
     out->index_memory += e->expiry.capacity * sizeof *e->expiry.entries;
@@ -65,7 +65,7 @@ void engine_health(vel_engine *e, vel_health *out) {
     vel_error error;
     memset(out, 0, sizeof *out);
     vel_status status = VEL_OK;
-    /* Compaction removes files that a reader still has. */
+    /* Compaction removes files that a read-only process still has open. */
     if (e->options.read_only) status = manifest_check_exists(e->directory, &error);
     else if (e->directory) status = log_check_exists(&e->log, &e->commit_lock, true, &error);
     bool gone = status != VEL_OK;
@@ -75,7 +75,8 @@ void engine_health(vel_engine *e, vel_health *out) {
         snprintf(out->log, sizeof out->log, "%s", e->log.failed_text);
     const char *disk = e->log.full_text[0] ? e->log.full_text : e->log.unsynced_text;
     snprintf(out->disk, sizeof out->disk, "%s", disk[0] ? disk : e->catalog_text);
-    if (!engine_is_due_now(e)) e->expiry_text[0] = 0;  /* the documents went in another way */
+    /* The documents were removed some other way. */
+    if (!engine_is_due_now(e)) e->expiry_text[0] = 0;
     snprintf(out->expiry, sizeof out->expiry, "%s", e->expiry_text);
     snprintf(out->compaction, sizeof out->compaction, "%s", e->compaction_text);
     time_t future = (time_t)(stamp_future(e) / 1000000000);

@@ -18,10 +18,10 @@ typedef struct {
     verify_report report;
     void *context;
     vel_buffer data;
-    vel_buffer documents;     /* radix_item: place and tag, as the runs have them; sorted */
+    vel_buffer documents;     /* sorted radix_item: log pointer and tag, from the runs */
     uint64_t documents_found;
-    char end_path[VEL_PATH_MAX]; uint64_t end;  /* where the log walked last ends */
-    bool broken;              /* a problem ended the log walked last, so that more would follow */
+    char end_path[VEL_PATH_MAX]; uint64_t end;  /* end of the last scanned segment */
+    bool broken;  /* the last scan ended in a problem, which would cause follow-up reports */
 } verifier;
 
 static void problem(verifier *v, const char *path, uint64_t offset, const char *what) {
@@ -29,7 +29,7 @@ static void problem(verifier *v, const char *path, uint64_t offset, const char *
     v->report(v->context, path, offset, what);
 }
 
-/* Whether the runs have a put, and as it is. */
+/* Count a put as found if the runs have its exact log pointer and tag. */
 static void verify_document(verifier *v, uint64_t address, const segment_op *op) {
     const radix_item *all = (const radix_item *)(const void *)v->documents.data;
     size_t low = 0, high = v->documents.size / sizeof *all;
@@ -46,7 +46,7 @@ static void verify_document(verifier *v, uint64_t address, const segment_op *op)
                           all[low].value == table_tag(hash);
 }
 
-/* Read the runs of a database that was closed, to be compared with the segments. */
+/* Read the runs of a cleanly closed database, for comparison with the segments. */
 static void verify_runs(verifier *v, vel_error *error) {
     if (checkpoint_verify(v->directory, &v->m, &v->documents, error))
         problem(v, error->path, error->offset, error->what);
@@ -76,7 +76,7 @@ static void verify_frame(verifier *v, const char *path, const uint8_t *data,
     for (uint32_t i = 0; i < frame->count; i++) {
         segment_op op;
         const char *why;
-        /* frame_read has checked it. */
+        /* Cannot fail: frame_read has verified it. */
         if (op_read(data + at, data + frame->at + frame->length, h->salt, &op, &why))
             return;
         op.at = at;
@@ -85,7 +85,7 @@ static void verify_frame(verifier *v, const char *path, const uint8_t *data,
     }
 }
 
-/* verify_segment, once its path is known. */
+/* The body of verify_segment. */
 static void walk_segment(verifier *v, const char *path, uint64_t id, const manifest_segment *listed,
                          bool log_kind, bool after_broken) {
     uint64_t sealed_size = listed ? listed->size : 0;
@@ -104,7 +104,7 @@ static void walk_segment(verifier *v, const char *path, uint64_t id, const manif
         problem(v, path, 16, "the segment is not the one its name says");
         return;
     }
-    if (listed) h.first = listed->first;  /* a segment of format 1 has none */
+    if (listed) h.first = listed->first;  /* a format 1 header has no first address */
     if (h.durable_seq > v->durable_seq) v->durable_seq = h.durable_seq;
     if (v->data.size < sealed_size) {
         problem(v, path, v->data.size, "the file is shorter than what was synced");
@@ -128,15 +128,15 @@ static void walk_segment(verifier *v, const char *path, uint64_t id, const manif
     snprintf(v->end_path, sizeof v->end_path, "%s", path);
     v->end = at;
     if (status == VEL_END) why = "a frame is missing";
-    bool whole = status == VEL_END && (!sealed_size || at == sealed_size);
+    bool complete = status == VEL_END && (!sealed_size || at == sealed_size);
     bool torn = status == VEL_E_CORRUPT && !sealed_size && v->seq >= v->durable_seq;
-    if (!(whole || torn) ||
+    if (!(complete || torn) ||
         (!sealed_size && frame_search_durable(v->data.data, size, at, h.salt, v->seq + 1)))
         problem(v, path, at, why);
 }
 
-/* Walk one file. listed NULL, or not sealed when listed: it may end in a torn tail, which
- * is no damage above the durable sequence. Returns whether it is whole. */
+/* Scan one segment file. An unlisted (`listed` is NULL) or unsealed segment may end in a torn tail,
+ * which is not corruption above the durable sequence number. Returns whether it is intact. */
 static bool verify_segment(verifier *v, uint64_t id, const manifest_segment *listed,
                            bool log_kind) {
     char path[VEL_PATH_MAX];
@@ -148,7 +148,7 @@ static bool verify_segment(verifier *v, uint64_t id, const manifest_segment *lis
 }
 
 static vel_status verify_newer(verifier *v, vel_error *error) {
-    /* Segments newer than the manifest: at most a handful, in order of their ids. */
+    /* Segments newer than the manifest: at most a few, in id order. */
     for (uint64_t id = v->m.next_segment_id, missing = 0; missing < 64; id++) {
         char path[VEL_PATH_MAX];
         int fd;
@@ -161,9 +161,9 @@ static vel_status verify_newer(verifier *v, vel_error *error) {
         vel_status status = file_read(fd, path, 0, bytes, sizeof bytes, &got, error);
         file_close(fd);
         if (status) return status;
-        /* A crash came while it was being made: recovery removes it. */
+        /* A crash interrupted its creation; recovery removes it. */
         if (segment_header_torn(bytes, got)) continue;
-        /* A compacted one that no manifest lists was left over by a crash. */
+        /* A compacted segment that no manifest lists was left over by a crash. */
         bool is_read = !segment_header_read(bytes, got, &h, &why);
         if (is_read && h.kind != SEGMENT_LOG) continue;
         if (is_read && segment_was_listed(&h)) {
@@ -194,9 +194,9 @@ static vel_status verify_all(verifier *v, vel_error *error) {
         (void)verify_segment(v, s->id, s, s->kind == SEGMENT_LOG);
         if (!s->size) continue;
         if (s->last_seq > v->seq) v->seq = s->last_seq;
-        v->broken = false;  /* where the log goes on is known from the manifest */
+        v->broken = false;  /* the manifest records where the log continues */
     }
-    /* Of a damaged segment or run, documents are missing anyway. */
+    /* Skip this check after other problems: a corrupt segment or run always loses documents. */
     if (!v->problems && v->documents_found != v->documents.size / sizeof(radix_item))
         problem(v, v->directory->path, 0, "the runs name documents that are not in the log");
     if (v->seq < v->m.sealed_seq) v->seq = v->m.sealed_seq;
@@ -207,7 +207,7 @@ static vel_status verify_all(verifier *v, vel_error *error) {
     return status;
 }
 
-/* *found: there are segments. */
+/* Sets *found if the directory contains segments. */
 static vel_status find_segments(const vel_directory *in, bool *found, vel_error *error) {
     const struct dirent *entry;
     uint64_t id;
@@ -221,7 +221,7 @@ static vel_status find_segments(const vel_directory *in, bool *found, vel_error 
     return VEL_OK;
 }
 
-/* Whether there is a manifest that may be read. A lost one is a problem that was told. */
+/* Sets *found if a readable manifest exists. A lost manifest is reported as a problem. */
 static vel_status find_manifest(verifier *v, bool *found, vel_error *error) {
     char path[VEL_PATH_MAX];
     bool is_lost = false;
