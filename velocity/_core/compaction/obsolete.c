@@ -73,6 +73,7 @@ vel_status obsolete_remove_dead(const compaction_picker *c, uint64_t *reclaimed,
     for (uint32_t i = e->log.count; !status && i-- > 0;)
         if (e->log.list[i]->dead) status = obsolete_add(e, i, i + 1, NULL);
     pthread_mutex_unlock(&e->commit_lock);
-    vel_status removed = obsolete_remove(e, reclaimed, error);  /* even if not all were added */
-    return removed ? removed : status;
+    if (!status) return obsolete_remove(e, reclaimed, error);
+    log_end_deferral(&e->log, &e->commit_lock);  /* the next pass removes those that were added */
+    return status;
 }
