@@ -42,10 +42,10 @@ def test_any_bytes_are_unpacked_or_refused():
             pass
 
 
-def fill(db):
-    """Each document is written twice."""
+def fill(db, times=2):
+    """Write each document `times` times."""
     users = db.create_collection("users")
-    for more in range(2):
+    for more in range(times):
         users.put_many(
             (f"user{n:05}", {"name": f"name{n}", "state": "waiting", "n": n + more})
             for n in range(20_000)
@@ -56,10 +56,14 @@ def size_of(path):
     return sum(file.stat().st_size for file in segments(path))
 
 
-def test_compacted_documents_take_less_than_half(durable):
+def test_compacted_documents_take_less_than_half(durable, tmp_path):
+    # The baseline has no garbage, so background compaction cannot compress it.
+    baseline = tmp_path / "baseline"
+    fill(durable.open(data_dir=str(baseline)), times=1)
+    durable.close()
+    plain = size_of(baseline)
     fill(durable.open())
     durable.close()
-    plain = size_of(durable.path) / 2
     db = durable.open()
     db.compact()
     assert size_of(durable.path) < plain / 2
