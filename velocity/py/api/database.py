@@ -76,8 +76,6 @@ class VelocityDB:
     as in Config.
     """
 
-    _intercepts = True
-
     def __init__(
         self,
         config: Config | None = None,
@@ -95,6 +93,7 @@ class VelocityDB:
             raise ConfigError(f"config: wants a Config, not {type(config).__name__}")
         self._tracer = Tracer() if tracing or config.tracing else None
         self._opened = backend_for_config(config) if backend is None else backend
+        self._intercepts = self._tracer is not None or _may_intercept(type(self._opened))
         self._handles: dict[str, Collection] = {}  # the backend's own
         self._public = self._handles if self._tracer is None else {}  # what the program gets
         self._handles_lock = native_lock()  # held to change them; never across a call
@@ -404,6 +403,11 @@ class VelocityDB:
     def indexes(self, collection: str) -> list[IndexInfo]:
         """Collection.indexes of the named collection."""
         return self[collection].indexes
+
+
+def _may_intercept(backend: type[Backend]) -> bool:
+    """Without these two overrides, calls can skip the cost of Backend.intercept."""
+    return backend.intercept is not Backend.intercept or backend.current is not Backend.current
 
 
 def _identity(handle: Collection) -> tuple[Backend, int]:

@@ -71,6 +71,7 @@ class Transaction:
         self._counts: dict[str, tuple[Collection, int]] = {}
         self._ops: list[Op] = []
         self._scope: str | None = None  # of the collections that it has used
+        self._checked: Collection | None = None  # the last one whose scope was checked
 
     def __enter__(self) -> Transaction:
         self._check_active()
@@ -111,7 +112,8 @@ class Transaction:
     def _handle(self, name: str) -> Collection:
         """The backend's handle of a collection that this transaction may use."""
         handle = self._db._handle(name)
-        self._scope = common_scope(self._scope, handle)
+        if handle is not self._checked:
+            self._scope, self._checked = common_scope(self._scope, handle), handle
         return handle
 
     def rollback(self) -> None:
