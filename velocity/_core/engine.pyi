@@ -59,6 +59,9 @@ class Engine:
         monotonic_stamps: bool = False,
     ) -> None: ...
     @property
+    def has_local_owner(self) -> bool:
+        """Whether each call first applies the writes of an owner in this process."""
+    @property
     def root(self) -> Engine: ...
     @property
     def handles(self) -> int:

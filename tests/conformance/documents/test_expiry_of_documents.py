@@ -216,3 +216,7 @@ def test_through_the_database_and_batches(db, users):
         tx.insert("users", "c", {}, ttl=1000)
         tx.put("users", "d", {})
     assert [users[id].expires is None for id in "abcd"] == [False, False, False, True]
+
+
+def test_the_ttl_of_no_documents_is_not_checked(users):
+    assert users.put_many([], ttl=-1) == users.insert_many(iter([]), ttl="soon") == 0

@@ -234,3 +234,12 @@ def test_threads_claim_each_document_once_after_a_reopen(durable):
     for thread in threads:
         join(thread)
     assert sorted(claimed) == sorted(f"j{n}" for n in range(2000))
+
+
+@pytest.mark.needs("atomic")
+@pytest.mark.parametrize("update", [5, {"$nope": {"n": 1}}])
+def test_an_invalid_update_is_an_error_though_nothing_matches(users, update):
+    with pytest.raises(velocity.QueryError):
+        users.find_one_and_update({"n": 1}, update)
+    with pytest.raises(velocity.QueryError):
+        users.update_where({"n": 1}, update, limit=1)

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import detect_fork
+from velocity._core.errors import DatabaseClosedError
 from velocity.py.api.collection import Collection
 from velocity.py.runtime.threads import released_on_fork
 
@@ -59,6 +60,8 @@ class RemoteScan(Iterator[Any]):
 
     def __next__(self) -> Any:
         detect_fork()
+        if self._backend.closed:
+            raise DatabaseClosedError("the database is closed: open it again")
         with self._lock:
             if self._writes != self._backend.writes.count:
                 self._ahead, self._more = [], self._more or bool(self._ahead)
@@ -71,7 +74,7 @@ class RemoteScan(Iterator[Any]):
     def next_nowait(self) -> Any:
         """The next one if it is here, else None."""
         with self._lock:
-            current = self._writes == self._backend.writes.count
+            current = self._writes == self._backend.writes.count and not self._backend.closed
             return self._take() if current and self._left and self._ahead else None
 
     def _take(self) -> Any:

@@ -19,6 +19,7 @@ from velocity._core.errors import (
 from velocity._core.waiting import Call, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
+from velocity.py.api.filtered_writes import CompiledUpdate
 from velocity.py.api.methods import METHODS, Access, Method
 from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.client.fast_arguments import WRITES, method_arguments
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
 
 # These choose among matches. The calling node finds candidates, so the others need not search.
 CHOOSING, LIMITED = {"find_one_and_delete", "find_one_and_update"}, {"delete_where", "update_where"}
+UPDATE_ARGUMENT = {"find_one_and_update": "update", "update_where": "fields"}
 FEW, FEW_MAX = 4, 256  # candidates for a call that takes one document
 BY_ID = {"__contains__", "__getitem__", "get"}  # reads of one document
 WEAK = {"local", "eventual"}  # read levels that need no read barrier
@@ -231,6 +233,9 @@ class ReplicatedBackend(RpcBackend):
             found = collection.find(filter, given.get("sort"), most, fields=())
             ids = [document.id for document in found.documents]
             if not ids and not given.get("upsert"):
+                if method.name in UPDATE_ARGUMENT:  # an invalid update is an error all the same
+                    update = given[UPDATE_ARGUMENT[method.name]]
+                    CompiledUpdate(collection, update, filter, given.get("array_filters")).change()
                 return None if limit is None else 0
             if ids:  # no upsert: other documents may match when these no longer do
                 these = {"$and": [filter or {}, {"_id": {"$in": ids}}]}

@@ -65,7 +65,7 @@ class Server:
         self._marked = marks is not None
         self._pid = os.getpid()
         self._listeners: list[Listener] = []
-        self._secured: list[ThreadServer] = []  # TLS ends in Python
+        self._threaded: list[ThreadServer] = []
         self._threads: dict[Wait, BackgroundThread] = {}
         self._sessions: dict[int, Session] = {}  # by connection
         self._lock = native_lock()  # guards the threads
@@ -75,10 +75,12 @@ class Server:
             for address in addresses:
                 listener = Listener(address)
                 self._listeners.append(listener)
-                if tls is None or address.path is not None:
+                its_tls = tls if address.path is None else None
+                # The core's threads can neither terminate TLS nor catch up with a local owner.
+                if its_tls is None and not backend.engine.has_local_owner:
                     sockets.append(listener.socket)
                 else:
-                    self._secured.append(ThreadServer(db, listener.socket, tls, patience))
+                    self._threaded.append(ThreadServer(db, listener.socket, its_tls, patience))
             descriptors = [each.detach() for each in sockets]
             self._core = SocketServer(self._answers, descriptors, _refusals(), patience, marks)
         except BaseException:
@@ -90,7 +92,7 @@ class Server:
         stop_at_exit(self)
 
     def _close_listeners(self) -> None:
-        for server in self._secured:
+        for server in self._threaded:
             server.close()
         for listener in self._listeners:
             listener.socket.close()
@@ -104,7 +106,7 @@ class Server:
     @property
     def clients(self) -> int:
         """How many are connected."""
-        return int(self._core.counts()[0]) + sum(each.clients for each in self._secured)
+        return int(self._core.counts()[0]) + sum(each.clients for each in self._threaded)
 
     def __repr__(self) -> str:
         return f"<velocity.Server {', '.join(self.addresses)}>"

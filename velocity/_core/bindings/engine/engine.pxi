@@ -125,6 +125,11 @@ cdef class Engine:
         return 0
 
     @property
+    def has_local_owner(self):
+        """Whether each call first applies the writes of an owner in this process."""
+        return bool(self._limits & LOCAL_OWNER)
+
+    @property
     def root(self):
         """The root handle, which opened the engine."""
         return self if self._root is None else self._root

@@ -134,10 +134,12 @@ cdef class RemoteNames:
 
     def insert_many(self, pairs, ttl=None):
         pairs = list(pairs if type(pairs) is list else each(pairs, "insert", "pairs"))
+        ttl = ttl if pairs else None  # the engine checks it for each document
         return fast_path_call(self, VERB_WRITE_MANY, WRITE_PUT, REQUIRE_ABSENT, pairs, None, ttl)
 
     def put_many(self, pairs, ttl=None):
         pairs = list(pairs if type(pairs) is list else each(pairs, "put", "pairs"))
+        ttl = ttl if pairs else None  # the engine checks it for each document
         return fast_path_call(self, VERB_WRITE_MANY, WRITE_PUT, REQUIRE_NONE, pairs, None, ttl)
 
     def delete_many(self, ids):
