@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set it. Tests start a thousand interpreters: each would compile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo test handles crash debug asan tsan freethreaded fuzz soak replacing simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo test test-all conformance handles crash debug asan tsan freethreaded fuzz soak replacing simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -70,18 +70,22 @@ demo: build
 cluster-demo: build $(VENV)/.cluster
 	@$(PY) -m examples.cluster $(ARGS)
 
-# Each test in half of its storage modes and cases, and not the longest; `make debug` takes all.
+# The tests that are not marked slow, each in half of its storage modes and cases.
 test: build $(VENV)/.test
 	$(PYTEST) --modes=some $(ARGS)
 
-# The tests of the API on databases that are served, on shared ones and on clusters: docs/testing.md.
+# Every test in every mode, then the conformance suite on the other backends.
+test-all: build $(VENV)/.test
+	$(PYTEST) $(ARGS)
+	$(MAKE) conformance
+
+# The conformance suite, and the tests of tests/embedded that apply, on each backend in turn.
+BACKENDS ?= traced served shared sqlite strong quorum eventual strong-client quorum-client eventual-client
 TESTS ?= tests/conformance tests/embedded
-handles: build $(VENV)/.test
-	$(PYTEST) $(TESTS) --handles=served $(ARGS)
-	$(PYTEST) $(TESTS) --handles=shared -k "not memory-only" $(ARGS)
-	for level in strong quorum eventual strong-client quorum-client eventual-client; do \
-		$(PYTEST) $(TESTS) --handles=$$level -n $(shell expr 3 \* $(JOBS)) \
-		-k "not memory-only and not memory-first and not hybrid" $(ARGS) || exit 1; done
+conformance: build $(VENV)/.test
+	for backend in $(BACKENDS); do $(PYTEST) $(TESTS) --backend=$$backend $(ARGS) || exit 1; done
+
+handles: conformance
 
 # Many crash states under the log, and each call on files failing in turn: see docs/durability.md.
 crash: build $(VENV)/.test

@@ -59,6 +59,13 @@ MEMORY_ROOT, ROOM = "/dev/shm", 2 << 30
 CRASH_STATES, CRASH_SEED = 480, "1"
 
 
+def part(text):
+    number, count = map(int, text.split("/"))
+    if not 1 <= number <= count:
+        raise ValueError(text)
+    return number, count
+
+
 def pytest_addoption(parser):
     group = parser.getgroup("crash states", "power loss and failing calls under the log")
     group.addoption("--crash-states", type=int, default=CRASH_STATES, metavar="N")
@@ -69,8 +76,16 @@ def pytest_addoption(parser):
     group.addoption("--crash-calls", choices=["some", "all"], default="some")
     parser.addoption(
         "--backend",
-        metavar="NAME",
-        help=f"run the tests on this backend: {', '.join(BACKENDS)} (default: embedded)",
+        metavar="NAME|URL",
+        help=f"run the tests on this backend: {', '.join(BACKENDS)} (default: embedded), sqlite, or a URL "
+        "in which {path} and {name} are unique to each test",
+    )
+    parser.addoption(
+        "--part",
+        type=part,
+        default=(1, 1),
+        metavar="K/N",
+        help="run the Kth of N parts of the tests",
     )
     parser.addoption(
         "--modes",
@@ -102,6 +117,7 @@ def import_numpy_unwatched():
 ABOVE_THE_CORE = re.compile(
     r"tests/(cli|colonyos|docs|examples|language|simulation|unit/(?!core/)\w+)/"
 )
+CONFORMANCE = Path(__file__).with_name("conformance")
 IGNORE_DROPPED_SOCKETS = pytest.mark.filterwarnings(
     "ignore::pytest.PytestUnraisableExceptionWarning"
 )
@@ -117,6 +133,8 @@ def mode_and_case(item):
 
 def some_of(items):
     """Of the items of one test: every other mode, and every other case of many. Its name says which ones."""
+    if items[0].get_closest_marker("unsampled"):
+        return items
     first = crc32(items[0].originalname.encode()) % 2
     modes, cases = (sorted(set(each)) for each in zip(*map(mode_and_case, items)))
     modes = modes[first::2] if len(modes) > 1 and "" not in modes else modes
@@ -149,7 +167,8 @@ def runs_on(item, backend):
     """Whether the test uses the backend at all, and in a storage mode that the backend has."""
     parameters = item.callspec.params if hasattr(item, "callspec") else {}
     modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
-    return "backend" in item.fixturenames and modes <= set(backend.modes)
+    applies = backend.has_engine or CONFORMANCE in item.path.parents
+    return applies and "backend" in item.fixturenames and modes <= set(backend.modes)
 
 
 def chosen_backend(config):
@@ -163,9 +182,11 @@ def pytest_collection_modifyitems(config, items):
     kept, backend = items, chosen_backend(config)
     if backend is not EMBEDDED:
         kept = [item for item in items if runs_on(item, backend)]
-    if "same_process" in backend.lacks:
+    if backend.has_engine and "same_process" in backend.lacks:
         for item in kept:  # a connection may be dropped with the error that ended a call
             item.add_marker(IGNORE_DROPPED_SOCKETS)
+    number, count = config.option.part
+    kept = kept[number - 1 :: count]
     kept = set(kept) if config.option.modes == "all" else sample(kept, config.option.modes)
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]

@@ -7,12 +7,15 @@ reports in `db.capabilities`, or traits of the way the tests set it up.
 from __future__ import annotations
 
 import contextlib
+import hashlib
+import importlib
 import sysconfig
 import tempfile
+import uuid
 import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +32,7 @@ from velocity.py.shared.guest import SharedBackend, SharedPool, anchored
 CAPABILITIES = {
     "atomic": "compare_and_swap, find_one_and_*, pop and transactions",
     "backup": "backups",
+    "explain": "explain()",
     "queries_in_transactions": "scans and queries in transactions",
     "search": "full-text search",
     "unique_indexes": "unique indexes",
@@ -42,7 +46,6 @@ TRAITS = {
     "large_writes": "writes larger than a Raft message",
     "live_scans": "scans that notice the expiry of documents that they have read ahead",
     "no_outbox": "an engine that keeps and reads no documents on behalf of other replicas",
-    "query_plans": "the engine's query planner, as explain() reports it",
     "same_process": "a handle that is not a client of a server",
     "sequence_numbers": "stats().sequence as the sequence number of the last write",
     "single_node": "a database that is not replicated",
@@ -51,6 +54,7 @@ NEEDS = CAPABILITIES | TRAITS
 
 MODES = ("memory-only", "memory-first", "hybrid", "persistent")
 DURABLE = MODES[1:]
+RUN = uuid.uuid4()  # temporary paths recur in later runs, but {name} must not
 TIMEOUT = 600  # seconds: three nodes share an interpreter, and many tests the machine
 
 
@@ -65,11 +69,7 @@ class Endpoint:
 
 
 def by_opening(settings) -> Endpoint:
-    return Endpoint(
-        partial(velocity.open, **settings),
-        partial(velocity.aio.open, **settings),
-        has_servers="cluster" in settings,
-    )
+    return Endpoint(partial(velocity.open, **settings), partial(velocity.aio.open, **settings))
 
 
 def by_connecting(address, owner=None, **options) -> Endpoint:
@@ -116,6 +116,17 @@ def shared(settings) -> Iterator[Endpoint]:
 
 
 @contextlib.contextmanager
+def short_elections() -> Iterator[None]:
+    """Waiting for the first leader would otherwise take most of a test's time."""
+    from velocity.py.cluster.raft.timing import Timing  # requires pysyncobj
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Timing, "election_timeout", 0.16)  # pysyncobj requires over three heartbeats
+        patch.setattr(Timing, "election_timeout_max", 0.3)
+        yield
+
+
+@contextlib.contextmanager
 def node(level, settings) -> Iterator[Endpoint]:
     """One of three nodes in this process. Collections have the consistency level by default."""
     pytest.importorskip("pysyncobj")
@@ -134,11 +145,20 @@ def node(level, settings) -> Iterator[Endpoint]:
             "timeout": TIMEOUT,
         }
 
-    with (
-        velocity.open(**settings_of("n2", directory.with_name("n2"))),
-        velocity.open(**settings_of("n3", directory.with_name("n3"))),
-    ):
-        yield by_opening(settings_of("n1", directory))
+    def start():
+        with short_elections():
+            for name in ("n2", "n3"):
+                others.enter_context(velocity.open(**settings_of(name, directory.with_name(name))))
+            db = velocity.open(**settings_of("n1", directory))
+            try:
+                eventually(db.cluster.leader)
+            except BaseException:
+                db.close()
+                raise
+        return db
+
+    with contextlib.ExitStack() as others:
+        yield Endpoint(start, _opens(start), has_servers=True)
 
 
 @contextlib.contextmanager
@@ -148,9 +168,17 @@ def client_of_node(level, settings) -> Iterator[Endpoint]:
             yield endpoint
             return
         with endpoint.open() as owner:
-            eventually(owner.cluster.leader)
             address, default = owner.config.cluster.listen, owner.config.default
             yield by_connecting(address, owner, timeout=TIMEOUT, default=default)
+
+
+@contextlib.contextmanager
+def by_url(url, settings) -> Iterator[Endpoint]:
+    """Of the settings, connect() takes only `default`."""
+    path = settings.get("data_dir", "")
+    name = "test_" + hashlib.sha256(f"{RUN} {path}".encode()).hexdigest()[:16]
+    address = url.replace("{path}", path).replace("{name}", name)
+    yield by_connecting(address, default=settings.get("default"))
 
 
 @dataclass(frozen=True)
@@ -161,6 +189,7 @@ class Backend:
     deploy: Callable[[dict], contextlib.AbstractContextManager[Endpoint]] = field(repr=False)
     lacks: frozenset[str] = frozenset()
     modes: tuple[str, ...] = MODES
+    has_engine: bool = True  # the embedded engine stores its documents, so tests/embedded applies
 
 
 # tantivy has no build for free-threaded interpreters.
@@ -205,10 +234,34 @@ BACKENDS = {
 EMBEDDED = BACKENDS["embedded"]
 
 
+def url_backend(url: str) -> Backend:
+    """Connects once, to read the capabilities. Of the traits it has only what any database has."""
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        by_url(url, {"data_dir": f"{directory}/data"}) as endpoint,
+        endpoint.open() as db,
+    ):
+        lacks = {name for name in CAPABILITIES if not getattr(db.capabilities, name)}
+    durable = "{path}" in url or "{name}" in url
+    return Backend(
+        url.partition("://")[0],
+        partial(by_url, url),
+        MISSING | lacks | (TRAITS.keys() - {"large_writes"}),
+        ("persistent" if durable else "memory-only",),
+        has_engine=False,
+    )
+
+
+@cache
 def backend_named(name: str) -> Backend:
-    if name not in BACKENDS:
-        raise pytest.UsageError(f"--backend: expected one of {', '.join(BACKENDS)}")
-    return BACKENDS[name]
+    if name in BACKENDS:
+        return BACKENDS[name]
+    if name == "sqlite":
+        importlib.import_module("examples.sqlite_backend")  # registers the scheme
+        return url_backend("sqlite://{path}")
+    if "://" in name:
+        return url_backend(name)
+    raise pytest.UsageError(f"--backend: expected a URL, sqlite or one of {', '.join(BACKENDS)}")
 
 
 def cases(names, **needing):

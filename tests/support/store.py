@@ -48,7 +48,8 @@ class Store:
 
     def close(self):
         while self._open:
-            self._open.pop().close()
+            db = self._open.pop()  # keeps it alive: its close() may refer to it weakly
+            db.close()
         self._async_servers.close()
 
     def flush(self):

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
+from support.backends import cases
 from velocity import (
     BatchOperation,
     Compare,
@@ -58,7 +59,7 @@ def numbers(db):
 
 
 @pytest.mark.needs("atomic")
-@pytest.mark.parametrize("indexed", [False, True])
+@pytest.mark.parametrize("indexed", cases([False, True], explain=[True]))
 def test_a_query_by_what_a_column_gave(numbers, indexed):
     if indexed:
         for name in ("n", "half", "at", "even"):

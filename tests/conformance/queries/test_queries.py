@@ -160,7 +160,6 @@ def test_the_same_on_the_database(db, jobs):
     query = Query("jobs", {"state": "waiting"}, sort="-n", limit=2, fields=["n"])
     assert ns(db.query(query)) == ns(db.find("jobs", {"state": "waiting"}, "-n", 2)) == [398, 396]
     assert db.find_one("jobs", {"n": 3}).id == "j003"
-    assert db.explain("jobs", {"n": 3})["plan"] == "scan"
     assert db.find_one_and_update("jobs", {"n": 3}, {"$inc": {"n": 1000}})["n"] == 1003
     assert db.update_where("jobs", {"n": 1003}, {"n": 3}) == 1
     assert db.delete_where("jobs", {"n": 3}) == 1
@@ -228,8 +227,7 @@ def test_a_field_called_id_is_hidden_and_not_indexed(jobs):
 # --- refused
 
 
-@pytest.mark.needs("atomic")
-@pytest.mark.parametrize(
+INVALID_FILTERS = pytest.mark.parametrize(
     ("query", "named"),
     [
         ({"$what": 1}, r"\$what"),
@@ -243,13 +241,16 @@ def test_a_field_called_id_is_hidden_and_not_indexed(jobs):
         ("n", "filter"),
     ],
 )
+
+
+@pytest.mark.needs("atomic")
+@INVALID_FILTERS
 def test_a_filter_that_is_none_changes_nothing(jobs, query, named):
     jobs.create_index("n")
     for call in (
         jobs.find,
         jobs.find_one,
         jobs.count,
-        jobs.explain,
         jobs.delete_where,
         lambda spec: jobs.update_where(spec, {"x": 1}),
         lambda spec: jobs.find_one_and_update(spec, {"x": 1}),
@@ -310,7 +311,7 @@ def test_after_the_end(db, jobs):
     for _ in range(2):
         jobs.find_one({"n": 3})
     db.drop_collection("jobs")
-    for call in (jobs.find, jobs.find_one, jobs.count, jobs.delete_where, jobs.explain):
+    for call in (jobs.find, jobs.find_one, jobs.count, jobs.delete_where):
         for query in ({"n": 3}, {"_id": "a"}, {}):
             with pytest.raises(NotFoundError):
                 call(query)
@@ -335,3 +336,21 @@ def test_numbers_beyond_those_of_the_machine(jobs):
     assert ids(jobs.find({}, sort="_id", offset=most)) == []
     with pytest.raises(QueryError, match="fits 64 bits"):
         jobs.count({"state": {"$size": 10**400}})
+
+
+@pytest.mark.needs("explain")
+@INVALID_FILTERS
+def test_explain_rejects_an_invalid_filter(jobs, query, named):
+    jobs.create_index("n")
+    with pytest.raises(QueryError, match=named):
+        jobs.explain(query)
+
+
+@pytest.mark.needs("explain")
+def test_explain_on_the_database_and_after_a_drop(db, jobs):
+    assert db.explain("jobs", {"n": 3})["plan"] == "scan"
+    jobs.create_index("n")
+    db.drop_collection("jobs")
+    for query in ({"n": 3}, {"_id": "a"}, {}):
+        with pytest.raises(NotFoundError):
+            jobs.explain(query)
