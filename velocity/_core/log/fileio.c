@@ -366,8 +366,8 @@ bool file_error_is_transient(int sys_errno) {
            sys_errno == ENFILE || sys_errno == ENOMEM;
 }
 
-static vel_status name_staged(char out[VEL_PATH_MAX], const char *path, vel_error *error) {
-    int n = snprintf(out, VEL_PATH_MAX, "%s" FILE_STAGED, path);
+vel_status file_staged_path(char out[VEL_PATH_MAX], const char *path, vel_error *error) {
+    int n = snprintf(out, VEL_PATH_MAX, "%s.tmp", path);
     if (n > 0 && n < VEL_PATH_MAX) return VEL_OK;
     return vel_fail(error, VEL_E_INVALID, 0, path, 0, "the path is too long");
 }
@@ -381,7 +381,7 @@ vel_status file_stage(const vel_directory *in, const char *path, const void *fro
                       vel_error *error) {
     char staged[VEL_PATH_MAX];
     int fd;
-    vel_status status = name_staged(staged, path, error);
+    vel_status status = file_staged_path(staged, path, error);
     if (!status) status = file_open(in, staged, O_WRONLY | O_CREAT | O_TRUNC, &fd, error);
     if (!status) {
         status = file_write(fd, staged, 0, from, size, error);
@@ -394,7 +394,7 @@ vel_status file_stage(const vel_directory *in, const char *path, const void *fro
 
 vel_status file_commit_staged(const vel_directory *in, const char *path, vel_error *error) {
     char staged[VEL_PATH_MAX];
-    vel_status status = name_staged(staged, path, error);
+    vel_status status = file_staged_path(staged, path, error);
     if (!status && (status = file_rename(in, staged, path, error))) file_discard(in, staged);
     return full_if_transient(status, error);
 }

@@ -84,11 +84,12 @@ vel_status file_replace(const vel_directory *in, const char *path, const void *f
 /* Like file_replace, without the directory sync: either version may survive a power failure. */
 vel_status file_exchange(const vel_directory *in, const char *path, const void *from, size_t size,
                          vel_error *error);
-/* The two steps of file_exchange: write and sync the file with this suffix, then rename it. */
-#define FILE_STAGED ".tmp"
+/* The two steps of file_exchange: write and sync a staged file, then rename it. */
 vel_status file_stage(const vel_directory *in, const char *path, const void *from, size_t size,
                       vel_error *error);
 vel_status file_commit_staged(const vel_directory *in, const char *path, vel_error *error);
+/* The path of the staged file for `path`. VEL_E_INVALID: it is too long. */
+vel_status file_staged_path(char out[VEL_PATH_MAX], const char *path, vel_error *error);
 /* Append a file's contents to *out. VEL_E_TOO_LARGE: it has more than size_max bytes.
  * VEL_NOT_FOUND: it does not exist. */
 vel_status file_load(const vel_directory *in, const char *path, uint64_t size_max, vel_buffer *out,

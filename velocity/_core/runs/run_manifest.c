@@ -85,11 +85,11 @@ vel_status run_manifest_load(const vel_directory *in, run_manifest *out, vel_err
 }
 
 bool run_manifest_load_staged(const vel_directory *in, run_manifest *out) {
-    char path[VEL_PATH_MAX];
+    char path[VEL_PATH_MAX], staged[VEL_PATH_MAX];
     run_manifest_path(path, sizeof path, in);
-    strcat(path, FILE_STAGED);
     *out = (run_manifest){0};
-    return file_exists(in, path) && !load(in, path, out, NULL);
+    return !file_staged_path(staged, path, NULL) && file_exists(in, staged) &&
+           !load(in, staged, out, NULL);
 }
 
 vel_status run_manifest_commit(const vel_directory *in, vel_error *error) {
