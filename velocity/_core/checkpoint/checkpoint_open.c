@@ -203,15 +203,15 @@ static vel_status adopt_keydirs(vel_engine *e) {
     return status;
 }
 
-/* A staged run manifest is the newer one, but matches the log only once the manifest that goes with
- * it has been stored. */
-static vel_status load_manifest(vel_engine *e, vel_error *error) {
+/* Load the run manifest that matches the log, or return VEL_NOT_FOUND. *position is set as by
+ * find_position. A staged one is newer, but matches only once its manifest has been stored. */
+static vel_status load_manifest(vel_engine *e, uint32_t *position, vel_error *error) {
     run_manifest *l = &e->keyspaces.manifest;
-    uint32_t position;
-    if (run_manifest_load_staged(e->directory, l) && find_position(e, l, &position))
+    if (run_manifest_load_staged(e->directory, l) && find_position(e, l, position))
         return e->options.read_only ? VEL_OK : run_manifest_commit(e->directory, error);
     buffer_free(&l->data);
-    return run_manifest_load(e->directory, l, error);
+    vel_status status = run_manifest_load(e->directory, l, error);
+    return status || find_position(e, l, position) ? status : VEL_NOT_FOUND;
 }
 
 vel_status checkpoint_open(vel_engine *e) {
@@ -224,9 +224,8 @@ vel_status checkpoint_open(vel_engine *e) {
         reject_runs(e, NULL);
         return VEL_NOT_FOUND;
     }
-    vel_status status = load_manifest(e, &error);
-    if (!status && (!find_position(e, l, &position) ||
-                    run_manifest_most_runs(l) > RUNS_MAX * 3 / 4 ||
+    vel_status status = load_manifest(e, &position, &error);
+    if (!status && (run_manifest_most_runs(l) > RUNS_MAX * 3 / 4 ||
                     l->segment_count != (l->segment ? position + 1 : 0) || !has_collections(e, l)))
         status = VEL_NOT_FOUND;
     bool has_tail = log->count && (position + 1 < log->count ||

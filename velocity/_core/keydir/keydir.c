@@ -112,7 +112,6 @@ vel_status expiries_fault_in(vel_engine *e, int64_t now, vel_error *error) {
     vel_error own;
     vel_status status = VEL_OK;
     if (!error) error = &own;
-    engine_requires_lock(e);
     while (!status && e->expiry.horizon <= now && e->expiry.horizon != INT64_MAX) {
         status = fault_in_expiries(e, error);
         if (status == VEL_E_CORRUPT || status == VEL_E_IO) status = e->keyspaces.rebuild(e, error);
