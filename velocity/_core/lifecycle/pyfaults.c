@@ -102,24 +102,24 @@ static PyObject *shift_clock(PyObject *module, PyObject *seconds) {
 static PyMethodDef METHODS[] = {
     {"fault_set", (PyCFunction)(void (*)(void))set_fault, METH_VARARGS | METH_KEYWORDS,
      "fault_set($module, point, after, sys_errno, once=False, short=False)\n--\n\n"
-     "Make a system call of this engine fail (fileio.h names the points)."},
+     "Inject a failure into a system call (log/faults.h lists the points)."},
     {"fault_clear", clear_faults, METH_NOARGS,
-     "fault_clear($module)\n--\n\nLet system calls work again."},
+     "fault_clear($module)\n--\n\nRemove all injected faults."},
     {"file_watch", watch, METH_O,
      "file_watch($module, watcher)\n--\n\n"
-     "Call watcher(point, path, to, done, sys_errno) before and after each call on files."},
+     "Call watcher(point, path, to, done, sys_errno) before and after each file operation."},
     {"segment_size_set", set_segment_size, METH_O,
      "segment_size_set($module, size_min)\n--\n\n"
-     "Let segments of the log be this small; 0: as usual."},
+     "Set the minimum size of log segments. 0 restores the default."},
     {"write_buffer_size_set", set_write_buffer_size, METH_O,
      "write_buffer_size_set($module, size)\n--\n\n"
-     "Have a run written for so many bytes of changes; 0: as usual."},
+     "Flush the write buffer at this size in bytes. 0 restores the default."},
     {"clock_shift", shift_clock, METH_O,
      "clock_shift($module, seconds)\n--\n\n"
-     "Have engines believe that it is that much later."},
+     "Shift the wall clock that engines read forward by this many seconds."},
     {"hash_mask_set", set_hash_mask, METH_O,
      "hash_mask_set($module, mask)\n--\n\n"
-     "Engines opened from now on know only these bits of ids' hashes."},
+     "Engines opened from now on use only these bits of id hashes."},
     {NULL, NULL, 0, NULL},
 };
 
