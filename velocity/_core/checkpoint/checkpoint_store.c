@@ -132,11 +132,13 @@ void checkpoint_close(vel_engine *e) {
     pthread_mutex_unlock(&e->commit_lock);
     while (checkpoint_merge(e, MERGED_AT_CLOSE)) {}
     pthread_mutex_lock(&e->commit_lock);
-    vel_status status = s->waiting ? VEL_BUSY : checkpoint_capture(e, &m);
+    bool unchanged = s->waiting;  /* the run manifest is still valid */
+    vel_status status = unchanged ? VEL_OK : checkpoint_capture(e, &m);
     pthread_mutex_unlock(&e->commit_lock);
-    if (status == VEL_BUSY) return;  /* nothing changed: the run manifest is still valid */
+    if (unchanged) return;
     if (!m.count && !status) status = VEL_NOT_FOUND;
-    if (!checkpoint_store(e, &m, status, &error)) return;
+    /* This also releases the snapshot. After VEL_BUSY the stored run manifest stays. */
+    if (!checkpoint_store(e, &m, status, &error) || status == VEL_BUSY) return;
     for (uint32_t group = 0; group < RUN_GROUPS; group++)
         runs_drop(&s->runs[group], e->directory, UINT64_MAX);
     run_manifest_remove(e->directory);

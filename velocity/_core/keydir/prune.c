@@ -50,7 +50,7 @@ static bool entry_is_due(vel_engine *e, const expiry_entry *entry) {
 void reap_follow(vel_engine *e, int64_t now) {
     engine_requires_lock(e);
     expiry_entry entry;
-    (void)expiries_fault_in(e, now, NULL);
+    if (expiries_fault_in(e, now, NULL)) return;  /* the heap may be empty; retried later */
     while (engine_next_expiry(e) <= now && !entry_is_due(e, e->expiry.entries))
         expiry_pop(&e->expiry, now, &entry);
 }
