@@ -12,6 +12,7 @@ from collections.abc import (
     ItemsView,
     Iterable,
     Iterator,
+    KeysView,
     Mapping,
     MutableMapping,
     Sequence,
@@ -353,10 +354,16 @@ class Collection(MutableMapping[str, Any]):
     def __iter__(self) -> Iterator[str]:
         return self._backend.scan(self, b"", None, ids=True)
 
+    def keys(self) -> KeysView[str]:
+        """Return a view of the ids, in order."""
+        return KeysView(self)
+
     def values(self) -> ValuesView[Document]:
+        """Return a view of the documents, in the order of their ids."""
         return _Values(self)
 
     def items(self) -> ItemsView[str, Document]:
+        """Return a view of the (id, document) pairs, in the order of their ids."""
         return _Items(self)
 
     @intercepted
