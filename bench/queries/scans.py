@@ -28,7 +28,7 @@ def ours_thrice(h: Holders, ours: Callable[[], int], right: int) -> list[Case]:
 
     return [
         whole("velocity", h.count, ours, right, cached),
-        whole(FIRST, h.count, ours, right, h.bare._forget_columns),
+        whole(FIRST, h.count, ours, right, h.bare._clear_column_cache),
         whole(CHANGED, h.count, ours, right, written),
     ]
 

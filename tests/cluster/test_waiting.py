@@ -25,11 +25,11 @@ def test_a_thread_that_gave_up_does_not_end_the_line():
 
 def test_half_go_first_when_nobody_is_under_way():
     line = WakeQueue(lambda: None)
-    assert not line.holds_back(1, underway=True), "who is alone waits for nobody"
+    assert not line.should_delay(1, in_flight=True), "who is alone waits for nobody"
     line.wake([Wait() for _ in range(5)])
-    assert line.holds_back(3, underway=False)
-    assert not line.holds_back(4, underway=False)
-    assert line.holds_back(4, underway=True), "those who are awake may call again"
+    assert line.should_delay(3, in_flight=False)
+    assert not line.should_delay(4, in_flight=False)
+    assert line.should_delay(4, in_flight=True), "those who are awake may call again"
 
 
 def test_a_wait_that_ends_twice_is_over_once():

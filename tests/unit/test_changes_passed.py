@@ -13,17 +13,17 @@ from velocity._core.engine import ChangeReader
 @pytest.mark.parametrize("seed", range(4))
 def test_passed_batches_are_left_out(tmp_path, small_segments, seed):
     """Batches are shorter and longer than what is read at once, and lie in many segments."""
-    chance, passed, expected, seen = random.Random(seed), set(), [], []
+    chance, skipped, expected, seen = random.Random(seed), set(), [], []
     with velocity.open(str(tmp_path), storage_mode="persistent") as db:
         jobs, others = db.create_collection("jobs"), db.create_collection("others")
-        reader = ChangeReader(jobs, passed=passed)
+        reader = ChangeReader(jobs, skipped=skipped)
         for batch in range(60):
             ids = [f"{batch}.{n}" for n in range(chance.choice([1, 3, 256, 700]))]
             sequence = db._backend.engine.apply_sequenced(
                 ("put", c, id, {}, None, None) for id in ids for c in (jobs, others)
             )
             if chance.random() < 0.6:
-                passed.add(sequence)
+                skipped.add(sequence)
             else:
                 expected += ids
             if chance.random() < 0.3 and reader.read():

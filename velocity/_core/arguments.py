@@ -11,11 +11,11 @@ from velocity._core.foreign import Default, plain
 
 def as_object(what: str, fields: Any, default: Default | None = None) -> Mapping[Any, Any]:
     """Return `fields` as a Mapping, converting it if necessary. Raises SchemaError."""
-    known = fields if isinstance(fields, Mapping) else plain(fields, default)
-    if not isinstance(known, Mapping):
+    mapping = fields if isinstance(fields, Mapping) else plain(fields, default)
+    if not isinstance(mapping, Mapping):
         kind = type(fields).__name__
         raise SchemaError(f"{what} must be a dict or another Mapping, not {kind!r}")
-    return known
+    return mapping
 
 
 def each(items: Iterable[Any], verb: str, what: str) -> Iterator[Any]:

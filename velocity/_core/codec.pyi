@@ -13,7 +13,7 @@ def hash64(data: Buffer, seed: int = 0) -> int:
 
 def dict_layout_holds() -> bool: ...
 def message_encode(
-    fields: dict[str, Any], mark: Callable[[Any], Any], most: int, tuples: bool = True
+    fields: dict[str, Any], mark: Callable[[Any], Any], size_max: int, tuples: bool = True
 ) -> bytes:
     """Encode a dict. Raises SchemaError if the result would exceed `size_max` bytes.
 
@@ -33,7 +33,7 @@ class CallEncoder:
         fields: dict[str, Any],
         mark: Callable[[Any], Any],
         check: Callable[[bytes], Any],
-        most: int,
+        size_max: int,
     ) -> None: ...
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
         """Encode a call: the constant fields, "kwargs" unless it is empty, then "args"."""

@@ -15,7 +15,7 @@ from velocity._core.core cimport (
     ID_SIZE_MAX, record_id, record_id_size, record_size, vel_align8, vel_buffer, vel_names,
 )
 
-DEF SAID = 4  # elements of Document._metadata
+DEF METADATA_COUNT = 4  # elements of Document._metadata
 
 
 cdef extern from "python/pyobject.h":
@@ -74,7 +74,7 @@ cdef class Document:
     cdef uint32_t _body_at, _body_size  # without a record, _body_at is the staleness in ms
     # In a constructed document: created, modified, expires (ns) and version, each 0 if unset. A
     # document that owns its record stores the record here instead; otherwise this is not allocated.
-    cdef int64_t _said[SAID]
+    cdef int64_t _metadata[METADATA_COUNT]
 
 
 cdef inline object document_fields(Document d):
@@ -94,7 +94,7 @@ cdef inline object document_read_fields(Document d):
 cdef inline Document document_begin(object owner, vel_names *names, const uint8_t *record,
                                     Py_ssize_t extra):
     cdef Document d = <Document>pyobject_steal(pyobject_new(
-        <PyTypeObject *>Document, extra - 8 * SAID))
+        <PyTypeObject *>Document, extra - 8 * METADATA_COUNT))
     Py_INCREF(owner)
     d._owner = <PyObject *>owner
     d._id = d._fields = NULL
@@ -109,7 +109,7 @@ cdef inline Document document_new(object owner, vel_names *names, const uint8_t 
     """Return a Document with a copy of the record."""
     cdef uint32_t size = record_size(record)
     cdef Document d = document_begin(owner, names, record, size)
-    d._record = <const uint8_t *>memcpy(d._said, record, size)
+    d._record = <const uint8_t *>memcpy(d._metadata, record, size)
     return d
 
 

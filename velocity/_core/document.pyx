@@ -71,7 +71,7 @@ cdef int64_t time_ns_of(Document d, int which) noexcept:
     """Return the time `which` (0 created, 1 modified, 2 expires), or 0 if it is unset."""
     cdef vel_record r
     if d._record == NULL:
-        return d._said[which]
+        return d._metadata[which]
     record_read(d._record, &r)
     return r.created if which == 0 else r.modified if which == 1 else r.expiry
 
@@ -146,11 +146,11 @@ cdef class Document:
         """1 for a new document, incremented by each write; 0 if it was not read from a database. A
         copy has the version and times of its original.
         """
-        return record_version(self._record) if self._record != NULL else self._said[3]
+        return record_version(self._record) if self._record != NULL else self._metadata[3]
 
     def _as_version(self, version):
         """Set the version that a constructed document will have, and return the document."""
-        self._said[3] = version
+        self._metadata[3] = version
         return self
 
     @property
@@ -280,8 +280,8 @@ def _copied(id, fields, version, times, read=None, double staleness=0):
     cdef Document d = Document(id, fields)
     cdef int which
     for which in range(3):
-        d._said[which] = times[which]
-    d._said[3] = version
+        d._metadata[which] = times[which]
+    d._metadata[3] = version
     d._body_at = <uint32_t>min(ceil(1000 * max(staleness, 0.0)), <double>UINT32_MAX)
     if read is not None:
         Py_INCREF(read)

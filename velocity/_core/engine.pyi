@@ -262,7 +262,7 @@ class ColumnsBase(CollectionBase):
         paths: Iterable[str | None] | None,
         filter: Filter | Mapping[str, Any] | None = None,
     ) -> list[ColumnData]: ...
-    def _forget_columns(self) -> None: ...
+    def _clear_column_cache(self) -> None: ...
 
 @final
 class QueryResult:
@@ -399,7 +399,7 @@ class QueryBase(QueryExecutor):
         `all` means that the query has no limit.
         """
     def _cache_plan(
-        self, kept: Any, plan: Any, version: int, examined: int, wanted: int | None
+        self, cached: Any, plan: Any, version: int, examined: int, limit: int | None
     ) -> None:
         """Cache `plan`, a CachedPlan, for queries of a shape returned by `_shape`."""
     @property
@@ -435,7 +435,7 @@ class ChangeReader(Iterator[Any]):
         filter: Selects the changes after which the document matches, and all removals.
         make: Converts (kind, id, document, version, sequence, position) to the item to yield, or
             returns None to skip the change.
-        passed: Sequence numbers to skip.
+        skipped: Sequence numbers to skip.
     """
 
     def __init__(
@@ -445,7 +445,7 @@ class ChangeReader(Iterator[Any]):
         position: int | None = None,
         filter: Mapping[str, Any] | None = None,
         make: Callable[[str, str, Document | None, int, int, int], object] | None = None,
-        passed: set[int] | None = None,
+        skipped: set[int] | None = None,
     ) -> None: ...
     @property
     def sequence(self) -> int: ...
@@ -588,7 +588,7 @@ TIME_BOUNDS: tuple[float, ...]
 def count_calls(engine: Engine, slow: float | None = None) -> None: ...
 def call_times(engine: Engine) -> dict[str, tuple[int, float, list[int]]]: ...
 def sync_times(engine: Engine) -> tuple[float, list[int]]: ...
-def monitored_query(c: CollectionBase, name: str, call: Any, what: Any, *more: Any) -> Any: ...
+def monitored_query(c: CollectionBase, name: str, call: Any, query: Any, *more: Any) -> Any: ...
 def set_local_owner(root: Engine, owner: Engine) -> None: ...
 def is_follower(engine: Engine) -> bool: ...
 def catalog_changes(engine: Engine) -> int: ...
@@ -667,7 +667,9 @@ class LastWriteWinsBatch:
     """A batch of the remote writes that are newer than the local state; see write_codec.pxi."""
 
     newest: int
-    def __init__(self, collection: Any, notes: Any, writes: list[bytes], wins: Any, read: Any): ...
+    def __init__(
+        self, collection: Any, clock_records: Any, writes: list[bytes], wins: Any, read: Any
+    ): ...
     def apply(self) -> int: ...
 
 @final
@@ -715,9 +717,9 @@ class Mailbox:
     """Memory that a client shares with its server, for one call at a time."""
 
     count: int  # number of requests sent
-    waits: bool  # a reply is outstanding
+    reply_pending: bool  # a reply is outstanding
     def __init__(self, memory: int, fd: int, silence: float) -> None: ...
-    def ask(self, request: int, call: FastPathCall, still_there: Callable[[], object]) -> Any: ...
+    def ask(self, request: int, call: FastPathCall, check_alive: Callable[[], object]) -> Any: ...
     def exchange(self, request: int, kind: int, payload: bytes) -> Any: ...
 
 class FastPathCall:
@@ -759,7 +761,7 @@ class FastPathClient:
     """Makes a collection's fast-path calls, falling back to the subclass's `call`."""
 
     backend: Any
-    known: tuple[bytes, RemoteNames] | None  # of the server instance last used
+    server_names: tuple[bytes, RemoteNames] | None  # of the server instance last used
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any: ...
 
 class FastPathHandler:
@@ -788,7 +790,7 @@ def recovered_sequence(engine: Engine) -> int:
 class SocketServer:
     """Serves on listening sockets, and takes ownership of their descriptors."""
 
-    behind: bool
+    backlogged: bool
     stopped: bool
     def __init__(
         self,

@@ -71,7 +71,7 @@ cdef class Filter:
     cdef vel_names *_names       # the name dictionary of its values
     cdef bint _names_own         # the filter owns the dictionary
     cdef object _owner           # otherwise this keeps it alive
-    cdef list _asked             # Python predicates on a string or a document
+    cdef list _predicates        # Python predicates on a string or a document
     cdef object _where           # the current path, during compilation
 
     # Start a scan of documents that use the name dictionary `names`.
@@ -88,7 +88,7 @@ cdef class Filter:
     cdef int _document(self, uint32_t parent, str op, object argument, int depth) except -1
     cdef int _expression(self, uint32_t parent, object spec, int depth) except -1
     cdef bint _order(self, uint32_t parent, str op, object sides) except -1
-    cdef uint32_t _ask(self, object condition) except? 0
+    cdef uint32_t _add_predicate(self, object condition) except? 0
     cdef uint32_t _path(self, str dotted) except 0
     cdef int _field(self, uint32_t parent, uint32_t path, object value, int depth) except -1
     cdef int _operators(self, uint32_t parent, uint32_t path, object operators,
@@ -97,7 +97,7 @@ cdef class Filter:
                        object operators, int depth) except -1
     cdef uint32_t _compare(self, uint32_t parent, uint32_t path, int op, object value) except 0
     cdef int _value(self, uint32_t node, object value) except -1
-    cdef uint32_t _among(self, uint32_t parent, uint32_t path, object values) except 0
+    cdef uint32_t _membership(self, uint32_t parent, uint32_t path, object values) except 0
     cdef int _all(self, uint32_t parent, uint32_t path, object values, int depth) except -1
     cdef int _not(self, uint32_t parent, uint32_t path, object argument, int depth) except -1
     cdef int _element(self, uint32_t parent, uint32_t path, object argument, int depth) except -1

@@ -31,7 +31,7 @@ cdef extern from "Python.h":
 pycodec_init(SchemaError)
 
 cdef object Pattern = re.Pattern
-cdef object _later = object()  # passed as the spec if the caller compiles the filter
+cdef object _UNCOMPILED = object()  # passed as the spec if the caller compiles the filter
 cdef dict ORDERS = {"$eq": ORDER_EQUAL, "$ne": ORDER_LESS | ORDER_GREATER, "$lt": ORDER_LESS,
                     "$lte": ORDER_LESS | ORDER_EQUAL, "$gt": ORDER_GREATER,
                     "$gte": ORDER_GREATER | ORDER_EQUAL}
@@ -49,23 +49,23 @@ cdef bint is_object(object value):
 
 
 
-cdef bint asks_value(object condition) except -1:
+cdef bint is_value_condition(object condition) except -1:
     """Return whether an object holds operators on a value, not conditions on its fields."""
     names = [name for name in condition if name not in ("$and", "$or", "$nor")]
     return len(names) > 0 and len(names) == len(condition) and operators_in(condition)
 
 
-cdef int text_fits(void *context, uint32_t number, const uint8_t *bytes,
-                   size_t size) except -1 with gil:
+cdef int text_matches(void *context, uint32_t number, const uint8_t *bytes,
+                      size_t size) except -1 with gil:
     cdef Filter filter = <Filter>context
     text = PyUnicode_DecodeUTF8(<const char *>bytes, size, NULL)
-    return filter._asked[number](text) is not None
+    return filter._predicates[number](text) is not None
 
 
-cdef int document_fits(void *context, uint32_t number, const uint8_t *body,
-                       size_t size) except -1 with gil:
+cdef int document_matches(void *context, uint32_t number, const uint8_t *body,
+                          size_t size) except -1 with gil:
     cdef Filter filter = <Filter>context
-    return bool(filter._asked[number](body_decode(body, size, filter._names)))
+    return bool(filter._predicates[number](body_decode(body, size, filter._names)))
 
 
 def value_order(a, b):
@@ -99,7 +99,7 @@ cdef class Filter:
 
     def __cinit__(self, spec):
         memset(&self.f, 0, sizeof(self.f))
-        if spec is not _later:
+        if spec is not _UNCOMPILED:
             self._own()
             self._compile(spec)
 
@@ -108,11 +108,11 @@ cdef class Filter:
         """Compile a filter for `matches_value` from operators, a pattern, a value to compare for
         equality, or an object of conditions on the value's fields.
         """
-        cdef Filter self = Filter.__new__(Filter, _later)
+        cdef Filter self = Filter.__new__(Filter, _UNCOMPILED)
         self._own()
         self._where = "value"
         try:
-            if is_object(condition) and not asks_value(condition):
+            if is_object(condition) and not is_value_condition(condition):
                 self._conditions(self._add(0, FILTER_FIELDS, 0), condition, 1)
             else:
                 self._field(0, 0, condition, 1)
@@ -267,7 +267,7 @@ cdef class Filter:
         if op == "$expr" and not callable(argument):
             return self._expression(parent, argument, depth)
         node = self._add(parent, FILTER_DOCUMENT, 0)
-        self.f.nodes[node].text = self._ask(condition)
+        self.f.nodes[node].text = self._add_predicate(condition)
         return 0
 
     cdef int _expression(self, uint32_t parent, object spec, int depth) except -1:
@@ -286,7 +286,7 @@ cdef class Filter:
                     self._expression(node, each, depth + 1)
                 return 0
         node = self._add(parent, FILTER_DOCUMENT, 0)
-        self.f.nodes[node].text = self._ask(DOCUMENT_OPERATORS["$expr"](spec))
+        self.f.nodes[node].text = self._add_predicate(DOCUMENT_OPERATORS["$expr"](spec))
         return 0
 
     cdef bint _order(self, uint32_t parent, str op, object sides) except -1:
@@ -310,18 +310,19 @@ cdef class Filter:
         self.f.nodes[node].order.signs = signs
         if "." in left[1] or (other and "." in right[1]):
             self.f.needs_python = True
-            self.f.nodes[node].order.text = self._ask(DOCUMENT_OPERATORS["$expr"]({op: sides}))
+            self.f.nodes[node].order.text = self._add_predicate(
+                DOCUMENT_OPERATORS["$expr"]({op: sides}))
         return True
 
-    cdef uint32_t _ask(self, object condition) except? 0:
+    cdef uint32_t _add_predicate(self, object condition) except? 0:
         """Register a Python predicate and return its number."""
-        if self._asked is None:
-            self._asked = []
-            self.f.text = text_fits
-            self.f.document = document_fits
+        if self._predicates is None:
+            self._predicates = []
+            self.f.text = text_matches
+            self.f.document = document_matches
             self.f.context = <void *>self
-        self._asked.append(condition)
-        return len(self._asked) - 1
+        self._predicates.append(condition)
+        return len(self._predicates) - 1
 
     cdef int _field(self, uint32_t parent, uint32_t path, object value, int depth) except -1:
         """Compile a field's condition: operators, a pattern, or a value to compare for equality."""
@@ -351,7 +352,7 @@ cdef class Filter:
             node = self._compare(parent, path, comparison, argument)
             self.f.nodes[node].negated = op == "$ne"
         elif op == "$in" or op == "$nin":
-            node = self._among(parent, path, listed(argument))
+            node = self._membership(parent, path, listed(argument))
             self.f.nodes[node].negated = op == "$nin"
         elif op == "$exists":
             negated = not truth(argument)
@@ -401,7 +402,7 @@ cdef class Filter:
         value_encode(value, self._names, &self.f.bytes)
         return self._check(filter_add_value(&self.f, node, start))
 
-    cdef uint32_t _among(self, uint32_t parent, uint32_t path, object values) except 0:
+    cdef uint32_t _membership(self, uint32_t parent, uint32_t path, object values) except 0:
         """Compile $in: one node, or an OR of that node and the patterns."""
         cdef uint32_t either = 0, node = 0
         cdef list patterns = []
@@ -450,7 +451,7 @@ cdef class Filter:
     cdef int _element(self, uint32_t parent, uint32_t path, object argument, int depth) except -1:
         if not is_object(argument):
             raise QueryError(f"wants an object of operators or of conditions, not {argument!r:.80}")
-        if asks_value(argument):
+        if is_value_condition(argument):
             return self._operators(self._add(parent, FILTER_ELEMENT_VALUE, path), 0, argument,
                                    depth + 1)
         return self._conditions(self._add(parent, FILTER_ELEMENT, path), argument, depth + 1)
@@ -466,12 +467,12 @@ cdef class Filter:
             return 0
         find = pattern_finder(text, flags, f"{self._where}: $regex")
         node = self._add(parent, FILTER_TEXT, path)
-        self.f.nodes[node].text = self._ask(find)
+        self.f.nodes[node].text = self._add_predicate(find)
         return 0
 
 
 cdef Filter filter_new(object spec, vel_names *names, object owner):
-    cdef Filter f = Filter.__new__(Filter, _later)
+    cdef Filter f = Filter.__new__(Filter, _UNCOMPILED)
     f._owner = owner
     f._names = names
     f._check(filter_open(&f.f, names))

@@ -60,11 +60,11 @@ def operators_in(value: Mapping[Any, Any]) -> bool:
 
 def type_bits(argument: Any) -> int:
     """Return the types of a $type argument as a bit mask."""
-    wanted = argument if isinstance(argument, (list, tuple)) else [argument]
-    if not wanted:
+    requested = argument if isinstance(argument, (list, tuple)) else [argument]
+    if not requested:
         raise QueryError("wants a type or a list of types, not an empty list")
     bits = 0
-    for name in wanted:
+    for name in requested:
         known = not isinstance(name, bool) and isinstance(name, (str, int, float))
         if not known or name not in _TYPES:
             names = " ".join(name for name in _TYPES if isinstance(name, str))
@@ -173,7 +173,7 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
     """
     regex: Any = import_module("regex")  # imported lazily, because that is slow
 
-    if written_out(pattern) > PATTERN_MAX:
+    if expanded_size(pattern) > PATTERN_MAX:
         raise QueryError(
             f"bad pattern {pattern!r:.100}: it has more than {PATTERN_MAX:,} parts when what is "
             "repeated a number of times is written out"
@@ -183,10 +183,10 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
     except (regex.error, OverflowError, RecursionError) as error:
         raise QueryError(f"bad pattern {pattern!r:.100}: {error}") from None
     search = compiled.search
-    quick = quick_length(pattern)
+    length_max = safe_length(pattern)
 
     def find(text: str, start: int = 0) -> Any:
-        if len(text) <= quick:
+        if len(text) <= length_max:
             return search(text, start)
         try:
             return search(text, start, timeout=TEXT_SECONDS_MAX, concurrent=True)
@@ -202,7 +202,7 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
     return find
 
 
-def written_out(pattern: str) -> int:
+def expanded_size(pattern: str) -> int:
     """Return the number of atoms in a pattern once each {n} is expanded. The time and memory needed
     to compile it depend on this number.
     """
@@ -220,7 +220,7 @@ def written_out(pattern: str) -> int:
     return sum(sizes)
 
 
-def quick_length(pattern: str) -> int:
+def safe_length(pattern: str) -> int:
     """Return the maximum string length for which a search is certainly fast, or -1 if none is.
 
     Without groups, repetitions cannot nest, so a search with n repetitions takes at most about

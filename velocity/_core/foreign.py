@@ -37,7 +37,7 @@ TimeToLive = float | timedelta  # a number is in seconds
 CONTAINERS_MAX = 1_000  # bounds the fast check, which does not detect cycles
 DEPTH_MAX = 200  # above a document's limit; deeper values are not converted
 
-_OURS = frozenset({str, int, float, bool, type(None), bytes, datetime, re.Pattern})
+_NATIVE = frozenset({str, int, float, bool, type(None), bytes, datetime, re.Pattern})
 
 
 def plain(value: Any, default: Default | None = None) -> Any:
@@ -45,12 +45,12 @@ def plain(value: Any, default: Default | None = None) -> Any:
 
     Unsupported values stay in it, so that the core rejects them with their location.
     """
-    return value if _is_ours(value) else _Converter(default).convert(value)
+    return value if _is_native(value) else _Converter(default).convert(value)
 
 
-def _is_ours(value: Any) -> bool:
+def _is_native(value: Any) -> bool:
     """Return True if a value certainly needs no conversion. Takes about 1 µs for most values."""
-    if type(value) in _OURS:
+    if type(value) in _NATIVE:
         return True
     containers = [value]
     for each in containers:  # grows during the loop
@@ -58,8 +58,8 @@ def _is_ours(value: Any) -> bool:
         if kind is not dict and kind is not list and kind is not tuple:
             return False
         items = each.values() if kind is dict else each
-        if not _OURS.issuperset(map(type, items)):
-            containers += [item for item in items if type(item) not in _OURS]
+        if not _NATIVE.issuperset(map(type, items)):
+            containers += [item for item in items if type(item) not in _NATIVE]
             if len(containers) > CONTAINERS_MAX:
                 return False
     return True
@@ -70,35 +70,35 @@ class _Converter:
         self._default = default
         self._depth = 0
         # id -> (container, its conversion): a container may occur repeatedly, or contain itself.
-        self._known: dict[int, tuple[Any, Any]] = {}
+        self._seen: dict[int, tuple[Any, Any]] = {}
 
     def convert(self, value: Any) -> Any:
-        if type(value) in _OURS or self._depth > DEPTH_MAX:
+        if type(value) in _NATIVE or self._depth > DEPTH_MAX:
             return value
-        if id(value) in self._known:
-            return self._known[id(value)][1]
-        self._known[id(value)] = value, value
+        if id(value) in self._seen:
+            return self._seen[id(value)][1]
+        self._seen[id(value)] = value, value
         self._depth += 1
         made = self._converted(value)
         self._depth -= 1
-        self._known[id(value)] = value, made
+        self._seen[id(value)] = value, made
         return made
 
     def _converted(self, value: Any) -> Any:
         if isinstance(value, Mapping):
             return self._object(value)
         if isinstance(value, (list, tuple)):
-            if _OURS.issuperset(map(type, value)):
+            if _NATIVE.issuperset(map(type, value)):
                 return value
             items = [self.convert(item) for item in value]
             return value if all(map(_is, items, value)) else items
         fields = _fields_of(value)
         if fields is not None:
             return self._object(fields)
-        known = _scalar(value)
+        converted = _scalar(value)
         is_time = isinstance(value, datetime) and value == value  # excludes pandas.NaT
-        if known is not value or is_time or isinstance(value, (str, int, float, bytes)):
-            return known
+        if converted is not value or is_time or isinstance(value, (str, int, float, bytes)):
+            return converted
         if self._default is not None:
             given = self._default(value)
         else:
@@ -124,8 +124,8 @@ def _scalar(value: Any) -> Any:
     if isinstance(value, numpy.datetime64):
         time = value.astype("datetime64[us]").item()
         return time.replace(tzinfo=timezone.utc) if isinstance(time, datetime) else value
-    known = value.item()
-    return known if type(known) in _OURS else value
+    converted = value.item()
+    return converted if type(converted) in _NATIVE else value
 
 
 def _fields_of(value: Any) -> Mapping[str, Any] | None:

@@ -28,7 +28,7 @@ class WakeQueue:
     def __new__(cls, ended: Callable[[], object]) -> WakeQueue: ...
     def __len__(self) -> int:
         """Return the number of threads not yet woken."""
-    def holds_back(self, waiting: int, underway: bool) -> bool:
+    def should_delay(self, waiting: int, in_flight: bool) -> bool:
         """Return whether to delay a batch, because the queued threads may call again at once.
 
         `waiting` is the number of calls in the batch, and `in_flight` whether another batch is
@@ -56,22 +56,22 @@ class Call:
     """A request of a thread, a task or a client to a node, and its reply.
 
     Attributes:
-        what: The bytes of a write, the document that a read concerns, or a number of acks.
-        place: The connection or event loop of origin. None if a thread waits on `request` and
+        payload: The bytes of a write, the document that a read concerns, or a number of acks.
+        origin: The connection or event loop of origin. None if a thread waits on `request` and
             checks the deadline itself.
         request: The request id on that connection, or the TaskWait.
-        until: The deadline, on steady_clock.
+        deadline: A time on steady_clock.
     """
 
-    what: Final[Any]
-    place: Final[Any]
+    payload: Final[Any]
+    origin: Final[Any]
     request: Final[Any]
-    until: Final[float]
+    deadline: Final[float]
     answered: Final[bool]
     reply: Final[Any]
-    def __init__(self, what: Any, place: Any, request: Any, until: float = ...) -> None: ...
+    def __init__(self, payload: Any, origin: Any, request: Any, deadline: float = ...) -> None: ...
 
-def take_calls(waiting: deque[Call], most: int) -> list[Call]:
+def take_calls(waiting: deque[Call], size_max: int) -> list[Call]:
     """Pop calls from the front of a deque while their total size stays below `size_max`. Pops at
     least one.
     """

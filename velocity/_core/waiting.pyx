@@ -25,7 +25,7 @@ cdef extern from "base/base.h" nogil:
     int64_t clock_steady_ns()
     enum:
         __ATOMIC_SEQ_CST
-    int __atomic_exchange_n(int *place, int value, int order)
+    int __atomic_exchange_n(int *origin, int value, int order)
 
 DEF SECONDS_MAX = 1e8  # longer timeouts are infinite
 
@@ -102,7 +102,7 @@ cdef class WakeQueue:
         """Return the number of threads not yet woken."""
         return len(self.waits)
 
-    def holds_back(self, Py_ssize_t waiting, bint underway):
+    def should_delay(self, Py_ssize_t waiting, bint in_flight):
         """Return whether to delay a batch, because the queued threads may call again at once.
 
         `waiting` is the number of calls in the batch, and `in_flight` whether another batch is
@@ -110,7 +110,7 @@ cdef class WakeQueue:
         waits needlessly.
         """
         cdef Py_ssize_t count = len(self.waits)
-        return count > 0 and (underway or waiting < count)
+        return count > 0 and (in_flight or waiting < count)
 
     def wake(self, waits):
         self.waits.extend(waits)
@@ -213,23 +213,23 @@ def _run_tasks(waits):
 cdef class Call:
     """A request of a thread, a task or a client to a node, and its reply."""
 
-    cdef readonly object what, place, request, reply
-    cdef readonly double until
+    cdef readonly object payload, origin, request, reply
+    cdef readonly double deadline
     cdef readonly bint answered
 
-    def __init__(self, what, place, request, double until=INFINITY):
-        self.what, self.place, self.request, self.until = what, place, request, until
+    def __init__(self, payload, origin, request, double deadline=INFINITY):
+        self.payload, self.origin, self.request, self.deadline = payload, origin, request, deadline
 
 
-def take_calls(waiting, Py_ssize_t most):
+def take_calls(waiting, Py_ssize_t size_max):
     """Pop calls from the front of a deque while their total size stays below `size_max`. Pops at
     least one.
     """
     cdef list calls = [waiting.popleft()]
-    cdef Py_ssize_t size = len((<Call?>calls[0]).what)
+    cdef Py_ssize_t size = len((<Call?>calls[0]).payload)
     while waiting:
-        size += len((<Call?>waiting[0]).what)
-        if size >= most:
+        size += len((<Call?>waiting[0]).payload)
+        if size >= size_max:
             break
         calls.append(waiting.popleft())
     return calls
@@ -237,14 +237,14 @@ def take_calls(waiting, Py_ssize_t most):
 
 def answer_calls(calls, replies):
     """Set the reply of each call that has none, and return those calls grouped by origin."""
-    cdef dict places = {}
-    cdef list there = None
+    cdef dict by_origin = {}
+    cdef list group = None
     cdef Call call
     for call, reply in zip(calls, replies):
         if call.answered:
             continue
         call.reply, call.answered = reply, True
-        if there is None or call.place is not (<Call>there[0]).place:
-            there = places.setdefault(call.place, [])
-        there.append(call)
-    return places
+        if group is None or call.origin is not (<Call>group[0]).origin:
+            group = by_origin.setdefault(call.origin, [])
+        group.append(call)
+    return by_origin

@@ -44,7 +44,7 @@ def test_the_second_read_caches(read):
         assert COUNT * 9 < cached(db) < COUNT * 40
         assert read(users) == first
         before = db.stats().memory_usage
-        users._forget_columns()
+        users._clear_column_cache()
         assert cached(db) == 0
         assert db.stats().memory_usage < before - COUNT * 9
 

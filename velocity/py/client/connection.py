@@ -31,14 +31,14 @@ class Connection(Channel):
         super().__init__(connected)
         self.text = text  # the address
         self.state = ConnectionState()
-        self.waits = False  # a reply is outstanding on the socket
+        self.reply_pending = False  # a reply is outstanding on the socket
         self.open = True
         self.silence = SILENCE
         self.about: dict[str, Any] = {}  # the server's WELCOME
         self.instance, self.calls_only = b"", False  # fields of it that every call reads
         self.gathers = False  # the server accepts concurrent writes on one connection
         self.mailbox: Mailbox | None = None  # faster than the socket
-        self.quick = False  # no TLS, and the mailbox has been negotiated
+        self.fast_path_ready = False  # no TLS, and the mailbox has been negotiated
         # After the connection is lost: whether the request with this ID provably had no effect.
         self.had_no_effect: Callable[[int], bool] = lambda request: False
         self.probe = probe
@@ -51,7 +51,7 @@ class Connection(Channel):
             except TimeoutError as error:
                 self._check_silence(error)
             try:
-                self.still_there()
+                self.check_alive()
             except UnavailableError:
                 if not self.has_ended():  # otherwise the reply may have arrived during the probe
                     raise
@@ -72,7 +72,7 @@ class Connection(Channel):
         if not self.about or error.errno is not None:
             raise error
 
-    def still_there(self) -> None:
+    def check_alive(self) -> None:
         """Called when a reply is late. Raises UnavailableError if the server is gone or
         unresponsive, in which case it may still execute the request."""
         try:
@@ -85,12 +85,12 @@ class Connection(Channel):
 
         Raises one of BROKEN.
         """
-        if self.quick:
+        if self.fast_path_ready:
             return self.mailbox
-        self.quick = True
+        self.fast_path_ready = True
         if not self.about.get("mailboxes") or self.socket.family != socket.AF_UNIX:
             return None
-        self.waits = True  # also if a signal interrupts this
+        self.reply_pending = True  # also if a signal interrupts this
         request = self.state.next_request()
         self.send(request, MAILBOX, b"")
         flags = getattr(socket, "MSG_CMSG_CLOEXEC", 0)  # macOS has neither it nor mailboxes
@@ -99,7 +99,7 @@ class Connection(Channel):
         try:
             if self.receive()[:2] != (request, MAILBOX):
                 raise FrameError("the server is shutting down")
-            self.waits = False
+            self.reply_pending = False
             for each in descriptors:
                 self.mailbox = Mailbox(each, self.socket.fileno(), min(self.silence, SILENCE))
         finally:

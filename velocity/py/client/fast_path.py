@@ -70,7 +70,7 @@ class Documents(FastPathClient):
                 result = self._ask(connection, verb, args, kwargs)
             finally:
                 mailbox = connection.mailbox
-                if connection.waits or (mailbox is not None and mailbox.waits):
+                if connection.reply_pending or (mailbox is not None and mailbox.reply_pending):
                     connection.close()  # such as after KeyboardInterrupt
                 elif connection.open:
                     pool.keep(connection)
@@ -84,7 +84,7 @@ class Documents(FastPathClient):
         name = self._collection.name
         if self._multiplexed:
             return int(result_of(self.backend.multiplexer.exchange(_lookup(name), True)))
-        if self.known is None:
+        if self.server_names is None:
             return int(self.backend.call("collection", None, name))
         self.ask("get_many", ([],), {})
         return self._collection._number
@@ -143,7 +143,7 @@ class Documents(FastPathClient):
         self, connection: Connection, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         """AGAIN: the connection has ended, and the call had no effect."""
-        known = self.known
+        known = self.server_names
         if known is None or known[0] != connection.instance:
             known = self._begin_session(connection)
             if known is None:
@@ -163,7 +163,7 @@ class Documents(FastPathClient):
         if result_of(reply) != number:
             raise NotFoundError(f"collection {name!r} was dropped")
         names = RemoteNames(name, number, self.backend.default)
-        self.known = known = connection.instance, names
+        self.server_names = known = connection.instance, names
         return known
 
 
@@ -195,7 +195,7 @@ def _answer(connection: Connection, call: FastPathCall) -> Any:
             reraise_interrupt(error)
             return ENDED
         if mailbox is not None and len(call.payload) <= MAILBOX_PAYLOAD_MAX:
-            result = mailbox.ask(connection.state.next_request(), call, connection.still_there)
+            result = mailbox.ask(connection.state.next_request(), call, connection.check_alive)
         else:
             result = exchange(connection, call)
         if result is ENDED:
@@ -211,9 +211,9 @@ def _answer(connection: Connection, call: FastPathCall) -> Any:
 def _receive(connection: Connection, call: FastPathCall, sent: bool) -> Any:
     """As _answer, for what goes over the connection. sent: the request is under way."""
     reply = connection.ask(call.kind, call.payload, call.kind == READ, sent)
-    connection.waits = False
+    connection.reply_pending = False
     if connection.mailbox is not None:
-        connection.mailbox.waits = False
+        connection.mailbox.reply_pending = False
     if reply is None:
         return ENDED
     if reply.kind == ERROR:

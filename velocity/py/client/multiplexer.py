@@ -71,7 +71,9 @@ class _MultiplexedConnection:
         self._unsent.append(request)
         if self.ended:
             self._fail_all()
-        elif not self.awake.holds_back(len(self._unsent), len(self._in_flight) > len(self._unsent)):
+        elif not self.awake.should_delay(
+            len(self._unsent), len(self._in_flight) > len(self._unsent)
+        ):
             self._sender_wakeup.end()
         return request
 

@@ -175,7 +175,7 @@ class Server:
     def _answer_calls(self, idle: float | None) -> None:
         """Answer calls until there was none for some seconds, or until the end."""
         while (request := self._core.take(timeout=-1 if idle is None else idle)) is not None:
-            if self._core.behind and len(self._threads) < THREADS_MAX:
+            if self._core.backlogged and len(self._threads) < THREADS_MAX:
                 with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
                     self._start(self._answer_calls, IDLE)
             session = self._sessions.get(request.connection)

@@ -300,7 +300,7 @@ cdef class CollectionBase:
         return self._read_slow(id, None, engine_hash(self.e, bytes, id_size)) is not None
 
     def get_many(self, ids, *, consistency=None):
-        cdef list wanted, documents = []
+        cdef list id_list, documents = []
         cdef size_t at
         cdef int64_t start
         if has_moved(self):
@@ -308,11 +308,11 @@ cdef class CollectionBase:
         if consistency is not None:
             self._check_level(consistency, False)
         # Copy the list: the id bytes must stay alive while the GIL is released.
-        wanted = list(ids if type(ids) is list else each(ids, "get", "ids"))
+        id_list = list(ids if type(ids) is list else each(ids, "get", "ids"))
         self._check()
         start = clock_wall_ns() if self.e.calls != NULL else 0
-        for at in range(0, <size_t>len(wanted), READ_AT_ONCE):
-            self._read_many(wanted, at, documents)
+        for at in range(0, <size_t>len(id_list), READ_AT_ONCE):
+            self._read_many(id_list, at, documents)
         if start:
             calls_add_write(self.e.calls, CALL_GET_MANY, start, True)
         return documents
@@ -330,7 +330,7 @@ cdef class CollectionBase:
         return self._read_keys(keys, count, False, True, documents)
 
     @cython.final
-    cdef bint _read_keys(self, vel_key *keys, size_t count, bint there, bint wait,
+    cdef bint _read_keys(self, vel_key *keys, size_t count, bint skip_missing, bint wait,
                          list documents) except -1:
         """Append the documents of up to READ_AT_ONCE keys; a missing one is None, unless
         `skip_missing`. Without `wait`, read nothing and return False if the read would block.
@@ -359,22 +359,22 @@ cdef class CollectionBase:
                 raise_status(self.e, status, &error)
             for i in range(0, count, READ_TOGETHER):
                 self._add_documents(keys + i, min(count - i, <size_t>READ_TOGETHER),
-                                    &blocks[i // READ_TOGETHER], there, documents)
+                                    &blocks[i // READ_TOGETHER], skip_missing, documents)
             return True
         finally:
             for i in range(block_count):
                 buffer_free(&blocks[i])
 
     @cython.final
-    cdef int _add_documents(self, const vel_key *keys, size_t count, vel_buffer *block, bint there,
-                            list documents) except -1:
+    cdef int _add_documents(self, const vel_key *keys, size_t count, vel_buffer *block,
+                            bint skip_missing, list documents) except -1:
         """Append the documents whose records are in `block`. They take ownership of it."""
         cdef size_t i
         cdef bint shared = block.size <= SHARED_MAX
         cdef Records records = records_new(self._hold(), block)
         for i in range(count):
             if not keys[i].at:
-                if not there:
+                if not skip_missing:
                     documents.append(None)
             elif shared:
                 documents.append(document_shared(records, self.c.names, keys[i].at - 1))
@@ -540,7 +540,7 @@ cdef class CollectionBase:
         if status == VEL_MISMATCH:
             raise_mismatch(&w, outcome.unmet)
         if status == VEL_E_SCHEMA:
-            raise_unfit(&w, &error)
+            raise_invalid_document(&w, &error)
         raise_unusable(self.e)
         raise_status(self.e, status, &error)
 
@@ -610,7 +610,7 @@ cdef class CollectionBase:
     @cython.final
     cdef object _many(self, object pairs, str verb, int require, object ttl, object consistency):
         cdef _Batch batch = _Batch.__new__(_Batch, self._engine)
-        cdef bint ours = False  # whether an error concerns an item, not the iterable
+        cdef bint in_item = False  # whether an error concerns an item, not the iterable
         if consistency is not None:
             self._check_level(consistency, True)
         self._check()
@@ -618,15 +618,15 @@ cdef class CollectionBase:
             batch.expect(len(<list>pairs))
         try:
             for pair in pairs if type(pairs) is list else each(pairs, verb, "pairs"):
-                ours = True
+                in_item = True
                 if type(pair) is tuple and len(<tuple>pair) == 2:
                     id, fields = (<tuple>pair)[0], (<tuple>pair)[1]
                 else:
                     id, fields = as_pair(pair)
                 batch.add(self, id, WRITE_PUT, require, fields, ttl)
-                ours = False
+                in_item = False
         except SchemaError as error:
-            if ours:
+            if in_item:
                 error.args = (f"item {batch.writes.size // sizeof(vel_write)}: {error}",)
             raise
         return batch.run()
@@ -700,6 +700,6 @@ cdef class CollectionBase:
         if status and (status != VEL_MISMATCH or collection_dropped(self.c)):
             self._check()
             if status == VEL_E_SCHEMA:
-                raise_unfit(w, error)
+                raise_invalid_document(w, error)
             raise_status(self.e, status, error)
         return cas_result_new(status == VEL_OK, self._hold(), self.c.names, &outcome.current)

@@ -69,7 +69,7 @@ cdef class ColumnBytes:
         PyBuffer_FillInfo(view, self, at, <Py_ssize_t>self.b.size, False, flags)
 
 
-cdef ColumnBytes bytes_taken(vel_buffer *b):
+cdef ColumnBytes take_buffer(vel_buffer *b):
     """Shrink a buffer to its size and transfer its ownership to a Python object."""
     cdef ColumnBytes taken = ColumnBytes.__new__(ColumnBytes)
     cdef void *data = realloc(b.data, b.size) if b.size else NULL
@@ -181,7 +181,7 @@ cdef class ColumnsBase(CollectionBase):
         finally:
             column_scan_close(&s)
 
-    def _forget_columns(self):
+    def _clear_column_cache(self):
         """Free the cached columns. The next read of each counts as its first."""
         cdef vel_status status
         with nogil:
@@ -242,11 +242,11 @@ cdef class ColumnsBase(CollectionBase):
             data.name = column_name(c, self.c.names)
             data.collection, data.count = self, x.rows
             data.met, data.longest = c.met, c.longest
-            data.types, data.values = bytes_taken(&c.types), bytes_taken(&c.values)
-            data.text = bytes_taken(&c.text)
+            data.types, data.values = take_buffer(&c.types), take_buffer(&c.values)
+            data.text = take_buffer(&c.text)
             # When all fields are read, order them by name number, which is by first use.
-            place = 0 if i == 0 else c.number if c.number else NAMES_MAX + i
-            taken.append((place if paths is None else i, data))
+            rank = 0 if i == 0 else c.number if c.number else NAMES_MAX + i
+            taken.append((rank if paths is None else i, data))
         return [data for _, data in sorted(taken)]
 
 

@@ -21,9 +21,9 @@ cdef list conflicts_of(vel_error *error):
 
 cdef int raise_conflict(vel_error *error) except -1:
     """Raise UniqueError for a write of a key that another document has."""
-    value, holder, other = conflicts_of(error)[0]
-    raise UniqueError(f"{text_of(error.what)}: {value!r} is held by document {holder!r}; document "
-                      f"{other!r} was not written")
+    value, existing, other = conflicts_of(error)[0]
+    raise UniqueError(f"{text_of(error.what)}: {value!r} is held by document {existing!r}; "
+                      f"document {other!r} was not written")
 
 
 @cython.final
@@ -266,7 +266,7 @@ def find_index(CollectionBase collection not None, name):
     index.collection = collection
     index.ix = ix
     # If the filter is missing, the index has just been dropped, and reading it raises.
-    index.where = collection._engine.wheres.get(<size_t>ix.where)
+    index.where = collection._engine.index_filters.get(<size_t>ix.where)
     return index
 
 
@@ -310,21 +310,21 @@ cdef class _IndexDefinition:
     def __dealloc__(self):
         buffer_free(&self.fields)
 
-    cdef int keep(self, CollectionBase collection) except -1:
+    cdef int retain_filter(self, CollectionBase collection) except -1:
         """Make the engine keep the filter alive for as long as the index exists."""
         if self.filter is not None:
-            kept = (collection._number, self.filter, self.condition)
-            collection._engine.wheres[<size_t>self.d.where] = kept
+            entry = (collection._number, self.filter, self.condition)
+            collection._engine.index_filters[<size_t>self.d.where] = entry
         return 0
 
-    cdef int forget(self, CollectionBase collection) except -1:
+    cdef int release_filter(self, CollectionBase collection) except -1:
         if self.filter is not None:
-            collection._engine.wheres.pop(<size_t>self.d.where, None)
+            collection._engine.index_filters.pop(<size_t>self.d.where, None)
         return 0
 
 
-cdef int raise_uncreated(CollectionBase collection, name, vel_status status,
-                         vel_error *error) except -1:
+cdef int raise_create_error(CollectionBase collection, name, vel_status status,
+                            vel_error *error) except -1:
     if status == VEL_E_UNIQUE:
         shown = "; ".join(f"{value!r} of documents {a!r} and {b!r}"
                           for value, a, b in conflicts_of(error))
@@ -348,16 +348,16 @@ def create_index(CollectionBase collection not None, name, fields, bint unique=F
     cdef _IndexDefinition definition
     collection._check(True)
     definition = _IndexDefinition(collection, name, fields, unique, where)
-    definition.keep(collection)
+    definition.retain_filter(collection)
     memset(&error, 0, sizeof(error))
     with nogil:
         status = index_create(collection.e, collection.c, &definition.d, &ix, &error)
     if ix != NULL:
         index_release(ix)
     if status != VEL_OK:
-        definition.forget(collection)
+        definition.release_filter(collection)
     if status < 0 or status == VEL_NOT_FOUND:
-        raise_uncreated(collection, name, status, &error)
+        raise_create_error(collection, name, status, &error)
     return status == VEL_OK
 
 
@@ -378,7 +378,7 @@ def create_indexes(CollectionBase collection not None, definitions):
     if buffer_reserve(&all, (len(made) + 1) * sizeof(index_definition)):
         raise MemoryError()
     for definition in made:
-        definition.keep(collection)
+        definition.retain_filter(collection)
         (<index_definition *>all.data)[count] = definition.d
         count += 1
     with nogil:
@@ -387,8 +387,8 @@ def create_indexes(CollectionBase collection not None, definitions):
         buffer_free(&all)
     if status:
         for definition in made:
-            definition.forget(collection)
-        raise_uncreated(collection, "", status, &error)
+            definition.release_filter(collection)
+        raise_create_error(collection, "", status, &error)
 
 
 def drop_index(CollectionBase collection not None, name):
@@ -402,5 +402,5 @@ def drop_index(CollectionBase collection not None, name):
         status = index_drop(collection.e, collection.c, bytes, &filter)
     if status < 0:
         raise_unusable(collection.e)
-    collection._engine.wheres.pop(<size_t>filter, None)
+    collection._engine.index_filters.pop(<size_t>filter, None)
     return status == VEL_OK

@@ -51,7 +51,7 @@ cdef class FromDocument:
     cdef tuple _path           # None: `_make` computes the value from the entire document
     cdef object _make
     cdef bint _is_id
-    cdef bint _is_another      # `_make` is a class backed by the same document
+    cdef bint _is_nested       # `_make` is a class backed by the same document
 
     def __init__(self, name, path, make=None):
         """`path` is the field's path, such as "spec.args" or "_id", and `make`, if given, converts
@@ -63,7 +63,7 @@ cdef class FromDocument:
         self._path = None if path is None else tuple([intern(part) for part in path.split(".")])
         self._make = make
         self._is_id = path == "_id"
-        self._is_another = (
+        self._is_nested = (
             path is None and isinstance(make, type) and issubclass(make, OfDocument))
 
     def __get__(self, holder, owner):
@@ -82,7 +82,7 @@ cdef class FromDocument:
         cdef PyObject *found
         if self._is_id:
             return id_of(document)
-        if self._is_another:
+        if self._is_nested:
             return derived_of(<type>self._make, document)
         if self._path is None:
             return self._make(document)

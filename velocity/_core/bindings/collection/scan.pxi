@@ -7,7 +7,7 @@
 # the number of items that were yielded.
 
 DEF SLICE_FIRST = 32           # small, so that the first item arrives early
-DEF SLICE_MOST = 256           # amortizes the call, yet needs little memory
+DEF SLICE_MAX = 256            # amortizes the call, yet needs little memory
 DEF SLICE_BYTES = 1048576       # large documents make slices shorter
 
 
@@ -22,10 +22,10 @@ cdef class Scan:
     cdef bytes low, high       # the range that remains after `buffered`
     cdef bint reverse, ids
     cdef bint more             # that range may not be empty
-    cdef list ahead            # the current slice: documents or ids
+    cdef list buffered         # the current slice: documents or ids
     cdef Py_ssize_t at         # index of its next item
     cdef uint64_t changes      # the collection's change count before the slice was read
-    cdef uint64_t brought      # the collection's count of added ids at that time
+    cdef uint64_t ids_added    # the collection's count of added ids at that time
     cdef size_t size           # size of the next slice
     cdef uint64_t left         # remaining limit
     cdef object rest           # the remaining ids, if the id tree exceeds max_memory; else None
@@ -34,9 +34,9 @@ cdef class Scan:
                  bint reverse=False, limit=None, bint ids=False):
         self.collection, self.low, self.high = collection, low, high
         self.reverse, self.ids = reverse, ids
-        self.more, self.ahead = True, []
+        self.more, self.buffered = True, []
         self.left = UINT64_MAX if limit is None else limit
-        self.size = SLICE_FIRST if limit is None else SLICE_MOST
+        self.size = SLICE_FIRST if limit is None else SLICE_MAX
 
     def __iter__(self):
         return self
@@ -55,7 +55,7 @@ cdef class Scan:
         yield_gil()
         with cython.critical_section(self):
             while self.left:
-                item = self._next_ahead() if self.rest is None else self._next_slowly(wait)
+                item = self._next_buffered() if self.rest is None else self._next_from_rest(wait)
                 if item is not None:
                     self.left -= 1
                     return item
@@ -63,15 +63,15 @@ cdef class Scan:
                     break
         return None
 
-    cdef object _next_ahead(self):
+    cdef object _next_buffered(self):
         """Return the next buffered item, or None if another slice must be read."""
         cdef Document document
-        while self.at < len(self.ahead):
-            item = self.ahead[self.at]
+        while self.at < len(self.buffered):
+            item = self.buffered[self.at]
             if self.at and not self._is_current(item):  # the first item was read by this call
-                item = self._as_now(item)
+                item = self._reread(item)
                 if item is self:
-                    self._turn_back()
+                    self._discard_slice()
                     return None
             self.at += 1
             if type(item) is str:
@@ -92,7 +92,7 @@ cdef class Scan:
             return False
         return type(item) is not str or not engine_is_due_now(c.e)
 
-    cdef object _as_now(self, object item):
+    cdef object _reread(self, object item):
         """Read a buffered item again. Return None if it was deleted, or self if the slice must be
         discarded because ids may have been added or the record is cold.
         """
@@ -103,7 +103,7 @@ cdef class Scan:
         cdef size_t size
         cdef uint64_t hash
         cdef vel_status status
-        if collection_ids_added(c.c) != self.brought or c._engine._limits & HANDLE_CLOSED:
+        if collection_ids_added(c.c) != self.ids_added or c._engine._limits & HANDLE_CLOSED:
             return self
         if type(item) is str:
             id = <const uint8_t *>id_bytes(item, &id_size)
@@ -119,15 +119,15 @@ cdef class Scan:
             return None
         return self if status else item
 
-    cdef int _turn_back(self) except -1:
+    cdef int _discard_slice(self) except -1:
         """Discard the buffered items that were not yielded, and resume after the last that was."""
-        cdef bytes last = id_encoded(self.ahead[self.at - 1])
+        cdef bytes last = id_encoded(self.buffered[self.at - 1])
         if self.reverse:
             self.high = last
         else:
             self.low = last + b"\0"
         self.size = self.at
-        self.ahead, self.at, self.more = [], 0, True
+        self.buffered, self.at, self.more = [], 0, True
         return 0
 
     cdef bint _read(self, bint wait) except -1:
@@ -135,16 +135,16 @@ cdef class Scan:
         cdef CollectionBase c = self.collection
         cdef vel_range r
         cdef vel_buffer arena
-        cdef vel_id found[SLICE_MOST]
-        cdef vel_key keys[SLICE_MOST]
+        cdef vel_id found[SLICE_MAX]
+        cdef vel_key keys[SLICE_MAX]
         cdef vel_error error
         cdef vel_status status
         cdef size_t i, count = 0, size = min(self.size, self.left)
-        cdef list before = self.ahead, items = []
+        cdef list before = self.buffered, items = []
         cdef bytes low = self.low, high = self.high
         # Checked before the ids are read: a document reaped later may still be among them.
-        cdef bint whole = not self.ids or c._is_due()
-        cdef uint64_t changes = collection_changes(c.c), brought = collection_ids_added(c.c)
+        cdef bint as_documents = not self.ids or c._is_due()
+        cdef uint64_t changes = collection_changes(c.c), ids_added = collection_ids_added(c.c)
         c._check()
         range_begin(&r, low, high)
         memset(&arena, 0, sizeof(arena))
@@ -166,22 +166,22 @@ cdef class Scan:
             if status:
                 c._check()
                 raise_status(c.e, status, &error)
-            if not whole:
+            if not as_documents:
                 items = ids_list(found, count, &arena)
             else:
                 for i in range(count):
                     keys[i].id, keys[i].id_size = arena.data + found[i].at, found[i].size
                 if not c._read_keys(keys, count, True, wait, items):
                     return False
-            if self.ahead is not before:
+            if self.buffered is not before:
                 return True  # another thread has read the slice
             if count:
                 i = count - 1
                 last = (<const char *>arena.data + found[i].at)[:found[i].size]
                 self.low, self.high = (low, last) if self.reverse else (last + b"\0", high)
             self.more = count == size
-            self.ahead, self.at = items, 0
-            self.changes, self.brought = changes, brought
+            self.buffered, self.at = items, 0
+            self.changes, self.ids_added = changes, ids_added
             self.size = next_size(size, items)
             return count > 0
         finally:
@@ -193,7 +193,7 @@ cdef class Scan:
             self.rest = reversed(ids) if self.reverse else iter(ids)
         return 0
 
-    cdef object _next_slowly(self, bint wait):
+    cdef object _next_from_rest(self, bint wait):
         """Return the next document of `rest`."""
         while wait:
             id = next(self.rest, None)
@@ -214,7 +214,7 @@ cdef size_t next_size(size_t size, list items) except 0:
         bytes += (<Document>item)._body_size
     if bytes > <size_t>SLICE_BYTES:
         return max(size * <size_t>SLICE_BYTES // bytes, <size_t>1)
-    return min(2 * size, <size_t>SLICE_MOST)
+    return min(2 * size, <size_t>SLICE_MAX)
 
 
 cdef bytes id_encoded(object item):

@@ -1,7 +1,7 @@
 # Installing, changing and applying schemas. Included by engine.pyx.
 
 
-cdef list texts_of(const uint8_t *data, size_t size):
+cdef list string_pairs(const uint8_t *data, size_t size):
     """Decode pairs of strings, each stored as a u16 size followed by its bytes."""
     cdef size_t at = 0, length
     cdef list texts = []
@@ -37,7 +37,7 @@ def evolve_schema(CollectionBase collection not None, schema, indexes, store):
     cdef vel_status status
     cdef vel_buffer report, pointers
     cdef vel_error error
-    cdef bint taken = False
+    cdef bint committed = False
     cdef Index index
     cdef size_t count = 0
     cdef vel_index **at
@@ -70,17 +70,17 @@ def evolve_schema(CollectionBase collection not None, schema, indexes, store):
                 status = evolve_check(collection.e, collection.c, at, count, &report, &error)
                 engine_leave(collection.e)
         if status == VEL_MISMATCH:
-            return texts_of(report.data, report.size)
+            return string_pairs(report.data, report.size)
         if status:
             collection._check()
             raise_status(collection.e, status, &error)
         store()
-        taken = True
+        committed = True
     finally:
         buffer_free(&report)
         buffer_free(&pointers)
         with nogil:
-            evolve_end(collection.e, collection.c, taken)
+            evolve_end(collection.e, collection.c, committed)
 
 
 def fill_documents(CollectionBase collection not None):
@@ -110,25 +110,25 @@ def validated_fields(CollectionBase collection not None, id, fields, bint fill):
     cdef vel_write w
     cdef vel_status status
     cdef vel_error error
-    cdef vel_buffer body, fitted
+    cdef vel_buffer body, stored
     cdef int mode = SCHEMA_FILL if fill else SCHEMA_FULL
     memset(&body, 0, sizeof(body))
-    memset(&fitted, 0, sizeof(fitted))
+    memset(&stored, 0, sizeof(stored))
     error.path[0] = error.what[0] = 0
     try:
         collection._begin(&w, id, WRITE_CHECK, REQUIRE_NONE)
         document_encode(collection, id, fields, &body)
         with nogil:
-            status = rules_validate(collection.e, collection.c, body.data, body.size, mode, &fitted,
+            status = rules_validate(collection.e, collection.c, body.data, body.size, mode, &stored,
                                     &error)
         if status == VEL_E_SCHEMA:
-            raise_unfit(&w, &error)
+            raise_invalid_document(&w, &error)
         if status < 0:
             raise_status(collection.e, status, &error)
         # Decoding gives the caller its own copies of dicts and lists.
         if status == VEL_MISMATCH:
-            return body_decode(fitted.data, fitted.size, collection.c.names)
+            return body_decode(stored.data, stored.size, collection.c.names)
         return body_decode(body.data, body.size, collection.c.names)
     finally:
         buffer_free(&body)
-        buffer_free(&fitted)
+        buffer_free(&stored)

@@ -128,18 +128,18 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
     cdef vel_status status
     cdef backup_base base
     cdef bytes collections
-    cdef bint follows = before is not None
+    cdef bint incremental = before is not None
     cdef list state = [progress]
     cdef progress_state t
     cdef bytes name = os.fsencode(path)
     cdef const char *where = name
     engine._check()
-    if follows and before["database"] != <bytes>engine.e.uuid[:16]:
+    if incremental and before["database"] != <bytes>engine.e.uuid[:16]:
         raise BackupError("since is a backup of another database. Make a full backup")
     memset(&error, 0, sizeof(error))
     memset(&base, 0, sizeof(base))
     t.next, t.state = 0, <void *>state
-    if follows:
+    if incremental:
         if not isinstance(before["id"], bytes) or len(before["id"]) != sizeof(base.id):
             raise BackupError("the id of a backup must be 16 bytes")
         memcpy(base.id, <const char *><bytes>before["id"], sizeof(base.id))
@@ -150,9 +150,9 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
             base.collection_count = len(collections) // sizeof(uint32_t)
     with nogil:
         reports_capture()
-        status = backup_open(&b, engine.e, &base if follows else NULL, &error)
+        status = backup_open(&b, engine.e, &base if incremental else NULL, &error)
     try:
-        give_reports()
+        log_reports()
         if not status:
             with nogil:
                 status = backup_write(&b, fd, where, report_progress, &t, &error)

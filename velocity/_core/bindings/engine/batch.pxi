@@ -198,7 +198,7 @@ cdef class _Batch:
         if status == VEL_MISMATCH:
             raise_mismatch(&w[outcome.failed], outcome.unmet)
         if status == VEL_E_SCHEMA:
-            raise_unfit(&w[outcome.failed], &error)
+            raise_invalid_document(&w[outcome.failed], &error)
         if status:
             self.engine._check()
             raise_status(e, status, &error)
@@ -247,7 +247,7 @@ cdef int raise_unmet(str name, object id, int unmet) except -1:
         f"document {id!r} of collection {name!r} was changed meanwhile; run the transaction again")
 
 
-cdef int raise_unfit(vel_write *w, vel_error *error) except -1:
+cdef int raise_invalid_document(vel_write *w, vel_error *error) except -1:
     """Raise SchemaError for a document that violates its collection's schema."""
     name = text_of(w.collection.name)
     id = PyUnicode_DecodeUTF8(<const char *>w.id, w.id_size, NULL)

@@ -86,7 +86,7 @@ cdef object read_waiting(CollectionBase c, object id, object default, uint64_t h
     return document
 
 
-def monitored_query(CollectionBase c not None, str name not None, call, what, *more):
+def monitored_query(CollectionBase c not None, str name not None, call, query, *more):
     """Return call(query, *more), counted and timed under `name`.
 
     If the call is slow, invoke c._report_slow(name, seconds, query, *more).
@@ -95,14 +95,14 @@ def monitored_query(CollectionBase c not None, str name not None, call, what, *m
     cdef int64_t start, ns
     cdef int kind
     if calls == NULL:
-        return call(what, *more)
+        return call(query, *more)
     kind = CALLS.index(name)
     calls_add(calls, kind)
     start = clock_monotonic_ns()
     try:
-        return call(what, *more)
+        return call(query, *more)
     finally:
         ns = clock_monotonic_ns() - start
         histogram_add(calls_times(calls, kind), ns, 1)
         if ns >= calls.slow_ns:
-            c._report_slow(name, ns / 1e9, what, *more)
+            c._report_slow(name, ns / 1e9, query, *more)

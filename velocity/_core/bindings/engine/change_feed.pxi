@@ -28,7 +28,7 @@ cdef class ChangeReader:
     cdef CollectionBase collection
     cdef Filter filter              # None: every change
     cdef object make                # builds the events; None: they are tuples
-    cdef set passed                 # sequence numbers to skip, or None
+    cdef set skipped                # sequence numbers to skip, or None
     cdef object ready               # deque of decoded changes not yet returned
     cdef vel_buffer items
     cdef size_t count, at           # number and offset of the undecoded changes in `items`
@@ -36,20 +36,20 @@ cdef class ChangeReader:
     cdef bint reading               # guards against reentry from a finalizer or signal handler
 
     def __cinit__(self, CollectionBase collection not None, since=None, position=None, filter=None,
-                  make=None, set passed=None):
+                  make=None, set skipped=None):
         cdef uint64_t floor = 0, newest = 0
         cdef uint64_t at = CHANGES_NOW if since is None else since
-        cdef uint32_t place = 0xFFFFFFFF if position is None else position
+        cdef uint32_t start_position = 0xFFFFFFFF if position is None else position
         cdef vel_status status
         collection._check()
         self.collection = collection
         if filter is not None:
             self.filter = collection._filter(filter)
-        self.make, self.passed = make, passed
+        self.make, self.skipped = make, skipped
         self.ready = deque()
         with nogil:
-            status = changes_open_reclaiming(&self.r, collection.e, collection.c, at, place, &floor,
-                                             &newest)
+            status = changes_open_reclaiming(&self.r, collection.e, collection.c, at,
+                                             start_position, &floor, &newest)
         if status == VEL_NOT_FOUND:
             raise HistoryLostError(history_text(collection, at, floor, newest), floor)
         if status:
@@ -85,7 +85,7 @@ cdef class ChangeReader:
         self.reading = True
         try:
             while not self.ready:
-                if not self.count and not self._read_on():
+                if not self.count and not self._read_more():
                     return False
                 self._decode_all()
                 if not self.ready:
@@ -94,13 +94,13 @@ cdef class ChangeReader:
         finally:
             self.reading = False
 
-    cdef bint _read_on(self) except -1:
+    cdef bint _read_more(self) except -1:
         """Read the next changes into `items`. Return whether there were any."""
         cdef vel_error error
         cdef vel_status status
         self.collection._check()
         self.at = 0
-        while self.passed is not None and self.r.seq + 1 in self.passed:
+        while self.skipped is not None and self.r.seq + 1 in self.skipped:
             changes_pass(&self.r)
         with nogil:
             status = changes_read(&self.r, &self.items, &self.count, &error)
@@ -127,7 +127,7 @@ cdef class ChangeReader:
         except QueryError:
             if not self.ready:
                 raise
-        if not self.count and self.items.capacity > CHANGES_KEPT:
+        if not self.count and self.items.capacity > CHANGES_BUFFER_MAX:
             buffer_free(&self.items)
         return 0
 
@@ -139,7 +139,7 @@ cdef class ChangeReader:
         cdef const uint8_t *record = self.items.data + self.at + sizeof(change_item)
         cdef vel_record r
         record_read(record, &r)
-        if (self.passed is None or item.seq not in self.passed) and (
+        if (self.skipped is None or item.seq not in self.skipped) and (
                 self.filter is None or item.deletes
                 or filter_decide(&self.filter.f, r.body, r.body_size)):
             id = PyUnicode_DecodeUTF8(<const char *>r.id, r.id_size, NULL)

@@ -30,7 +30,7 @@ cdef class Engine:
     cdef public object default  # converts foreign values; None: they are rejected
     # The filters of partial indexes, by address: (collection number, filter, filter text). An index
     # in the core cannot own a Python object. Each Index also keeps its filter alive.
-    cdef dict wheres
+    cdef dict index_filters
 
     def __cinit__(self, data_dir=None, *, Engine of=None, bint read_only=False, bint create=True,
                   bint bounded=False, cache_size=0, max_memory=0, bint sync_writes=False,
@@ -65,8 +65,8 @@ cdef class Engine:
                 status = engine_open(&options, &e, &error)
         self.e = e if follower == NULL else follow_engine(follower)
         self.follower = follower
-        self.wheres = {}
-        give_reports()
+        self.index_filters = {}
+        log_reports()
         if status == VEL_E_MEMORY_LIMIT:
             raise MemoryLimitError(f"{data_dir or 'memory'}: what is there takes more than "
                                    f"max_memory ({max_memory} bytes); raise it")
@@ -81,12 +81,12 @@ cdef class Engine:
         with cython.critical_section(root):
             root._check()
             root._handles += 1
-        self._root, self.e, self.wheres = root, root.e, root.wheres
+        self._root, self.e, self.index_filters = root, root.e, root.index_filters
         self._limits = READ_ONLY if read_only else 0
         if root._local_owner is not None:
             self._limits |= LOCAL_OWNER
 
-    cdef bint _leave(self) noexcept:
+    cdef bint _mark_closed(self) noexcept:
         """Mark the handle closed. Return whether the engine must be closed."""
         cdef Engine root = self._root
         if root is None:
@@ -102,7 +102,7 @@ cdef class Engine:
     def __dealloc__(self):
         cdef vel_error error
         cdef vel_engine *e = self.e
-        if e != NULL and not self._limits & HANDLE_CLOSED and self._leave():
+        if e != NULL and not self._limits & HANDLE_CLOSED and self._mark_closed():
             with nogil:
                 engine_close(e, &error)
         if self.follower != NULL:
@@ -174,13 +174,13 @@ cdef class Engine:
         """
         cdef vel_error error
         cdef vel_status status
-        if not self._leave():
+        if not self._mark_closed():
             return
         memset(&error, 0, sizeof(error))
         with nogil:
             reports_capture()
             status = engine_close(self.e, &error)
-        give_reports()
+        log_reports()
         if status and status != VEL_E_CLOSED:
             raise_status(self.e, status, &error)
 
@@ -215,9 +215,9 @@ cdef class Engine:
             status = catalog_drop(self.e, bytes, size, &c, &error)
         count_catalog_change(self.root)
         if status == VEL_OK:
-            for address, (number, *_) in list(self.wheres.items()):
+            for address, (number, *_) in list(self.index_filters.items()):
                 if number == c.id:
-                    self.wheres.pop(address, None)
+                    self.index_filters.pop(address, None)
         if c != NULL:
             collection_release(c)
         if status < 0:
@@ -353,8 +353,8 @@ cdef class Engine:
         with nogil:
             engine_health(self.e, &h)
         # A torn tail or a clock that was ahead is only a remark: the engine has recovered.
-        cut, ahead = text_of(h.recovery), text_of(h.clock)
+        recovery, clock = text_of(h.recovery), text_of(h.clock)
         return {"log": text_of(h.log) or "ok", "disk": text_of(h.disk) or "ok",
                 "compaction": text_of(h.compaction) or "ok", "expiry": text_of(h.expiry) or "ok",
-                "recovery": f"ok: {cut}" if cut else "ok",
-                "clock": f"ok: {ahead}" if ahead else "ok", **follower_health(self.root)}
+                "recovery": f"ok: {recovery}" if recovery else "ok",
+                "clock": f"ok: {clock}" if clock else "ok", **follower_health(self.root)}

@@ -4,7 +4,7 @@ cdef object text_of(const char *bytes):
     return bytes.decode("utf-8", "replace")
 
 
-cdef object where(vel_error *error):
+cdef object error_location(vel_error *error):
     return f"{text_of(error.path)}: " if error.path[0] else ""
 
 
@@ -27,23 +27,24 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
             f"max_memory ({e.options.max_memory if e != NULL else 0} bytes) is reached and nothing "
             "was changed; delete documents or raise max_memory")
     if status == VEL_E_IO or status == VEL_E_FAILED or status == VEL_E_FULL:
-        raise StorageError(error.sys_errno, f"{where(error)}{text_of(error.what)}")
+        raise StorageError(error.sys_errno, f"{error_location(error)}{text_of(error.what)}")
     if status == VEL_E_CORRUPT:
         path = text_of(error.path)
-        place = f"{path} offset {error.offset}: " if path else ""
+        location = f"{path} offset {error.offset}: " if path else ""
         if not path and e != NULL and e.options.data_dir != NULL:  # no single file is at fault
             path = text_of(e.options.data_dir)
-            place = f"{path}: "
-        raise CorruptionError(place + text_of(error.what), path, error.offset)
+            location = f"{path}: "
+        raise CorruptionError(location + text_of(error.what), path, error.offset)
     if status == VEL_E_LOCKED:
         pid = error.offset or None
-        raise DatabaseLockedError(f"{where(error)}{text_of(error.what)}; {locked_advice()}", pid)
+        raise DatabaseLockedError(
+            f"{error_location(error)}{text_of(error.what)}; {locked_advice()}", pid)
     if status == VEL_E_CLOSED:
         raise DatabaseClosedError("the database is closed: open it again")
     if status == VEL_E_READ_ONLY:
         raise ReadOnlyError("the database was opened with read_only=True; open it without to write")
     if status == VEL_E_INVALID:
-        raise ConfigError(f"{where(error)}{text_of(error.what)}")
+        raise ConfigError(f"{error_location(error)}{text_of(error.what)}")
     if status == VEL_E_UNIQUE:
         raise_conflict(error)
     raise SchemaError(text_of(error.what))
@@ -79,10 +80,10 @@ cdef int encode_foreign(vel_names *names, const char *collection, object default
     try:
         reraise()
     except SchemaError as error:
-        known = plain(fields, default)
-        if known is fields:
+        converted = plain(fields, default)
+        if converted is fields:
             raise_unstorable(collection, id, error)
-    if body_try_encode(known, names, out) < 0:
+    if body_try_encode(converted, names, out) < 0:
         try:
             reraise()
         except SchemaError as error:

@@ -17,7 +17,7 @@ cdef object logger = logging.getLogger("velocity")
 logger.addHandler(logging.NullHandler())
 
 
-cdef int give_reports() except -1:
+cdef int log_reports() except -1:
     """Log the messages that this thread captured, or else those queued by other threads."""
     cdef report *r = reports_take()
     cdef report *next
@@ -33,7 +33,7 @@ cdef int give_reports() except -1:
 
 
 cdef void deliver_reports() noexcept with gil:
-    give_reports()
+    log_reports()
 
 
 def _end_reports():

@@ -42,24 +42,24 @@ def exchange(connection not None, FastPathCall call not None):
     cdef bytes request = call.payload
     cdef const uint8_t *payload = <const uint8_t *><const char *>request
     cdef size_t size = len(request)
-    cdef int64_t come
+    cdef int64_t received
     cdef double silence = connection.silence
     cdef int fd = connection.socket.fileno(), ms = <int>min(1000 * silence, WAIT_MS)
     if size > FRAME_PAYLOAD_MAX:
         raise ValueError("a call that takes several frames")
     with nogil:
-        come = frame_exchange(fd, id, call.kind, payload, size, ms, &state.spin, stack,
-                              sizeof(stack))
+        received = frame_exchange(fd, id, call.kind, payload, size, ms, &state.spin, stack,
+                                  sizeof(stack))
         gil_request()
     gil_acquired()
-    if come < 0:
+    if received < 0:
         return ENDED
     # Exactly one complete frame, with the expected request id and kind.
-    if (come > FRAME_HEAD and load_u32(stack) == come - 4 and load_u32(stack + 4) == id
+    if (received > FRAME_HEAD and load_u32(stack) == received - 4 and load_u32(stack + 4) == id
             and load_u32(stack + 8) == <uint32_t>call.kind):
-        return call._finish(stack + FRAME_HEAD, come - FRAME_HEAD)
-    connection.waits = True
-    connection.put_back(PyBytes_FromStringAndSize(<const char *>stack, come))
+        return call._finish(stack + FRAME_HEAD, received - FRAME_HEAD)
+    connection.reply_pending = True
+    connection.put_back(PyBytes_FromStringAndSize(<const char *>stack, received))
     return WAITING
 
 
@@ -72,17 +72,17 @@ cdef class FastPathClient:
     """
 
     cdef public object backend
-    cdef public tuple known
+    cdef public tuple server_names
 
     def ask(self, str verb not None, tuple args not None, dict kwargs not None):
         """Call the collection method named `verb` and return its result."""
-        cdef tuple known = self.known
+        cdef tuple server_names = self.server_names
         cdef object result = AGAIN
         cdef Mailbox box
         handle_fork()
         pool = self.backend.pool
         # An iterator can be consumed only once, and `call` may need it again.
-        if known is None or not args or type(args[0]) not in (str, list) or pool.closed:
+        if server_names is None or not args or type(args[0]) not in (str, list) or pool.closed:
             return self.call(verb, args, kwargs)
         try:
             connection = pool._idle.pop()
@@ -90,17 +90,18 @@ cdef class FastPathClient:
             return self.call(verb, args, kwargs)
         box = connection.mailbox
         try:
-            if connection.quick and connection.instance == known[0]:
-                begin = getattr(known[1], verb)
-                result = self._make(connection, box, begin(*args, **kwargs))
+            if connection.fast_path_ready and connection.instance == server_names[0]:
+                begin = getattr(server_names[1], verb)
+                result = self._send(connection, box, begin(*args, **kwargs))
         finally:
-            if result is ENDED or connection.waits or (box is not None and box.waits):
+            if (result is ENDED or connection.reply_pending
+                    or (box is not None and box.reply_pending)):
                 connection.close()
             else:
                 pool.keep(connection)
         return self.call(verb, args, kwargs) if result is AGAIN or result is ENDED else result
 
-    cdef object _make(self, object connection, Mailbox box, FastPathCall call):
+    cdef object _send(self, object connection, Mailbox box, FastPathCall call):
         """Return the call's result, or AGAIN or ENDED if it had no effect."""
         cdef object result = AGAIN
         cdef ConnectionState state = connection.state
@@ -110,5 +111,5 @@ cdef class FastPathClient:
             if box is None:
                 result = exchange(connection, call)
             else:
-                result = box.ask(state.next_request(), call, connection.still_there)
+                result = box.ask(state.next_request(), call, connection.check_alive)
         return self.finish(connection, call) if result is WAITING else result

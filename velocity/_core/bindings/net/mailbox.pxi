@@ -35,7 +35,7 @@ cdef class Mailbox:
     cdef int64_t silence
     cdef vel_spin spin
     cdef readonly uint32_t count  # number of requests sent
-    cdef public bint waits        # a reply is outstanding
+    cdef public bint reply_pending  # a reply is outstanding
 
     def __cinit__(self, int memory, int fd, double silence):
         self.box = mailbox_map(memory)
@@ -48,39 +48,39 @@ cdef class Mailbox:
             mailbox_unmap(self.box)
 
     cdef mail_reply _wait(self, uint32_t request, int kind, bytes payload,
-                          object still_there) except *:
+                          object check_alive) except *:
         """Post a request and wait for its outcome."""
         cdef const uint8_t *data = <const uint8_t *><const char *>payload
         cdef size_t size = len(payload)
-        cdef mail_reply come = REPLY_SIGNAL
+        cdef mail_reply outcome = REPLY_SIGNAL
         if size > MAIL_REQUEST_MAX:
             raise ValueError("a request that has no room in a mailbox")
         self.count += 1
-        self.waits = True
+        self.reply_pending = True
         with nogil:
             mail_put(&self.box.request_head, self.box.request, self.count, request, <uint8_t>kind,
                      data, <uint32_t>size)
-            come = mailbox_wait(self.box, self.count, self.fd, self.silence,
-                                &self.spin)
+            outcome = mailbox_wait(self.box, self.count, self.fd, self.silence,
+                                   &self.spin)
             gil_request()
         gil_acquired()
-        while come == REPLY_PENDING or come == REPLY_SIGNAL:
-            if come == REPLY_SIGNAL:
+        while outcome == REPLY_PENDING or outcome == REPLY_SIGNAL:
+            if outcome == REPLY_SIGNAL:
                 PyErr_CheckSignals()
             else:
-                still_there()
+                check_alive()
             with nogil:
-                come = mailbox_wait(self.box, self.count, self.fd, self.silence,
-                                    &self.spin)
+                outcome = mailbox_wait(self.box, self.count, self.fd, self.silence,
+                                       &self.spin)
                 gil_request()
             gil_acquired()
-        if come == REPLY_READY and (self.box.reply_head.request != request
-                                    or self.box.reply_head.size > MAIL_REPLY_MAX):
+        if outcome == REPLY_READY and (self.box.reply_head.request != request
+                                       or self.box.reply_head.size > MAIL_REPLY_MAX):
             raise_unreadable()
-        self.waits = come != REPLY_READY and come != REPLY_NOT_EXECUTED
-        return come
+        self.reply_pending = outcome != REPLY_READY and outcome != REPLY_NOT_EXECUTED
+        return outcome
 
-    cpdef ask(self, uint32_t request, FastPathCall call, object still_there):
+    cpdef ask(self, uint32_t request, FastPathCall call, object check_alive):
         """Send a call and return the result of `call.answer`.
 
         Return ENDED if it was not executed, or WAITING if the reply comes over the connection or
@@ -88,9 +88,9 @@ cdef class Mailbox:
         """
         cdef uint8_t buffer[REPLY_STACK_BYTES]
         cdef size_t size
-        cdef mail_reply come = self._wait(request, call.kind, call.payload, still_there)
-        if come != REPLY_READY:
-            return ENDED if come == REPLY_NOT_EXECUTED else WAITING
+        cdef mail_reply outcome = self._wait(request, call.kind, call.payload, check_alive)
+        if outcome != REPLY_READY:
+            return ENDED if outcome == REPLY_NOT_EXECUTED else WAITING
         size = self.box.reply_head.size
         if size > REPLY_STACK_BYTES:
             return call.answer(PyBytes_FromStringAndSize(<const char *>self.box.reply, size))
@@ -99,7 +99,7 @@ cdef class Mailbox:
 
     def exchange(self, uint32_t request, uint8_t kind, bytes payload not None):
         """Send any request and return the reply's payload, or ENDED or WAITING as in `ask`."""
-        cdef mail_reply come = self._wait(request, kind, payload, int)
-        if come != REPLY_READY:
-            return ENDED if come == REPLY_NOT_EXECUTED else WAITING
+        cdef mail_reply outcome = self._wait(request, kind, payload, int)
+        if outcome != REPLY_READY:
+            return ENDED if outcome == REPLY_NOT_EXECUTED else WAITING
         return PyBytes_FromStringAndSize(<const char *>self.box.reply, self.box.reply_head.size)

@@ -27,13 +27,13 @@ cdef vel_names *no_names = names_new()
 cdef list recent_names = [""] * RECENT_NAMES  # indexed by hash
 
 
-def message_encode(fields not None, mark not None, size_t most, bint tuples=True):
+def message_encode(fields not None, mark not None, size_t size_max, bint tuples=True):
     """Encode a dict. Raises SchemaError if the result would exceed `size_max` bytes.
 
     For a value that documents cannot hold, `mark` returns a substitute or its encoded bytes. If
     `tuples` is false, tuples are encoded as lists.
     """
-    cdef writer w = writer(vel_buffer(NULL, 0, 0), most, False, tuples, False)
+    cdef writer w = writer(vel_buffer(NULL, 0, 0), size_max, False, tuples, False)
     try:
         put_fields(&w, fields, mark, 0)
         return written(&w)
@@ -50,17 +50,17 @@ cdef class CallEncoder:
     """
 
     cdef bytes head
-    cdef size_t count, most
+    cdef size_t count, size_max
     cdef object mark, check
 
-    def __init__(self, dict fields not None, mark not None, check not None, size_t most):
+    def __init__(self, dict fields not None, mark not None, check not None, size_t size_max):
         assert len(fields) < 100  # the field count must fit one byte
-        self.head, self.count = message_encode(fields, mark, most)[1:], <size_t>len(fields)
-        self.mark, self.check, self.most = mark, check, most
+        self.head, self.count = message_encode(fields, mark, size_max)[1:], <size_t>len(fields)
+        self.mark, self.check, self.size_max = mark, check, size_max
 
     def encode(self, tuple args not None, dict kwargs not None):
         """Encode a call: the constant fields, "kwargs" unless it is empty, then "args"."""
-        cdef writer w = writer(vel_buffer(NULL, 0, 0), self.most, False, True, False)
+        cdef writer w = writer(vel_buffer(NULL, 0, 0), self.size_max, False, True, False)
         try:
             put_count(&w, self.count + (2 if kwargs else 1))
             put_bytes(&w, <const char *>self.head, <size_t>len(self.head))
@@ -127,15 +127,16 @@ cdef struct reader:
 
 cdef struct writer:
     vel_buffer out
-    size_t most
-    bint cut  # too deep, possibly cyclic: no further container is entered
+    size_t size_max
+    bint too_deep  # too deep, possibly cyclic: no further container is entered
     bint tuples  # encode tuples as markers
     bint marked  # the message contains a marker
 
 
 cdef inline int put_bytes(writer *w, const void *bytes, size_t size) except -1:
-    if size > w.most or w.out.size > w.most - size:
-        raise SchemaError(f"a message takes at most {w.most:,} bytes: send or ask for less at once")
+    if size > w.size_max or w.out.size > w.size_max - size:
+        raise SchemaError(
+            f"a message takes at most {w.size_max:,} bytes: send or ask for less at once")
     if buffer_reserve(&w.out, size) != VEL_OK:
         raise MemoryError
     memcpy(w.out.data + w.out.size, bytes, size)
@@ -171,8 +172,8 @@ cdef int put_fields(writer *w, dict fields, mark, int depth) except -1:
 cdef int put_container(writer *w, value, mark, int depth) except -1:
     cdef size_t begin = w.out.size, size, n
     cdef uint8_t head[5]
-    if w.cut or depth == MESSAGE_DEPTH_MAX - 1:
-        w.cut = w.marked = True
+    if w.too_deep or depth == MESSAGE_DEPTH_MAX - 1:
+        w.too_deep = w.marked = True
         return put_bytes(w, b"\x13\x05\x01\x00\x01\x01\x01", 7)  # {MARK: None}
     head[0] = TAG_OBJECT32 if type(value) is dict else TAG_LIST32
     put_bytes(w, head, 5)
@@ -225,15 +226,15 @@ cdef int put_value(writer *w, value, mark, int depth) except -1:
 
 cdef object get_name(const char *text, size_t size):
     """Decode a field name through a cache, so that recurring names are built and hashed once."""
-    cdef Py_ssize_t known_size
+    cdef Py_ssize_t cached_size
     if size > RECENT_NAME_MAX:
         return text[:size].decode()
-    cdef Py_ssize_t place = <Py_ssize_t>(xxh3_64(text, size, 0) % RECENT_NAMES)
-    name = PySequence_GetItem(recent_names, place)  # safe on free-threaded builds
-    cdef const char *known = PyUnicode_AsUTF8AndSize(name, &known_size)
-    if <size_t>known_size != size or memcmp(known, text, size):
+    cdef Py_ssize_t slot = <Py_ssize_t>(xxh3_64(text, size, 0) % RECENT_NAMES)
+    name = PySequence_GetItem(recent_names, slot)  # safe on free-threaded builds
+    cdef const char *cached = PyUnicode_AsUTF8AndSize(name, &cached_size)
+    if <size_t>cached_size != size or memcmp(cached, text, size):
         name = text[:size].decode()
-        PySequence_SetItem(recent_names, place, name)
+        PySequence_SetItem(recent_names, slot, name)
     return name
 
 

@@ -10,7 +10,7 @@ cdef extern from "serve/handler.h" nogil:
         c_bool applied
     void handler_open(vel_handler *a, vel_engine *e, bint read_only)
     vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                              bint nonblock, vel_buffer *out, handler_result *notes,
+                              bint nonblock, vel_buffer *out, handler_result *result,
                               vel_error *error)
 
 cdef extern from "serve/handler.h":
@@ -91,7 +91,7 @@ cdef class FastPathHandler:
         """Handle a request and return the reply's payload. Raises the same errors as the
         collection's method, or ValueError for a malformed request.
         """
-        cdef handler_result notes
+        cdef handler_result result
         cdef vel_error error
         cdef vel_buffer out
         cdef vel_status status
@@ -100,20 +100,20 @@ cdef class FastPathHandler:
         cdef vel_engine *e = self.engine.e
         self.engine._check()
         memset(&out, 0, sizeof(out))
-        memset(&notes, 0, sizeof(notes))
+        memset(&result, 0, sizeof(result))
         error.path[0] = error.what[0] = 0
         with nogil:
             status = engine_enter(e)
             if not status:
-                status = handle_request(&self.a, kind, data, size, False, &out, &notes, &error)
+                status = handle_request(&self.a, kind, data, size, False, &out, &result, &error)
                 if not status:
-                    status = engine_wait_synced(e, notes.seq, &error)
+                    status = engine_wait_synced(e, result.seq, &error)
                 engine_leave(e)
         try:
             if status == VEL_E_INVALID:
-                raise ValueError(f"a request that cannot be read: {text_of(notes.why)}")
+                raise ValueError(f"a request that cannot be read: {text_of(result.why)}")
             if status == VEL_E_SCHEMA:
-                raise_unfit(&notes.failed, &error)
+                raise_invalid_document(&result.failed, &error)
             if status:
                 raise_status(e, status, &error)
             return PyBytes_FromStringAndSize(<const char *>out.data, out.size)
@@ -170,11 +170,11 @@ cdef class SocketServer:
 
     Args:
         refusals: The ERROR payloads for shutdown, an invalid request and lack of capacity.
-        stall_timeout: Seconds for which a client may stall in the middle of a transfer.
+        stall_timeout: Seconds for which a client may stall in a message or leave replies unread.
         marks: Memory for the request mark of each connection (write/request_mark.h).
     """
 
-    cdef FastPathHandler _answers
+    cdef FastPathHandler _handler
     cdef vel_server *s
     cdef bint _joined
     cdef uint8_t[::1] _marks  # keeps the memory alive
@@ -188,7 +188,7 @@ cdef class SocketServer:
         cdef size_t i
         cdef uint32_t count = len(sockets)
         cdef int64_t ns = <int64_t>(stall_timeout * 1e9)
-        cdef vel_mark *noted = NULL
+        cdef vel_mark *mark_memory = NULL
         if count > SERVER_SOCKETS_MAX or len(refusals) != REFUSALS:
             raise ValueError(f"at most {SERVER_SOCKETS_MAX} sockets, and {REFUSALS} refusals")
         for i in range(count):
@@ -199,11 +199,11 @@ cdef class SocketServer:
         if marks is not None:
             if <size_t>marks.shape[0] < CONNECTIONS_MAX * sizeof(vel_mark):
                 raise ValueError(f"marks: has to have room for {CONNECTIONS_MAX}")
-            noted = <vel_mark *>&marks[0]
+            mark_memory = <vel_mark *>&marks[0]
         error.path[0] = error.what[0] = 0
-        self._answers, self._marks = handler, marks
+        self._handler, self._marks = handler, marks
         with nogil:
-            status = server_open(&handler.a, fds, count, payloads, ns, noted, &self.s, &error)
+            status = server_open(&handler.a, fds, count, payloads, ns, mark_memory, &self.s, &error)
         if status:
             raise_status(NULL, status, &error)
         pyfork_init()
@@ -227,7 +227,7 @@ cdef class SocketServer:
         cdef Request request
         cdef server_queue queue = SERVER_CONTROL if control else SERVER_CALLS
         cdef int64_t ns = <int64_t>(timeout * 1e9) if timeout >= 0 else -1
-        handler_release_dropped(&self._answers.a)
+        handler_release_dropped(&self._handler.a)
         with nogil:
             pyfork_idle()
             job = server_take(self.s, queue, ns)
@@ -243,7 +243,7 @@ cdef class SocketServer:
         return request
 
     @property
-    def behind(self):
+    def backlogged(self):
         """Whether the next request would find no thread in `take`."""
         return server_is_backlogged(self.s, SERVER_CALLS)
 

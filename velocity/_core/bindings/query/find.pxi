@@ -27,16 +27,16 @@ cdef class QueryBase(QueryExecutor):
             query_shape_close(&read)
         return shape
 
-    def _cache_plan(self, _Shape kept, plan, uint64_t version, uint64_t examined, wanted):
+    def _cache_plan(self, _Shape cached, plan, uint64_t version, uint64_t examined, limit):
         """Cache `plan`, a CachedPlan, for queries of this shape.
 
         `version` is the index version at planning time. The plan examined `examined` entries for
         `limit` documents (None: all). It is abandoned by a query that examines many times more.
         """
-        kept.keep(plan, version, examined, wanted)
-        others = [other for other in self._shapes.get(kept.hash, ())
-                  if not kept.replaces(<_Shape>other)]
-        self._shapes[kept.hash] = (kept, *others)[:SHAPES_ALIKE]
+        cached.load(plan, version, examined, limit)
+        others = [other for other in self._shapes.get(cached.hash, ())
+                  if not cached.replaces(<_Shape>other)]
+        self._shapes[cached.hash] = (cached, *others)[:SHAPES_PER_HASH]
 
     def _check_usable(self):
         """Raise if the database is closed or the collection was dropped."""
@@ -58,42 +58,42 @@ cdef class QueryBase(QueryExecutor):
         `limit` is UINT64_MAX for no limit. Cached plans differ between nodes, so they are not used
         while a replicated log is applied.
         """
-        cdef _Shape kept
+        cdef _Shape cached
         if not self._shapes or (self.e.options.deterministic and clock_is_fixed()):
             return None
         if not query_shape_read(&a.shape, filter, sort, limit == UINT64_MAX):
             return None
-        alike = self._shapes.get(query_shape_hash(&a.shape))
-        if alike is None:
+        candidates = self._shapes.get(query_shape_hash(&a.shape))
+        if candidates is None:
             return None
-        for one in <tuple>alike:
-            kept = <_Shape>one
-            if query_shape_equal(&a.shape, kept.parts):
-                if not self._is_current(kept):
+        for candidate in <tuple>candidates:
+            cached = <_Shape>candidate
+            if query_shape_equal(&a.shape, cached.parts):
+                if not self._is_current(cached):
                     return None
-                if kept.fits(a) and kept.suits(limit, a):
-                    return kept
+                if cached.is_valid_for(a) and cached.suits(limit, a):
+                    return cached
         return None
 
     @cython.final
-    cdef inline bint _is_current(self, _Shape kept) except -1:
+    cdef inline bint _is_current(self, _Shape cached) except -1:
         """Return whether the indexes are unchanged since the plan was made."""
-        if kept.version != collection_metadata_changes(self.c):
+        if cached.version != collection_metadata_changes(self.c):
             self._shapes.clear()
             return False
-        return kept.is_current(self.c)
+        return cached.is_current(self.c)
 
     @cython.final
     cdef inline bint _find_cached(self, object filter, object sort, bound_query *a) except -1:
         """Put the query's first document into a.q.records. Return False unless a cached plan yields
         the documents in the requested order.
         """
-        cdef _Shape kept = self._cached_plan(filter, sort, 1, a)
-        if kept is None or not kept.is_plain():
+        cdef _Shape cached = self._cached_plan(filter, sort, 1, a)
+        if cached is None or not cached.is_plain():
             return False
         self._check_nowait(False)
         try:
-            alive = kept.prepare(self, <dict>filter, 1, a)
+            alive = cached.prepare(self, <dict>filter, 1, a)
             if alive is not None:
                 self._walk(&a.q, NULL)
             return True
@@ -103,24 +103,24 @@ cdef class QueryBase(QueryExecutor):
     cdef list _find_cached_list(self, object filter, object sort, uint64_t limit, uint64_t skip):
         """Return the query's documents after `skip`, or None if it has no cached plan."""
         cdef bound_query a
-        cdef _Shape kept
+        cdef _Shape cached
         cdef bint exact
         bound_query_open(&a)
         try:
-            kept = self._cached_plan(filter, sort, limit, &a)
-            if kept is None:
+            cached = self._cached_plan(filter, sort, limit, &a)
+            if cached is None:
                 return None
             self._check_nowait(False)
-            if kept.source is None:
-                rest = kept.rest_filter(self, <dict>filter, &a)
-                return self._run_scan(rest, kept.order or (), skip, limit)[0]
-            rest = kept.prepare(self, <dict>filter, limit, &a)
+            if cached.source is None:
+                rest = cached.rest_filter(self, <dict>filter, &a)
+                return self._run_scan(rest, cached.order or (), skip, limit)[0]
+            rest = cached.prepare(self, <dict>filter, limit, &a)
             if rest is None:
                 return []
-            a.q.entry_limit += kept.each * skip
-            if kept.order is None:
+            a.q.entry_limit += cached.per_document * skip
+            if cached.order is None:
                 return self._run_query(&a.q, None, (), 0, skip, limit)
-            return self._run_query(&a.q, rest, kept.order, range_entries(&a, &exact), skip, limit)
+            return self._run_query(&a.q, rest, cached.order, range_entries(&a, &exact), skip, limit)
         except (IndexGone, SchemaError):
             return None  # the general path reports the error
         finally:
@@ -135,36 +135,36 @@ cdef class QueryBase(QueryExecutor):
             self._check_level(consistency, False)
         if not filter:
             return len(self)
-        known = self._count_cached(filter)
-        return known if known is not None else monitored_query(self, "count", self._count, filter)
+        total = self._count_cached(filter)
+        return total if total is not None else monitored_query(self, "count", self._count, filter)
 
     def _count_cached(self, filter, bint monitored=False):
         """Count the matches with a cached plan. Return None if there is none, or if calls are
         counted and this one is not `monitored`.
         """
         cdef bound_query a
-        cdef _Shape kept
+        cdef _Shape cached
         cdef uint64_t entries
         cdef bint exact = True
         if self.e.calls != NULL and not monitored:
             return None
         bound_query_open(&a)
         try:
-            kept = self._cached_plan(filter, COUNTING, UINT64_MAX, &a)
-            if kept is None:
+            cached = self._cached_plan(filter, COUNTING, UINT64_MAX, &a)
+            if cached is None:
                 return None
             self._check_nowait(False)
-            if kept.source is None:
-                return self._count_filter(kept.rest_filter(self, <dict>filter, &a))
-            rest = kept.prepare(self, <dict>filter, UINT64_MAX, &a)
+            if cached.source is None:
+                return self._count_filter(cached.rest_filter(self, <dict>filter, &a))
+            rest = cached.prepare(self, <dict>filter, UINT64_MAX, &a)
             if rest is None:
                 return 0
             entries = range_entries(&a, &exact)
-            if kept.rest:
+            if cached.rest:
                 return self._count_query(&a.q, rest, entries)
             # The ranges cover the filter, unless documents have expired or an index has become
             # multikey.
-            if not exact or self._is_due() or not kept.is_current(self.c):
+            if not exact or self._is_due() or not cached.is_current(self.c):
                 return None
             return entries
         except (IndexGone, SchemaError):
@@ -230,8 +230,8 @@ cdef class QueryBase(QueryExecutor):
         more = limit is not None and len(documents) > limit
         if more:
             documents.pop()
-        known = not more and (not offset or len(documents) > 0)
-        return QueryResult(documents, more, offset + len(documents) if known else None, self,
+        total = not more and (not offset or len(documents) > 0)
+        return QueryResult(documents, more, offset + len(documents) if total else None, self,
                            filter)
 
     def find_one_and_update(self, filter, update, sort=None, upsert=False, return_new=True, *,
@@ -284,17 +284,17 @@ cdef class QueryBase(QueryExecutor):
 
         `entry_limit` further limits the number of entries that the plan may examine.
         """
-        cdef _Shape kept
+        cdef _Shape cached
         cdef bound_query a
         cdef vel_buffer body
         cdef uint8_t stack[BODY_STACK_BYTES]
         bound_query_open(&a)
         buffer_borrow(&body, stack, BODY_STACK_BYTES)
         try:
-            kept = self._cached_plan(filter, sort, 1, &a)
-            if kept is None or not kept.is_plain():
+            cached = self._cached_plan(filter, sort, 1, &a)
+            if cached is None or not cached.is_plain():
                 return None
-            alive = kept.prepare(self, <dict>filter, 1, &a)
+            alive = cached.prepare(self, <dict>filter, 1, &a)
             if alive is None:
                 return None
             a.q.entry_limit = min(a.q.entry_limit, entry_limit)
@@ -349,7 +349,7 @@ cdef class QueryBase(QueryExecutor):
             if status == VEL_NOT_FOUND or status == VEL_MISMATCH:
                 return None  # the general path retries
             if status == VEL_E_SCHEMA:
-                raise_unfit(&w, &error)
+                raise_invalid_document(&w, &error)
             self._raise_query(status, &error)
         finally:
             buffer_free(&outcome.current)
@@ -386,7 +386,7 @@ cdef class QueryBase(QueryExecutor):
                 return None
             self._check()
             if status == VEL_E_SCHEMA:
-                raise_unfit(&w, &error)
+                raise_invalid_document(&w, &error)
             raise_status(self.e, status, &error)
         finally:
             buffer_free(&body)

@@ -4,13 +4,13 @@
 # so a frequent query costs a dict lookup and the encoding of its keys. CachedPlan, in
 # py/embedded/planner/, defines what is cached.
 
-DEF SHAPES_ALIKE = 4       # plans that a handle caches for each of the 256 hashes
+DEF SHAPES_PER_HASH = 4    # plans that a handle caches for each of the 256 hashes
 DEF RANGES_STACK_BYTES = 512      # stack buffer for range bounds
 DEF SHAPE_FILTERS = 64     # compiled filters that a plan caches
 DEF ENTRY_LIMIT = 1000        # entries that a cached plan may always examine
 DEF TEMPORARY_USES = 64    # lookups of a temporary plan before the index walk is retried
 DEF WALK_SLACK = 64        # entries that a walk may read, however few a rival has
-DEF WALK_LEAST = 4.0       # minimum entries expected per match: 1 / MATCHES_RESIDUAL
+DEF WALK_ENTRIES_MIN = 4.0  # minimum entries expected per match: 1 / MATCHES_RESIDUAL
 
 
 cdef struct bound_query:             # a cached plan bound to a query's values
@@ -63,7 +63,7 @@ cdef class _CachedSource:
     cdef inline bint is_current(self) noexcept:
         return index_multikey(self.index.ix) == self.multikey
 
-    cdef inline bint ask(self, bound_query *a) except -1:
+    cdef inline bint bind(self, bound_query *a) except -1:
         """Add a source for the bound values. Return False if nothing can match.
 
         Range bounds remain offsets until resolve_ranges. Raises SchemaError for an invalid value.
@@ -88,7 +88,7 @@ cdef class _CachedSource:
         """Count the entries for the bound values. Requires: `a` has no sources."""
         cdef bint exact
         try:
-            if not self.ask(a):
+            if not self.bind(a):
                 return 0
             resolve_ranges(a)
             return range_entries(a, &exact)
@@ -101,14 +101,14 @@ cdef class _CachedSource:
         """
         cdef size_t start = a.bytes.size, size
         cdef query_range *made = &a.ranges[a.range_count]
-        cdef uint32_t i, place
+        cdef uint32_t i, position
         made.prefix_size = 0
         for i in range(self.fields):
-            place = self.first[i]
+            position = self.first[i]
             if self.choices[i] > 1:
-                place += <uint32_t>(n % self.choices[i])
+                position += <uint32_t>(n % self.choices[i])
                 n //= self.choices[i]
-            pykey_append(<object>a.shape.values[place], self.index.ix.descending[i] != 0,
+            pykey_append(<object>a.shape.values[position], self.index.ix.descending[i] != 0,
                          <size_t>-1, &a.bytes)
             if i + 1 == self.merged:
                 made.prefix_size = <uint32_t>(a.bytes.size - start)
@@ -137,7 +137,7 @@ cdef class _Shape:
     cdef tuple rivals          # sources that may be cheaper for other values, or None
     cdef bint temporary        # replaces a walk that was abandoned
     cdef uint64_t uses         # lookups of a temporary plan
-    cdef bint joins            # the union of the sources; otherwise their intersection
+    cdef bint is_union         # the union of the sources; otherwise their intersection
     cdef bint reverse
     cdef bint distinct         # a document may be found more than once
     cdef object order          # sort to apply afterwards; None: index order
@@ -145,31 +145,31 @@ cdef class _Shape:
     cdef list constants        # (position, value): the values for which the plan is valid
     cdef list limits           # (position, types, low, high): likewise
     cdef tuple rest            # filter fields left to the residual filter
-    cdef tuple rest_places     # positions of their values
+    cdef tuple rest_positions  # positions of their values
     cdef dict filters          # those values and their types -> compiled residual filter
-    cdef uint64_t each         # entry limit per requested document
-    cdef uint64_t all          # entry limit if all documents are requested
+    cdef uint64_t per_document  # entry limit per requested document
+    cdef uint64_t total        # entry limit if all documents are requested
 
     cdef inline bint is_plain(self) noexcept:
         """Return whether one index yields the documents in the requested order."""
         return (self.source is not None and self.others is None and self.order is None
-                and not self.joins)
+                and not self.is_union)
 
-    cdef int keep(self, plan, uint64_t version, uint64_t examined, wanted) except -1:
+    cdef int load(self, plan, uint64_t version, uint64_t examined, limit) except -1:
         """Copy a CachedPlan; see QueryBase._cache_plan."""
         cdef list sources = [_CachedSource(source) for source in plan.sources]
-        self.version, self.joins, self.reverse = version, plan.kind == "union", plan.reverse
+        self.version, self.is_union, self.reverse = version, plan.kind == "union", plan.reverse
         self.source = sources[0] if sources else None
         self.others = tuple(sources[1:]) or None
         self.rivals = tuple([_CachedSource(source) for source in plan.rivals]) or None
         self.distinct, self.order = plan.distinct, plan.order or None
         self.documents, self.temporary = plan.documents, plan.temporary
         self.constants, self.limits = plan.constants or None, plan.limits or None
-        self.rest, self.rest_places = plan.rest, plan.rest_places
+        self.rest, self.rest_positions = plan.rest, plan.rest_positions
         self.filters = {}
-        self.all = self.each = 10 * examined
-        if wanted is not None and self.order is None:
-            self.each = 10 * (examined // <uint64_t>wanted + 1)
+        self.total = self.per_document = 10 * examined
+        if limit is not None and self.order is None:
+            self.per_document = 10 * (examined // <uint64_t>limit + 1)
         return 0
 
     cdef bint replaces(self, _Shape other) except -1:
@@ -220,56 +220,56 @@ cdef class _Shape:
                     return False
         return collection_count(c) <= self.documents
 
-    cdef inline bint fits(self, bound_query *a) except -1:
+    cdef inline bint is_valid_for(self, bound_query *a) except -1:
         """Return whether the plan is valid for the bound values."""
         if self.limits is None and self.constants is None:
             return True
-        for place, allowed, low, high in self.limits or ():
-            value = <object>a.shape.values[<uint32_t>place]
+        for position, allowed, low, high in self.limits or ():
+            value = <object>a.shape.values[<uint32_t>position]
             if type(value) not in allowed:
                 return False
             if low is not None and not (value >= low[0] if low[1] else value > low[0]):
                 return False
             if high is not None and not (value <= high[0] if high[1] else value < high[0]):
                 return False
-        for place, constant in self.constants or ():
-            value = <object>a.shape.values[<uint32_t>place]
+        for position, constant in self.constants or ():
+            value = <object>a.shape.values[<uint32_t>position]
             if value is not constant and (
                     value != constant or type(value) is not type(constant)):
                 return False
         return True
 
-    cdef inline bint ask(self, bound_query *a) except -1:
+    cdef inline bint bind(self, bound_query *a) except -1:
         """Set up a.q for the bound values. Return False if nothing can match. Raises SchemaError
         for an invalid value.
         """
-        if not self.source.ask(a) and not self.joins:
+        if not self.source.bind(a) and not self.is_union:
             return False
         if self.others is not None:
             for other in self.others:
-                if not (<_CachedSource>other).ask(a) and not self.joins:
+                if not (<_CachedSource>other).bind(a) and not self.is_union:
                     return False
         resolve_ranges(a)
         a.q.sources, a.q.source_count = a.sources, a.source_count
-        if self.others is not None and not self.joins:
+        if self.others is not None and not self.is_union:
             a.q.source_count, a.q.other = 1, &a.sources[1]
         a.q.reverse, a.q.distinct = self.reverse, self.distinct
-        a.q.recheck = self.others is None and not self.joins
+        a.q.recheck = self.others is None and not self.is_union
         return a.source_count > 0
 
     cdef Filter rest_filter(self, QueryBase collection, dict filter, bound_query *a):
         """Return the compiled residual filter: the conditions that the ranges do not cover."""
         cdef Filter found
-        cdef uint32_t place
-        cdef list key = [<object>a.shape.values[place] for place in self.rest_places]
+        cdef uint32_t position
+        cdef list key = [<object>a.shape.values[position] for position in self.rest_positions]
         key += [type(value) for value in key]  # 1, 1.0 and True are equal as dict keys
-        known = tuple(key)
-        found = self.filters.get(known)
+        cache_key = tuple(key)
+        found = self.filters.get(cache_key)
         if found is None:
             if len(self.filters) >= SHAPE_FILTERS:
                 self.filters.clear()
             found = collection._filter({name: filter[name] for name in self.rest})
-            self.filters[known] = found
+            self.filters[cache_key] = found
         return found
 
     cdef object prepare(self, QueryBase collection, dict filter, uint64_t limit, bound_query *a):
@@ -277,10 +277,11 @@ cdef class _Shape:
         outlive the query, or None if nothing can match.
         """
         cdef Filter rest
-        if not self.ask(a):
+        if not self.bind(a):
             return None
         a.q.limit = limit if self.order is None else UINT64_MAX
-        a.q.entry_limit = ENTRY_LIMIT + (self.all if a.q.limit == UINT64_MAX else self.each * limit)
+        a.q.entry_limit = ENTRY_LIMIT + (
+            self.total if a.q.limit == UINT64_MAX else self.per_document * limit)
         a.q.entry_limit = min(a.q.entry_limit, a.budget)
         if not self.rest:
             return self
@@ -299,7 +300,7 @@ cdef inline void resolve_ranges(bound_query *a) noexcept:
 
 cdef inline double walk_length(double entries, double matches, double limit) noexcept:
     """Return the expected number of entries read to find `limit` of the matches."""
-    return min(entries, limit * max(entries / max(matches, 1.0), WALK_LEAST))
+    return min(entries, limit * max(entries / max(matches, 1.0), WALK_ENTRIES_MIN))
 
 
 cpdef uint64_t walk_budget(uint64_t rival) noexcept:

@@ -3,9 +3,9 @@
 
 
 @cython.final
-cdef class _Ready:
+cdef class _BoundPlan:
     """A cached plan bound to fixed values. Immutable, so any number of threads may use it."""
-    cdef _Shape kept
+    cdef _Shape cached
     cdef object rest           # keeps the filter alive
     cdef vel_filter *filter
     cdef uint64_t entry_limit
@@ -16,18 +16,19 @@ cdef class _Ready:
     def __dealloc__(self):
         buffer_free(&self.bytes)
 
-    cdef void ask(self, vel_query *q) noexcept:
+    cdef void bind(self, vel_query *q) noexcept:
         """Set up a query for one document."""
         q.sources, q.source_count = &self.source, 1
-        q.reverse, q.recheck = self.kept.reverse, True
+        q.reverse, q.recheck = self.cached.reverse, True
         q.limit, q.entry_limit, q.filter = 1, self.entry_limit, self.filter
 
 
-cdef _Ready ready_of(_Shape kept, object rest, const bound_query *a):
+cdef _BoundPlan bound_plan_of(_Shape cached, object rest, const bound_query *a):
     """Copy a bound query into a _BoundPlan."""
-    cdef _Ready made = _Ready.__new__(_Ready)
+    cdef _BoundPlan made = _BoundPlan.__new__(_BoundPlan)
     cdef size_t i
-    made.kept, made.rest, made.filter, made.entry_limit = kept, rest, a.q.filter, a.q.entry_limit
+    made.cached, made.rest = cached, rest
+    made.filter, made.entry_limit = a.q.filter, a.q.entry_limit
     append(&made.bytes, a.bytes.data, a.bytes.size)
     for i in range(a.range_count):
         made.ranges[i] = a.ranges[i]
@@ -53,7 +54,7 @@ cdef class PreparedClaim:
     cdef bytes _only           # encoded fields that the document must have, or None
     cdef bytes _start          # start of the update's body: field count and constants
     cdef tuple _names          # the bytes before each value of _given, then _timed
-    cdef _Ready _ready         # the latest bound plan, or None
+    cdef _BoundPlan _bound     # the latest bound plan, or None
 
     def __init__(self, QueryBase collection not None, dict filter not None, sort,
                  dict constants not None, tuple given=(), tuple timed=(), dict listless=None,
@@ -95,17 +96,17 @@ cdef class PreparedClaim:
         cdef vel_buffer body
         cdef uint8_t stack[BODY_STACK_BYTES]
         cdef int64_t now = clock_wall_ns()
-        cdef _Ready ready
+        cdef _BoundPlan bound
         with cython.critical_section(self):
-            ready = self._ready
+            bound = self._bound
         if len(values) != len(self._given):
             raise TypeError(f"{len(self._given)} values are wanted, not {len(values)}")
-        if ready is None or not self._collection._is_current(ready.kept):
-            ready = self._prepare()
-        if ready is not None:
+        if bound is None or not self._collection._is_current(bound.cached):
+            bound = self._prepare()
+        if bound is not None:
             buffer_borrow(&body, stack, BODY_STACK_BYTES)
             query_clear(&q)
-            ready.ask(&q)
+            bound.bind(&q)
             try:
                 self._encode(values, now, &body)
                 found = self._collection._claim_first(&q, &body, now, True, self._only)
@@ -117,13 +118,13 @@ cdef class PreparedClaim:
                 query_close(&q)
                 buffer_free(&body)
         if self._only is not None:
-            if ready is None and self._listless is not None:
+            if bound is None and self._listless is not None:
                 self._collection.find_one(self._listless, self._sort)  # caches its plan
             return False
         update = {**self._constants, **dict(zip(self._given, values)),
                   **dict.fromkeys(self._timed, time_decode_ns(now))}
         found = self._collection._claim(self._filter, update, self._sort, False, True)
-        if ready is None and found is not None and self._listless is not None:
+        if bound is None and found is not None and self._listless is not None:
             self._collection.find_one(self._listless, self._sort)  # caches its plan
         return found
 
@@ -149,40 +150,40 @@ cdef class PreparedClaim:
             append(body, &us, sizeof(us))
         return 0
 
-    cdef _Ready _prepare(self):
+    cdef _BoundPlan _prepare(self):
         """Bind a cached plan. Return None if there is none, or if nothing can match."""
-        cdef _Ready ready = None
+        cdef _BoundPlan bound = None
         if self._listless is not None:
-            ready = self._planned(self._listless)
-            if ready is not None and not self._has_no_lists(ready.kept):
-                ready = None
-        if ready is None:
-            ready = self._planned(self._filter)
-        if ready is not None:
+            bound = self._planned(self._listless)
+            if bound is not None and not self._has_no_lists(bound.cached):
+                bound = None
+        if bound is None:
+            bound = self._planned(self._filter)
+        if bound is not None:
             with cython.critical_section(self):
-                self._ready = ready
-        return ready
+                self._bound = bound
+        return bound
 
-    cdef bint _has_no_lists(self, _Shape kept) except -1:
+    cdef bint _has_no_lists(self, _Shape cached) except -1:
         """Return whether no document has a list where `_listless` assumes none. This remains true
         while the plan is current.
         """
-        cdef _CachedSource source = kept.source
+        cdef _CachedSource source = cached.source
         paths = {path for path, _ in source.index.fields}
         return not source.multikey & INDEX_MULTIKEY_MASK and all([
-            path in paths for path, wanted in self._filter.items()
-            if self._listless.get(path, self) != wanted])
+            path in paths for path, condition in self._filter.items()
+            if self._listless.get(path, self) != condition])
 
-    cdef _Ready _planned(self, dict filter):
+    cdef _BoundPlan _planned(self, dict filter):
         cdef bound_query a
         bound_query_open(&a)
         try:
-            kept = self._collection._cached_plan(filter, self._sort, 1, &a)
-            if kept is None or not kept.is_plain():
+            cached = self._collection._cached_plan(filter, self._sort, 1, &a)
+            if cached is None or not cached.is_plain():
                 return None
             a.budget = UINT64_MAX  # it depends on current counts, which the claim outlives
-            rest = kept.prepare(self._collection, filter, 1, &a)
-            return None if rest is None else ready_of(kept, rest, &a)
+            rest = cached.prepare(self._collection, filter, 1, &a)
+            return None if rest is None else bound_plan_of(cached, rest, &a)
         except (IndexGone, SchemaError):
             return None  # the general path reports the error
         finally:

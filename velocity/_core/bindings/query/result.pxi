@@ -32,7 +32,7 @@ cdef extern from "Python.h":
     Py_ssize_t PyUnicode_GET_LENGTH(object text)
 
 cdef extern from "eval/sort.h" nogil:
-    void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t hash_seed,
+    void sort_open(vel_sort *s, const vel_names *names, uint64_t limit, uint64_t hash_seed,
                    uint64_t hash_mask)
     void sort_close(vel_sort *s)
     vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error)
@@ -107,14 +107,14 @@ cdef bytes ENTRY_AFTER = b"\xff" * INDEX_AFTER
 AFTER = ENTRY_AFTER
 
 
-cdef object own_copy(object value):
+cdef object copy_filter(object value):
     """Deep-copy a filter for later use, since the caller may modify it."""
     if type(value) is str or type(value) is int or type(value) is float or value is None:
         return value
     if type(value) is dict or isinstance(value, Mapping):
-        return {name: own_copy(item) for name, item in value.items()}
+        return {name: copy_filter(item) for name, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [own_copy(item) for item in value]
+        return [copy_filter(item) for item in value]
     return value
 
 
@@ -137,7 +137,7 @@ cdef class QueryResult:
         self.has_more = has_more
         self._total = total
         self._collection = collection
-        self._filter = own_copy(filter) if total is None else None
+        self._filter = copy_filter(filter) if total is None else None
 
     @property
     def total(self):

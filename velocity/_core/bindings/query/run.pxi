@@ -108,7 +108,7 @@ cdef class QueryExecutor(ColumnsBase):
         hold = self._hold()
         return [document_new(hold, self.c.names, sort_record(order, i)) for i in range(skip, end)]
 
-    cdef int _ask(self, vel_query *q, _Sources sources, object plan, Filter filter) except -1:
+    cdef int _bind(self, vel_query *q, _Sources sources, object plan, Filter filter) except -1:
         """Set up a query from a plan."""
         query_clear(q)
         q.sources, q.source_count = sources.sources, sources.count
@@ -121,8 +121,8 @@ cdef class QueryExecutor(ColumnsBase):
         q.limit = UINT64_MAX
         return 0
 
-    cdef void _sort_open(self, vel_sort *order, uint64_t wanted) noexcept:
-        sort_open(order, self.c.names, wanted, self.e.hash_seed, self.e.hash_mask)
+    cdef void _sort_open(self, vel_sort *order, uint64_t limit) noexcept:
+        sort_open(order, self.c.names, limit, self.e.hash_seed, self.e.hash_mask)
 
     cdef bint _top_cached(self, Filter filter, vel_sort *order) except -1:
         """Find the top documents in cached columns. Return False if that is not possible."""
@@ -159,16 +159,16 @@ cdef class QueryExecutor(ColumnsBase):
         """
         cdef vel_query q
         cdef _Sources sources
-        cdef uint64_t most = UINT64_MAX if limit is None else limit
+        cdef uint64_t count_max = UINT64_MAX if limit is None else limit
         if plan.kind == "scan":
-            return self._run_scan(filter, order, skip, most)
+            return self._run_scan(filter, order, skip, count_max)
         self._check()
         sources = _Sources(plan.sources)
-        self._ask(&q, sources, plan, filter)
+        self._bind(&q, sources, plan, filter)
         q.entry_limit = budget
         try:
             documents = self._run_query(&q, filter, () if plan.ordered else order, plan.estimate,
-                                        skip, most)
+                                        skip, count_max)
             return documents, q.keys_examined, q.documents_examined
         except IndexGone:
             if not 0 < budget < q.keys_examined:
@@ -254,7 +254,7 @@ cdef class QueryExecutor(ColumnsBase):
             return self._count_filter(filter)
         sources = _Sources(plan.sources)
         self._check()
-        self._ask(&q, sources, plan, filter)
+        self._bind(&q, sources, plan, filter)
         try:
             return self._count_query(&q, filter, plan.estimate)
         finally:

@@ -87,19 +87,20 @@ cdef class BatchApplier:
         """
         cdef int64_t clock = state["clock"]
         # Calls before `unbatched_end` are applied singly.
-        cdef Py_ssize_t at = len(replies), alone = 0
+        cdef Py_ssize_t at = len(replies), unbatched_end = 0
         cdef Py_ssize_t count
         cdef _Batch batch
         try:
             while at < len(calls):
-                batch = self._gather(calls, at, at + (1 if at < alone else APPLY_ATTACHED_MAX))
+                batch = self._next_batch(calls, at,
+                                         at + (1 if at < unbatched_end else APPLY_ATTACHED_MAX))
                 count = max(<Py_ssize_t>batch.count(), 1)
                 state["clock"], state["calls"] = clock + count, at + count
                 self.marker.set(state)
                 clock_set_fixed(clock + 1)
                 if not batch.count() or not self._store(batch, clock + 1, replies):
                     if count > 1:
-                        alone = at + count
+                        unbatched_end = at + count
                         continue
                     reply = self._call(self.read(calls[at]))
                     if reply is NotImplemented:
@@ -119,7 +120,7 @@ cdef class BatchApplier:
             return None
         return found
 
-    cdef _Batch _gather(self, list calls, Py_ssize_t first, Py_ssize_t end):
+    cdef _Batch _next_batch(self, list calls, Py_ssize_t first, Py_ssize_t end):
         """Batch consecutive plain calls, without decoding their fields into Python objects."""
         cdef _Batch batch = _Batch.__new__(_Batch, self.marker.engine)
         cdef vel_plain_call plain

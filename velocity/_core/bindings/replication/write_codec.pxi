@@ -68,40 +68,42 @@ cdef class LastWriteWinsBatch:
     cdef _Batch batch
     cdef readonly int64_t newest  # the highest clock of all writes
 
-    def __init__(self, CollectionBase collection not None, CollectionBase notes not None,
+    def __init__(self, CollectionBase collection not None, CollectionBase clock_records not None,
                  list writes not None, wins, read):
-        cdef vel_remote_write sent
+        cdef vel_remote_write remote
         cdef bytes write
         cdef list ids = []
-        cdef dict about = {}
+        cdef dict clock_fields = {}
         self.batch = _Batch.__new__(_Batch, collection._engine)
         self.batch.expect(2 * <size_t>len(writes))
         for write in writes:
-            read_remote_write(write, &sent)
-            ids.append(PyUnicode_DecodeUTF8(<const char *>sent.id, sent.id_size, NULL))
-            self.newest = max(self.newest, sent.clock)
-        cdef list documents = collection.get_many(ids), found = notes.get_many(ids)
+            read_remote_write(write, &remote)
+            ids.append(PyUnicode_DecodeUTF8(<const char *>remote.id, remote.id_size, NULL))
+            self.newest = max(self.newest, remote.clock)
+        cdef list documents = collection.get_many(ids), found = clock_records.get_many(ids)
         for at in range(len(writes)):
-            read_remote_write(writes[at], &sent)
-            id, document, note = ids[at], documents[at], found[at]
-            about["clock"] = clock = sent.clock
-            about["node"] = node = PyUnicode_DecodeUTF8(<const char *>sent.node, sent.node_size,
-                                                        NULL)
-            if (document is None and note is None) or wins(clock, node, document, note):
-                expect_same(self._add(collection, id, &sent, read), document)
-                expect_same(self.batch.add(notes, id, WRITE_PUT, REQUIRE_NONE, about, None), note)
+            read_remote_write(writes[at], &remote)
+            id, document, clock_record = ids[at], documents[at], found[at]
+            clock_fields["clock"] = clock = remote.clock
+            clock_fields["node"] = node = PyUnicode_DecodeUTF8(
+                <const char *>remote.node, remote.node_size, NULL)
+            if ((document is None and clock_record is None)
+                    or wins(clock, node, document, clock_record)):
+                expect_same(self._add(collection, id, &remote, read), document)
+                expect_same(self.batch.add(clock_records, id, WRITE_PUT, REQUIRE_NONE, clock_fields,
+                                           None), clock_record)
 
-    cdef vel_write *_add(self, CollectionBase c, id, const vel_remote_write *sent,
+    cdef vel_write *_add(self, CollectionBase c, id, const vel_remote_write *remote,
                          read) except NULL:
         cdef _Batch batch = self.batch
-        if not sent.fields_size:
+        if not remote.fields_size:
             return batch.add(c, id, WRITE_DELETE, REQUIRE_NONE, None, None)
-        cdef vel_write *w = batch.add_inline(c, id, WRITE_PUT, REQUIRE_NONE, sent.fields,
-                                             sent.fields + sent.fields_size)
+        cdef vel_write *w = batch.add_inline(c, id, WRITE_PUT, REQUIRE_NONE, remote.fields,
+                                             remote.fields + remote.fields_size)
         if w == NULL:
-            fields = read((<const char *>sent.fields)[:sent.fields_size])
+            fields = read((<const char *>remote.fields)[:remote.fields_size])
             w = batch.add(c, id, WRITE_PUT, REQUIRE_NONE, fields, None)
-        return batch.make_record(w, <uint64_t>sent.version, sent.created, sent.expiry)
+        return batch.make_record(w, <uint64_t>remote.version, remote.created, remote.expiry)
 
     def apply(self):
         """Apply the batch, once, and return its sequence number. Raises ConflictError if one of the

@@ -225,10 +225,10 @@ class Node:
 
         The writes of all tasks that run in the current iteration then share one entry.
         """
-        calls = self._task_writes.get(call.place)
+        calls = self._task_writes.get(call.origin)
         if calls is None:
-            calls = self._task_writes[call.place] = []
-            call.place.call_soon(self._write_all, call.place)
+            calls = self._task_writes[call.origin] = []
+            call.origin.call_soon(self._write_all, call.origin)
         calls.append(call)
 
     def _write_all(self, loop: Any) -> None:
@@ -324,7 +324,7 @@ class Node:
                 last_check = now
                 for queue in (self.writes, self.reads):
                     queue.line.wake_next()  # in case a thread died before waking the next one
-                    queue.fail([c for c in queue.calls() if c.until < now and not c.answered])
+                    queue.fail([c for c in queue.calls() if c.deadline < now and not c.answered])
         if self.failure:
             self.transport.close()  # so that the peers consider this node dead
             self.on_failure()

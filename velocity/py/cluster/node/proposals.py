@@ -62,7 +62,7 @@ class ProposalQueue:
         return (
             count > 0
             and in_flight < IN_FLIGHT_MAX
-            and not self.line.holds_back(count, in_flight > 0)
+            and not self.line.should_delay(count, in_flight > 0)
         )
 
     def wake_if_due(self) -> None:
@@ -114,7 +114,7 @@ class ProposalQueue:
         calls = take_calls(self.waiting, BATCH_BYTES)
         self._number += 1
         floor = min(self._in_flight, default=self._number)
-        payloads = [call.what for call in calls]
+        payloads = [call.payload for call in calls]
         batch = CallBatch(self._session, self._number, floor, time.time_ns(), payloads)
         self._in_flight[self._number] = _Proposal(CODECS[version].pack_batch(batch), calls)
 

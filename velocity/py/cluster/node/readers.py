@@ -69,7 +69,8 @@ class ReadQueue:
                     read_index.cancel(number)
             for _ in range(len(self.waiting)):
                 call = self.waiting.popleft()
-                by_key[None if is_leader and type(call.what) is not int else call.what].append(call)
+                key = None if is_leader and type(call.payload) is not int else call.payload
+                by_key[key].append(call)
             for key, calls in by_key.items():
                 mode = "lease" if key is None else "copies" if type(key) is int else "quorum"
                 number = read_index.read(partial(self._on_barrier, calls), mode, key)

@@ -144,9 +144,9 @@ class Outbox:
     def _follow(self, name: str, position: int | None) -> list[ChangeReader]:
         merged = self._merger.merged_sequences
         clock_records = ChangeReader(
-            self._db.clock_records(name), position, filter=_DELETED_HERE, passed=merged
+            self._db.clock_records(name), position, filter=_DELETED_HERE, skipped=merged
         )
-        return [ChangeReader(self._db.documents(name), position, passed=merged), clock_records]
+        return [ChangeReader(self._db.documents(name), position, skipped=merged), clock_records]
 
     def _open(self, name: str, number: int) -> None:
         position = self._positions.get(

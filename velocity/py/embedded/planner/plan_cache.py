@@ -46,7 +46,7 @@ class CachedPlan:
     order: Sort  # the sort to apply afterwards; empty if the index provides the order
     documents: int  # the plan is valid up to this collection size
     rest: tuple[str, ...]  # the filter's keys that a compiled filter evaluates
-    rest_places: tuple[int, ...]  # the positions of their values
+    rest_positions: tuple[int, ...]  # the positions of their values
     temporary: bool  # as in Plan
     sources: list[CachedSource] = field(default_factory=list)  # empty for a collection scan
     rivals: list[CachedSource] = field(default_factory=list)  # counted to revalidate the plan
