@@ -12,7 +12,7 @@ from velocity.py.config.cluster import Member
 
 
 class AsyncCluster(AsyncWrapper[Cluster]):
-    """The nodes that are one database; its methods are coroutines."""
+    """The cluster's administration, with coroutine methods."""
 
     __slots__ = ()
 
@@ -23,7 +23,7 @@ class AsyncCluster(AsyncWrapper[Cluster]):
     leave = _wait(Cluster.leave)
 
     async def on_change(self, callback: Callable[[Member], object]) -> None:
-        """As Cluster.on_change; the event loop calls callback(member)."""
+        """Like Cluster.on_change, but the callback runs on the event loop."""
         loop = asyncio.get_running_loop()
         await self._runner.wait(
             self._sync.on_change, lambda member: loop.call_soon_threadsafe(callback, member)

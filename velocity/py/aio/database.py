@@ -1,10 +1,8 @@
-"""asyncio: the same database with coroutines for calls. The event loop never waits for the disk.
+"""The database for asyncio, with coroutine methods. The event loop never blocks on the disk.
 
-A call that cannot wait, such as a read of documents in memory, runs at once on the loop's thread:
-that is quicker than handing it over. A call that may wait runs on a thread of the database's own
-executor.
-Which is which: `_read` asks the engine's reads_may_wait, `_write` its writes_may_wait, `_wait` is
-always handed over (it syncs, or its length has no bound), `_claim` unless it turns out to be short.
+A call that cannot block, such as a read from memory, runs directly on the loop's thread, which is
+faster than a handoff. A call that may block runs on the database's own executor. wrappers.py
+describes how each kind of method is classified.
 """
 
 from __future__ import annotations
@@ -47,7 +45,7 @@ T = TypeVar("T")
 
 
 class AsyncCollection(AsyncWrapper[Collection]):
-    """A collection's handle whose methods are coroutines."""
+    """A collection handle with coroutine methods."""
 
     __slots__ = ()
 
@@ -113,7 +111,7 @@ class AsyncCollection(AsyncWrapper[Collection]):
     drop_index = _wait(Collection.drop_index)
 
     async def indexes(self) -> list[IndexInfo]:
-        """The collection's indexes, in the order in which they were created."""
+        """Return the collection's indexes, in order of creation."""
         return await self._runner.wait(lambda: self._sync.indexes)
 
     search = _wait(Collection.search)
@@ -124,7 +122,7 @@ class AsyncCollection(AsyncWrapper[Collection]):
 
 
 class AsyncTransaction(AsyncWrapper[Transaction]):
-    """A transaction for an `async with` block; one task at a time uses it."""
+    """A transaction for an `async with` block. Only one task at a time may use it."""
 
     __slots__ = ()
 
@@ -162,7 +160,7 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
 
 
 class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
-    """An open database whose methods are coroutines; made by `velocity.aio.open`."""
+    """An open database with coroutine methods, as returned by `velocity.aio.open`."""
 
     __slots__ = ("_collections",)
 
@@ -209,7 +207,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         return AsyncCluster(self._sync.cluster, self._runner)
 
     async def close(self) -> None:
-        """Close the database and let its threads go. Idempotent."""
+        """Close the database and shut down its threads. Idempotent."""
         try:
             await self._runner.wait(self._sync.close)
         finally:
@@ -230,12 +228,12 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     @overload
     async def collection(self, name: str, type: type[T]) -> AsyncTypedCollection[T]: ...
     async def collection(self, name: str, type: Any = None) -> Any:
-        """The collection's handle. Raises NotFoundError when there is none.
+        """Return a collection's handle. Raises NotFoundError if it does not exist.
 
-        type: documents are instances of it, as for VelocityDB.collection.
+        With `type`, documents are instances of that type, as in VelocityDB.collection.
         """
         find: Any = self._sync.collection
-        if self._runner.reads_may_wait:  # a node may have to ask the others
+        if self._runner.reads_may_wait:  # a node may have to contact its peers
             found = await self._runner.wait(find, name, type)
         else:
             found = find(name, type)
@@ -249,7 +247,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
     ) -> AsyncCollection:
-        """Make a collection. Raises DuplicateKeyError when it exists, unless if_not_exists."""
+        """Create a collection. Raises DuplicateKeyError if it exists, unless if_not_exists."""
         made = await self._runner.wait(
             self._sync.create_collection,
             name,
@@ -260,7 +258,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         return self._handle(made)
 
     def transaction(self) -> AsyncTransaction:
-        """A serializable transaction, for an `async with` block."""
+        """Return a serializable transaction, for an `async with` block."""
         return AsyncTransaction(self._sync.transaction(), self._runner)
 
     memoize = _memoize
@@ -366,5 +364,5 @@ connect = _opens(sync_connect)
 
 
 async def verify(path: str | os.PathLike[str]) -> VerifyReport:
-    """As velocity.verify."""
+    """Like velocity.verify."""
     return await asyncio.to_thread(sync_verify, path)

@@ -1,5 +1,6 @@
-"""Runs the calls by id of a remote or replicated collection without a thread, so that any number of
-tasks can have one in flight and share entries of the Raft log."""
+"""Runs by-id calls of a remote or replicated collection without a thread, so that any number of
+tasks can have a call in flight and share entries of the Raft log.
+"""
 
 from __future__ import annotations
 
@@ -30,11 +31,11 @@ class MultiplexedRunner(Runner):
 
 
 def runner_of(collection: Collection, runner: Runner) -> Runner:
-    """runner: that of its database."""
+    """Return the runner for a collection, given that of its database."""
     if isinstance(collection, RpcCollection):
         return MultiplexedRunner(runner, collection._documents)
     if not isinstance(collection, DirectCollection):
         return runner
-    own, engine = Runner(runner), collection._engine  # on a node, these wait for no other node
+    own, engine = Runner(runner), collection._engine  # on a node, it never waits for peers
     own.reads_may_wait, own.writes_may_wait = engine.reads_may_wait, engine.writes_may_wait
     return own

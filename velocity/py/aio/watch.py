@@ -1,8 +1,8 @@
 """A watch for asyncio: `async for event in users.watch()`.
 
-Reading runs where the database's calls run. Waiting can last for ever, so it must not take one of
-those threads. A thread of the watch does it, which is started when there is nothing to read for the
-first time. All waiting tasks share one future, which this thread answers.
+Reads run on the database's executor. A wait can last indefinitely and must not occupy one of its
+threads, so the watch starts its own thread the first time that there is nothing to read. All
+waiting tasks share one future, which that thread completes.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.shutdown import check_main_thread
 from velocity.py.runtime.threads import BackgroundThread
 
-WAIT = 1.0  # seconds: a wait looks at the main thread this often
+WAIT = 1.0  # seconds between checks of the main thread during a wait
 
 _Run = Callable[[Callable[[], int | None]], Coroutine[Any, Any, int | None]]
-_Question = tuple[int, "asyncio.Future[None]"]  # is there anything after this sequence?
+_Question = tuple[int, "asyncio.Future[None]"]  # the sequence number to wait after
 
 
 class AsyncWatch(AsyncIterator[ChangeEvent]):
     """The changes of a collection, for an `async for` loop; see Collection.watch.
 
-    A task that is cancelled while it waits loses nothing. Close it, or use `async with`.
+    Cancelling a waiting task loses no event. Close the watch, or use `async with`.
     """
 
     def __init__(self, watch: Watch, run: _Run) -> None:
@@ -43,7 +43,7 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
 
     def _reset_thread(self) -> None:
         self._questions: SimpleQueue[_Question | None] = SimpleQueue()
-        self._answer: asyncio.Future[None] | None = None  # to the last question
+        self._answer: asyncio.Future[None] | None = None  # of the latest request
         self._has_thread = False
 
     def __del__(self) -> None:
@@ -74,7 +74,7 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         return self._watch.closed
 
     async def next(self, timeout: float | None = None) -> ChangeEvent | None:
-        """As Watch.next."""
+        """Like Watch.next."""
         deadline = None if timeout is None else time.monotonic() + timeout
         while not self._watch.closed:
             for event in self._watch._events:
@@ -89,7 +89,7 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         return None
 
     async def _wait(self, sequence: int, timeout: float | None) -> None:
-        """Wait until there may be something after `sequence`, at most `timeout` seconds."""
+        """Wait for at most `timeout` seconds until changes may follow `sequence`."""
         loop = asyncio.get_running_loop()
         detect_fork()
         if not self._has_thread:
@@ -99,13 +99,13 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         if answer is None or answer.done() or answer.get_loop() is not loop:
             answer = self._answer = loop.create_future()
             self._questions.put((sequence, answer))
-        if self._watch.closed:  # the thread may have ended before the question, or missed the end
+        if self._watch.closed:  # the thread may have exited already, or missed the close
             self._questions.put(None)
         else:
             await asyncio.wait([answer], timeout=timeout)
 
     async def close(self) -> None:
-        """End the watch, also while another task waits. Idempotent."""
+        """End the watch, even while another task waits. Idempotent."""
         self._end()
 
     def _end(self) -> None:
@@ -114,11 +114,11 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
 
 
 def _answer(reader: ChangeReader, questions: SimpleQueue[_Question | None]) -> None:
-    """Answer each question when there may be something to read."""
+    """Complete the future of each request once there may be changes to read."""
     while question := questions.get():
         sequence, answer = question
-        with contextlib.suppress(VelocityError):  # who reads on will be told
+        with contextlib.suppress(VelocityError):  # the next read raises it
             while not reader.wait(sequence, WAIT):
                 check_main_thread()
-        with contextlib.suppress(RuntimeError):  # the loop has ended
+        with contextlib.suppress(RuntimeError):  # the loop is closed
             answer.get_loop().call_soon_threadsafe(answer.set_result, None)

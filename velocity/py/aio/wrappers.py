@@ -1,7 +1,7 @@
-"""Makes the objects of velocity.aio: decides where calls run, and turns methods into coroutines.
+"""Wraps synchronous methods as coroutines, and decides where each call runs.
 
-`reads` asks the engine's reads_may_wait, `writes` its writes_may_wait, `waits` is always handed
-over (it syncs, or its length has no bound), `claims` is unless it turns out to be short.
+`reads` use the executor if the backend's reads_may_wait is set, and `writes` if writes_may_wait is.
+`waits` always use it, because they sync or are unbounded. `claims` try a non-blocking call first.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ P = ParamSpec("P")
 T = TypeVar("T")
 S = TypeVar("S", covariant=True)
 
-SOON = 256  # documents that a scan gives at once, before others on the loop have their turn
+SOON = 256  # documents that a scan yields before other tasks get to run
 
 Async = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
 
 
 class AsyncWrapper(Generic[S]):
-    """A synchronous object and where its calls run."""
+    """A synchronous object and the runner of its calls."""
 
     __slots__ = ("_runner", "_sync")
 
@@ -38,13 +38,13 @@ class AsyncWrapper(Generic[S]):
 
 
 def _of(mirror: AsyncWrapper[S], method: Callable[Concatenate[S, P], T]) -> Callable[P, T]:
-    """The method of this name that the synchronous object has, which may be served elsewhere."""
+    """Look up the method by name on the synchronous object, whose class may override it."""
     bound: Callable[P, T] = getattr(mirror._sync, method.__name__)
     return bound
 
 
 def _named(call: Any, method: Any) -> None:
-    """Give a coroutine the name, text and signature of the method it mirrors."""
+    """Give a wrapper the name, docstring and signature of the wrapped method."""
     call.__name__ = call.__qualname__ = method.__name__
     call.__doc__ = inspect.getdoc(method)
     call.__signature__ = method_signature(method, first=("self",))
@@ -90,7 +90,7 @@ def claims(
     method: Callable[Concatenate[S, P], Document | None],
     soon: Callable[Concatenate[S, P], Document | None],
 ) -> Async[S, P, Document | None]:
-    """soon: does the same if it takes no time; otherwise it does nothing and returns None."""
+    """`nowait` is the non-blocking variant: it does nothing and returns None if it would block."""
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> Document | None:
         if not self._runner.writes_may_wait:
@@ -106,7 +106,7 @@ def claims(
 def lists(
     method: Callable[Concatenate[S, P], Any],
 ) -> Async[S, P, list[Any]]:
-    """A view of the collection, read whole into a list."""
+    """Wrap a method that returns a view, reading the view into a list."""
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> list[Any]:
         def read() -> list[Any]:
@@ -121,7 +121,7 @@ def lists(
 def scans(
     method: Callable[Concatenate[S, P], Iterator[T]],
 ) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncIterator[T]]:
-    """An asynchronous iterator of a scan."""
+    """Wrap a scan as an asynchronous iterator."""
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncIterator[T]:
         scan = await self._runner.wait(_of(self, method), *args, **kwargs)
@@ -133,7 +133,7 @@ def scans(
 
 
 async def streamed(scan: Any, runner: Runner) -> AsyncIterator[Any]:
-    """What a scan gives, each as it is when it is reached: what needs no waiting is read here."""
+    """Yield the items of a scan as they are reached. Non-blocking reads run on the event loop."""
     while (item := await runner.wait(next, scan, None)) is not None:
         yield item
         for _ in range(SOON):
@@ -145,7 +145,7 @@ async def streamed(scan: Any, runner: Runner) -> AsyncIterator[Any]:
 def watches(
     method: Callable[Concatenate[S, P], Watch],
 ) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncWatch]:
-    """An asynchronous iterator of changes."""
+    """Wrap a watch as an asynchronous iterator."""
 
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncWatch:
         return AsyncWatch(_of(self, method)(*args, **kwargs), self._runner.wait)

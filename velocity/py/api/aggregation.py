@@ -1,8 +1,8 @@
-"""Runs pipelines over a collection.
+"""Runs aggregation pipelines over a collection.
 
-All stages are compiled before anything is read, and one wrong stage refuses the pipeline. Then
-documents stream through them. What comes first, a $match, a $sort and a $limit, is planned as
-`find` is; counts and many groups are the core's work alone.
+All stages are compiled before anything is read, so one invalid stage rejects the pipeline.
+Documents then stream through them. A leading $match, $sort and $limit are planned like `find`;
+counts and many groups run entirely in the core.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ if TYPE_CHECKING:
     from velocity._core.document import Document
     from velocity.py.api.collection import Collection
 
-# Stages that share nothing between documents.
+# Stages that pass documents through unchanged, so the results share no objects.
 _GIVE_WHAT_CAME = (Match, SortStage, TopSort, Skip, Limit)
 
 
 class _Collections:
-    """The database as stages use it."""
+    """The view of the database that stages use."""
 
     def __init__(self, source: Collection) -> None:
         self._source = source
@@ -78,7 +78,7 @@ class _Collections:
 
 
 def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
-    """The results of a pipeline."""
+    """Run a pipeline and return its results."""
     context = Context(Compiler(""), _Collections(collection))
     try:
         stages = compile_stages(context, plain(pipeline, collection._backend.default))
@@ -88,11 +88,11 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     results = run_stages(rest, found)
     if all(isinstance(stage, _GIVE_WHAT_CAME) for stage in rest):
         return list(results)
-    return [copied(document) for document in results]  # nothing in two places
+    return [copied(document) for document in results]  # so that no object is shared
 
 
 def begin(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fields], list[Stage]]:
-    """What the collection gives by itself of the first stages, and those that are left."""
+    """Push the leading stages down to the collection. Return their output and the other stages."""
     rest = list(stages)
     filter: Any = {}
     if rest and isinstance(rest[0], Match) and rest[0].alone:
@@ -114,7 +114,7 @@ def begin(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fields]
 
 
 def _taken(stages: list[Stage]) -> tuple[Order, int, int | None]:
-    """The order, offset and limit that stages begin with, which are taken out."""
+    """Remove the leading sort, skip and limit stages, and return (order, skip, limit)."""
     order: Order = ()
     if stages and isinstance(stages[0], TopSort):
         top = stages.pop(0)
@@ -132,5 +132,5 @@ def _taken(stages: list[Stage]) -> tuple[Order, int, int | None]:
 def _as_fields(documents: Iterable[Document]) -> Iterator[Fields]:
     for document in documents:
         fields = {"_id": document.id, **document.to_dict()}
-        fields["_id"] = document.id  # also where a field has that name
+        fields["_id"] = document.id  # overrides a stored field of that name
         yield fields

@@ -1,4 +1,4 @@
-"""Batches: operations of any collections, applied all or not at all."""
+"""Batches: operations on any collections, applied atomically."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ WRITES = ("insert", "put", "update", "replace", "delete")
 
 
 def checked(operations: Iterable[BatchOperation], kinds: tuple[str, ...]) -> list[BatchOperation]:
-    """The operations as a list, each whole; errors name the position, from 0."""
+    """Validate the operations and return them as a list. Errors give the position, from 0."""
     if not isinstance(operations, Iterable):
         kind = type(operations).__name__
         raise QueryError(f"operations: an iterable of BatchOperation is wanted, not {kind}")
@@ -81,15 +81,16 @@ def _check_filter(operation: BatchOperation) -> None:
 
 
 def at_position(error: VelocityError, position: int) -> VelocityError:
-    """The same error, saying which operation it is about."""
+    """Prefix the error's message with the position of its operation, and return the error."""
     text = str(error)
     error.args = (f"operation {position}: {text}",)
     return error
 
 
 def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[int]:
-    """Apply all operations. Returns the version of each; for a delete 1 if the document existed,
-    else 0; with a filter the number of documents."""
+    """Apply all operations and return the version of each. A delete yields 1 if the document
+    existed, else 0; an operation with a filter yields the number of documents.
+    """
     batch = checked(operations, WRITES)
     if any(op.reads for op in batch):
         return _apply_reading(db, batch)
@@ -97,7 +98,7 @@ def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[in
 
 
 def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -> list[int]:
-    """Apply operations that read nothing, if the checks hold. Otherwise ConflictError."""
+    """Apply operations that read nothing. Raises ConflictError unless the checks hold."""
     position = 0
 
     def ops() -> Iterator[Op]:
@@ -111,15 +112,16 @@ def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -
     except (NotFoundError, DuplicateKeyError) as error:
         if position < len(batch):
             raise at_position(error, position) from None
-        perform(BatchTransaction(db), batch)  # raises the same, at its position
-        raise  # what stood in the way has gone since
+        perform(BatchTransaction(db), batch)  # raises the same error, with its position
+        raise  # the cause has since disappeared
     except (SchemaError, QueryError) as error:
         raise at_position(error, position) from None
 
 
 def _apply_reading(db: VelocityDB, batch: list[BatchOperation]) -> list[int]:
-    """Apply a batch with update operators or filters. They need the old documents, so this is a
-    transaction, which is run again while others interfere."""
+    """Apply a batch with update operators or filters. These read documents, so the batch runs as a
+    transaction, which is retried on conflict.
+    """
     while True:
         transaction = BatchTransaction(db)
         versions = [int(result) for result in perform(transaction, batch)]
@@ -130,7 +132,7 @@ def _apply_reading(db: VelocityDB, batch: list[BatchOperation]) -> list[int]:
 
 
 def perform(transaction: BatchTransaction, operations: list[BatchOperation]) -> list[Any]:
-    """Run operations in a transaction; each one's result."""
+    """Run operations in a transaction and return their results."""
     results = []
     for position, op in enumerate(operations):
         try:

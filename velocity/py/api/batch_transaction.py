@@ -1,8 +1,8 @@
 """The transaction of a batch whose operations read documents.
 
-Documents that a filter has matched may expire or be evicted before the commit. That is no conflict:
-their writes are skipped, and are not counted. Any write by others to a collection that was searched
-is a conflict, as in every transaction.
+Documents that a filter has matched may expire or be evicted before the commit. That is not a
+conflict: their writes are skipped and not counted. As in every transaction, any concurrent write to
+a collection that was searched is a conflict.
 """
 
 from __future__ import annotations
@@ -20,27 +20,27 @@ if TYPE_CHECKING:
 
 
 class BatchTransaction(Transaction):
-    """A transaction that tolerates the removal of documents which it has only found by filters."""
+    """A transaction that tolerates the removal of documents that it found only through filters."""
 
     _search_check = "unwritten"
 
     def __init__(self, db: VelocityDB) -> None:
         super().__init__(db)
-        self._matched: dict[tuple[str, str], int] = {}  # the stamps of those documents
-        self._origins: dict[int, int] = {}  # position of a write -> that of its batch operation
+        self._matched: dict[tuple[str, str], int] = {}  # the timestamps of those documents
+        self._origins: dict[int, int] = {}  # position of a write -> position of its operation
 
     def _handle(self, name: str) -> Collection:
         return self._db._handle(name)  # the backend has accepted the batch's collections
 
     def require(self, collection: str, id: str) -> None:
-        """Make the commit depend on a document that an operation names by its id."""
+        """Make the commit depend on a document that an operation addresses by id."""
         self._matched.pop((collection, id), None)
 
     @contextmanager
     def writing_matches(
         self, position: int, collection: str, filter: Mapping[str, Any], limit: int | None
     ) -> Iterator[list[Document]]:
-        """Give the matches of the batch operation at a position; the block writes each of them."""
+        """Yield the matches of the operation at `position`. The `with` block writes each one."""
         found = self.find(collection, filter, limit=limit).documents
         for document in found:
             if (collection, document.id) not in self._read:
@@ -51,7 +51,7 @@ class BatchTransaction(Transaction):
         self._origins.update(dict.fromkeys(range(first, len(self._ops)), position))
 
     def commit_results(self, results: list[Any]) -> list[Any]:
-        """Commit, and return the results of the batch operations less the skipped documents."""
+        """Commit, and return the operations' results without counting skipped documents."""
         optional = {}
         for at, position in self._origins.items():
             kind, handle, id, fields, ttl, _ = self._ops[at]
@@ -59,7 +59,7 @@ class BatchTransaction(Transaction):
                 self._ops[at] = f"{kind}_if_present", handle, id, fields, ttl, stamp
                 optional[at] = position
         for key in self._matched:
-            del self._read[key]  # its writes check the stamp
+            del self._read[key]  # its writes check the timestamp
         written = self._commit()
         for at, position in optional.items():
             if not written[at]:

@@ -1,4 +1,4 @@
-"""distinct: the values that a field has in a collection."""
+"""distinct: the distinct values of a field in a collection."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
 
 
 def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterable[Any]:
-    """The values at a path, mostly each once: the core gathers them where no list is on the way."""
+    """Return the values at a path, possibly with duplicates. The core groups them unless the path
+    crosses a list.
+    """
     if field.partition(".")[0] != ID and not names_id(filter):
         groups = collection._group(filter or None, field, [field], [])
         if groups is not None:

@@ -1,4 +1,4 @@
-"""The scan of a transaction: its own documents stand in place of the collection's."""
+"""Overlays a transaction's buffered writes on a collection's scans and query results."""
 
 from __future__ import annotations
 
@@ -13,15 +13,18 @@ from velocity.py.language.expressions.sort import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import Project, part_of
 
-Range = Callable[[bytes, bytes | None, bool], Any]  # low, high, reverse: a scan of that range
+Range = Callable[[bytes, bytes | None, bool], Any]  # (low, high, reverse) -> scan
 
 
 class OverlayScan(Iterator[Document]):
-    """Scans of the collection up to each of the transaction's documents, and these between them.
+    """Interleaves a transaction's documents with scans of the stored ranges between them.
 
-    scan: makes a scan of a range. own: what stands in place of the collection's documents; None: it
-    was deleted. copy: makes of one of these what the program gets. check: raises when the
-    transaction has ended. limit: most documents to give.
+    Args:
+        scan: Starts a scan of a range of the collection.
+        limit: The maximum number of documents.
+        own: The buffered writes, which hide stored documents. None is a deletion.
+        copy: Copies a buffered document for the caller.
+        check: Raises if the transaction has ended.
     """
 
     def __init__(
@@ -40,11 +43,11 @@ class OverlayScan(Iterator[Document]):
         self._left = sys.maxsize if limit is None else limit
         ids = {_bytes(id): document for id, document in own.items() if document is not None}
         inside = (id for id in ids if low <= id and (high is None or id < high))
-        self._mine = [(id, ids[id]) for id in sorted(inside, reverse=not reverse)]  # the next last
+        self._mine = [(id, ids[id]) for id in sorted(inside, reverse=not reverse)]  # a stack
         self._theirs = self._scan()
 
     def _scan(self) -> Any:
-        """What the collection has up to the next own document."""
+        """Scan the collection up to the next buffered document."""
         low, high = self._low, self._high
         if self._mine and self._reverse:
             low = self._mine[-1][0]
@@ -67,7 +70,7 @@ class OverlayScan(Iterator[Document]):
         raise StopIteration
 
     def next_nowait(self) -> Document | None:
-        """As Scan's."""
+        """Like Scan.next_nowait."""
         self._check()
         document: Document | None = self._theirs.next_nowait() if self._left else None
         if document is None or document.id in self._own:
@@ -92,7 +95,7 @@ def _bytes(id: str) -> bytes:
 def overlay_result(
     found: list[Document], sort: Any, limit: int | None, offset: int, project: Project | None
 ) -> QueryResult:
-    """What a transaction's find gives of all documents that match, its own among them."""
+    """Sort, page and project the matches of a transaction's `find`, including its own writes."""
     order, most = sort_of(sort), checked_count("limit", limit)
     skipped = checked_count("offset", offset) or 0
     if order:

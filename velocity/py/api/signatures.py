@@ -1,4 +1,4 @@
-"""Makes signatures for methods that call other methods."""
+"""Builds signatures for methods that delegate to other methods."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 
 def method_signature(method: Callable[..., Any], first: tuple[str, ...]) -> inspect.Signature:
-    """The method's signature, its own first parameter (self) replaced by `first`."""
+    """Return the method's signature with its first parameter (self) replaced by `first`."""
     kind = inspect.Parameter.POSITIONAL_OR_KEYWORD
     own = list(inspect.signature(method).parameters.values())[1:]
     return inspect.Signature([*(inspect.Parameter(name, kind) for name in first), *own])

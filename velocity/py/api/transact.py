@@ -1,4 +1,4 @@
-"""transact: conditions and two branches of operations in one atomic step, as etcd's Txn."""
+"""transact: conditions and two branches of operations in one atomic step, like etcd's Txn."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def transact(
     while True:
         succeeded = True
         checks: list[Op] = []
-        for condition in conditions:  # all are read: the branch taken depends on each
+        for condition in conditions:  # no short circuit: the commit checks every condition
             collection = db._handle(condition.collection)
             document: Document | None = collection.get(condition.id)
             stamp = 0 if document is None else document._stamp
@@ -65,7 +65,7 @@ def _needs_reading(branches: tuple[list[BatchOperation], ...]) -> bool:
 def _transact_reading(
     db: VelocityDB, conditions: list[Compare], branches: tuple[list[BatchOperation], ...]
 ) -> TransactResult:
-    """The same as a transaction, for branches whose operations read documents."""
+    """Implement `transact` as a transaction, for branches that read documents."""
     while True:
         transaction = BatchTransaction(db)
         held = [_holds(transaction.get(c.collection, c.id), c) for c in conditions]

@@ -1,11 +1,11 @@
 """Transaction: optimistic and serializable, on any Backend.
 
-A transaction records what it has read: the stamps of documents and, for scans and counts, the
-collection's change count. It buffers its writes, and its own reads see them. The commit is one
-Backend.apply, which checks everything that was recorded and then writes, or raises ConflictError.
-No lock is held between calls.
+A transaction records its read set: the timestamps of documents and, for scans and counts, the
+collection's change count. It buffers its writes, which its own reads see. The commit is one
+Backend.apply, which validates the read set and then writes, or raises ConflictError. No lock is
+held between calls.
 
-One thread at a time uses a transaction.
+Only one thread at a time may use a transaction.
 """
 
 from __future__ import annotations
@@ -49,28 +49,30 @@ if TYPE_CHECKING:
 
 
 class _State(NamedTuple):
-    """A document as the transaction sees it: None and 0 when it is not there."""
+    """A document as the transaction sees it; (None, 0) if it does not exist."""
 
     document: Document | None
     version: int
 
 
 class Transaction:
-    """Reads and writes of any collections that take effect together when the block ends well:
-    `with db.transaction() as tx: tx.update("users", "ada", {"age": 37})`. If the block's end raises
-    ConflictError, nothing was written: run it again."""
+    """Reads and writes on any collections, committed atomically when the `with` block succeeds.
+
+    For example: `with db.transaction() as tx: tx.update("users", "ada", {"age": 37})`. If the
+    commit raises ConflictError, nothing was written: retry the transaction.
+    """
 
     _search_check = "unchanged"  # the condition on a collection that was searched
 
     def __init__(self, db: VelocityDB) -> None:
         self._db = db
-        self._ended = ""  # why it can no longer be used
-        self._read: dict[tuple[str, str], _State] = {}  # as first read: repeatable
+        self._ended = ""  # the reason that it is no longer usable
+        self._read: dict[tuple[str, str], _State] = {}  # first reads, for repeatability
         self._written: dict[str, dict[str, _State]] = {}
         # Change counts at the first scan or count, each with its collection.
         self._counts: dict[str, tuple[Collection, int]] = {}
         self._ops: list[Op] = []
-        self._scope: str | None = None  # of the collections that it has used
+        self._scope: str | None = None  # of the collections used so far
         self._checked: Collection | None = None  # the last one whose scope was checked
 
     def __enter__(self) -> Transaction:
@@ -91,11 +93,11 @@ class Transaction:
             self.rollback()
 
     def commit(self) -> None:
-        """Check all reads and apply all writes as one batch. Raises ConflictError: run again."""
+        """Validate all reads and apply all writes atomically. On ConflictError, retry."""
         self._commit()
 
     def _commit(self) -> list[int]:
-        """The engine's result for each write."""
+        """Commit, and return the backend's result for each write."""
         self._check_active()
         self._ended = "was committed"
         ops: list[Op] = []
@@ -110,30 +112,30 @@ class Transaction:
         return self._db._backend.apply(ops)
 
     def _handle(self, name: str) -> Collection:
-        """The backend's handle of a collection that this transaction may use."""
+        """Return the backend's handle of a collection, if this transaction may use it."""
         handle = self._db._handle(name)
         if handle is not self._checked:
             self._scope, self._checked = common_scope(self._scope, handle), handle
         return handle
 
     def rollback(self) -> None:
-        """Forget the writes; a later call on the transaction raises VelocityError."""
+        """Discard the writes. Any later call on the transaction raises VelocityError."""
         self._check_active()
         self._ended = "was rolled back"
 
     def get(self, collection: str, id: str, default: Any = None) -> Any:
-        """The document, with this transaction's own writes, or `default`."""
+        """Return the document, including this transaction's writes, or `default`."""
         document = _given(self._state(collection, id))
         return default if document is None else document
 
     def get_many(self, collection: str, ids: Iterable[str]) -> list[Document | None]:
-        """As the collection's, with this transaction's own writes."""
+        """Like Collection.get_many, including this transaction's writes."""
         if isinstance(ids, str) or not isinstance(ids, Iterable):
             raise SchemaError(f"get_many takes an iterable of ids, not {type(ids).__name__}")
         return [_given(self._state(collection, id)) for id in ids]
 
     def contains(self, collection: str, id: str) -> bool:
-        """Whether there is such a document."""
+        """Return whether the document exists."""
         return self._state(collection, id).document is not None
 
     def insert(
@@ -144,7 +146,7 @@ class Transaction:
         *,
         ttl: TimeToLive | None = None,
     ) -> int:
-        """As the collection's insert; DuplicateKeyError is raised here, not at the commit."""
+        """Like Collection.insert. DuplicateKeyError is raised here, not at the commit."""
         id, fields = id_and_fields(id, fields)
         if self._state(collection, id).document is not None:
             raise DuplicateKeyError(f"collection {collection!r} has a document {id!r} already")
@@ -164,7 +166,7 @@ class Transaction:
         *,
         ttl: TimeToLive | None = None,
     ) -> int:
-        """Insert or replace; returns the version that it will have. Also put(name, document)."""
+        """Insert or replace, and return the version it will have. Also put(name, document)."""
         id, fields = id_and_fields(id, fields)
         return self._write("put", collection, id, fields, ttl)
 
@@ -176,7 +178,7 @@ class Transaction:
         *,
         ttl: TimeToLive | None = None,
     ) -> int:
-        """As the collection's replace; NotFoundError is raised here, not at the commit."""
+        """Like Collection.replace. NotFoundError is raised here, not at the commit."""
         id, fields = id_and_fields(id, fields)
         self._present(collection, id)
         return self._write("replace", collection, id, fields, ttl)
@@ -190,7 +192,7 @@ class Transaction:
         ttl: TimeToLive | None = None,
         array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> int:
-        """As the collection's update, on what this transaction sees."""
+        """Like Collection.update, on the document as this transaction sees it."""
         if isinstance(fields, (list, tuple)):
             changes: Any = plain(fields, self._db._backend.default)
         else:
@@ -202,7 +204,7 @@ class Transaction:
         return self._write("rewrite", collection, id, change.apply(old, id), ttl)
 
     def delete(self, collection: str, id: str) -> bool:
-        """Delete; returns whether it was there."""
+        """Delete a document. Return True if it existed."""
         if self._state(collection, id).document is None:
             return False
         self._delete(collection, id)
@@ -218,7 +220,7 @@ class Transaction:
         replace: bool = False,
         ttl: TimeToLive | None = None,
     ) -> CASResult:
-        """As the collection's, on what this transaction sees."""
+        """Like Collection.compare_and_swap, on the document as this transaction sees it."""
         if isinstance(id, CASRequest):
             return self.compare_and_swap(collection, *vars(id).values())
         document, version = self._state(collection, id)
@@ -238,7 +240,7 @@ class Transaction:
         reverse: bool = False,
         limit: int | None = None,
     ) -> Iterator[Document]:
-        """As the collection's scan, with the writes made so far.
+        """Like Collection.scan, including the writes made so far.
 
         Any other writer's change to the collection before the commit is a conflict.
         """
@@ -259,7 +261,7 @@ class Transaction:
         offset: int = 0,
         fields: Iterable[str] | None = None,
     ) -> QueryResult:
-        """As the collection's find, with the writes made so far; conflicts as scan's."""
+        """Like Collection.find, including the writes made so far. Conflicts as for `scan`."""
         self._remember_count(collection)
         handle = self._db[collection]
         written = self._written.get(collection)
@@ -279,11 +281,11 @@ class Transaction:
         *,
         fields: Iterable[str] | None = None,
     ) -> Document | None:
-        """The first document that find gives, or None."""
+        """Return the first document that `find` would return, or None."""
         return next(iter(self.find(collection, filter, sort, 1, 0, fields)), None)
 
     def count(self, collection: str, filter: Mapping[str, Any] | None = None) -> int:
-        """As the collection's count, with the writes made so far; conflicts as scan's."""
+        """Like Collection.count, including the writes made so far. Conflicts as for `scan`."""
         self._remember_count(collection)
         total = self._db[collection].count(filter)
         written = self._written.get(collection)
@@ -302,7 +304,9 @@ class Transaction:
             raise VelocityError(f"the transaction {self._ended}: start another")
 
     def _remember_count(self, collection: str) -> Collection:
-        """Before the read it guards. An older count stays: a change since is a conflict anyway."""
+        """Record the change count; call this before the read that it guards. An earlier count is
+        kept, since any change after it is a conflict anyway.
+        """
         self._check_active()
         handle = self._handle(collection)
         if collection not in self._counts:
@@ -312,7 +316,7 @@ class Transaction:
     def _state(self, collection: str, id: str) -> _State:
         self._check_active()
         if not isinstance(collection, str) or not isinstance(id, str):
-            self._handle(collection).get(id)  # raises the error that fits
+            self._handle(collection).get(id)  # raises the appropriate error
         written = self._written.get(collection)
         if written is not None and id in written:
             return written[id]
@@ -325,7 +329,7 @@ class Transaction:
         return state
 
     def _remember(self, collection: str, document: Document) -> None:
-        """As if the document had been read by its id. Raises ConflictError if another one was."""
+        """Add a document to the read set. Raises ConflictError if another version was read."""
         self._check_active()
         found = _State(document, document.version)
         read = self._read.setdefault((collection, document.id), found).document
@@ -349,7 +353,7 @@ class Transaction:
     def _write(
         self, kind: str, collection: str, id: str, fields: Fields | None, ttl: TimeToLive | None
     ) -> int:
-        """Keep a write back; the version that the document will have."""
+        """Buffer a write and return the version that the document will have."""
         version = self._state(collection, id).version + 1
         handle = self._handle(collection)
         own = handle._backend.validate(
@@ -374,7 +378,7 @@ def common_scope(scope: str | None, collection: Collection) -> str | None:
 
 
 def _given(state: _State) -> Document | None:
-    """The document for the program: a copy of one written here, which will be committed."""
+    """Return the document for the caller, copying it if it is a buffered write."""
     return None if state.document is None else _copied(state.document)
 
 

@@ -1,4 +1,4 @@
-"""Backups of a served database, written on the client's side."""
+"""Backups of a served database, written on the client side."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def backup(
     since: str | os.PathLike[str] | None,
     progress: Progress | None,
 ) -> BackupReport:
-    """VelocityDB.backup, of a database in another process."""
+    """Implement VelocityDB.backup for a database in another process."""
 
     def write(out: IO[bytes], path: str, before: Summary | None) -> Summary | None:
         line = DedicatedConnection()
@@ -29,7 +29,7 @@ def backup(
                 data, count, summary = backend.send(METHODS["read_backup"], None, (), {}, line)
                 if not data:
                     return summary  # type: ignore[no-any-return]
-                while data:  # a disk that is nearly full takes a part
+                while data:  # a nearly full disk may cause a short write
                     data = data[out.write(data) :]
                 if progress is not None:
                     progress(count)

@@ -1,4 +1,4 @@
-"""The calls that a server's core answers without Python: reads and writes by id.
+"""The client's fast path: reads and writes by id, which the server handles without Python.
 
 Their arguments are encoded and their replies decoded by the same code as in an embedded database,
 so results and errors are the same.
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from velocity.py.client.remote import RemoteBackend
     from velocity.py.runtime.runner import Runner
 
-LARGE = 16 << 20  # bytes: a longer message may contain something that no document can
+LARGE = 16 << 20  # bytes; a longer message may contain an oversized document
 
 
 class Documents(FastPathClient):
@@ -51,7 +51,7 @@ class Documents(FastPathClient):
         self._multiplexed: Set[str] = frozenset()  # the calls that it batches
 
     def call(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """As `ask`, with any connection."""
+        """Like `ask`, but works with any connection."""
         pool, reads = self.backend.pool, verb not in WRITES
         if not reads:
             self.backend.writes.count += 1
@@ -71,7 +71,7 @@ class Documents(FastPathClient):
             finally:
                 mailbox = connection.mailbox
                 if connection.reply_pending or (mailbox is not None and mailbox.reply_pending):
-                    connection.close()  # such as after KeyboardInterrupt
+                    connection.close()  # for example, after KeyboardInterrupt
                 elif connection.open:
                     pool.keep(connection)
             if result is not AGAIN:
@@ -79,8 +79,9 @@ class Documents(FastPathClient):
             end = pool.resend_until(end, connection)
 
     def current_number(self) -> int:
-        """The number of the collection that has this name now, asked in the same way as its
-        documents. Raises NotFoundError."""
+        """Return the number of the collection that currently has this name, over the same route as
+        its documents. Raises NotFoundError.
+        """
         name = self._collection.name
         if self._multiplexed:
             return int(result_of(self.backend.multiplexer.exchange(_lookup(name), True)))
@@ -90,7 +91,7 @@ class Documents(FastPathClient):
         return self._collection._number
 
     def _learn(self, connection: Connection) -> None:
-        """Note that the server is a cluster node."""
+        """Record that the server is a cluster node."""
         if connection.gathers:
             self._multiplexed = WRITES | (
                 {"get"} if connection.about.get("gathers_reads") else set()
@@ -108,7 +109,7 @@ class Documents(FastPathClient):
     async def ask_in_task(
         self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
-        """As `ask`. No thread waits for a server that batches calls."""
+        """Like `ask`, for a task. Needs no thread if the server batches calls."""
         if verb not in self._multiplexed:
             return await runner.wait(self.ask, verb, args, kwargs)
         payload, default = self._message(verb, args, kwargs)
@@ -120,20 +121,20 @@ class Documents(FastPathClient):
     def _message(
         self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[bytes, Any]:
-        """The payload of a CALL, and the result that replaces None."""
+        """Return the payload of a CALL, and the default that replaces a result of None."""
         backend, collection, default = self.backend, self._collection, None
         if verb == "get":
             args, default = _without_default(args, kwargs)
         args, kwargs = method_arguments(verb, args, kwargs)
         try:
             return backend.message(METHODS[verb], collection, args, kwargs, LARGE), default
-        except SchemaError:  # reject an invalid document here, before it fills the memory
+        except SchemaError:  # reject an invalid document before it exhausts memory
             known = RemoteNames(collection.name, collection._number, backend.default)
             getattr(known, verb)(*args, **kwargs)
             return backend.message(METHODS[verb], collection, args, kwargs), default
 
     def finish(self, connection: Connection, call: FastPathCall) -> Any:
-        """The result of a call whose reply comes over the connection, if at all."""
+        """Return the result of a call whose reply, if any, comes over the connection."""
         result = _receive(connection, call, True)
         while result is AGAIN:
             result = _answer(connection, call)
@@ -142,7 +143,7 @@ class Documents(FastPathClient):
     def _ask(
         self, connection: Connection, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
-        """AGAIN: the connection has ended, and the call had no effect."""
+        """Make a call. Return AGAIN if the connection was lost and the call had no effect."""
         known = self.server_names
         if known is None or known[0] != connection.instance:
             known = self._begin_session(connection)
@@ -154,8 +155,9 @@ class Documents(FastPathClient):
         return AGAIN if result is ENDED else result
 
     def _begin_session(self, connection: Connection) -> tuple[bytes, RemoteNames] | None:
-        """Start over with another server instance, which numbers field names differently. Returns
-        None if the connection has ended."""
+        """Start over with another server instance, which numbers field names differently. Return
+        None if the connection was lost.
+        """
         name, number = self._collection.name, self._collection._number
         reply = connection.ask(CALL, _lookup(name), True)
         if reply is None:
@@ -168,7 +170,7 @@ class Documents(FastPathClient):
 
 
 def _lookup(name: str) -> bytes:
-    """The call that returns the number of a collection."""
+    """Encode the call that returns a collection's number."""
     return encoded({"method": METHODS["collection"].wire, "args": [name]})
 
 
@@ -180,12 +182,14 @@ def result_of(reply: Message) -> Any:
 
 
 def _replayable(argument: Any) -> Any:
-    """An argument that can be read again, for another server."""
+    """Materialize an iterator, so that the call can be resent."""
     return list(argument) if isinstance(argument, Iterator) else argument
 
 
 def _answer(connection: Connection, call: FastPathCall) -> Any:
-    """As FastPathCall.answer; ENDED: the connection has ended, and the call had no effect."""
+    """Send a call and return the result of FastPathCall.answer, or ENDED if the connection was lost
+    and the call had no effect.
+    """
     sent = connection.plain and len(call.payload) <= FRAGMENT_SIZE
     if sent:
         try:
@@ -202,14 +206,14 @@ def _answer(connection: Connection, call: FastPathCall) -> Any:
             connection.close()
         if result is not WAITING:
             return result
-    elif connection.has_ended():  # while it was idle: a write that is sent now would be unknown
+    elif connection.has_ended():  # closed while idle; sending would make the outcome unknown
         connection.close()
         return ENDED
     return _receive(connection, call, sent)
 
 
 def _receive(connection: Connection, call: FastPathCall, sent: bool) -> Any:
-    """As _answer, for what goes over the connection. sent: the request is under way."""
+    """Like `_send`, but always over the socket. `sent` means that the request is in flight."""
     reply = connection.ask(call.kind, call.payload, call.kind == READ, sent)
     connection.reply_pending = False
     if connection.mailbox is not None:
@@ -222,6 +226,6 @@ def _receive(connection: Connection, call: FastPathCall, sent: bool) -> Any:
 
 
 def _without_default(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[tuple[Any, ...], Any]:
-    """Take the default out of the arguments of `get`. It may be anything, so it stays here."""
+    """Remove `default` from the arguments of `get`. It may be any object, so it is not sent."""
     default = kwargs.pop("default", None)
     return (args[:1], args[1]) if len(args) == 2 else (args, default)

@@ -1,6 +1,6 @@
-"""The connections of one client: each call has one to itself, and leaves it for the next.
+"""A client's connection pool. Each call has exclusive use of a connection and then returns it.
 
-When an address fails the next one is tried, as long as the timeout allows.
+If an address fails, the next one is tried until the timeout.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ from velocity.py.wire.addresses import Address
 from velocity.py.wire.frames import HELLO, Message
 from velocity.py.wire.handshake import hello, read_welcome
 
-SILENCE_MOST = 3600.0  # seconds without a reply until the server is probed, at most
-SILENCE_SHORT = 0.1  # the same for a timeout below SILENCE
-PAUSE = 0.05  # seconds between two rounds over addresses where nobody answers
+SILENCE_MOST = 3600.0  # maximum seconds without a reply before the server is probed
+SILENCE_SHORT = 0.1  # used instead if the timeout is below SILENCE
+PAUSE = 0.05  # seconds between rounds of connection attempts
 
 
 class DedicatedConnection:
@@ -67,7 +67,7 @@ class DedicatedConnection:
 
 
 class Pool:
-    """Connections to whichever of the addresses answers."""
+    """Connections to whichever of the addresses responds."""
 
     directory: str | None = None  # the absolute path of a data directory that this process shares
 
@@ -81,7 +81,7 @@ class Pool:
         self.closed = False
         self._name = os.urandom(16)
         self._idle: list[Connection] = []
-        self._lock = native_lock()  # held to close
+        self._lock = native_lock()  # held while closing
         reset_on_fork(self, Pool._drop_inherited)
 
     def _drop_inherited(self) -> None:
@@ -90,7 +90,7 @@ class Pool:
             self._idle.pop().close()
 
     def close(self) -> None:
-        """End all connections. Idempotent."""
+        """Close all connections. Idempotent."""
         with self._lock:
             self.closed = True
             idle, self._idle = self._idle, []
@@ -100,14 +100,16 @@ class Pool:
     def exchange(
         self, kind: int, payload: bytes, reads: bool, line: DedicatedConnection | None = None
     ) -> Message:
-        """The answer to a request. reads: it may be sent twice. line: has the connection for it."""
-        end = None  # of resending: the first attempt may have taken any time
+        """Send a request and return its reply. With `reads`, it may be sent twice. `dedicated`
+        supplies and keeps the connection instead of the pool.
+        """
+        end = None  # deadline for resending; the first attempt may take any time
         others = len(self.addresses) - 1 if reads else 0
         while True:
             connection = (line and line.take()) or self.take(end)
             try:
                 reply = connection.ask(kind, payload, reads)
-            except UnavailableError:  # this server is unresponsive: another may answer
+            except UnavailableError:  # this server is unresponsive: try another
                 if not others:
                     raise
                 others, end = others - 1, None
@@ -118,8 +120,9 @@ class Pool:
             end = self.resend_until(end, connection)
 
     def resend_until(self, end: float | None, lost: Connection) -> float:
-        """The deadline for resending a call, which starts at its first lost connection. Raises
-        UnavailableError when it has passed."""
+        """Return the deadline for resending a call, counted from its first lost connection. Raises
+        UnavailableError if it has passed.
+        """
         if end is None:
             return time.monotonic() + self.timeout
         if time.monotonic() > end:
@@ -127,15 +130,16 @@ class Pool:
         return end
 
     def take(self, end: float | None = None, look: bool = True) -> Connection:
-        """A connection for one call. end: until when a server is waited for. look: it has not ended
-        while it rested."""
+        """Return a connection for one call, waiting for a server until the deadline `end`. With
+        `check`, skip connections that were closed while idle.
+        """
         connection = self.take_idle(look)
         if connection is None:
             return self._connect(time.monotonic() + self.timeout if end is None else end)
         return connection
 
     def take_idle(self, look: bool = True) -> Connection | None:
-        """The same, if there is one that nobody uses."""
+        """Like `take`, but return None if no connection is idle."""
         detect_fork()
         while not self.closed:
             try:
@@ -148,13 +152,13 @@ class Pool:
         raise DatabaseClosedError("the database is closed: open it again")
 
     def keep(self, connection: Connection) -> None:
-        """Leave a connection for the next call."""
+        """Return a connection to the pool."""
         self._idle.append(connection)
-        if self.closed:  # perhaps just before
+        if self.closed:  # checked afterwards, in case of a concurrent close
             connection.close()
 
     def _connect(self, end: float, only: Address | None = None) -> Connection:
-        """A new connection to the first address that answers. Those that fail come last then."""
+        """Connect to the first address that responds. Failed addresses move to the end."""
         while True:
             wrong = []
             for address in [only] if only else list(self.addresses):
@@ -197,7 +201,7 @@ class Pool:
         return connection
 
     def _probe(self, address: Address) -> None:
-        """Raise UnavailableError when no server is there any more. Others are no matter."""
+        """Raise UnavailableError if the server at this address no longer responds."""
         try:
             self._connect(time.monotonic() + self.timeout, address).close()
         except UnavailableError:
@@ -209,6 +213,9 @@ class Pool:
 
 
 def _silence(timeout: float) -> float:
-    """Seconds until a server is looked for, which takes the timeout when it stands still. With a
-    timeout of 0 that look is too short for a busy one, so it comes late."""
+    """Return the seconds without a reply before the server is probed.
+
+    Probing an unresponsive server takes the full timeout. With a timeout of 0, a busy server would
+    fail the probe, so it is not sent early.
+    """
     return SILENCE_SHORT if 0 < timeout < SILENCE else min(max(timeout, SILENCE), SILENCE_MOST)

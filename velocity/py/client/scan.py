@@ -1,7 +1,7 @@
 """RemoteScan: a scan that fetches one page of documents at a time.
 
-A document is as it was when its page was fetched. The caller's own writes since then are visible,
-because the page is fetched again after each.
+A document reflects the time at which its page was fetched. The caller's own later writes are
+visible, because the page is fetched again after each.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ from velocity.py.runtime.threads import released_on_fork
 if TYPE_CHECKING:
     from velocity.py.client.rpc import RpcBackend
 
-PAGE_FIRST = 32  # documents, so that the first come soon; each later page has twice as many
+PAGE_FIRST = 32  # documents; small for a fast first result, then doubled for each page
 PAGE_MOST = 1024
 
 
 class WriteCount(threading.local):
-    """The calls of the current thread that may have changed something."""
+    """Counts the current thread's calls that may have written."""
 
     count = 0
 
 
 class SharedWriteCount:
-    """The same for all threads together."""
+    """Like WriteCount, for all threads together."""
 
     count = 0
 
@@ -52,10 +52,10 @@ class RemoteScan(Iterator[Any]):
         self._low, self._high, self._reverse = low, high, reverse
         self._left = sys.maxsize if limit is None else limit
         self._ids = ids
-        self._ahead: list[Any] = []  # the next last
+        self._ahead: list[Any] = []  # in reverse order
         self._more = True
         self._size = PAGE_FIRST if limit is None else PAGE_MOST
-        self._writes = -1  # of this client, when the page came
+        self._writes = -1  # the client's write count when the page was fetched
         self._lock = released_on_fork(threading.RLock())
 
     def __next__(self) -> Any:
@@ -72,7 +72,7 @@ class RemoteScan(Iterator[Any]):
             return self._take()
 
     def next_nowait(self) -> Any:
-        """The next one if it is here, else None."""
+        """Return the next item if it is buffered, else None."""
         with self._lock:
             current = self._writes == self._backend.writes.count and not self._backend.closed
             return self._take() if current and self._left and self._ahead else None

@@ -1,7 +1,8 @@
 """RemoteWatch: the changes of a served collection.
 
-The server keeps the watch open for as long as the connection lasts, which belongs to the watch
-alone. After another one has taken its place, the watch goes on behind the last change it had.
+The watch has a dedicated connection, and the server keeps it open for as long as that lasts. After
+a reconnect, the watch resumes after the last change that it received.
+
 A watch of a shared directory also pins its position there, so that the history it has yet to read
 survives a failover.
 """
@@ -28,10 +29,10 @@ if TYPE_CHECKING:
 
 
 class RemoteReader:
-    """As ChangeReader of the core, over a connection of its own.
+    """The interface of the core's ChangeReader, over a dedicated connection.
 
-    An interrupt loses no event (watch.py): what an answer says is taken over without a call in
-    between. Events are taken from the iterator of a list.
+    An interrupt loses no event (embedded/watch.py): the fields of a reply are stored with no call
+    in between, and events are taken from a list iterator.
     """
 
     def __init__(
@@ -41,9 +42,9 @@ class RemoteReader:
         self._backend, self._collection = backend, collection
         self._filter, self._since = filter, since
         self._ready: Iterator[ChangeEvent] = iter([])
-        self._lock: Any = released_on_fork(threading.RLock())  # held by who asks
+        self._lock: Any = released_on_fork(threading.RLock())  # held during a request
         self._stopped = False
-        self.sequence = 0  # everything up to it was read
+        self.sequence = 0  # the feed has been read up to here
         directory = backend.pool.directory
         self._pin = None if directory is None else HistoryPin(directory)
         try:
@@ -56,11 +57,11 @@ class RemoteReader:
         return self._ready
 
     def read(self) -> bool:
-        """Have changes to iterate over, without waiting; False: there is nothing new."""
+        """Make changes available for iteration without waiting. Return False if there are none."""
         return length_hint(self._ready) > 0 or self._ask(0.0)
 
     def wait(self, sequence: int, seconds: float) -> bool:
-        """Until something may follow `sequence`, or it was stopped; False: the time is over."""
+        """Block until changes may follow `sequence`, or until `stop`. Return False on timeout."""
         end = time.monotonic() + seconds
         while not length_hint(self._ready) and not self._stopped and self.sequence <= sequence:
             left = end - time.monotonic()
@@ -72,7 +73,7 @@ class RemoteReader:
     def _ask(self, seconds: float) -> bool:
         try:
             if not self._lock.acquire(blocking=seconds > 0):
-                return False  # another thread asks, and what comes is for all
+                return False  # another thread is fetching, and its events are shared
             if self._stopped or length_hint(self._ready):
                 return not self._stopped
             if self._backend.closed:
@@ -82,17 +83,17 @@ class RemoteReader:
                 METHODS["watch"], self._collection, (self._filter, since, seconds), {}, self._line
             )
             ready = iter(events)
-            if self._since is since:  # else a signal handler has read on meanwhile
+            if self._since is since:  # otherwise a signal handler has read further
                 self._ready, self.sequence, self._since = ready, sequence, place
                 if self._pin is not None:
                     self._pin.move(self.sequence)
             return bool(events)
         finally:
-            if self._lock._is_owned():  # an interrupt may come before anything is noted of that
+            if self._lock._is_owned():  # a flag could be left unset by an interrupt
                 self._lock.release()
 
     def stop(self) -> None:
-        """End it, and let go of what was read."""
+        """Stop reading and discard the pending events."""
         self._stopped = True
         self._ready = iter([])
         self._line.close()
@@ -113,4 +114,4 @@ class RemoteWatch(Watch):
         self._begin(RemoteReader(backend, collection, filter, since))
 
     def _wait_after(self, sequence: int, seconds: float) -> None:
-        self._reader.wait(sequence, seconds)  # on a socket, where a greenlet yields
+        self._reader.wait(sequence, seconds)  # blocks on a socket, where a greenlet yields

@@ -1,7 +1,7 @@
-"""Config: every setting of a database, checked when it is made.
+"""Config: all settings of a database, validated on construction.
 
-A ConfigError names the field, the value it got and what is allowed. Immutable, so that a database
-can hold on to it.
+A ConfigError reports the setting, its value and what is allowed. A Config is immutable, so a
+database can keep a reference to it.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ _E = TypeVar("_E", bound=Enum)
 FLUSH_INTERVAL_MAX = 86_400.0  # seconds: a day
 REPLICAS_MAX = 99
 MEGABYTE = 1 << 20
-# Seconds for which a client trusts its handle of a collection's name. A drop waits that long.
+# Seconds for which a client may cache a collection's handle by name. A drop waits that long.
 NAME_LEASE = 0.01
-MEGABYTES_MAX = 1 << 43  # more bytes have no number in the core
-CACHE_SIZE = 100  # megabytes, unless said otherwise
-CACHE_SIZE_MAX = 1 << 50  # bytes: what is more changes nothing
-IN_MEMORY = ":memory:"  # what others call a database that is in memory only
+MEGABYTES_MAX = 1 << 43  # more would overflow the core's byte counts
+CACHE_SIZE = 100  # the default, in megabytes
+CACHE_SIZE_MAX = 1 << 50  # bytes; larger sizes are clamped
+IN_MEMORY = ":memory:"  # the conventional name of an in-memory database
 _PATH_OR_NONE = "a path, or None for memory-only"
 
 
@@ -48,7 +48,7 @@ def _refuse(name: str, value: object, allowed: str) -> NoReturn:
 
 
 def _cluster(cluster: Any) -> ClusterConfig:
-    from velocity.py.config.cluster import cluster_setting  # it needs this module
+    from velocity.py.config.cluster import cluster_setting  # imports this module
 
     return cluster_setting(cluster)
 
@@ -77,7 +77,7 @@ def _whole(name: str, value: object, most: int, allowed: str) -> int:
 
 
 def path_setting(name: str, value: object, allowed: str = "a path") -> str:
-    """A path as text; ConfigError names the setting."""
+    """Return a path as a str. Raises ConfigError for the setting `name`."""
     if not isinstance(value, (str, bytes, os.PathLike)):
         _refuse(name, value, allowed)
     path = os.fsdecode(value)
@@ -89,7 +89,7 @@ def path_setting(name: str, value: object, allowed: str = "a path") -> str:
 
 
 def _cache_size(value: object) -> float:
-    """Megabytes."""
+    """Return the cache size in megabytes."""
     allowed = "a number of megabytes above 0, or text such as '64MB'"
     size = size_of(value) if isinstance(value, str) else None
     if size is not None:
@@ -98,7 +98,7 @@ def _cache_size(value: object) -> float:
 
 
 def _max_memory(value: object) -> int:
-    """Bytes."""
+    """Return the memory limit in bytes."""
     size = size_of(value) if isinstance(value, str) else None
     allowed = "a number of bytes, text such as '2GiB', or None"
     return _whole("max_memory", value if size is None else size, sys.maxsize, allowed)
@@ -112,7 +112,7 @@ def flag_setting(name: str, value: object) -> bool:
 
 
 def seconds_setting(name: str, value: object) -> float:
-    """Seconds to wait; ConfigError names the setting."""
+    """Return a timeout in seconds. Raises ConfigError for the setting `name`."""
     value = plain(value)
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not value >= 0:
         _refuse(name, value, "seconds, 0 or more")
@@ -124,7 +124,7 @@ def _directory(value: object) -> str | None:
 
 
 def _is_memory(directory: str | None, mode: object) -> bool:
-    """Whether a path is no path but the name that others have for memory."""
+    """Return whether a path means an in-memory database rather than a directory."""
     says_so = mode is _BY_DIRECTORY or mode == StorageMode.MEMORY_ONLY
     return directory == IN_MEMORY and says_so and not os.path.lexists(directory)
 
@@ -137,7 +137,7 @@ def _unknown(names: Mapping[str, object], known: list[str]) -> NoReturn:
 
 
 def consistency_setting(name: str, value: object) -> Consistency:
-    """A level said as enum or string; ConfigError names the setting."""
+    """Convert an enum or a string to a level. Raises ConfigError for the setting `name`."""
     return _enum(Consistency, name, value)
 
 
@@ -155,7 +155,7 @@ def read_settings(path: str) -> dict[str, Any]:
 
 
 class _ByDirectory:
-    """The default of storage_mode, told apart from None, which is no mode."""
+    """The default of storage_mode. Distinct from None, which is invalid."""
 
     def __repr__(self) -> str:
         return "memory-first, or memory-only without a data_dir"
@@ -166,33 +166,37 @@ _BY_DIRECTORY: Any = _ByDirectory()
 
 @dataclass(frozen=True, init=False)
 class Config:
-    """Settings of one database.
+    """The settings of a database.
 
-    data_dir: the data directory, made when absent; None keeps everything in memory, and so does
-        ":memory:" unless there is a directory of that name. "~" is the home directory likewise.
-    storage_mode: a StorageMode or its string; default memory-first with a data_dir, else
-        memory-only.
-    default_consistency: level of collections that name none.
-    cache_size: megabytes of cache, for hybrid, persistent and read_only; or text: "64MB", "2GiB".
-    max_memory: bytes, or text, for memory-only and memory-first; a write past it raises
-        MemoryLimitError.
-    evict: the documents that are used least go instead: a cache. Needs max_memory and no data_dir.
-    sync_writes: a write returns after fsync; writers that wait together share one.
-    flush_interval: seconds; memory-first and hybrid lose at most this much in a crash.
-    replication_factor, quorum_size: for clusters; None means a majority.
-    cluster: a ClusterConfig makes this process one node of a cluster.
-    create: False: NotFoundError where there is no database, instead of a new one.
-    lock_timeout: seconds to wait for another process that has the directory open.
-    read_only: writes raise ReadOnlyError, and no file is written or made.
-    share: other processes that say the same read and write, too.
-    timeout: seconds that a call waits for another process when share is on.
-    default: takes a value that no document can hold, and returns one that can, as in json.dumps.
-    tracing: calls make spans of OpenTelemetry.
-    slow_query: seconds; queries that take at least this long are logged and kept for
-        slow_queries().
+    Attributes:
+        data_dir: The data directory, created if absent. None keeps everything in memory. ":memory:"
+            does too, and "~" is the home directory, unless a directory of that name exists.
+        storage_mode: A StorageMode or its string. The default is memory-first with a data_dir, and
+            memory-only without.
+        default_consistency: The level of collections that specify none.
+        cache_size: The cache for hybrid, persistent and read_only, in megabytes or as a string such
+            as "64MB" or "2GiB".
+        max_memory: The limit for memory-only and memory-first, in bytes or as a string. A write
+            that would exceed it raises MemoryLimitError.
+        evict: Act as a cache, and evict the least used documents at the limit instead. Requires
+            max_memory and no data_dir.
+        sync_writes: Return from a write only after fsync. Concurrent writers share one.
+        flush_interval: The most seconds of writes that memory-first and hybrid lose in a crash.
+        replication_factor: The number of replicas in a cluster.
+        quorum_size: The size of a quorum in a cluster. None means a majority.
+        cluster: A ClusterConfig, which makes this process a node of a cluster.
+        create: If False, raise NotFoundError instead of creating a missing database.
+        lock_timeout: Seconds to wait for another process to release the directory.
+        read_only: Writes raise ReadOnlyError, and no file is written or created.
+        share: Allow concurrent access by other processes that also pass share=True.
+        timeout: Seconds that a call waits for another process, with share=True.
+        default: Converts an unsupported value to a supported one, as in json.dumps.
+        tracing: Emit an OpenTelemetry span for each call.
+        slow_query: Queries that take at least this many seconds are logged and kept for
+            slow_queries().
     """
 
-    # New ones come last: programs match a Config by position.
+    # Add new fields at the end: programs match a Config by position.
     data_dir: str | None
     storage_mode: StorageMode
     default_consistency: Consistency
@@ -215,7 +219,7 @@ class Config:
 
     def __init__(
         self,
-        /,  # so that a setting of that name is refused as any unknown one
+        /,  # so that a setting named "self" is rejected as unknown
         data_dir: str | bytes | os.PathLike[str] | None = None,
         *,
         storage_mode: StorageMode | str = _BY_DIRECTORY,
@@ -243,7 +247,7 @@ class Config:
         if default is not None and not callable(default):
             _refuse("default", default, "a function of a value, or None")
         directory = _directory(data_dir)
-        on_disk = sync_writes or read_only or not create  # what else these could mean
+        on_disk = sync_writes or read_only or not create  # these imply a directory
         if _is_memory(directory, storage_mode) and not on_disk:
             directory = None
         if storage_mode is _BY_DIRECTORY:
@@ -287,7 +291,7 @@ class Config:
         self._check_together()
 
     def _check_together(self) -> None:
-        """What each mode needs and cannot have."""
+        """Check the combinations of settings that each mode requires or excludes."""
         mode = self.storage_mode
         if mode.durable and self.data_dir is None:
             _refuse("data_dir", None, f"a path, since storage_mode is {mode.value!r}")
@@ -319,7 +323,7 @@ class Config:
 
     @classmethod
     def from_dict(cls, settings: Mapping[str, Any]) -> Config:
-        """Settings by name, all optional."""
+        """Build a Config from settings by name, all of which are optional."""
         if not isinstance(settings, Mapping):
             raise ConfigError(f"settings: a mapping is wanted, not {type(settings).__name__}")
         odd = [name for name in settings if not isinstance(name, str)]
@@ -329,9 +333,9 @@ class Config:
 
     @classmethod
     def from_file(cls, path: str | os.PathLike[str], **instead: Any) -> Config:
-        """Settings from a TOML file. A relative data_dir is relative to the working directory.
+        """Read a TOML file. A relative data_dir is relative to the working directory.
 
-        instead: settings that go before the file's.
+        Keyword arguments override the file's settings.
         """
         path = path_setting("path", path)
         settings = read_settings(path)
@@ -341,8 +345,8 @@ class Config:
             raise ConfigError(f"{path}: {error}") from None
 
     def engine_settings(self) -> dict[str, Any]:
-        """The same as keyword arguments of the engine."""
-        bounded = self.storage_mode.bounded or self.read_only  # which keeps what it has read
+        """Return the settings as keyword arguments of Engine."""
+        bounded = self.storage_mode.bounded or self.read_only  # read_only caches what it reads
         limited = self.storage_mode.bounded or self.cache_size != CACHE_SIZE
         return {
             "data_dir": self.data_dir,

@@ -1,4 +1,4 @@
-"""Sizes as people write them: a number in the setting's own unit, or text such as "64MB"."""
+"""Human-readable sizes: a number in the setting's own unit, or a string such as "64MB"."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ _SIZE = re.compile(r"\s*(\d+(?:\.\d+)?)\s*(?:([KMGT])I?B?|B)\s*", re.IGNORECASE)
 
 
 def size_of(text: str) -> int | None:
-    """The bytes of a size such as "64MB", "1.5 GiB" or "100k". None: the text is no size. Each unit
-    is 1,024 times the one before."""
+    """Parse a size such as "64MB", "1.5 GiB" or "100k" into bytes, or return None if it is invalid.
+    Units are powers of 1,024.
+    """
     match = _SIZE.fullmatch(text)
     if match is None:
         return None
@@ -22,7 +23,7 @@ def size_of(text: str) -> int | None:
 
 
 def shown(size: float) -> str:
-    """Bytes in the largest unit that leaves a whole part."""
+    """Format bytes in the largest unit for which the number is at least 1."""
     power = 0
     while size >= 1024 and power < len(_UNITS) - 1:
         size /= 1024
@@ -31,11 +32,10 @@ def shown(size: float) -> str:
 
 
 def warn_of_unit(name: str, value: float, unit: str, size: float) -> None:
-    """Tell the operator when a number of this unit is more than the machine's memory: it may have
-    been meant in another one."""
+    """Log a warning if a number exceeds the machine's memory, which suggests the wrong unit."""
     try:
         memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    except (OSError, ValueError):  # it does not say
+    except (OSError, ValueError):  # the memory size is unavailable
         return
     if size > memory > 0:
         logger.warning(

@@ -1,4 +1,4 @@
-"""TLSConfig: the certificates by which two processes know each other."""
+"""TLSConfig: the certificates with which two processes authenticate each other."""
 
 from __future__ import annotations
 
@@ -11,16 +11,18 @@ from velocity._core.errors import ConfigError
 from velocity.py.config.settings import path_setting
 
 if TYPE_CHECKING:
-    import ssl  # slow to load, and most programs use none of it
+    import ssl  # slow to import, and most programs do not need it
 
 
 @dataclass(frozen=True)
 class TLSConfig:
-    """Files in PEM format. Each side shows `cert` and refuses one that `ca` has not signed.
+    """PEM files for mutual TLS. Each side presents `cert` and verifies the peer's against `ca`.
 
-    ca: certificates of those who may sign. cert: this side's own, with the chain up to `ca`. key:
-    its private key, not encrypted. check_hostname: a client refuses a server whose certificate does
-    not name the host of the address.
+    Attributes:
+        ca: The certificates of the trusted authorities.
+        cert: This side's certificate, with its chain up to `ca`.
+        key: Its private key, unencrypted.
+        check_hostname: A client rejects a server whose certificate does not match the host.
     """
 
     ca: str | os.PathLike[str]
@@ -33,11 +35,11 @@ class TLSConfig:
             path_setting(f"tls: {name}", getattr(self, name))
 
     def for_server(self) -> ssl.SSLContext:
-        """What a server wraps connections with. Raises ConfigError that names the file."""
+        """Return a server's context. Raises ConfigError if a file is unusable."""
         return self._context(server=True)
 
     def for_client(self) -> ssl.SSLContext:
-        """What a client wraps connections with. Raises ConfigError that names the file."""
+        """Return a client's context. Raises ConfigError if a file is unusable."""
         return self._context(server=False)
 
     def _context(self, server: bool) -> ssl.SSLContext:
@@ -59,7 +61,7 @@ class TLSConfig:
 
 
 def tls_setting(tls: Any) -> TLSConfig | None:
-    """As it was given. Raises ConfigError for what is none."""
+    """Return `tls`, or raise ConfigError if it is neither a TLSConfig nor None."""
     if tls is not None and not isinstance(tls, TLSConfig):
         raise ConfigError(f"tls: wants a TLSConfig or None, not {type(tls).__name__}")
     return tls
@@ -86,7 +88,7 @@ def _read(path: Any) -> None:
 
 
 class _Encrypted(Exception):
-    """OpenSSL would ask for a password on the terminal."""
+    """The key is encrypted, so OpenSSL would prompt for a password on the terminal."""
 
 
 def _no_password() -> str:

@@ -1,8 +1,8 @@
 """Columns of a collection as numpy arrays, Arrow tables and pandas data frames.
 
-The core lays the values out (column.h) without a Python object per value; here arrays are laid
-over its memory. Rows are in no order, but those of columns taken together belong together. numpy,
-pyarrow and pandas are imported at the first use. Any thread may call.
+The core lays out the values (eval/column.h) without a Python object per value, and the arrays are
+views of its memory. Rows are unordered, but columns that are read together are aligned. numpy,
+pyarrow and pandas are imported on first use. All functions are thread-safe.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from velocity.py.language.id_field import ID
 from velocity.py.runtime.extras import missing_extra
 
 NULL, BOOL, INT, FLOAT, STRING, BYTES, TIME = (1 << bit for bit in range(7))
-WIDTH_MAX = 64  # characters of a fixed-width string: a column takes no more than 256 B per row
+WIDTH_MAX = 64  # characters of a fixed-width string, which limits a row to 256 bytes
 
 
 def in_memory(name: str, documents: Iterable[Document]) -> ColumnsBase:
-    """A copy of documents in an engine of its own, for those that the core cannot read in place."""
+    """Copy documents that the core cannot read in place into a temporary engine."""
     engine = Engine()
     engine.create_collection(name, 0)
     copy = ColumnsBase(engine, name)
@@ -33,10 +33,10 @@ def in_memory(name: str, documents: Iterable[Document]) -> ColumnsBase:
 
 
 def column(path: str, source: ColumnsBase, filter: Mapping[str, Any] | None) -> Any:
-    """Collection.column."""
+    """Implement Collection.column."""
     numpy = needed("numpy", "numpy")
     [data] = source._columns(checked_paths("path", [path]), filter)
-    if path.startswith("-") and data.met == NULL:  # else a field has this name
+    if path.startswith("-") and data.met == NULL:  # otherwise a field has this name
         raise QueryError(f"path: {path!r}: a column is of one path; to_arrow leaves fields out")
     return numpy_array(numpy, data)
 
@@ -44,7 +44,7 @@ def column(path: str, source: ColumnsBase, filter: Mapping[str, Any] | None) -> 
 def to_arrow(
     fields: Iterable[str] | None, source: ColumnsBase, filter: Mapping[str, Any] | None
 ) -> Any:
-    """Collection.to_arrow."""
+    """Implement Collection.to_arrow."""
     pyarrow, numpy = needed("pyarrow", "arrow"), needed("numpy", "arrow")
     paths, left_out = _wanted_columns(
         fields, lambda path: source._columns([path], None)[0].met not in (0, NULL)
@@ -59,7 +59,7 @@ def to_arrow(
 
 
 def put_arrow(target: ColumnsBase, data: Any, id_field: str, timezone: str | None) -> int:
-    """Collection.put_arrow."""
+    """Implement Collection.put_arrow."""
     if not isinstance(id_field, str):
         raise SchemaError(f"id_field: a str is wanted, not {type(id_field).__name__}")
     stream = getattr(_with_index(data), "__arrow_c_stream__", None)
@@ -74,7 +74,7 @@ def put_arrow(target: ColumnsBase, data: Any, id_field: str, timezone: str | Non
 def _wanted_columns(
     fields: Any, is_field: Callable[[str], bool]
 ) -> tuple[list[str | None] | None, list[str]]:
-    """The paths to read, None for all, and the names of the columns to leave out."""
+    """Return the paths to read (None: all) and the names of the columns to exclude."""
     if fields is None:
         return None, []
     if isinstance(fields, str) or not isinstance(fields, Iterable):
@@ -98,8 +98,9 @@ def _wanted_columns(
 
 
 def _with_index(data: Any) -> Any:
-    """A frame of pandas whose index of ints is a column just if it has a name. Its stream would
-    leave out a named range, and give the former row numbers of a frame that was sorted."""
+    """Make a pandas frame's integer index a column if it is named, and drop it otherwise. The Arrow
+    stream would omit a named range, and include the former row numbers of a sorted frame.
+    """
     index: Any = getattr(data, "index", None)
     if len(getattr(index, "names", ())) != 1 or index.dtype.kind != "i" or data.ndim != 2:
         return data
@@ -107,7 +108,7 @@ def _with_index(data: Any) -> Any:
 
 
 def _east_us(timezone: str | None) -> int | None:
-    """How many microseconds the clocks of a zone are before UTC."""
+    """Return a time zone's offset east of UTC, in microseconds."""
     if timezone is None or timezone == UTC:
         return None if timezone is None else 0
     offset = offset_of(timezone) if isinstance(timezone, str) else None
@@ -127,7 +128,7 @@ def needed(module: str, extra: str) -> Any:
 
 
 def checked_paths(what: str, paths: Iterable[str]) -> list[str | None]:
-    """Paths as the core takes them: None stands for the ids."""
+    """Validate paths and convert them for the core, where None selects the ids."""
     checked: list[str | None] = []
     for path in paths:
         if not isinstance(path, str):
@@ -147,7 +148,7 @@ def numpy_array(numpy: Any, data: ColumnData) -> Any:
 
 
 def _plain_array(numpy: Any, data: ColumnData) -> Any:
-    """The values of all rows. Those of nulls mean nothing."""
+    """Return the values of all rows. The values of null rows are undefined."""
     kinds = data.met & ~NULL
     if not kinds:
         return numpy.zeros(data.count)
@@ -179,7 +180,7 @@ def _numbers(numpy: Any, data: ColumnData, kinds: int) -> Any:
 
 
 def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
-    """An Arrow array. Values that already have Arrow's layout are not copied."""
+    """Return an Arrow array. Values that already have Arrow's layout are not copied."""
     kinds = data.met & ~NULL
     if not kinds:
         return pyarrow.nulls(data.count, pyarrow.large_string() if data.name == ID else None)
@@ -193,7 +194,7 @@ def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
 
 
 def array_of(pyarrow: Any, name: str, values: list[Any]) -> Any:
-    """An Arrow array of Python objects. Raises QueryError where they have no type in common."""
+    """Convert Python objects to an Arrow array. Raises QueryError if they have no common type."""
     try:
         made = pyarrow.array(values)
         if "timestamp" in str(made.type) or "binary" in str(made.type):
@@ -204,8 +205,9 @@ def array_of(pyarrow: Any, name: str, values: list[Any]) -> Any:
 
 
 def _check_alike(values: list[Any]) -> None:
-    """Raises TypeError for times among numbers and bytes among texts, which pyarrow would make
-    alike."""
+    """Raise TypeError for datetimes mixed with numbers, or bytes with strings, which pyarrow would
+    coerce.
+    """
     kinds = {type(value) for value in values if value is not None}
     if len(kinds) > 1 and kinds & {datetime, bytes}:
         raise TypeError("there are " + " and ".join(sorted(kind.__name__ for kind in kinds)))
@@ -217,7 +219,7 @@ def _check_alike(values: list[Any]) -> None:
 
 
 def _arrow_layout(numpy: Any, pyarrow: Any, data: ColumnData, kinds: int) -> list[Any]:
-    """The Arrow type, and its buffers after that of the nulls."""
+    """Return the Arrow type, followed by the buffers other than the validity bitmap."""
     if kinds in (STRING, BYTES):
         kind = pyarrow.large_string() if kinds == STRING else pyarrow.large_binary()
         return [kind, pyarrow.py_buffer(data.values), pyarrow.py_buffer(data.text)]

@@ -1,4 +1,4 @@
-"""Operations that are judged and not applied."""
+"""Dry runs: operations that are validated but not applied."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from velocity._core.engine import CollectionBase, Engine
 
 
 class _Judged(Exception):
-    """Ends a batch that is only to be judged."""
+    """Aborts the batch of a dry run."""
 
 
 def refuse_unstorable(engine: Engine, *ops: tuple[Any, ...]) -> None:
-    """Have the core encode operations, which raises SchemaError for what may not be stored.
+    """Have the core encode operations, which raises SchemaError for any that cannot be stored.
 
-    The batch breaks off after them, so that nothing is applied.
+    The batch is then aborted, so nothing is applied.
     """
 
     def batch() -> Iterator[tuple[Any, ...]]:
@@ -30,7 +30,7 @@ def refuse_unstorable(engine: Engine, *ops: tuple[Any, ...]) -> None:
 
 
 def refuse_unstorable_documents(name: str, documents: Mapping[str, Any]) -> None:
-    """The same for documents by id, of a collection that does not exist yet."""
+    """Like `validate_ops`, for documents by id in a collection that does not exist yet."""
     with closing(Engine()) as scratch:
         scratch.create_collection(name, 0)
         collection = CollectionBase(scratch, name)

@@ -1,8 +1,8 @@
-"""Puts a collection under its schema, when it is opened and when it gets another one.
+"""Installs a collection's schema at open, and changes it online.
 
-The schema is part of the collection's metadata (metadata.py). `filling` beside it says that older
-documents may still lack the schema's defaults. If a crash interrupted filling them in, the next
-opening finishes it.
+The schema is part of the collection's metadata (metadata.py). The `filling` flag there means that
+older documents may still lack the schema's defaults. If a crash interrupts the backfill, the next
+open completes it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.schema.definition import Field, FieldType, Schema
 
-# MongoDB's names of the types that a field's values have: one value each, unlike a list's.
+# MongoDB's $type names for the field types that hold a single value, which excludes lists.
 _TYPES = {
     FieldType.STRING: "string",
     FieldType.INT: "number",
@@ -26,11 +26,11 @@ _TYPES = {
     FieldType.OBJECT: "object",
 }
 
-_changing = native_lock()  # one collection at a time is put under a schema
+_changing = native_lock()  # serializes schema installations and changes
 
 
 def first_metadata(schema: Schema | None) -> Metadata:
-    """The metadata of a new collection with a schema."""
+    """Return the metadata of a new collection with this schema."""
     if schema is None:
         return {}
     indexes = list(_indexes(schema).values())
@@ -38,7 +38,7 @@ def first_metadata(schema: Schema | None) -> Metadata:
 
 
 def make_ready(collection: CollectionBase) -> None:
-    """Put a collection that was just opened or created under its schema, before it is used."""
+    """Install the schema and indexes of a newly opened or created collection, before its use."""
     if collection._ready:
         return
     if read_metadata(collection):
@@ -62,25 +62,25 @@ def _prepare(collection: CollectionBase) -> None:
             try:
                 _fill(collection)
             except (MemoryLimitError, ReadOnlyError, SchemaError, UniqueError):
-                pass  # it stays open to be done: by evolve, or when opened again
+                pass  # left pending for `evolve` or the next open
 
 
 def stored_schema(metadata: Metadata) -> Schema | None:
-    """The schema that metadata holds."""
+    """Return the schema in the metadata, or None."""
     schema = metadata.get("schema")
     return None if schema is None else Schema.from_dict(schema)
 
 
 @uninterrupted
 def evolve(collection: CollectionBase, schema: Schema | None) -> None:
-    """Give a live collection another schema. If anything is refused, nothing changes.
+    """Change the schema of a collection that is in use. If it is rejected, nothing changes.
 
-    Raises SchemaError that names the first documents which do not fit, UniqueError.
+    Raises SchemaError, listing the first documents that do not conform, or UniqueError.
     """
     with _changing:
         before = stored_schema(read_metadata(collection))
         old, new = _indexes(before), _indexes(schema)
-        # One that is to hold other documents is built beside the old one, under another name.
+        # An index whose definition changes is first built under a temporary name.
         changed = [new[name] for name in new if name in old and new[name] != old[name]]
         made = _make_indexes(
             collection,
@@ -111,8 +111,9 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
 
 
 def _put_under(collection: CollectionBase, schema: Schema | None, indexes: list[str]) -> None:
-    """Store the schema and check the documents; SchemaError if some do not fit. indexes: those that
-    will exist."""
+    """Validate the documents and store the schema. Raises SchemaError if any do not conform.
+    `indexes` names the indexes that will remain.
+    """
     wrong = evolve_schema(
         collection,
         None if schema is None else schema._compiled(),
@@ -127,7 +128,7 @@ def _put_under(collection: CollectionBase, schema: Schema | None, indexes: list[
 
 
 def _indexes(schema: Schema | None) -> dict[str, Metadata]:
-    """The indexes that a schema's fields have, by name, as metadata holds them."""
+    """Return the indexes that a schema's fields require, by name, in their metadata form."""
     found = {}
     for field in schema or ():
         if field.indexed or field.unique:
@@ -142,15 +143,16 @@ def _indexes(schema: Schema | None) -> dict[str, Metadata]:
 
 
 def _where(field: Field) -> Metadata | None:
-    """The filter of a field's index. If the field is unique and may be missing, the index holds
-    only the documents that have it. (The elements of a list may be of any types.)"""
+    """Return the partial index filter of a field. The index of an optional unique field holds only
+    the documents that have it. Lists get no filter: their elements may have any type.
+    """
     if not field.unique or field.required or field.type not in _TYPES:
         return None
     return {field.name: {"$type": _TYPES[field.type]}}
 
 
 def _make_indexes(collection: CollectionBase, wanted: list[Metadata]) -> list[str]:
-    """Create the missing indexes and return their names. After a failure none of them is left."""
+    """Create the missing indexes and return their names. On failure, drop them again."""
     there = {index.name for index in indexes.infos(collection)}
     made: list[str] = []
     try:
@@ -172,7 +174,7 @@ def _drop_indexes(collection: CollectionBase, names: list[str]) -> None:
 
 
 def check_not_of_schema(collection: str, schema: Schema | None, index: str) -> None:
-    """Refuse to drop an index that the schema requires."""
+    """Raise SchemaError if the schema requires the index, which then must not be dropped."""
     if index in _indexes(schema):
         raise SchemaError(
             f"index {index!r} belongs to the schema of collection {collection!r}: evolve to one "

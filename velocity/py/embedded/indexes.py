@@ -1,7 +1,7 @@
 """Secondary indexes: naming, creating, dropping, listing, and building them at open.
 
-The collection's metadata has the definitions (metadata.py). The core holds the entries. When a
-database is opened it takes them from the runs, or builds them anew. docs/indexes.md has the rest.
+The definitions are in the collection's metadata (metadata.py), and the entries in the core. At
+open, the core adopts the entries from the runs or rebuilds them. See docs/indexes.md.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ _following = native_lock()  # held in follow_indexes
 
 
 def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:
-    """[(path, 1 or -1)] of "state", ["state", "-priority"] or [("state", 1), ("priority", -1)]."""
+    """Normalize "state", ["state", "-priority"] or [("priority", -1)] to [(path, 1 or -1)]."""
     if isinstance(fields, str):
         fields = [fields]
     try:
@@ -78,7 +78,7 @@ def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:
 
 
 def default_name(fields: list[tuple[str, int]]) -> str:
-    """As MongoDB names them: state_1_priority_-1."""
+    """Return the name that MongoDB would use, such as state_1_priority_-1."""
     return "_".join(f"{path}_{direction}" for path, direction in fields)
 
 
@@ -95,7 +95,7 @@ def _definition(collection: CollectionBase, name: str) -> dict[str, Any] | None:
 
 
 def _lock_of(collection: CollectionBase, name: str) -> Any:
-    """The lock of an index name, which all handles of the engine share."""
+    """Return the lock of an index name, which all handles of the engine share."""
     key = id(collection._engine.root), collection._number, str(name)
     with _index_locks_guard:
         return _index_locks.setdefault(key, native_lock())
@@ -128,7 +128,7 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
     name, where = definition["name"], definition["where"]
     if not create_index(collection, name, definition["fields"], definition["unique"], where):
         known = _definition(collection, name)
-        if values_equal(known, unpack(pack(definition))):  # as it would be stored
+        if values_equal(known, unpack(pack(definition))):  # compare the stored forms
             return
         raise SchemaError(
             f"collection {collection.name!r} has an index {name!r} with another definition; drop "
@@ -146,7 +146,7 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
 
 @uninterrupted
 def drop(collection: CollectionBase, name: str) -> None:
-    """Forget an index. Raises NotFoundError."""
+    """Drop an index and its definition. Raises NotFoundError."""
 
     def remove(metadata: Metadata) -> None:
         kept = [known for known in _definitions(metadata) if known["name"] != name]
@@ -164,14 +164,15 @@ def drop(collection: CollectionBase, name: str) -> None:
 
 
 def definition_of(known: Metadata) -> IndexDefinition:
-    """An index as the metadata stores it."""
+    """Convert an index's entry in the metadata to an IndexDefinition."""
     fields = [(path, direction) for path, direction in known["fields"]]
     return IndexDefinition(known["name"], fields, known["unique"], known["where"])
 
 
 def _find(collection: CollectionBase, known: Metadata) -> Index | None:
-    """The index with this definition, if it is ready. A read-only process may still have an earlier
-    one of the same name."""
+    """Return the index with this definition, if it is ready. A read-only process may still have an
+    earlier one of the same name.
+    """
     index = find_index(collection, known["name"])
     if index is None or not is_follower(collection._engine):
         return index
@@ -179,9 +180,9 @@ def _find(collection: CollectionBase, known: Metadata) -> Index | None:
 
 
 def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple[Index, Any]]:
-    """The indexes that are ready and their filters, in the order in which they were created.
+    """Return the ready indexes and their filters, in order of creation.
 
-    build: a read-only process first builds those that it lacks.
+    With `build`, a read-only process first builds those that it lacks.
     """
     failed = None
     while True:
@@ -195,7 +196,7 @@ def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple
 
 
 def infos(collection: CollectionBase) -> list[IndexInfo]:
-    """The indexes that are ready, in the order in which they were created."""
+    """Describe the ready indexes, in order of creation."""
     return [
         IndexInfo(
             name=index.name,
@@ -211,12 +212,12 @@ def infos(collection: CollectionBase) -> list[IndexInfo]:
 
 
 def stored_indexes(collection: CollectionBase) -> list[IndexDefinition]:
-    """The indexes that a collection's metadata names, as create_index takes them."""
+    """Return the index definitions in a collection's metadata."""
     return [definition_of(known) for known in _definitions(read_metadata(collection))]
 
 
 def build(collection: CollectionBase) -> None:
-    """Build the indexes that a collection's metadata names and that are not there."""
+    """Build the indexes that are defined in a collection's metadata and do not exist yet."""
     if is_follower(collection._engine):
         ready_indexes(collection, build=True)
         return
@@ -225,11 +226,12 @@ def build(collection: CollectionBase) -> None:
 
 
 def follow_indexes(collection: CollectionBase) -> bool:
-    """In a read-only process, build and drop indexes as the metadata specifies. Return False if one
-    could not be built: memory is short, or the owner has dropped it in the meantime."""
+    """In a read-only process, build and drop indexes to match the metadata. Return False if one
+    could not be built, for lack of memory or because the owner has since dropped it.
+    """
     complete = True
     with _following:
-        collection = CollectionBase(collection._engine.root, collection.name)  # it accepts writes
+        collection = CollectionBase(collection._engine.root, collection.name)  # accepts writes
         definitions = _definitions(read_metadata(collection))
         kept = {known["name"] for known in definitions if _find(collection, known)}
         gone = set(index_names(collection)) - kept
@@ -247,7 +249,7 @@ def follow_indexes(collection: CollectionBase) -> bool:
 
 
 def build_all(engine: Engine) -> None:
-    """Build the indexes of all collections. Requires: nobody else uses the engine yet."""
+    """Build the indexes of all collections. Requires: the engine is not yet in use."""
     for name in engine.list_collections():
         collection = CollectionBase(engine, name)
         create_indexes(collection, stored_indexes(collection))

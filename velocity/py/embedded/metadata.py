@@ -1,11 +1,11 @@
-"""The schema and the indexes of a collection, as the manifest stores them for the Python layer.
+"""A collection's schema and index definitions, as the manifest stores them for the Python layer.
 
-Bytes of it: a format version (1), the size of the names (u32, little-endian), the names, and a
-body as documents have (docs/formats.md), so that any value that can be stored can be in it:
+The encoding is a format version (1), the size of the name dictionary (u32, little-endian), the
+dictionary, and a document body (docs/formats.md), so it can hold any storable value:
 
     {"schema": {...}, "indexes": [{"name", "fields": [[path, 1 or -1], ...], "unique", "where"}]}
 
-A key that is not there means that there is none. Keys this version does not know are kept.
+A missing key means that there is no schema or index. Unknown keys are preserved.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from velocity._core.errors import CorruptionError
 from velocity.py.runtime.threads import native_lock
 
 FORMAT = 1
-_HEAD = 5  # bytes before the names
+_HEAD = 5  # bytes before the name dictionary
 
 Metadata = dict[str, Any]
 
-_changing = native_lock()  # held from reading what is there to storing what it becomes
+_changing = native_lock()  # held for each read-modify-write
 
 
 def pack(metadata: Metadata) -> bytes:
@@ -37,7 +37,7 @@ def pack(metadata: Metadata) -> bytes:
 
 
 def unpack(data: bytes) -> Metadata:
-    """Decode metadata. Raises ValueError if the bytes are wrong."""
+    """Decode metadata. Raises ValueError if it is malformed."""
     if not data:
         return {}
     if data[0] != FORMAT:
@@ -50,7 +50,7 @@ def unpack(data: bytes) -> Metadata:
 
 
 def read_metadata(collection: CollectionBase) -> Metadata:
-    """A collection's metadata, a dict of the caller's own. Raises CorruptionError."""
+    """Return a new copy of a collection's metadata. Raises CorruptionError."""
     try:
         return unpack(collection._engine.metadata(collection))
     except ValueError as error:
@@ -59,9 +59,9 @@ def read_metadata(collection: CollectionBase) -> Metadata:
 
 
 def change_metadata(collection: CollectionBase, change: Callable[[Metadata], object]) -> None:
-    """Let `change` edit a collection's metadata and store it, durably, one change at a time.
+    """Edit a collection's metadata with `change` and store it durably. Changes are serialized.
 
-    Raises StorageError: then nothing was changed. SchemaError past 1 MiB.
+    Raises StorageError, in which case nothing was changed, or SchemaError above 1 MiB.
     """
     with _changing:
         metadata = read_metadata(collection)

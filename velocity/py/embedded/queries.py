@@ -33,8 +33,8 @@ from velocity.py.language.conditions import Conditions, conditions_of, judges_do
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.operators import Update
 
-INDEX_SHARE = 300  # the core gathers so many documents while one is looked up and made an object
-GATHERED_FEW = 20_000  # documents that it gathers in less time than making a plan takes
+INDEX_SHARE = 300  # documents that the core scans in the time of one index lookup
+GATHERED_FEW = 20_000  # the core scans this many documents faster than a plan is made
 
 
 class Queries(QueryBase):
@@ -45,7 +45,7 @@ class Queries(QueryBase):
     def _find_first(self, filter: Any, sort: Any) -> Document | None:
         if sort is None and type(filter) is dict and len(filter) == 1:
             id = filter.get(ID)
-            if type(id) is str and id.isascii() and 0 < len(id) <= 1024:  # surely an id
+            if type(id) is str and id.isascii() and 0 < len(id) <= 1024:  # certainly a valid id
                 found: Document | None = self.get(id)
                 return found
         documents = self._answer(
@@ -56,7 +56,7 @@ class Queries(QueryBase):
     def _answer(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
-        """Plan and run: documents, keys and documents looked at, and the plan."""
+        """Plan and run a query. Return (documents, keys examined, documents examined, plan)."""
         compiled = self._filter(filter) if filter else None
         if names_id(filter):
             return self._answer_by_id(filter, order, skip, limit)
@@ -64,7 +64,7 @@ class Queries(QueryBase):
         while True:
             version = self._index_version()
             try:
-                # Not by how many are skipped: pages of one query are to come in one order.
+                # The plan ignores `skip`, so that all pages of a query have the same order.
                 plan = self._planner().plan(filter, conditions, order, limit)
                 if plan.kind == "scan" and order and order[0][0] == ID:
                     return self._answer_by_id(filter, order, skip, limit)
@@ -89,8 +89,9 @@ class Queries(QueryBase):
         skip: int,
         limit: int | None,
     ) -> tuple[list[Document], int, int, Plan]:
-        """Run a plan, or its fallback if the walk gets too long. The first page decides that for
-        all pages, since two plans may order equal documents differently."""
+        """Run a plan, or its fallback if the index walk gets too long. The first page decides for
+        all pages, since two plans may order equal documents differently.
+        """
         keys = examined = 0
         if plan.fallback is not None:
             budget = walk_budget(plan.fallback.estimate)
@@ -158,8 +159,9 @@ class Queries(QueryBase):
                 self._check_usable()
 
     def _reads_much(self, filter: Mapping[str, Any]) -> bool:
-        """Whether the core should look at all documents for this filter: it may, since it names no
-        id, and no index finds the few that match."""
+        """Return whether a full scan in the core is the best way to evaluate the filter: it has no
+        condition on ids, and no selective index.
+        """
         if names_id(filter):
             return False
         if not filter or len(self) < GATHERED_FEW:
@@ -170,11 +172,11 @@ class Queries(QueryBase):
     def _report_slow(
         self, call: str, seconds: float, what: Any, sort: Any = None, *others: Any
     ) -> None:
-        """Called by the core after a query that took long."""
+        """Called by the core after a slow query."""
         log_slow_query(self, call, seconds, what, sort)
 
     def _plan_of(self, filter: Any, sort: Any) -> Plan:
-        """The plan of a query, which is not run."""
+        """Return the plan of a query without running it."""
         filter = checked_filter(filter, self._engine.default)
         if names_id(filter):
             return Plan("id")
@@ -197,8 +199,9 @@ class Queries(QueryBase):
         examined: int,
         wanted: int | None,
     ) -> None:
-        """Let the core answer queries of this shape by the same plan from now on. examined: the
-        entries that were looked at for so many documents wanted."""
+        """Cache the plan in the core for queries of this shape. The plan examined `examined`
+        entries to find `limit` documents (None: all).
+        """
         if not plan.cacheable or judges_documents(filter):
             return
         shape = self._shape(filter, sort, wanted is None)
@@ -214,11 +217,12 @@ def _usable_indexes(collection: Queries) -> list[UsableIndex]:
 
 
 def _implies(where: Mapping[str, Any], constants: Mapping[str, Any]) -> bool:
-    """Whether documents with these constant fields pass a partial index's filter. A condition on a
-    path that has no constant could be failed by any value, so it must not be needed."""
+    """Return whether documents with these constant fields match a partial index's filter. Every
+    path in that filter must have a constant, since any other value could fail it.
+    """
     conditions = conditions_of(where)
-    # Of a list in a document only one element need have the constant's value: that is enough for
-    # equalities, comparisons and types, but not for what must hold for no element.
+    # In a list field, only one element needs to equal the constant. That satisfies equalities,
+    # comparisons and types, but not negated conditions.
     if conditions.alternatives or not conditions.exact:
         return False
     if not set(conditions.paths) <= set(constants):
@@ -229,5 +233,5 @@ def _implies(where: Mapping[str, Any], constants: Mapping[str, Any]) -> bool:
     flat = {path: value for path, value in constants.items() if path in conditions.paths}
     try:
         return bool(Filter(where).matches(Update({"$set": flat}).apply({})))
-    except QueryError:  # of a path and one inside it: only lists have values at both
+    except QueryError:  # a path and one nested in it: only lists have values at both
         return False

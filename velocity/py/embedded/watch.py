@@ -1,11 +1,11 @@
-"""Watching a collection: its changes one by one, in the order in which they were made.
+"""Watch: a collection's changes, one at a time and in commit order.
 
-A watch holds a place in the log, not what is still to come. Any number of threads may use it: one
-at a time reads, and each event is given to the first that takes it. A thread that waits names the
-sequence up to which it found nothing, so it cannot miss what another thread reads meanwhile.
+A watch holds a position in the log and does not queue future changes. Any number of threads may use
+it: one at a time reads, and each event goes to the first that takes it. A waiting thread passes the
+sequence number up to which it found nothing, so it cannot miss another thread's read.
 
-An interrupt (an exception from a signal handler) loses no event. It can come after any call, so an
-event is taken by the step of a `for` loop, and returned without a call in between.
+An interrupt (an exception from a signal handler) loses no event. One can occur after any call, so
+an event is taken by a step of a `for` loop and returned with no call in between.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ from velocity.py.records.change_event import ChangeEvent, ChangeKind
 from velocity.py.runtime.shutdown import check_main_thread
 from velocity.py.runtime.threads import native_lock, wait_cooperatively
 
-SLICE = 0.25  # seconds: a wait looks at signals this often
+SLICE = 0.25  # seconds between checks for signals during a wait
 SEQUENCE_MAX = 2**63 - 1
 
 
 class Watch(Iterator[ChangeEvent]):
-    """The changes of a collection, for a `for` loop that waits for the next; see Collection.watch.
+    """A blocking iterator over the changes of a collection; see Collection.watch.
 
     Close it, or use it in a `with` block.
     """
 
-    _ends_with_main_thread = True  # when that fails; else the process would wait for ever
+    _ends_with_main_thread = True  # if that thread fails; otherwise the process would hang
 
     def __init__(
         self,
@@ -51,8 +51,8 @@ class Watch(Iterator[ChangeEvent]):
 
     def _begin(self, reader: Any) -> None:
         self._reader = reader
-        self._events: Iterator[ChangeEvent] = self._reader  # that were read
-        self._lock = native_lock()  # held by who reads, not while waiting
+        self._events: Iterator[ChangeEvent] = self._reader  # already read
+        self._lock = native_lock()  # held while reading, not while waiting
         self._closed = False
 
     def __enter__(self) -> Watch:
@@ -81,8 +81,10 @@ class Watch(Iterator[ChangeEvent]):
         return self._closed
 
     def next(self, timeout: float | None = None) -> ChangeEvent | None:
-        """The next change, waiting for it at most `timeout` seconds; None: no more for now, or
-        the watch is closed. Raises HistoryLostError when it fell too far behind."""
+        """Return the next change, or None after `timeout` seconds or if the watch is closed.
+
+        Raises HistoryLostError if the watch has fallen too far behind.
+        """
         deadline = None if timeout is None else time.monotonic() + timeout
         while not self._closed:
             for event in self._events:
@@ -92,7 +94,7 @@ class Watch(Iterator[ChangeEvent]):
         return None
 
     def _wait(self, deadline: float | None) -> bool:
-        """Read, and wait for a while if there is nothing new. Returns False at the deadline."""
+        """Read, and wait for one slice if there is nothing new. Return False at the deadline."""
         sequence = self._read_on()
         if sequence is not None:
             if self._ends_with_main_thread:
@@ -107,8 +109,9 @@ class Watch(Iterator[ChangeEvent]):
         wait_cooperatively(partial(self._reader.wait, sequence), seconds)
 
     def _read_on(self) -> int | None:
-        """Read events without waiting. Returns None if there may be some to take. Else it returns
-        the sequence up to which there is nothing."""
+        """Read events without waiting. Return None if some may be available, or else the sequence
+        number up to which there are none.
+        """
         detect_fork()
         with self._lock:
             if self._closed or self._reader.read():
@@ -117,14 +120,16 @@ class Watch(Iterator[ChangeEvent]):
             return sequence
 
     def close(self) -> None:
-        """End the watch, also while another thread waits in it. Idempotent."""
+        """End the watch, even while another thread waits in it. Idempotent."""
         self._closed = True
         self._reader.stop()
 
 
 def _chosen(filter: Mapping[str, Any]) -> Callable[..., ChangeEvent | None]:
-    """ChangeEvent, but None for what a filter leaves out that speaks of "_id", which the encoded
-    documents do not hold. Of a document that is gone only the id is known."""
+    """Return an event factory for a filter on "_id", which encoded bodies do not contain.
+
+    The factory returns None for a change that does not match. A removal is matched only by its id.
+    """
     whole, gone = Filter(filter), Filter({ID: filter[ID]} if ID in filter else {})
 
     def make(
@@ -140,7 +145,7 @@ def _chosen(filter: Mapping[str, Any]) -> Callable[..., ChangeEvent | None]:
 
 
 def _place(since: Any) -> tuple[int | None, int | None]:
-    """What to read after: (sequence, position in its batch or None for all of it)."""
+    """Return the start position: (sequence number, position in its batch or None for its end)."""
     if isinstance(since, ChangeEvent):
         return since.sequence, since.position
     if since is None:

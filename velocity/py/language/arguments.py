@@ -14,7 +14,7 @@ Sort = tuple[tuple[str, int], ...]
 
 
 def checked_filter(filter: Any, default: Default | None = None) -> Mapping[str, Any]:
-    """The filter as a mapping, with values of ours; None is the empty one."""
+    """Return the filter as a mapping, with foreign values converted. None is the empty filter."""
     if filter is None:
         return {}
     if not isinstance(filter, Mapping):
@@ -24,7 +24,7 @@ def checked_filter(filter: Any, default: Default | None = None) -> Mapping[str, 
 
 
 def checked_update(update: Any, default: Default | None = None) -> Mapping[str, Any]:
-    """Of a Document what its `fields` are now. Raises QueryError for what is no object."""
+    """Return the update as a mapping, using a Document's current `fields`. Raises QueryError."""
     known = plain(update.fields if isinstance(update, Document) else update, default)
     if not isinstance(known, Mapping):
         raise QueryError(f"update: wants an object, not {type(update).__name__}")
@@ -32,7 +32,7 @@ def checked_update(update: Any, default: Default | None = None) -> Mapping[str, 
 
 
 def checked_count(name: str, count: Any) -> int | None:
-    """A limit or offset as what slices take."""
+    """Validate a limit or an offset, and clamp it to sys.maxsize."""
     if count is None:
         return None
     count = plain(count)
@@ -44,8 +44,9 @@ def checked_count(name: str, count: Any) -> int | None:
 
 
 def id_range(prefix: Any, start: Any, end: Any) -> tuple[bytes, bytes | None]:
-    """The ids with a prefix from `start` up to but excluding `end`, as (low, high) in UTF-8. A high
-    of None is unbounded."""
+    """Return (low, high) in UTF-8 for the ids with `prefix`, from `start` up to but excluding
+    `end`. A `high` of None is unbounded.
+    """
     low, high = _bound("prefix", prefix), None
     if low:
         high = low[:-1] + bytes([low[-1] + 1])  # UTF-8 has no byte 255
@@ -65,7 +66,7 @@ def _bound(what: str, text: Any) -> bytes:
 
 
 def sort_of(sort: Any) -> Sort:
-    """A sort as ((path, 1 or -1), ...): "-age", ["state", "-age"], [("age", -1)], {"age": -1}."""
+    """Normalize "-age", ["state", "-age"], [("age", -1)] or {"age": -1} to (path, ±1) pairs."""
     if sort is None:
         return ()
     if isinstance(sort, str):
@@ -99,7 +100,7 @@ def _sort_field(place: int, field: Any) -> tuple[str, int]:
 
 
 def check_path(place: str, path: str) -> None:
-    """Refuse a path that cannot name anything."""
+    """Raise QueryError for an invalid path."""
     if not path or any(not part for part in path.split(".")):
         raise QueryError(f"{place}: {path!r} is no path: names are joined by single dots")
     try:

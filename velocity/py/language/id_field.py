@@ -1,4 +1,4 @@
-"""The field "_id", which stands for a document's id in filters and expressions."""
+"""The field "_id", which refers to a document's id in filters and expressions."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ _WITH_ID = ("$_id", "$$ROOT", "$$CURRENT")
 
 
 def names_id(filter: Mapping[str, Any], depth: int = 0) -> bool:
-    """Whether a filter has "_id" anywhere. Filters that are nested too deeply are refused when they
-    are compiled."""
+    """Return whether a filter refers to "_id". Excessive nesting is rejected at compile time."""
     if depth > DEPTH_MAX:
         return False
     for name, wanted in filter.items():
@@ -31,7 +30,7 @@ def names_id(filter: Mapping[str, Any], depth: int = 0) -> bool:
 
 
 def _reads_id(spec: Any, depth: int = 0) -> bool:
-    """Whether an expression or a schema may need the id of the document."""
+    """Return whether an expression or a schema may need the document's id."""
     if isinstance(spec, str):
         return spec == ID or spec.partition(".")[0] in _WITH_ID
     if depth > DEPTH_MAX or not isinstance(spec, (Mapping, list, tuple)):

@@ -14,8 +14,11 @@ ChangeKind = Literal["insert", "update", "delete", "expire"]
 class ChangeEvent:
     """One change of one document.
 
-    document: as it is after the change, None when it is gone. version: the document's; of one that
-    is gone, the last it had. sequence: of the batch, rising; position: within the batch, rising.
+    Attributes:
+        document: The document after the change, or None if it was removed.
+        version: The document's version; for a removal, its last one.
+        sequence: The sequence number of the batch, which increases.
+        position: The position within the batch.
     """
 
     kind: ChangeKind

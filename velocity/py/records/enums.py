@@ -1,4 +1,4 @@
-"""Storage modes and consistency levels. Users may write both as enum or as string."""
+"""Storage modes and consistency levels. Both may be given as an enum or as a string."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import Enum
 
 
 class StorageMode(str, Enum):
-    """Where documents live and when a write returns; docs/durability.md has the promises."""
+    """Where documents are stored and when a write returns; see docs/durability.md."""
 
     MEMORY_ONLY = "memory-only"
     MEMORY_FIRST = "memory-first"
@@ -28,7 +28,7 @@ class StorageMode(str, Enum):
 
 
 class Consistency(str, Enum):
-    """What a read may see and when a write returns, weakest first. One node meets them all."""
+    """What a read may see and when a write returns, weakest first. A single node meets all."""
 
     LOCAL = "local"
     EVENTUAL = "eventual"
@@ -52,5 +52,5 @@ _LEVELS = (Consistency.LOCAL, Consistency.EVENTUAL, Consistency.QUORUM, Consiste
 
 
 def choices(kind: type[Enum]) -> str:
-    """The allowed words, for error texts."""
+    """Return the allowed values, for error messages."""
     return ", ".join(repr(member.value) for member in kind)

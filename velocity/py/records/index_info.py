@@ -17,23 +17,23 @@ class IndexDefinition(NamedTuple):
 
 
 def signed_fields(fields: list[tuple[str, int]]) -> tuple[str, ...]:
-    """The fields of a definition as IndexInfo has them."""
+    """Convert the fields of a definition to the form in IndexInfo."""
     return tuple(path if direction > 0 else f"-{path}" for path, direction in fields)
 
 
 @dataclass(frozen=True)
 class IndexInfo:
-    """One index of a collection. `fields` as create_index takes them: "-" means descending."""
+    """One index of a collection. In `fields`, as for create_index, "-" means descending."""
 
     name: str
     fields: tuple[str, ...]
     unique: bool
     where: Mapping[str, Any] | None
-    multikey: bool  # some document may have a list in one of the fields
+    multikey: bool  # a document may have a list in one of the fields
     entries: int
     memory: int  # bytes
 
     @property
     def bytes_per_entry(self) -> float:
-        """Memory for each entry, its key included."""
+        """Memory per entry, including its key."""
         return self.memory / self.entries if self.entries else 0.0

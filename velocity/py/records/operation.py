@@ -14,12 +14,14 @@ from velocity.py.language.operators import has_operators
 class BatchOperation:
     """One operation of a batch or of `transact`.
 
-    kind: "insert", "put", "update", "replace", "delete"; in `transact` also "get". fields: not for
-    delete and get. ttl: seconds until the document expires; None: it does not (an update keeps it).
-
-    filter, in place of the id: update, replace or delete all documents that match, at most `limit`
-    of them; the result is their number. upsert: if none matches, insert one, which counts.
-    array_filters: which elements of lists $[name] means in an update.
+    Attributes:
+        kind: "insert", "put", "update", "replace" or "delete"; in `transact` also "get".
+        fields: The fields to write. Not allowed for "delete" and "get".
+        ttl: Seconds until the document expires. None means never; an update keeps the expiry.
+        filter: Used instead of `id` to update, replace or delete up to `limit` matching documents.
+            The result is their number.
+        upsert: If nothing matches, insert a document, which counts as one.
+        array_filters: The list elements that $[name] selects in an update.
     """
 
     kind: str
@@ -34,7 +36,7 @@ class BatchOperation:
 
     @property
     def reads(self) -> bool:
-        """Whether what it does depends on documents."""
+        """Whether the operation needs to read documents."""
         changes = self.kind == "update" and (
             isinstance(self.fields, (list, tuple)) or has_operators(self.fields or {})
         )

@@ -12,7 +12,7 @@ from velocity._core.foreign import Fields, TimeToLive
 
 
 def known_fields(kind: Any, named: Mapping[str, Any]) -> dict[str, Any]:
-    """The fields of a dataclass that a server has sent, without those that a later release adds."""
+    """Return the fields of a record from a server, without those added by a later release."""
     known = {each.name for each in fields(kind)}
     return {name: value for name, value in dict(named).items() if name in known}
 
@@ -31,10 +31,13 @@ class CASRequest:
 
 @dataclass(frozen=True)
 class Compare:
-    """A condition of `transact`: all that is given must hold.
+    """A condition of `transact`. Every attribute that is given must hold.
 
-    fields: these fields are equal (a missing field equals None; an absent document has no fields
-    and never matches). version: the document's version, 0 for absent. exists: whether it is there.
+    Attributes:
+        fields: Values that the document must have. A missing field equals None, and an absent
+            document never matches.
+        version: The document's version, or 0 if it must be absent.
+        exists: Whether the document must exist.
     """
 
     collection: str
@@ -46,9 +49,12 @@ class Compare:
 
 @dataclass(frozen=True)
 class TransactResult:
-    """succeeded: whether every comparison held. results: one per operation of the branch taken.
+    """The result of `transact`.
 
-    A write gives its version (a delete True or False), a "get" the Document or None.
+    Attributes:
+        succeeded: Whether every comparison held.
+        results: One per operation of the branch taken: the version for a write, a bool for a
+            delete, and the Document or None for a "get".
     """
 
     succeeded: bool
@@ -56,7 +62,7 @@ class TransactResult:
 
 
 class Level(Enum):
-    """How serious the finding of a check is, as a level of logging."""
+    """The severity of a health check's result, as a logging level."""
 
     OK = logging.INFO
     WARNING = logging.WARNING
@@ -64,27 +70,38 @@ class Level(Enum):
 
 
 def level_of(text: str) -> Level:
-    """Of what a check says."""
+    """Return the severity of a check's result."""
     return {"ok": Level.OK, "warning": Level.WARNING}.get(text.split(":")[0], Level.ERROR)
 
 
 @dataclass(frozen=True)
 class Health:
-    """ok: nothing is wrong. checks: a text for each check's name. It is "ok", perhaps with a
-    remark; or "warning: " and what will go wrong unless somebody acts; or what is wrong."""
+    """The results of the health checks.
+
+    Attributes:
+        ok: Whether no check reports an error.
+        checks: Each check's result by name: "ok", possibly with a remark; "warning: " and a problem
+            that needs action; or an error.
+    """
 
     ok: bool
     checks: dict[str, str]
 
     @classmethod
     def of(cls, checks: dict[str, str]) -> Health:
-        """From the checks alone."""
+        """Build it from the checks' results."""
         return cls(all(level_of(text) is not Level.ERROR for text in checks.values()), checks)
 
 
 @dataclass(frozen=True)
 class VerifyReport:
-    """ok: no errors. records: how many were read. errors: each with its file and offset."""
+    """The result of a verification.
+
+    Attributes:
+        ok: Whether there are no errors.
+        records: The number of records read.
+        errors: The errors, each with its file and offset.
+    """
 
     ok: bool
     records: int
@@ -93,8 +110,13 @@ class VerifyReport:
 
 @dataclass(frozen=True)
 class RepairReport:
-    """ok: nothing is lost. documents: how many the new database has. lost: one text for each loss,
-    which names a document or a range of a file's bytes."""
+    """The result of a repair.
+
+    Attributes:
+        ok: Whether nothing was lost.
+        documents: The number of documents in the new database.
+        lost: A message for each loss, identifying a document or a byte range of a file.
+    """
 
     ok: bool
     documents: int
@@ -103,7 +125,7 @@ class RepairReport:
 
 @dataclass(frozen=True)
 class Stats:
-    """Counters of one open database. Sizes are bytes, uptime is seconds."""
+    """Counters of one open database. Sizes are in bytes, and uptime is in seconds."""
 
     collections: int = 0
     documents: int = 0
@@ -112,21 +134,21 @@ class Stats:
     uptime: float = 0.0
     cache_hits: int = 0
     cache_misses: int = 0
-    cache_hit_ratio: float = 0.0  # 0 when nothing was looked up yet
-    garbage_ratio: float = 0.0  # part of the log that no document needs
+    cache_hit_ratio: float = 0.0  # 0 before the first lookup
+    garbage_ratio: float = 0.0  # the fraction of the log that is garbage
     live_bytes: int = 0
     garbage_bytes: int = 0
     segments: int = 0
     sequence: int = 0  # of the last batch
-    durable_sequence: int = 0  # everything up to it is on disk
+    durable_sequence: int = 0  # all batches up to this one are on disk
     expired: int = 0
     compactions: int = 0
-    extra: dict[str, Any] = field(default_factory=dict)  # counters of the core without a name here
-    lag: float = 0.0  # seconds since all was here that the owner, or a cluster's leader, had
+    extra: dict[str, Any] = field(default_factory=dict)  # the core's other counters
+    lag: float = 0.0  # seconds since this handle was last caught up with the owner or leader
 
     @classmethod
     def of(cls, counters: Mapping[str, Any], uptime: float) -> Stats:
-        """From the engine's counters, whichever they are."""
+        """Build it from the engine's counters. Those without a field go into `extra`."""
         named = {f.name for f in fields(cls)} - {"uptime", "cache_hit_ratio", "extra"}
         known = {name: value for name, value in counters.items() if name in named}
         extra = {name: value for name, value in counters.items() if name not in named}

@@ -10,10 +10,12 @@ from velocity._core.document import Document
 
 @dataclass(frozen=True)
 class SearchHit:
-    """A document that fits. score: higher fits better, to be compared within one search only.
+    """A document that matches a full-text search.
 
-    highlights: for each field with words that were sought, the part of its text with the most of
-    them, as HTML: escaped, these words in <b>.
+    Attributes:
+        score: The relevance; higher is better. Comparable only within one search.
+        highlights: For each field with matching words, the passage that has the most, as escaped
+            HTML with those words in <b>.
     """
 
     document: Document

@@ -1,4 +1,4 @@
-"""Results of reads that name a weaker level than their collection has say how old they may be."""
+"""Attaches a staleness to the results of reads at a weaker level than their collection's."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from velocity._core.engine import QueryResult
 
 
 class Stale(NamedTuple):
-    """Such a result on its way to a client, which gives it to `stale`."""
+    """Such a result as sent to a client, which passes it to `stale`."""
 
     seconds: float
     found: Any
 
 
 def stale(seconds: float, found: Any) -> Any:
-    """What was found, with that `staleness` in each document and in the result of a query."""
+    """Return `found` with this `staleness` on each document and on a query result."""
     if not seconds:
         return found
     if type(found) is Document:

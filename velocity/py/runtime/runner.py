@@ -1,4 +1,4 @@
-"""Runner: the thread pool on which asyncio calls wait."""
+"""Runner: the thread pool on which blocking asyncio calls run."""
 
 from __future__ import annotations
 
@@ -12,12 +12,11 @@ from typing import Any, TypeVar
 from velocity._core.engine import after_fork, detect_fork
 
 T = TypeVar("T")
-THREADS_MAX = 16  # so many writers can share one fsync
+THREADS_MAX = 16  # this many writers can share one fsync
 
 
 class _Executor:
-    """A thread pool, replaced in a forked child: an inherited one counts on threads that are
-    gone."""
+    """A thread pool that is replaced in a forked child, where its threads no longer exist."""
 
     def __init__(self) -> None:
         self.restart()
@@ -27,10 +26,10 @@ class _Executor:
 
 
 class Runner:
-    """Where calls of one database run: here, or on its executor."""
+    """Runs the blocking calls of one database on its executor."""
 
     def __init__(self, other: Runner | None = None) -> None:
-        """other: one whose executor is used, too."""
+        """If `other` is given, share its executor."""
         detect_fork()
         self._executor: _Executor = other._executor if other else _Executor()
         self.reads_may_wait = True
@@ -38,24 +37,24 @@ class Runner:
         self._ended = False  # only the event loop's thread changes it
         _runners.add(self)
 
-    loop = staticmethod(asyncio.get_running_loop)  # for modules that do without importing asyncio
+    loop = staticmethod(asyncio.get_running_loop)  # for modules that avoid importing asyncio
 
     async def wait(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
         if self._ended:
-            return call(*args, **kwargs)  # of a closed database: says so at once
+            return call(*args, **kwargs)  # the database is closed, so this returns at once
         detect_fork()
         loop = asyncio.get_running_loop()
         bound = functools.partial(call, *args, **kwargs)
         try:
             outcome = loop.run_in_executor(self._executor.pool, bound)
-        except RuntimeError:  # the main thread has ended, and with it all executors
+        except RuntimeError:  # the main thread has exited, which shuts down all executors
             return bound()
         return await outcome
 
     def begin(
         self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Coroutine[Any, Any, Any]:
-        """The same of a method of an object, which may be served elsewhere."""
+        """Like `wait`, for a method called by name. A subclass may run it without a thread."""
         return self.wait(getattr(of, name), *args, **kwargs)
 
     def end(self) -> None:

@@ -1,7 +1,7 @@
-"""Schema, Field and FieldType: what the documents of a collection must be like.
+"""Schema, Field and FieldType: constraints on the documents of a collection.
 
-A schema is made by add_field, from_dataclass or from_dict. create_collection and evolve store a
-copy of it. The check itself is in the core (value/schema.h).
+A schema is built with add_field, from_dataclass or from_dict. create_collection and evolve store a
+copy of it. Validation runs in the core (value/schema.h).
 """
 
 from __future__ import annotations
@@ -40,14 +40,14 @@ class FieldType(str, Enum):
         return cls.__members__.get(value.upper()) if isinstance(value, str) else None
 
 
-# Positions are the core's numbers of the types.
+# The core numbers the types in this order.
 _NUMBERS = {type: number for number, type in enumerate(FieldType)}
 _FLAGS = ("required", "indexed", "unique", "fulltext")
 
 
 @dataclass(frozen=True)
 class Field:
-    """One field of a schema. default: None for none; unique fields are indexed, too."""
+    """One field of a schema. A `default` of None means none. Unique fields are also indexed."""
 
     name: str
     type: FieldType
@@ -88,7 +88,7 @@ class Field:
         object.__setattr__(self, "default", stored[self.name])
 
     def to_dict(self) -> dict[str, Any]:
-        """The field as a dict, without default settings. Schema.from_dict reads it."""
+        """Return the field as a dict for Schema.from_dict, omitting default settings."""
         out: dict[str, Any] = {"type": self.type.name}
         out.update((flag, True) for flag in _FLAGS if getattr(self, flag))
         if self.default is not None:
@@ -97,7 +97,7 @@ class Field:
 
 
 class Schema:
-    """Fields by name, in order. strict: documents may have no other fields.
+    """Fields by name, in order. With `strict`, documents may have no other fields.
 
     >>> Schema("users").add_field("name", FieldType.STRING, required=True).add_field(
     ...     "age", FieldType.INT, default=0
@@ -124,10 +124,10 @@ class Schema:
         unique: bool = False,
         fulltext: bool = False,
     ) -> Schema:
-        """Add a field; returns the schema, so that calls can follow one another.
+        """Add a field and return the schema, so that calls can be chained.
 
-        required: a document must have it, and not None. default: what a document that is inserted
-        without it gets. Raises SchemaError for a wrong definition.
+        A `required` field must be present and not None. `default` is stored when a document is
+        inserted without the field. Raises SchemaError for an invalid definition.
         """
         kind = _field_type(name, type)
         field = Field(name, kind, required, default, indexed, unique, fulltext)
@@ -140,7 +140,7 @@ class Schema:
 
     @property
     def fields(self) -> Mapping[str, Field]:
-        """The fields by name; not to be changed."""
+        """A read-only mapping of the fields by name."""
         return MappingProxyType(self._fields)
 
     def __iter__(self) -> Iterator[Field]:
@@ -174,15 +174,15 @@ class Schema:
         return f"Schema({', '.join(parts)})"
 
     def to_dict(self) -> dict[str, Any]:
-        """The schema as a dict, which from_dict reads back."""
+        """Return the schema as a dict that from_dict accepts."""
         fields = {field.name: field.to_dict() for field in self}
         return {"name": self.name, "strict": self.strict, "fields": fields}
 
     @classmethod
     def from_dict(cls, d: Mapping[str, Any]) -> Schema:
-        """Make a schema from a dict: {"name", "strict", "fields": {name: type or {"type", ...}}}.
+        """Build a schema from {"name", "strict", "fields": {name: type or {"type", ...}}}.
 
-        Raises SchemaError that names what is unknown or missing.
+        Raises SchemaError for an unknown or missing key.
         """
         if isinstance(d, type):
             raise SchemaError(f"the schema of a class is Schema.from_dataclass({d.__name__})")
@@ -205,11 +205,11 @@ class Schema:
 
     @classmethod
     def from_dataclass(cls, model: type, name: str | None = None, strict: bool = False) -> Schema:
-        """Make a schema from the fields of a dataclass, with their types and defaults; also of a
-        pydantic model, a msgspec Struct or a TypedDict.
+        """Build a schema from the field types and defaults of a dataclass, pydantic model, msgspec
+        Struct or TypedDict.
 
-        One without a default is required, unless its type allows None. A field's metadata may say
-        indexed, unique, fulltext, required, type.
+        A field without a default is required, unless its type allows None. A field's metadata may
+        set indexed, unique, fulltext, required and type.
         """
         from velocity.py.schema.model_fields import model_fields
 
@@ -219,7 +219,7 @@ class Schema:
         return schema
 
     def _compiled(self) -> tuple[bool, list[tuple[Any, ...]]]:
-        """The schema in the form that the core compiles."""
+        """Return the schema in the form that the core compiles."""
         fields = []
         for field in self:
             default = () if field.default is None else (field.default,)
@@ -228,7 +228,7 @@ class Schema:
 
 
 def schema_of(schema: Schema | Mapping[str, Any]) -> Schema:
-    """A copy of a schema, which may be given as a dict. Nobody changes the copy."""
+    """Return a private copy of a schema, which may be given as a dict."""
     return Schema.from_dict(schema.to_dict() if isinstance(schema, Schema) else schema)
 
 

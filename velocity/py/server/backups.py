@@ -1,4 +1,4 @@
-"""BackupStream: a backup on its way to a client, which writes it to a file of its own."""
+"""BackupStream: streams a backup to a client, which writes it to a local file."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ INTERRUPTED = "the backup was interrupted by a shutdown or failover of the serve
 
 
 class BackupStream:
-    """Writes a backup on a thread, no further ahead than a socket holds."""
+    """Writes a backup on a thread, at most one socket buffer ahead of the reader."""
 
     def __init__(
         self, source: AbstractContextManager[Engine], before: dict[str, Any] | None
     ) -> None:
-        """source: gives the engine while the backup is written."""
+        """`source` provides the engine for the duration of the backup."""
         self._source, self._before = source, before
         self._reader, self._writer = _socket.socketpair()  # blocking, also under gevent
-        self._count = 0  # of the documents written
+        self._count = 0  # documents written
         self._stopped = False
         self._closing = native_lock()
         self._summary: dict[str, Any] | None = None
@@ -45,8 +45,9 @@ class BackupStream:
             raise UnavailableError("the client has gone", "not-applied")
 
     def read(self) -> tuple[bytes, int, dict[str, Any] | None]:
-        """The next bytes, the count of documents so far, and at the end, with no bytes, what the
-        backup says of itself: None when it has to be written anew."""
+        """Return (next bytes, documents so far, summary). At the end the bytes are empty and the
+        summary is set, unless the backup must be restarted.
+        """
         data = b"" if self._stopped else self._reader.recv(PIECE)
         if self._stopped:  # `close` discards bytes
             raise UnavailableError(INTERRUPTED, "not-applied")
@@ -58,10 +59,10 @@ class BackupStream:
         return data, self._count, self._summary
 
     def close(self) -> None:
-        """End it, whether all was read or not. The connection and the server may both do so."""
+        """End the backup, complete or not. Both the connection and the server may call this."""
         with self._closing:
             self._stopped = True
             while self._reader.fileno() >= 0 and self._reader.recv(PIECE):
-                pass  # so that the writer gets to where it looks
+                pass  # drain, so that the writer reaches its next check of _stopped
             self._thread.join()
             self._reader.close()

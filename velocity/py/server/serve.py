@@ -1,4 +1,4 @@
-"""serve: lets other processes use a database that is open in this one."""
+"""serve: gives other processes access to a database that is open in this one."""
 
 from __future__ import annotations
 
@@ -18,15 +18,25 @@ if TYPE_CHECKING:
 def serve(
     db: VelocityDB, *addresses: str, tls: TLSConfig | None = None, insecure: bool = False
 ) -> Server:
-    """Let other processes use an open database: they call `velocity.connect` with an address.
+    """Serve an open database to other processes, which call `velocity.connect` with an address.
 
-    addresses: HOST:PORT (port 0: any that is free) or unix:PATH. The server that is returned has
-    `addresses` and `close`. Closing the database ends it, too. Whoever reaches an address may read
-    and write everything. A unix socket has the owner and the mode of its directory. tls: for
-    HOST:PORT, both sides show certificates; beyond this machine it is needed, unless insecure=True
-    is said. Raises ConfigError, and StorageError when an address is taken.
+    Any client that can reach an address may read and write everything. A Unix socket has the owner
+    and the mode of its directory.
+
+    Args:
+        db: The database. Closing it also closes the server.
+        *addresses: HOST:PORT (port 0 picks a free one) or unix:PATH.
+        tls: Enables mutual TLS on HOST:PORT addresses. Required on non-loopback addresses.
+        insecure: Allows non-loopback addresses without TLS.
+
+    Returns:
+        The server, which has `addresses` and `close`.
+
+    Raises:
+        ConfigError: An argument is invalid.
+        StorageError: An address is in use.
     """
-    from velocity.py.server.serving import Server  # it needs much that others do without
+    from velocity.py.server.serving import Server  # imported lazily, to speed up startup
 
     if not isinstance(db, VelocityDB) or not isinstance(db._backend, EmbeddedBackend):
         raise ConfigError("serve: wants a database that is open in this process")
@@ -38,7 +48,7 @@ def serve(
 def checked_addresses(
     addresses: Sequence[str], tls: TLSConfig | None, insecure: bool
 ) -> list[Address]:
-    """Addresses that may be served. Raises ConfigError."""
+    """Parse the addresses and check that they may be served. Raises ConfigError."""
     tls_setting(tls)
     if not addresses:
         raise ConfigError("serve: wants an address, such as 127.0.0.1:7101 or unix:PATH")

@@ -1,7 +1,7 @@
-"""Server: lets other processes use an open database.
+"""Server: serves an open database to other processes.
 
-The core answers reads and writes of documents on a thread of its own, which never waits for this
-process's Python. All else is called here, on threads that come and go with the load.
+The core handles reads and writes of documents on its own thread, which never waits for the GIL. All
+other calls run here, on a pool of threads that grows and shrinks with the load.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
-ENDED = 0  # the kind of what tells that a connection has ended
-THREADS_MAX = 256  # that answer calls at once
-IDLE = 5.0  # seconds without a call after which a thread ends, but for the last
-REGISTRATION = 1.0  # seconds that the start of a thread is waited for
+ENDED = 0  # the request kind that reports a closed connection
+THREADS_MAX = 256  # concurrent calls
+IDLE = 5.0  # seconds without a call before a thread exits; one always remains
+REGISTRATION = 1.0  # seconds to wait for a thread to start
 
 
 def _refusals() -> tuple[bytes, ...]:
-    """What the core says by itself: in the order of server_refusal (serve/server.h)."""
+    """Return the errors that the core sends itself, ordered as server_refusal (serve/server.h)."""
     texts = (
         ("what came is no request of VelocityDB", "not-applied"),
         ("the server has no memory for this: try again later", "unknown"),
@@ -49,7 +49,7 @@ def _refusals() -> tuple[bytes, ...]:
 
 
 class Server:
-    """Serves an open database until this is closed, or the database."""
+    """Serves an open database until the server or the database is closed."""
 
     def __init__(
         self,
@@ -59,7 +59,7 @@ class Server:
         patience: float = PATIENCE,
         marks: memoryview | None = None,
     ) -> None:
-        """marks: where the core notes what it has begun and written for each connection."""
+        """`marks` is the memory in which the core keeps each connection's request mark."""
         self._db, backend = db, embedded_backend(db)
         self._registry = backend.admin.servers  # closing the database closes these
         self._marked = marks is not None
@@ -68,7 +68,7 @@ class Server:
         self._threaded: list[ThreadServer] = []
         self._threads: dict[Wait, BackgroundThread] = {}
         self._sessions: dict[int, Session] = {}  # by connection
-        self._lock = native_lock()  # guards the threads
+        self._lock = native_lock()  # guards _threads
         self._answers = FastPathHandler(backend.engine)
         sockets = []
         try:
@@ -100,12 +100,12 @@ class Server:
 
     @property
     def addresses(self) -> list[str]:
-        """Where it can be reached, as `connect` takes them."""
+        """The server's addresses, in the form that `connect` accepts."""
         return [listener.text for listener in self._listeners]
 
     @property
     def clients(self) -> int:
-        """How many are connected."""
+        """The number of connected clients."""
         return int(self._core.counts()[0]) + sum(each.clients for each in self._threaded)
 
     def __repr__(self) -> str:
@@ -123,15 +123,16 @@ class Server:
         self.close()
 
     def close(self) -> None:
-        """Answer the requests that have begun, if that takes seconds, and end all connections. The
-        database stays open. Idempotent."""
+        """Give running requests a few seconds to finish, then close all connections. The database
+        stays open. Idempotent.
+        """
         if self._pid != os.getpid() or self not in self._registry:
-            return  # a fork has none of it
+            return  # a forked child does not own the server
         self._registry.remove(self)
         self._close_listeners()
         self._core.stop()
         for session in list(self._sessions.values()):
-            session.close()  # which ends calls that wait
+            session.close()  # ends blocked calls
         self._core.join()
         with self._lock:
             threads = list(self._threads.values())
@@ -154,7 +155,7 @@ class Server:
         registered.wait(REGISTRATION)
 
     def _answer_short(self) -> None:
-        """Answer what must not wait behind calls: greetings, and what has no answer."""
+        """Handle handshakes and disconnects, which must not queue behind calls."""
         while (request := self._core.take(control=True)) is not None:
             if request.kind == HELLO:
                 request.answer(*self._greet(request))
@@ -173,14 +174,14 @@ class Server:
         return WELCOME, about
 
     def _answer_calls(self, idle: float | None) -> None:
-        """Answer calls until there was none for some seconds, or until the end."""
+        """Handle calls until the server stops, or none arrives for `idle` seconds."""
         while (request := self._core.take(timeout=-1 if idle is None else idle)) is not None:
             if self._core.backlogged and len(self._threads) < THREADS_MAX:
                 with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
                     self._start(self._answer_calls, IDLE)
             session = self._sessions.get(request.connection)
             if session is None:
-                continue  # the client has gone
+                continue  # the client has disconnected
             request.begin()
             if request.kind == CALL:
                 request.answer(*answer(self._db, request.payload, session))

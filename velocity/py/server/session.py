@@ -26,30 +26,30 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.server.backups import INTERRUPTED, BackupStream
 from velocity.py.server.watch_retention import retain_changes
 
-PAGE_BYTES = 4 << 20  # of documents, after which a page ends
-WAIT_MOST = 1.0  # seconds that a client may have a thread wait for changes
+PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
+WAIT_MOST = 1.0  # maximum seconds that a client's watch may block a thread
 
-Place = tuple[int, int | None]  # a sequence, and a position in its batch or None for all of it
+Place = tuple[int, int | None]  # sequence number, and position in the batch or None
 
 
 class ServedWatch(Watch):
-    """A client's watch. It keeps no process from ending, so it goes on as long as this one does."""
+    """A client's watch. It does not keep the process alive, so it may outlive the main thread."""
 
     _ends_with_main_thread = False
 
 
 class Session:
-    """What one connection has open."""
+    """The resources that one connection has open."""
 
     def __init__(self) -> None:
         self.watch: Watch | None = None
         self.watched: DirectCollection | None = None
-        self.place: Place | None = None  # up to where the client has its changes
+        self.place: Place | None = None  # of the last change sent to the client
         self.backup: BackupStream | None = None
         self.closed = False
 
     def close(self) -> None:
-        """The connection has ended. Idempotent, any thread."""
+        """Release the resources of a closed connection. Idempotent and thread-safe."""
         self.closed = True
         if self.watch is not None:
             if self.watched is not None:
@@ -60,7 +60,7 @@ class Session:
 
 
 def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
-    """The collection of a client's handle, and not a later one of the same name."""
+    """Return the collection of a client's handle, never a later one of the same name."""
     try:
         handle = db._handle(name)
     except NotFoundError:
@@ -71,7 +71,7 @@ def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
 
 
 def _config(db: VelocityDB, session: Session) -> dict[str, Any]:
-    """The settings that are data. None is left out: an older client may not know the name."""
+    """Return the serializable settings. None is omitted: an older client may lack the setting."""
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
     return {
         name: value for name, value in settings.items() if value is not None and not callable(value)
@@ -79,7 +79,7 @@ def _config(db: VelocityDB, session: Session) -> dict[str, Any]:
 
 
 def _collection(db: VelocityDB, session: Session, name: str) -> int:
-    """The collection's number. Raises NotFoundError when there is none."""
+    """Return the collection's number. Raises NotFoundError if it does not exist."""
     return db._handle(name)._wire_number
 
 
@@ -88,7 +88,7 @@ def _create_collection(db: VelocityDB, session: Session, *args: Any, **kwargs: A
 
 
 def _commit(db: VelocityDB, session: Session, ops: list[list[Any]]) -> list[int]:
-    """A transaction's conditions and writes, as one batch."""
+    """Apply a transaction's conditions and writes as one batch."""
     scope = None
 
     def resolved() -> Iterator[Op]:
@@ -113,7 +113,7 @@ def _scan_bounds(collection: Collection, session: Session, *ends: str | None) ->
 
 
 def _scan(collection: Collection, session: Session, *args: Any, **kwargs: Any) -> list[Any]:
-    """The arguments with which to fetch pages."""
+    """Validate a scan's arguments and return those with which to fetch pages."""
     return list(collection._scan_arguments(*args, **kwargs))
 
 
@@ -126,7 +126,7 @@ def _scan_page(
     limit: int,
     ids: bool,
 ) -> tuple[Any, bool]:
-    """The next documents or ids of a scan, and whether there may be more."""
+    """Return the next documents or ids of a scan, and whether there may be more."""
     left = PAGE_BYTES
 
     def fits(item: Any) -> bool:
@@ -148,7 +148,7 @@ def _watch(
     since: Any,
     seconds: float,
 ) -> tuple[list[ChangeEvent], int, Place]:
-    """The next changes after a place, waiting for them; up to where all was read; the new place."""
+    """Wait for the changes after `since`. Return (events, sequence number read, new position)."""
     if session.watch is None or since != session.place:
         if session.watch is not None:
             session.watch.close()
@@ -166,13 +166,13 @@ def _watch(
     if watch.closed:  # by a stopping server, which discards the events that were read
         return [], start, (start, None) if since is None else since
     session.place = read, None
-    if events and events[-1].sequence > read:  # a part of a large batch
+    if events and events[-1].sequence > read:  # part of a large batch
         session.place = events[-1].sequence, events[-1].position
     return events, read, session.place
 
 
 def _backup(db: VelocityDB, session: Session, before: dict[str, Any] | None) -> None:
-    """Begin to write a backup, which the client reads in chunks."""
+    """Start a backup, which the client reads in chunks."""
     source = embedded_backend(db).admin.backup_source(before)
     if session.backup is not None:
         session.backup.close()
@@ -186,16 +186,16 @@ def _read_backup(db: VelocityDB, session: Session) -> tuple[bytes, int, dict[str
 
 
 def _expire(db: VelocityDB, session: Session) -> None:
-    """The Raft log entry that removes expired documents."""
+    """Apply the Raft log entry that removes expired documents."""
     remove_expired(engine_of(db))
 
 
 def _cluster(db: VelocityDB, session: Session, what: str, *args: Any) -> Any:
-    """A call of db.cluster."""
+    """Run a call of db.cluster."""
     return db.cluster._ask(what, *args)
 
 
-# By the method's name in the table. Any other call runs the public method.
+# Keyed by the name in the method table. Any other call runs the public method.
 HANDLERS: dict[str, Callable[..., Any]] = {
     "backup": _backup,
     "cluster": _cluster,

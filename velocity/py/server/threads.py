@@ -1,6 +1,6 @@
-"""A transport in Python threads: one accepts connections, and each of these has one of its own.
+"""A server in Python threads: one accepts connections, and each connection has its own.
 
-TLS ends here, since Python has it.
+It terminates TLS, which the core does not implement.
 """
 
 from __future__ import annotations
@@ -41,31 +41,31 @@ from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
-PATIENCE = 60.0  # seconds that a client may stand still in the middle of something
-GRACE = 5.0  # the same, once the server stops
+PATIENCE = 60.0  # seconds for which a client may stall in the middle of a transfer
+GRACE = 5.0  # the same during shutdown
 ACCEPT_WAIT = 0.5  # seconds: on macOS, shutting the listener down does not end an accept
 CONNECTIONS_MAX = 1000  # each has a thread
 
 
 def join_soon(threads: Iterable[threading.Thread | BackgroundThread]) -> None:
-    """Wait for threads that answer calls. A call that takes long ends when the database closes."""
+    """Join threads for at most GRACE seconds. A longer call ends when the database closes."""
     end = time.monotonic() + GRACE
     for thread in threads:
         thread.join(max(0, end - time.monotonic()))
 
 
 class RequestBatcher(Protocol):
-    """Takes calls of all connections together."""
+    """Batches calls across connections."""
 
     def begin(self, payload: bytes, place: ClientConnection, request: int) -> bool:
-        """Take a call, which is answered later. False: it is not one of these."""
+        """Accept a call and reply later. Return False if it cannot be batched."""
 
     def flush(self) -> None:
-        """No more calls come for now."""
+        """Submit the batch: no further call is ready."""
 
 
 class ThreadServer:
-    """Serves an open database to who connects to a socket, until it is closed."""
+    """Serves an open database on a listening socket until it is closed."""
 
     def __init__(
         self,
@@ -77,8 +77,10 @@ class ThreadServer:
         batcher: RequestBatcher | None = None,
         execute: Execute = execute,
     ) -> None:
-        """listener: listens already; it is closed with the server. peers: takes connections of
-        other nodes of a cluster, with their first message. execute: runs a client's call."""
+        """`listener` must be listening, and is closed with the server. `peers` takes over
+        connections from other cluster nodes, with their first message. `execute` runs a client's
+        call.
+        """
         self._db, self._execute = db, execute
         self._answers = FastPathHandler(engine_of(db))
         self._peers, self._batcher = peers, batcher
@@ -91,21 +93,22 @@ class ThreadServer:
         self._patience = patience
         self._connections: dict[socket.socket, threading.Thread] = {}
         self._shared: set[ClientConnection] = set()
-        self._clients: set[ClientConnection] = set()  # those that are no other nodes
-        self._nodes: set[threading.Thread] = set()  # of the connections that are
-        self._lock = threading.Lock()  # of the connections
+        self._clients: set[ClientConnection] = set()  # excludes peers
+        self._nodes: set[threading.Thread] = set()  # the threads of peer connections
+        self._lock = threading.Lock()  # guards the connections
         self._closed = False
         self._thread = threading.Thread(target=self._accept, name="velocity-serve", daemon=True)
         self._thread.start()
 
     @property
     def clients(self) -> int:
-        """How many are connected."""
+        """The number of connected clients."""
         return len(self._clients)
 
     def close(self) -> None:
-        """Answer what has begun, and end all connections. Those of other nodes come last, for the
-        answers need them. Idempotent."""
+        """Finish running calls and close all connections. Peer connections close last, because the
+        calls need them. Idempotent.
+        """
         self._closed = True
         with self._lock:
             shared = list(self._shared)
@@ -117,7 +120,7 @@ class ThreadServer:
         join_soon(threads)
         with self._lock:
             nodes, self._nodes = self._nodes, set()
-        self._end(socket.SHUT_RDWR)  # who does not read its answers would keep it
+        self._end(socket.SHUT_RDWR)  # a client that does not read would block its thread
         join_soon(nodes)
         self._listener.close()
 
@@ -127,10 +130,10 @@ class ThreadServer:
             kept |= {each for each, thread in self._connections.items() if thread in self._nodes}
             for each in {self._listener, *self._connections} - kept:
                 with contextlib.suppress(OSError):
-                    socket.socket.shutdown(each, how)  # that of TLS would end it
+                    socket.socket.shutdown(each, how)  # SSLSocket.shutdown would end TLS
 
     def _stops(self) -> bool:
-        """Whether the connection of this thread is to end."""
+        """Return whether this thread's connection must close."""
         return self._closed and threading.current_thread() not in self._nodes
 
     def _accept(self) -> None:
@@ -168,7 +171,7 @@ class ThreadServer:
                     if self._closed and channel.handshake_done and channel.wait_for_deferred(GRACE):
                         channel.send(0, ERROR, STOP_NOTICE)
         except EOFError:
-            pass  # the client has gone
+            pass  # the client has disconnected
         except OSError as error:
             if not isinstance(error, ConnectionError):
                 logger.warning("a connection was ended: %s", error)

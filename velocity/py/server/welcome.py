@@ -1,4 +1,4 @@
-"""What a server says of itself in the handshake."""
+"""The server's description of itself in the handshake."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ _instances: weakref.WeakKeyDictionary[Any, bytes] = weakref.WeakKeyDictionary() 
 
 
 def instance_of(db: VelocityDB) -> bytes:
-    """The random name of a database for as long as it is open."""
+    """Return the random id that identifies a database until it is closed."""
     return _instances.setdefault(engine_of(db).root, os.urandom(16))
 
 
 def welcome(db: VelocityDB, **more: Any) -> bytes:
-    """The payload of WELCOME: what the server says of itself."""
+    """Return the payload of WELCOME, which describes the server."""
     about = {
         "instance": instance_of(db),
         "pid": os.getpid(),
         "calls_only": db.config.cluster is not None,  # its core lacks replicated documents
         "storage_mode": db.config.storage_mode.value,
         "capabilities": vars(db.capabilities),
-        "final_notice": True,  # an ERROR with id 0 comes after the replies to all begun requests
+        "final_notice": True,  # an ERROR with id 0 follows the replies to all started requests
         **more,
     }
     return WELCOME_HEAD.pack(PROTOCOL, 0) + encoded(about)

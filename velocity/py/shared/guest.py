@@ -28,11 +28,11 @@ from velocity.py.shared.outcomes import MarkFile, current_marks
 from velocity.py.shared.owner import Service, own, socket_of
 from velocity.py.wire.addresses import Address
 
-PAUSE = 0.01  # seconds between two looks for an owner
+PAUSE = 0.01  # seconds between attempts to reach an owner
 
 
 def anchored(config: Config) -> Config:
-    """The settings with an absolute data_dir."""
+    """Return the settings with an absolute data_dir."""
     return replace(config, data_dir=os.path.abspath(str(config.data_dir)))
 
 
@@ -40,11 +40,11 @@ class SharedPool(Pool):
     """Connections to the owner of a directory, whichever process that is."""
 
     def __init__(self, config: Config) -> None:
-        """config.data_dir is absolute: the program may change its working directory."""
+        """config.data_dir must be absolute: the program may change its working directory."""
         self.directory: str = str(config.data_dir)
         super().__init__([socket_of(self.directory)], config.timeout)
         self._config = replace(config, create=False)  # a failover never starts an empty database
-        self._service: Service | None = None  # that this pool has started by a failover
+        self._service: Service | None = None  # started by this pool in a failover
         self._leave: Callable[[], object] = int
 
     def close(self) -> None:
@@ -52,7 +52,7 @@ class SharedPool(Pool):
         self._leave()
 
     def join(self, end: float) -> Connection | None:
-        """A connection to the owner. None: no owner answers."""
+        """Connect to the owner, or return None if none responds."""
         try:
             connection = self._open(self.addresses[0], max(end - time.monotonic(), 0.01))
         except BROKEN as error:
@@ -78,7 +78,7 @@ class SharedPool(Pool):
         return connection
 
     def _had_no_effect(self, marks: MarkFile, slot: int, turn: int, request: int) -> bool:
-        """Whether the owner was killed before it applied the request."""
+        """Return whether the owner was killed before it applied the request."""
         try:
             another = self._connect(time.monotonic() + self.timeout)
         except VelocityError:
@@ -89,13 +89,13 @@ class SharedPool(Pool):
         return marks.proves_no_effect(slot, turn, request)
 
     def _connect(self, end: float, only: Address | None = None) -> Connection:
-        """A connection to the owner, which may be this process from now on."""
+        """Connect to the owner, failing over to this process if there is none."""
         while (connection := self.join(end)) is None:
             if self.closed:
                 raise DatabaseClosedError("the database is closed: open it again")
             try:
                 if self._take_over():
-                    end = time.monotonic() + max(self.timeout, SILENCE)  # recovery took its time
+                    end = time.monotonic() + max(self.timeout, SILENCE)  # excludes recovery
                     continue
                 cause = f"{self.directory}: this process owns the database"
             except DatabaseLockedError as error:
@@ -106,8 +106,9 @@ class SharedPool(Pool):
         return connection
 
     def _take_over(self) -> bool:
-        """Own the directory. False: this pool does already. Raises DatabaseLockedError when
-        another process does."""
+        """Become the owner. Return False if this pool already is. Raises DatabaseLockedError if
+        another process is.
+        """
         service = own(self._config)
         with self._lock:
             if service is not self._service and not self.closed:

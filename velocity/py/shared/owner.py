@@ -1,6 +1,6 @@
-"""Service: a directory that this process owns, served to the others that share it.
+"""Service: serves a directory that this process owns to the processes that share it.
 
-Whoever gets the lock of the directory owns it; nothing else decides that.
+The directory's lock alone determines the owner.
 """
 
 from __future__ import annotations
@@ -25,30 +25,30 @@ SOCKET = "velocity.sock"
 LEAVING = 1.0  # seconds that a finalizer waits for the directory to be released
 
 _services: weakref.WeakKeyDictionary[Any, Service] = weakref.WeakKeyDictionary()  # by engine
-_lock = native_lock()  # guards _services and their users; a finalizer may come at any time
+_lock = native_lock()  # guards _services and their users; a finalizer may run at any time
 
 
 def socket_of(directory: str) -> Address:
-    """Where the owner of a directory is reached."""
+    """Return the address of a directory's owner."""
     return address_of(f"unix:{os.path.join(directory, SOCKET)}")
 
 
 class Service:
-    """The server of a directory, for as long as somebody in this process uses the database."""
+    """The server of a directory. It runs for as long as this process uses the database."""
 
     def __init__(self, db: VelocityDB) -> None:
-        from velocity.py.server.serving import Server  # it needs much that others do without
+        from velocity.py.server.serving import Server  # imported lazily, for startup time
 
         self.pid = os.getpid()
-        self.users = 0  # 0 again: it ends
+        self.users = 0  # the service ends when this returns to 0
         self.ended = Wait()
-        self._db = db  # a handle of its own
+        self._db = db  # the service's own handle
         directory = str(db.config.data_dir)
         marks = create_marks(directory, instance_of(db), recovered_sequence(engine_of(db)))
         self._server = Server(db, [socket_of(directory)], marks=marks)
 
     def leave_with(self, user: object) -> Callable[[], None]:
-        """Leave when `user` is garbage collected. Returns a function that leaves earlier."""
+        """Leave when `user` is garbage collected. Return a function that leaves earlier."""
         finalizer = weakref.finalize(user, self._leave_forgotten)
         finalizer.atexit = False  # the program's exit handlers may still use the database
 
@@ -59,16 +59,16 @@ class Service:
         return leave
 
     def _leave_forgotten(self) -> None:
-        """The collector may run in one of the threads that `leave` waits for."""
+        """Leave from a finalizer, which may run in one of the threads that `leave` joins."""
         if threading.get_ident() == threading.main_thread().ident:
             self.leave()
         else:
             BackgroundThread("velocity-leave", self.leave).join(LEAVING)
 
     def leave(self) -> None:
-        """One uses it no longer. With the last one the directory is another's."""
+        """Remove one user. The last one stops the server and releases the directory."""
         if self.pid != os.getpid():
-            return  # a fork has none of it
+            return  # a forked child does not own the service
         with _lock:
             self.users -= 1
             if self.users:
@@ -83,8 +83,9 @@ class Service:
 
 
 def own(config: Config) -> Service:
-    """Own the directory, and serve it. Each user leaves the service once. Raises
-    DatabaseLockedError when another process owns it. config.data_dir is absolute."""
+    """Become the owner of the absolute config.data_dir and serve it. The caller must leave the
+    service once. Raises DatabaseLockedError if another process owns the directory.
+    """
     detect_fork()
     while True:
         db = VelocityDB(backend=EmbeddedBackend(config))
@@ -105,7 +106,7 @@ def own(config: Config) -> Service:
         if not ends:
             return service
         service.ended.wait(-1)
-        service.ended.end()  # for the next thread that waits
+        service.ended.end()  # wakes the next waiting thread
 
 
 after_fork(_services.clear)

@@ -1,8 +1,8 @@
-"""Values of calls and results that no document has, such as a Document or a CASResult.
+"""Encoding of arguments and results that documents cannot hold, such as a Document or a CASResult.
 
-The core encodes what a document can hold. For each other value `mark` gives what stands for it, a
-list that begins with its kind, and `unmark` makes the value of that on the other side. Only kinds
-listed here are made, whatever comes.
+The core encodes document values. For any other value, `_mark` returns a substitute, a list that
+begins with its kind, and `_unmark` rebuilds the value on the other side. Only the kinds listed here
+are ever constructed, whatever the input.
 """
 
 from __future__ import annotations
@@ -46,9 +46,9 @@ from velocity.py.values.equality import copied
 from velocity.py.wire.arguments import Verbatim, shielded_call
 from velocity.py.wire.frames import MESSAGE_MAX
 
-_NOTHING = {"NaTType", "NAType", "datetime64", "MaskedConstant"}  # what others have for no value
-_ONE_FIELD = b"\1\0\0"  # begins a message of one field without a name
-PIECE = 8 << 20  # bytes: what is longer than a document goes in pieces
+_NOTHING = {"NaTType", "NAType", "datetime64", "MaskedConstant"}  # other libraries' missing values
+_ONE_FIELD = b"\1\0\0"  # the start of a message with one unnamed field
+PIECE = 8 << 20  # bytes; values longer than a document are split into chunks
 
 EncodeCall = Callable[[tuple[Any, ...], dict[str, Any]], bytes]
 
@@ -60,8 +60,9 @@ _CHOICES = {kind.__name__: kind for kind in (Consistency, FieldType, StorageMode
 
 
 class Foreign:
-    """Stands for a value of a kind that only the program knows which sent it. Calls refuse it as
-    they refuse the value itself: its class has that one's name."""
+    """A placeholder for a value whose type exists only in the sending program. Its class has that
+    type's name, so calls reject it as they would the value itself.
+    """
 
     def __init__(self, text: str) -> None:
         self._text = text
@@ -71,49 +72,52 @@ class Foreign:
 
 
 class Spelled(bytes):
-    """A value as a message has it. So documents pass from one engine to another without becoming
-    Python's objects."""
+    """An already encoded value. Lets documents pass between engines without being decoded into
+    Python objects.
+    """
 
     __slots__ = ()
 
 
 def spelled(value: Any) -> bytes:
-    """The bytes that a message has for a value."""
+    """Return the encoding of a value within a message."""
     return encoded({"": value})[len(_ONE_FIELD) :]
 
 
 def unspelled(value: bytes) -> Any:
-    """The value again. Raises ValueError when it is malformed."""
+    """Invert `encode_value`. Raises ValueError if the input is malformed."""
     return decoded(_ONE_FIELD + value)[""]
 
 
 def encoded(
     message: dict[str, Any], default: Default | None = None, most: int = MESSAGE_MAX
 ) -> bytes:
-    """The bytes of a message, `most` at most. default: as in Config."""
+    """Encode a message of at most `size_max` bytes. `default` is as in Config."""
     return message_encode(message, _mark_with(default), most)
 
 
 def call_encoder(fields: dict[str, Any], default: Default | None, most: int) -> EncodeCall:
-    """Encodes the calls that have these fields beside their arguments. A call that nobody can read
-    raises an error where it is encoded. The arguments come last: what is nested too deep ends a
-    message."""
+    """Return an encoder for calls that have these fields besides their arguments.
+
+    A call that could not be decoded raises when it is encoded. The arguments come last, because
+    excessive nesting truncates the rest of a message.
+    """
     encode = CallEncoder(fields, _mark_with(default), decoded, most).encode
     return encode if default is None else lambda args, kwargs: encode(*shielded_call(args, kwargs))
 
 
 def encoded_plain(message: dict[str, Any]) -> bytes:
-    """The same with tuples as lists."""
+    """Like `encoded`, but tuples become lists."""
     return message_encode(message, _mark, MESSAGE_MAX, False)
 
 
 def decoded(payload: bytes) -> dict[str, Any]:
-    """The message of these bytes. Raises ValueError for what is none."""
+    """Decode a message. Raises ValueError if it is malformed."""
     return message_decode(payload, _unmark)
 
 
 def decoded_down_to(depth: int, payload: bytes) -> dict[str, Any]:
-    """The same, but lists that lie in so many lists and objects of a field stay bytes."""
+    """Like `decoded`, but lists nested `depth` containers deep in a field stay encoded."""
     return message_decode(payload, _unmark, depth)
 
 
@@ -138,7 +142,7 @@ def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
     ours = plain(value, default)
     if ours is not value:
         return ["value", ours]
-    if kind.__name__ in _NOTHING:  # not what it is derived from: the core has advice for it
+    if kind.__name__ in _NOTHING:  # not as its base type: the core has a specific error for it
         return ["foreign", kind.__name__, str(value), None]
     if isinstance(value, Mapping):
         return ["object", [[name, item] for name, item in value.items()]]
@@ -161,7 +165,7 @@ def _mark_document(value: Document) -> list[Any]:
 
 
 def _mark_result(value: QueryResult) -> list[Any]:
-    """Its documents as one piece, or as a list."""
+    """Encode the documents packed, or else as a list."""
     total = None if value.has_more else value.total
     packed = pack_documents(value.documents)
     return ["result", value.has_more, total, *([value.documents] if packed is None else packed)]
@@ -172,11 +176,11 @@ def _mark_duration(value: timedelta) -> list[Any]:
 
 
 def _mark_time(value: datetime) -> list[Any]:
-    return ["time", value.isoformat()]  # without a zone
+    return ["time", value.isoformat()]  # a naive datetime
 
 
 def _mark_text(value: str) -> list[Any]:
-    """With lone surrogates, or larger than a document."""
+    """Encode a string that has lone surrogates or is larger than a document."""
     return ["text", _pieces(value.encode("utf-8", "surrogatepass"))]
 
 
@@ -203,11 +207,11 @@ _MARKS: dict[type, Callable[[Any], list[Any]]] = {
 
 
 def _unmark(what: Any) -> Any:
-    if what is None:  # it was nested too deep to be sent, and is refused for that here
+    if what is None:  # nested too deeply to be sent; a cycle causes the same error here
         endless: dict[str, Any] = {}
         endless["deep"] = endless
         return endless
-    if type(what) is dict:  # that was too deep, not the value itself
+    if type(what) is dict:  # the marker's content was too deep, not the value itself
         return what
     try:
         kind, *rest = what
@@ -217,7 +221,7 @@ def _unmark(what: Any) -> Any:
 
 
 def _make_document(id: str, own: Any, version: int, times: list[int], read: Any) -> Document:
-    """As one that was read here: changing its `fields` does not change what it was."""
+    """Rebuild a document like one read locally: modifying `fields` does not affect its mapping."""
     if not isinstance(own, dict) or not isinstance(read, (dict, type(None))):
         raise ValueError("malformed message: a document without fields")
     return _copied(id, own, version, times, copied(own) if read is None else read)
@@ -234,7 +238,7 @@ def _make_result(has_more: bool, total: int | None, *documents: Any) -> QueryRes
 
 
 def _make_object(items: list[Any]) -> dict[Any, Any]:
-    """Two keys may be one text, if they are of a class derived from str."""
+    """Build a dict. Distinct keys of a str subclass may have become equal strings."""
     made = dict(items)
     if len(made) < len(items):
         raise SchemaError("an object has a field twice")
