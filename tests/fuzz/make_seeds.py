@@ -180,10 +180,10 @@ def seed_calls():
 
 
 def seed_sent():
-    from velocity.py.wire.values import spelled
+    from velocity.py.wire.values import encode_value
 
     for name, fields in {"put": {"n0": [1.5, "é"]}, "delete": None, "no-fields": 3}.items():
-        kept.add("write_codec", name, spelled(["é", 1 << 60, "n2", 3, 1 << 59, 0, fields]))
+        kept.add("write_codec", name, encode_value(["é", 1 << 60, "n2", 3, 1 << 59, 0, fields]))
 
 
 def seed_runs(directory):

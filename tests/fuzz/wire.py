@@ -13,7 +13,7 @@ from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Replica
 from velocity.py.wire.frames import Channel, FrameError
-from velocity.py.wire.values import decoded, encoded, unspelled
+from velocity.py.wire.values import decode_value, decoded, encoded
 
 
 def frames(data):
@@ -91,8 +91,8 @@ def write_codec(data):
     """A node stores the write that the bytes are decoded to, and its note."""
     with velocity.open(storage_mode="memory-only") as db:
         documents, notes = db.create_collection("documents"), db.create_collection("notes")
-        LastWriteWinsBatch(documents, notes, [data], None, unspelled).apply()
-        id, clock, node, version, _, _, fields = unspelled(data)
+        LastWriteWinsBatch(documents, notes, [data], None, decode_value).apply()
+        id, clock, node, version, _, _, fields = decode_value(data)
         assert notes[id].fields == {"clock": clock, "node": node}
         assert [(each.version, each.fields) for each in documents.scan()] == (
             [] if fields is None else [(version, fields)]

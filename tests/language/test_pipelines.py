@@ -222,7 +222,7 @@ def test_what_comes_first_uses_indexes():
         jobs.put_many((f"{n}", {"n": n, "g": n % 3}) for n in range(25_000))
         jobs.create_index("n")
         match = {"$match": {"n": {"$lt": 10}}}
-        assert not jobs._reads_much(match["$match"]) and jobs._reads_much({"n": {"$gte": 0}})
+        assert not jobs._prefers_scan(match["$match"]) and jobs._prefers_scan({"n": {"$gte": 0}})
         assert (
             sum(
                 each["c"]

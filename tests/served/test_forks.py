@@ -162,7 +162,7 @@ def test_an_asyncio_watch_that_has_waited_in_the_parent(tmp_path, in_fork, waiti
 
     async def child():
         waiting = asyncio.ensure_future(watch.next(DEADLINE))
-        await asyncio.to_thread(eventually, lambda: watch._has_thread and watch._answer)
+        await asyncio.to_thread(eventually, lambda: watch._has_thread and watch._future)
         await users.put("a", {})
         assert (await asyncio.wait_for(waiting, DEADLINE / 2)).id == "a"
 
@@ -215,7 +215,7 @@ def test_locks_that_another_thread_holds(db, in_fork, waiting_threads):
     users = db["users"]
 
     def hold(stay):
-        with ids._lock, metadata._changing, filtered_writes._upserting:
+        with ids._lock, metadata._metadata_lock, filtered_writes._upserting:
             stay()
 
     def child():

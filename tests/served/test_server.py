@@ -284,7 +284,10 @@ def test_hostile_requests_are_refused(db, server):
 
 
 def test_a_silent_client_is_ended_and_others_are_served(db, tmp_path, caplog):
-    with core_server(db, tmp_path, patience=0.2) as address, Caller(address, db["users"]) as remote:
+    with (
+        core_server(db, tmp_path, stall_timeout=0.2) as address,
+        Caller(address, db["users"]) as remote,
+    ):
         with caplog.at_level(logging.WARNING, "velocity"):
             with Raw(address) as silent, Raw(address) as half:
                 half.greet()
@@ -297,7 +300,10 @@ def test_a_silent_client_is_ended_and_others_are_served(db, tmp_path, caplog):
 
 def test_a_client_that_does_not_read_is_ended(db, tmp_path):
     db["users"].put("large", {"data": bytes(1 << 20)})
-    with core_server(db, tmp_path, patience=0.2) as address, Caller(address, db["users"]) as remote:
+    with (
+        core_server(db, tmp_path, stall_timeout=0.2) as address,
+        Caller(address, db["users"]) as remote,
+    ):
         with Raw(address) as raw:
             raw.greet()
             call = remote.names.get("large")

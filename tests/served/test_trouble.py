@@ -72,7 +72,7 @@ def test_a_server_that_comes_back(db, tmp_path):
 def tcp(db):
     """A server that is patient, and a client's connection."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        server = ThreadServer(db, listener, patience=3600)
+        server = ThreadServer(db, listener, stall_timeout=3600)
         with Raw("{}:{}".format(*listener.getsockname())) as raw:
             raw.greet()
             yield server, raw
@@ -425,7 +425,7 @@ def test_a_bad_call_gets_an_error_and_the_connection_stays(what, db, tmp_path):
 
 
 def test_a_silent_client_is_left_and_others_are_served(db, tmp_path):
-    server = serve(db, tmp_path / "s", patience=0.2)
+    server = serve(db, tmp_path / "s", stall_timeout=0.2)
     with velocity.connect(f"unix:{tmp_path}/s") as remote:
         for begun in (b"", GREETING[:5], GREETING + frame(CALL, bytes(100))[:50]):
             with socket.socket(socket.AF_UNIX) as client:

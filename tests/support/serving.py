@@ -122,9 +122,11 @@ class MailCaller(Caller):
 
 
 @contextmanager
-def core_server(db: VelocityDB, directory: os.PathLike[str], patience: float) -> Iterator[str]:
+def core_server(db: VelocityDB, directory: os.PathLike[str], stall_timeout: float) -> Iterator[str]:
     """The address of a server that waits no longer than this for its clients."""
-    with Server(db, [address_of(f"unix:{directory}/impatient.sock")], None, patience) as server:
+    with Server(
+        db, [address_of(f"unix:{directory}/impatient.sock")], None, stall_timeout
+    ) as server:
         yield server.addresses[0]
 
 

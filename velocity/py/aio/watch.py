@@ -26,7 +26,7 @@ from velocity.py.runtime.threads import BackgroundThread
 WAIT = 1.0  # seconds between checks of the main thread during a wait
 
 _Run = Callable[[Callable[[], int | None]], Coroutine[Any, Any, int | None]]
-_Question = tuple[int, "asyncio.Future[None]"]  # the sequence number to wait after
+_WaitRequest = tuple[int, "asyncio.Future[None]"]  # the sequence number to wait after
 
 
 class AsyncWatch(AsyncIterator[ChangeEvent]):
@@ -42,8 +42,8 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         reset_on_fork(self, AsyncWatch._reset_thread)
 
     def _reset_thread(self) -> None:
-        self._questions: SimpleQueue[_Question | None] = SimpleQueue()
-        self._answer: asyncio.Future[None] | None = None  # of the latest request
+        self._requests: SimpleQueue[_WaitRequest | None] = SimpleQueue()
+        self._future: asyncio.Future[None] | None = None  # of the latest request
         self._has_thread = False
 
     def __del__(self) -> None:
@@ -79,7 +79,7 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         while not self._watch.closed:
             for event in self._watch._events:
                 return event
-            sequence = await self._run(self._watch._read_on)
+            sequence = await self._run(self._watch._poll)
             if sequence is not None:
                 check_main_thread()
                 left = None if deadline is None else deadline - time.monotonic()
@@ -94,15 +94,17 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         detect_fork()
         if not self._has_thread:
             self._has_thread = True
-            BackgroundThread("velocity-watch", _answer, self._watch._reader, self._questions)
-        answer = self._answer
-        if answer is None or answer.done() or answer.get_loop() is not loop:
-            answer = self._answer = loop.create_future()
-            self._questions.put((sequence, answer))
+            BackgroundThread(
+                "velocity-watch", _wait_for_changes, self._watch._reader, self._requests
+            )
+        future = self._future
+        if future is None or future.done() or future.get_loop() is not loop:
+            future = self._future = loop.create_future()
+            self._requests.put((sequence, future))
         if self._watch.closed:  # the thread may have exited already, or missed the close
-            self._questions.put(None)
+            self._requests.put(None)
         else:
-            await asyncio.wait([answer], timeout=timeout)
+            await asyncio.wait([future], timeout=timeout)
 
     async def close(self) -> None:
         """End the watch, even while another task waits. Idempotent."""
@@ -110,15 +112,15 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
 
     def _end(self) -> None:
         self._watch.close()
-        self._questions.put(None)
+        self._requests.put(None)
 
 
-def _answer(reader: ChangeReader, questions: SimpleQueue[_Question | None]) -> None:
+def _wait_for_changes(reader: ChangeReader, requests: SimpleQueue[_WaitRequest | None]) -> None:
     """Complete the future of each request once there may be changes to read."""
-    while question := questions.get():
-        sequence, answer = question
+    while request := requests.get():
+        sequence, future = request
         with contextlib.suppress(VelocityError):  # the next read raises it
             while not reader.wait(sequence, WAIT):
                 check_main_thread()
         with contextlib.suppress(RuntimeError):  # the loop is closed
-            answer.get_loop().call_soon_threadsafe(answer.set_result, None)
+            future.get_loop().call_soon_threadsafe(future.set_result, None)

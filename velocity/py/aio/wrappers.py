@@ -22,7 +22,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 S = TypeVar("S", covariant=True)
 
-SOON = 256  # documents that a scan yields before other tasks get to run
+SCAN_BURST = 256  # documents that a scan yields before other tasks get to run
 
 Async = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
 
@@ -37,13 +37,15 @@ class AsyncWrapper(Generic[S]):
         self._runner = runner
 
 
-def _of(mirror: AsyncWrapper[S], method: Callable[Concatenate[S, P], T]) -> Callable[P, T]:
+def _bound_method(
+    wrapper: AsyncWrapper[S], method: Callable[Concatenate[S, P], T]
+) -> Callable[P, T]:
     """Look up the method by name on the synchronous object, whose class may override it."""
-    bound: Callable[P, T] = getattr(mirror._sync, method.__name__)
+    bound: Callable[P, T] = getattr(wrapper._sync, method.__name__)
     return bound
 
 
-def _named(call: Any, method: Any) -> None:
+def _copy_metadata(call: Any, method: Any) -> None:
     """Give a wrapper the name, docstring and signature of the wrapped method."""
     call.__name__ = call.__qualname__ = method.__name__
     call.__doc__ = inspect.getdoc(method)
@@ -55,12 +57,12 @@ def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if self._runner.reads_may_wait:
-            done: T = await self._runner.begin(self._sync, name, args, kwargs)
+            result: T = await self._runner.begin(self._sync, name, args, kwargs)
         else:
-            done = getattr(self._sync, name)(*args, **kwargs)
-        return done
+            result = getattr(self._sync, name)(*args, **kwargs)
+        return result
 
-    _named(call, method)
+    _copy_metadata(call, method)
     return call
 
 
@@ -69,37 +71,37 @@ def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if self._runner.writes_may_wait:
-            done: T = await self._runner.begin(self._sync, name, args, kwargs)
+            result: T = await self._runner.begin(self._sync, name, args, kwargs)
         else:
-            done = getattr(self._sync, name)(*args, **kwargs)
-        return done
+            result = getattr(self._sync, name)(*args, **kwargs)
+        return result
 
-    _named(call, method)
+    _copy_metadata(call, method)
     return call
 
 
 def waits(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return await self._runner.wait(_of(self, method), *args, **kwargs)
+        return await self._runner.wait(_bound_method(self, method), *args, **kwargs)
 
-    _named(call, method)
+    _copy_metadata(call, method)
     return call
 
 
 def claims(
     method: Callable[Concatenate[S, P], Document | None],
-    soon: Callable[Concatenate[S, P], Document | None],
+    nowait: Callable[Concatenate[S, P], Document | None],
 ) -> Async[S, P, Document | None]:
     """`nowait` is the non-blocking variant: it does nothing and returns None if it would block."""
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> Document | None:
         if not self._runner.writes_may_wait:
-            found = _of(self, soon)(*args, **kwargs)
+            found = _bound_method(self, nowait)(*args, **kwargs)
             if found is not None:
                 return found
-        return await self._runner.wait(_of(self, method), *args, **kwargs)
+        return await self._runner.wait(_bound_method(self, method), *args, **kwargs)
 
-    _named(call, method)
+    _copy_metadata(call, method)
     return call
 
 
@@ -110,11 +112,11 @@ def lists(
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> list[Any]:
         def read() -> list[Any]:
-            return list(_of(self, method)(*args, **kwargs))
+            return list(_bound_method(self, method)(*args, **kwargs))
 
         return await self._runner.wait(read)
 
-    _named(call, method)
+    _copy_metadata(call, method)
     return call
 
 
@@ -124,11 +126,11 @@ def scans(
     """Wrap a scan as an asynchronous iterator."""
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncIterator[T]:
-        scan = await self._runner.wait(_of(self, method), *args, **kwargs)
+        scan = await self._runner.wait(_bound_method(self, method), *args, **kwargs)
         async for document in streamed(scan, self._runner):
             yield document
 
-    _named(call, method)
+    _copy_metadata(call, method)
     return call
 
 
@@ -136,7 +138,7 @@ async def streamed(scan: Any, runner: Runner) -> AsyncIterator[Any]:
     """Yield the items of a scan as they are reached. Non-blocking reads run on the event loop."""
     while (item := await runner.wait(next, scan, None)) is not None:
         yield item
-        for _ in range(SOON):
+        for _ in range(SCAN_BURST):
             if (item := scan.next_nowait()) is None:
                 break
             yield item
@@ -148,7 +150,7 @@ def watches(
     """Wrap a watch as an asynchronous iterator."""
 
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncWatch:
-        return AsyncWatch(_of(self, method)(*args, **kwargs), self._runner.wait)
+        return AsyncWatch(_bound_method(self, method)(*args, **kwargs), self._runner.wait)
 
-    _named(call, method)
+    _copy_metadata(call, method)
     return call

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.foreign import plain
-from velocity.py.embedded.dry_run import refuse_unstorable_documents
+from velocity.py.embedded.dry_run import validate_documents
 from velocity.py.embedded.group_pushdown import core_group
 from velocity.py.language.aggregate.group import Group
 from velocity.py.language.aggregate.registry import Context, Stage, compile_stages, run_stages
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
 
 # Stages that pass documents through unchanged, so the results share no objects.
-_GIVE_WHAT_CAME = (Match, SortStage, TopSort, Skip, Limit)
+_PASS_THROUGH = (Match, SortStage, TopSort, Skip, Limit)
 
 
 class _Collections:
@@ -52,7 +52,7 @@ class _Collections:
         collection = self.existing(name) if name else None
         if collection is None:
             return run_stages(stages, ())
-        found, rest = begin(collection, stages)
+        found, rest = _push_down(collection, stages)
         return run_stages(rest, found)
 
     def indexed(self, name: str, path: str) -> int:
@@ -72,7 +72,7 @@ class _Collections:
             return []
 
     def create(self, name: str, documents: Mapping[str, Fields]) -> Collection:
-        refuse_unstorable_documents(name, documents)
+        validate_documents(name, documents)
         self._source._backend.create_collection(name, None, self._source.consistency)
         return self._source._sibling(name)
 
@@ -84,14 +84,14 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
         stages = compile_stages(context, plain(pipeline, collection._backend.default))
     except RecursionError:
         raise QueryError("the pipeline is nested too deep") from None
-    found, rest = begin(collection, stages)
+    found, rest = _push_down(collection, stages)
     results = run_stages(rest, found)
-    if all(isinstance(stage, _GIVE_WHAT_CAME) for stage in rest):
+    if all(isinstance(stage, _PASS_THROUGH) for stage in rest):
         return list(results)
     return [copied(document) for document in results]  # so that no object is shared
 
 
-def begin(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fields], list[Stage]]:
+def _push_down(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fields], list[Stage]]:
     """Push the leading stages down to the collection. Return their output and the other stages."""
     rest = list(stages)
     filter: Any = {}
@@ -100,20 +100,20 @@ def begin(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fields]
     first = rest[0] if rest else None
     if isinstance(first, Group):
         known = core_group(first)
-        if known is not None and collection._reads_much(filter):
+        if known is not None and collection._prefers_scan(filter):
             groups = collection._group(filter or None, *known)
             if groups is not None:
                 return groups, rest[1:]
     if isinstance(first, Count):
         return first.result(collection.count(filter)), rest[1:]
-    order, skip, limit = _taken(rest)
+    order, skip, limit = _pop_sort_and_slice(rest)
     if not filter and not order and not skip and limit is None:
         return _as_fields(collection.values()), rest
     found = collection._backend.find(collection, filter, order or None, skip, limit)
     return _as_fields(found), rest
 
 
-def _taken(stages: list[Stage]) -> tuple[Order, int, int | None]:
+def _pop_sort_and_slice(stages: list[Stage]) -> tuple[Order, int, int | None]:
     """Remove the leading sort, skip and limit stages, and return (order, skip, limit)."""
     order: Order = ()
     if stages and isinstance(stages[0], TopSort):

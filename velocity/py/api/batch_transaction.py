@@ -44,7 +44,7 @@ class BatchTransaction(Transaction):
         found = self.find(collection, filter, limit=limit).documents
         for document in found:
             if (collection, document.id) not in self._read:
-                self._remember(collection, document)
+                self._record_read(collection, document)
                 self._matched[collection, document.id] = document._stamp
         first = len(self._ops)
         yield found

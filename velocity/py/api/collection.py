@@ -643,7 +643,7 @@ class Collection(MutableMapping[str, Any]):
     @intercepted
     def to_pandas(self, fields: Iterable[str] | None = None, filter: Filter = None) -> Any:
         """Return the table of to_arrow as a pandas.DataFrame. Requires pandas and pyarrow."""
-        columns.needed("pandas", "pandas")
+        columns.import_extra("pandas", "pandas")
         return self.to_arrow(fields, filter).to_pandas()
 
     @intercepted
@@ -812,7 +812,7 @@ class Collection(MutableMapping[str, Any]):
         """Run a simple $group (embedded/group_pushdown.py) in one pass, or return None."""
         return None
 
-    def _reads_much(self, filter: Mapping[str, Any]) -> bool:
+    def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
         """Whether `_group` is faster than finding the matches first."""
         return False
 

@@ -37,9 +37,9 @@ def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> It
             values = [group[ID] for group in groups]
             if None not in values:
                 return values
-            there = {"$and": [filter, {field: {"$type": "null"}}]}
-            nothing = [None] if collection.count(there) else []
-            return [value for value in values if value is not None] + nothing
+            is_null = {"$and": [filter, {field: {"$type": "null"}}]}
+            nulls = [None] if collection.count(is_null) else []
+            return [value for value in values if value is not None] + nulls
     return _each(collection, field, filter)
 
 

@@ -43,26 +43,26 @@ class OverlayScan(Iterator[Document]):
         self._left = sys.maxsize if limit is None else limit
         ids = {_bytes(id): document for id, document in own.items() if document is not None}
         inside = (id for id in ids if low <= id and (high is None or id < high))
-        self._mine = [(id, ids[id]) for id in sorted(inside, reverse=not reverse)]  # a stack
-        self._theirs = self._scan()
+        self._buffered = [(id, ids[id]) for id in sorted(inside, reverse=not reverse)]  # a stack
+        self._stored = self._scan()
 
     def _scan(self) -> Any:
         """Scan the collection up to the next buffered document."""
         low, high = self._low, self._high
-        if self._mine and self._reverse:
-            low = self._mine[-1][0]
-        elif self._mine:
-            high = self._mine[-1][0]
+        if self._buffered and self._reverse:
+            low = self._buffered[-1][0]
+        elif self._buffered:
+            high = self._buffered[-1][0]
         return self._range(low, high, self._reverse)
 
     def __next__(self) -> Document:
         self._check()
         while self._left:
-            document = next(self._theirs, None)
+            document = next(self._stored, None)
             if document is None:
-                if not self._mine:
+                if not self._buffered:
                     break
-                document = self._take_mine()
+                document = self._pop_buffered()
             elif document.id in self._own:
                 continue
             self._left -= 1
@@ -72,19 +72,19 @@ class OverlayScan(Iterator[Document]):
     def next_nowait(self) -> Document | None:
         """Like Scan.next_nowait."""
         self._check()
-        document: Document | None = self._theirs.next_nowait() if self._left else None
+        document: Document | None = self._stored.next_nowait() if self._left else None
         if document is None or document.id in self._own:
             return None
         self._left -= 1
         return document
 
-    def _take_mine(self) -> Document:
-        id, document = self._mine.pop()
+    def _pop_buffered(self) -> Document:
+        id, document = self._buffered.pop()
         if self._reverse:
             self._high = id
         else:
             self._low = id
-        self._theirs = self._scan()
+        self._stored = self._scan()
         return self._copy(document)
 
 
@@ -96,11 +96,11 @@ def overlay_result(
     found: list[Document], sort: Any, limit: int | None, offset: int, project: Project | None
 ) -> QueryResult:
     """Sort, page and project the matches of a transaction's `find`, including its own writes."""
-    order, most = sort_of(sort), checked_count("limit", limit)
+    order, count_max = sort_of(sort), checked_count("limit", limit)
     skipped = checked_count("offset", offset) or 0
     if order:
         key = Sort("sort", dict(order)).key
         found.sort(key=lambda document: key({**document.fields, ID: document.id}))
-    end = len(found) if most is None else skipped + most
+    end = len(found) if count_max is None else skipped + count_max
     page = [part_of(each, project) for each in found[skipped:end]]
     return QueryResult(page, end < len(found), len(found))

@@ -125,14 +125,14 @@ class Transaction:
 
     def get(self, collection: str, id: str, default: Any = None) -> Any:
         """Return the document, including this transaction's writes, or `default`."""
-        document = _given(self._state(collection, id))
+        document = _for_caller(self._state(collection, id))
         return default if document is None else document
 
     def get_many(self, collection: str, ids: Iterable[str]) -> list[Document | None]:
         """Like Collection.get_many, including this transaction's writes."""
         if isinstance(ids, str) or not isinstance(ids, Iterable):
             raise SchemaError(f"get_many takes an iterable of ids, not {type(ids).__name__}")
-        return [_given(self._state(collection, id)) for id in ids]
+        return [_for_caller(self._state(collection, id)) for id in ids]
 
     def contains(self, collection: str, id: str) -> bool:
         """Return whether the document exists."""
@@ -180,7 +180,7 @@ class Transaction:
     ) -> int:
         """Like Collection.replace. NotFoundError is raised here, not at the commit."""
         id, fields = id_and_fields(id, fields)
-        self._present(collection, id)
+        self._require_document(collection, id)
         return self._write("replace", collection, id, fields, ttl)
 
     def update(
@@ -200,7 +200,7 @@ class Transaction:
         return self._change(collection, id, read_update(changes, None, array_filters), ttl)
 
     def _change(self, collection: str, id: str, change: Change, ttl: TimeToLive | None) -> int:
-        old = self._present(collection, id).to_dict()
+        old = self._require_document(collection, id).to_dict()
         return self._write("rewrite", collection, id, change.apply(old, id), ttl)
 
     def delete(self, collection: str, id: str) -> bool:
@@ -229,7 +229,7 @@ class Transaction:
             return cas_result_of(False, version, value_of(document))
         kind, fields = swap.write(document)
         version = self._write(kind, collection, id, fields, ttl)
-        return cas_result_of(True, version, value_of(self._present(collection, id)))
+        return cas_result_of(True, version, value_of(self._require_document(collection, id)))
 
     def scan(
         self,
@@ -244,13 +244,13 @@ class Transaction:
 
         Any other writer's change to the collection before the commit is a conflict.
         """
-        handle = self._remember_count(collection)
-        most = checked_count("limit", limit)
+        handle = self._record_count(collection)
+        count_max = checked_count("limit", limit)
         written = self._written.get(collection, {})
         own = {id: state.document for id, state in written.items()}
         bounds = id_range(prefix, start, end)
         ranges = partial(handle._backend.scan, handle)
-        return OverlayScan(ranges, bounds, reverse, most, own, _copied, self._check_active)
+        return OverlayScan(ranges, bounds, reverse, count_max, own, _copied, self._check_active)
 
     def find(
         self,
@@ -262,15 +262,15 @@ class Transaction:
         fields: Iterable[str] | None = None,
     ) -> QueryResult:
         """Like Collection.find, including the writes made so far. Conflicts as for `scan`."""
-        self._remember_count(collection)
+        self._record_count(collection)
         handle = self._db[collection]
         written = self._written.get(collection)
         if not written:
             return handle.find(filter, sort, limit, offset, fields)
         found = [each for each in handle.find(filter) if each.id not in written]
-        wanted = Filter({} if filter is None else filter)
-        ours = (_given(state) for state in written.values() if _matches(state, wanted))
-        found += [each for each in ours if each is not None]
+        compiled = Filter({} if filter is None else filter)
+        buffered = (_for_caller(state) for state in written.values() if _matches(state, compiled))
+        found += [each for each in buffered if each is not None]
         return overlay_result(found, sort, limit, offset, projection_of(fields, filter or {}))
 
     def find_one(
@@ -286,14 +286,14 @@ class Transaction:
 
     def count(self, collection: str, filter: Mapping[str, Any] | None = None) -> int:
         """Like Collection.count, including the writes made so far. Conflicts as for `scan`."""
-        self._remember_count(collection)
+        self._record_count(collection)
         total = self._db[collection].count(filter)
         written = self._written.get(collection)
         if written:
-            wanted = Filter({} if filter is None else filter)
+            compiled = Filter({} if filter is None else filter)
             for id, state in written.items():
                 before = self._read[collection, id]
-                total += _matches(state, wanted) - _matches(before, wanted)
+                total += _matches(state, compiled) - _matches(before, compiled)
         return total
 
     def _object(self, what: str, fields: Any) -> Mapping[str, Any]:
@@ -303,7 +303,7 @@ class Transaction:
         if self._ended:
             raise VelocityError(f"the transaction {self._ended}: start another")
 
-    def _remember_count(self, collection: str) -> Collection:
+    def _record_count(self, collection: str) -> Collection:
         """Record the change count; call this before the read that it guards. An earlier count is
         kept, since any change after it is a conflict anyway.
         """
@@ -328,7 +328,7 @@ class Transaction:
             self._read[collection, id] = state
         return state
 
-    def _remember(self, collection: str, document: Document) -> None:
+    def _record_read(self, collection: str, document: Document) -> None:
         """Add a document to the read set. Raises ConflictError if another version was read."""
         self._check_active()
         found = _State(document, document.version)
@@ -336,7 +336,7 @@ class Transaction:
         if read is None or read._stamp != document._stamp:
             raise ConflictError(f"{collection} {document.id!r} changed while it was read")
 
-    def _present(self, collection: str, id: str) -> Document:
+    def _require_document(self, collection: str, id: str) -> Document:
         document = self._state(collection, id).document
         if document is None:
             raise NotFoundError(f"collection {collection!r} has no document {id!r}")
@@ -377,7 +377,7 @@ def common_scope(scope: str | None, collection: Collection) -> str | None:
     return own
 
 
-def _given(state: _State) -> Document | None:
+def _for_caller(state: _State) -> Document | None:
     """Return the document for the caller, copying it if it is a buffered write."""
     return None if state.document is None else _copied(state.document)
 
@@ -388,6 +388,6 @@ def _copied(document: Document) -> Document:
     return Document(document.id, copied(document.to_dict()))._as_version(document.version)
 
 
-def _matches(state: _State, wanted: Filter) -> bool:
+def _matches(state: _State, compiled: Filter) -> bool:
     document = state.document
-    return document is not None and wanted.matches({**document.fields, ID: document.id})
+    return document is not None and compiled.matches({**document.fields, ID: document.id})

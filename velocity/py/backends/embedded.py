@@ -18,7 +18,7 @@ from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.backup.create import BackupReport, Summary, backup
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
-from velocity.py.embedded.dry_run import refuse_unstorable
+from velocity.py.embedded.dry_run import validate_ops
 from velocity.py.embedded.follower import refresh
 from velocity.py.embedded.metadata import pack, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
@@ -172,13 +172,13 @@ class EmbeddedBackend(Backend):
         skip: int = 0,
         limit: int | None = None,
     ) -> list[Document]:
-        return direct(collection)._answer(filter, sort, sort_of(sort), skip, limit)[0]
+        return direct(collection)._query(filter, sort, sort_of(sort), skip, limit)[0]
 
     def validate(self, op: Op) -> Mapping[str, Any]:
         kind, collection, id, fields, ttl, _ = op
         stored = validated_fields(direct(collection), id, fields, kind != "rewrite")
         if ttl is not None:
-            refuse_unstorable(self.engine, (kind, collection, id, stored, ttl, None))
+            validate_ops(self.engine, (kind, collection, id, stored, ttl, None))
         return stored
 
     def apply(self, ops: Iterable[Op]) -> list[int]:

@@ -22,11 +22,13 @@ def backup(
     """Implement VelocityDB.backup for a database in another process."""
 
     def write(out: IO[bytes], path: str, before: Summary | None) -> Summary | None:
-        line = DedicatedConnection()
+        connection = DedicatedConnection()
         try:
-            backend.send(METHODS["backup"], None, (before,), {}, line)
+            backend.send(METHODS["backup"], None, (before,), {}, connection)
             while True:
-                data, count, summary = backend.send(METHODS["read_backup"], None, (), {}, line)
+                data, count, summary = backend.send(
+                    METHODS["read_backup"], None, (), {}, connection
+                )
                 if not data:
                     return summary  # type: ignore[no-any-return]
                 while data:  # a nearly full disk may cause a short write
@@ -34,6 +36,6 @@ def backup(
                 if progress is not None:
                     progress(count)
         finally:
-            line.close()
+            connection.close()
 
     return make_backup(file, since, write)

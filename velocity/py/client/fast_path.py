@@ -60,11 +60,11 @@ class Documents(FastPathClient):
             kwargs = {name: _replayable(each) for name, each in kwargs.items()}
         end = None
         while True:
-            connection = None if self._calls_only else pool.take(end, look=False)
+            connection = None if self._calls_only else pool.take(end, check=False)
             if connection is None or connection.calls_only:
                 if connection is not None:
                     pool.keep(connection)
-                    self._learn(connection)
+                    self._use_named_calls(connection)
                 return self._call_by_name(verb, args, kwargs)
             try:
                 result = self._ask(connection, verb, args, kwargs)
@@ -90,7 +90,7 @@ class Documents(FastPathClient):
         self.ask("get_many", ([],), {})
         return self._collection._number
 
-    def _learn(self, connection: Connection) -> None:
+    def _use_named_calls(self, connection: Connection) -> None:
         """Record that the server is a cluster node."""
         if connection.gathers:
             self._multiplexed = WRITES | (
@@ -129,28 +129,28 @@ class Documents(FastPathClient):
         try:
             return backend.message(METHODS[verb], collection, args, kwargs, LARGE), default
         except SchemaError:  # reject an invalid document before it exhausts memory
-            known = RemoteNames(collection.name, collection._number, backend.default)
-            getattr(known, verb)(*args, **kwargs)
+            names = RemoteNames(collection.name, collection._number, backend.default)
+            getattr(names, verb)(*args, **kwargs)
             return backend.message(METHODS[verb], collection, args, kwargs), default
 
     def finish(self, connection: Connection, call: FastPathCall) -> Any:
         """Return the result of a call whose reply, if any, comes over the connection."""
         result = _receive(connection, call, True)
         while result is AGAIN:
-            result = _answer(connection, call)
+            result = _send(connection, call)
         return result
 
     def _ask(
         self, connection: Connection, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         """Make a call. Return AGAIN if the connection was lost and the call had no effect."""
-        known = self.server_names
-        if known is None or known[0] != connection.instance:
-            known = self._begin_session(connection)
-            if known is None:
+        cached = self.server_names
+        if cached is None or cached[0] != connection.instance:
+            cached = self._begin_session(connection)
+            if cached is None:
                 return AGAIN
-        call = getattr(known[1], verb)(*args, **kwargs)
-        while (result := _answer(connection, call)) is AGAIN:
+        call = getattr(cached[1], verb)(*args, **kwargs)
+        while (result := _send(connection, call)) is AGAIN:
             pass
         return AGAIN if result is ENDED else result
 
@@ -165,8 +165,8 @@ class Documents(FastPathClient):
         if result_of(reply) != number:
             raise NotFoundError(f"collection {name!r} was dropped")
         names = RemoteNames(name, number, self.backend.default)
-        self.server_names = known = connection.instance, names
-        return known
+        self.server_names = cached = connection.instance, names
+        return cached
 
 
 def _lookup(name: str) -> bytes:
@@ -186,7 +186,7 @@ def _replayable(argument: Any) -> Any:
     return list(argument) if isinstance(argument, Iterator) else argument
 
 
-def _answer(connection: Connection, call: FastPathCall) -> Any:
+def _send(connection: Connection, call: FastPathCall) -> Any:
     """Send a call and return the result of FastPathCall.answer, or ENDED if the connection was lost
     and the call had no effect.
     """

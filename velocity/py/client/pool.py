@@ -29,7 +29,7 @@ from velocity.py.wire.addresses import Address
 from velocity.py.wire.frames import HELLO, Message
 from velocity.py.wire.handshake import hello, read_welcome
 
-SILENCE_MOST = 3600.0  # maximum seconds without a reply before the server is probed
+SILENCE_MAX = 3600.0  # maximum seconds without a reply before the server is probed
 SILENCE_SHORT = 0.1  # used instead if the timeout is below SILENCE
 PAUSE = 0.05  # seconds between rounds of connection attempts
 
@@ -98,7 +98,7 @@ class Pool:
             connection.close()
 
     def exchange(
-        self, kind: int, payload: bytes, reads: bool, line: DedicatedConnection | None = None
+        self, kind: int, payload: bytes, reads: bool, dedicated: DedicatedConnection | None = None
     ) -> Message:
         """Send a request and return its reply. With `reads`, it may be sent twice. `dedicated`
         supplies and keeps the connection instead of the pool.
@@ -106,7 +106,7 @@ class Pool:
         end = None  # deadline for resending; the first attempt may take any time
         others = len(self.addresses) - 1 if reads else 0
         while True:
-            connection = (line and line.take()) or self.take(end)
+            connection = (dedicated and dedicated.take()) or self.take(end)
             try:
                 reply = connection.ask(kind, payload, reads)
             except UnavailableError:  # this server is unresponsive: try another
@@ -115,7 +115,7 @@ class Pool:
                 others, end = others - 1, None
                 continue
             if reply is not None:
-                (line or self).keep(connection)
+                (dedicated or self).keep(connection)
                 return reply
             end = self.resend_until(end, connection)
 
@@ -129,16 +129,16 @@ class Pool:
             raise unanswered(lost)
         return end
 
-    def take(self, end: float | None = None, look: bool = True) -> Connection:
+    def take(self, end: float | None = None, check: bool = True) -> Connection:
         """Return a connection for one call, waiting for a server until the deadline `end`. With
         `check`, skip connections that were closed while idle.
         """
-        connection = self.take_idle(look)
+        connection = self.take_idle(check)
         if connection is None:
             return self._connect(time.monotonic() + self.timeout if end is None else end)
         return connection
 
-    def take_idle(self, look: bool = True) -> Connection | None:
+    def take_idle(self, check: bool = True) -> Connection | None:
         """Like `take`, but return None if no connection is idle."""
         detect_fork()
         while not self.closed:
@@ -146,7 +146,7 @@ class Pool:
                 connection = self._idle.pop()
             except IndexError:
                 return None
-            if not (look and connection.has_ended()):
+            if not (check and connection.has_ended()):
                 return connection
             connection.close()
         raise DatabaseClosedError("the database is closed: open it again")
@@ -160,21 +160,21 @@ class Pool:
     def _connect(self, end: float, only: Address | None = None) -> Connection:
         """Connect to the first address that responds. Failed addresses move to the end."""
         while True:
-            wrong = []
+            errors = []
             for address in [only] if only else list(self.addresses):
                 try:
                     return self._open(address, max(end - time.monotonic(), 0.01))
                 except BROKEN as error:
                     reraise_interrupt(error)
-                    wrong.append(f"{address.text}: {reason(error)}")
+                    errors.append(f"{address.text}: {reason(error)}")
                     self.addresses = [each for each in self.addresses if each is not address]
                     self.addresses.append(address)
             if time.monotonic() + PAUSE >= end:
                 break
             time.sleep(PAUSE)
         raise UnavailableError(
-            f"no server answers ({'; '.join(wrong)}): start `velocity serve` there, or correct the "
-            "address",
+            f"no server answers ({'; '.join(errors)}): start `velocity serve` there, or correct "
+            "the address",
             "not-applied",
         )
 
@@ -218,4 +218,4 @@ def _silence(timeout: float) -> float:
     Probing an unresponsive server takes the full timeout. With a timeout of 0, a busy server would
     fail the probe, so it is not sent early.
     """
-    return SILENCE_SHORT if 0 < timeout < SILENCE else min(max(timeout, SILENCE), SILENCE_MOST)
+    return SILENCE_SHORT if 0 < timeout < SILENCE else min(max(timeout, SILENCE), SILENCE_MAX)

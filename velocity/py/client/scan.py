@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from velocity.py.client.rpc import RpcBackend
 
 PAGE_FIRST = 32  # documents; small for a fast first result, then doubled for each page
-PAGE_MOST = 1024
+PAGE_MAX = 1024
 
 
 class WriteCount(threading.local):
@@ -52,9 +52,9 @@ class RemoteScan(Iterator[Any]):
         self._low, self._high, self._reverse = low, high, reverse
         self._left = sys.maxsize if limit is None else limit
         self._ids = ids
-        self._ahead: list[Any] = []  # in reverse order
+        self._buffered: list[Any] = []  # in reverse order
         self._more = True
-        self._size = PAGE_FIRST if limit is None else PAGE_MOST
+        self._size = PAGE_FIRST if limit is None else PAGE_MAX
         self._writes = -1  # the client's write count when the page was fetched
         self._lock = released_on_fork(threading.RLock())
 
@@ -64,10 +64,10 @@ class RemoteScan(Iterator[Any]):
             raise DatabaseClosedError("the database is closed: open it again")
         with self._lock:
             if self._writes != self._backend.writes.count:
-                self._ahead, self._more = [], self._more or bool(self._ahead)
-            if self._left and not self._ahead and self._more:
+                self._buffered, self._more = [], self._more or bool(self._buffered)
+            if self._left and not self._buffered and self._more:
                 self._read()
-            if not self._left or not self._ahead:
+            if not self._left or not self._buffered:
                 raise StopIteration
             return self._take()
 
@@ -75,10 +75,10 @@ class RemoteScan(Iterator[Any]):
         """Return the next item if it is buffered, else None."""
         with self._lock:
             current = self._writes == self._backend.writes.count and not self._backend.closed
-            return self._take() if current and self._left and self._ahead else None
+            return self._take() if current and self._left and self._buffered else None
 
     def _take(self) -> Any:
-        item = self._ahead.pop()
+        item = self._buffered.pop()
         id = (item if self._ids else item.id).encode("utf-8", "surrogatepass")
         if self._reverse:
             self._high = id
@@ -98,5 +98,5 @@ class RemoteScan(Iterator[Any]):
             min(self._size, self._left),
             self._ids,
         )
-        self._ahead = page[::-1]  # a list of ids, or a QueryResult
-        self._size = min(2 * self._size, PAGE_MOST)
+        self._buffered = page[::-1]  # a list of ids, or a QueryResult
+        self._size = min(2 * self._size, PAGE_MAX)

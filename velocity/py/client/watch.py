@@ -38,7 +38,7 @@ class RemoteReader:
     def __init__(
         self, backend: RemoteBackend, collection: Collection, filter: Any, since: Any
     ) -> None:
-        self._line = DedicatedConnection()
+        self._connection = DedicatedConnection()
         self._backend, self._collection = backend, collection
         self._filter, self._since = filter, since
         self._ready: Iterator[ChangeEvent] = iter([])
@@ -48,7 +48,7 @@ class RemoteReader:
         directory = backend.pool.directory
         self._pin = None if directory is None else HistoryPin(directory)
         try:
-            self._ask(0.0)
+            self._fetch(0.0)
         except BaseException:
             self.stop()
             raise
@@ -58,7 +58,7 @@ class RemoteReader:
 
     def read(self) -> bool:
         """Make changes available for iteration without waiting. Return False if there are none."""
-        return length_hint(self._ready) > 0 or self._ask(0.0)
+        return length_hint(self._ready) > 0 or self._fetch(0.0)
 
     def wait(self, sequence: int, seconds: float) -> bool:
         """Block until changes may follow `sequence`, or until `stop`. Return False on timeout."""
@@ -67,10 +67,10 @@ class RemoteReader:
             left = end - time.monotonic()
             if left <= 0:
                 return False
-            self._ask(left)
+            self._fetch(left)
         return True
 
-    def _ask(self, seconds: float) -> bool:
+    def _fetch(self, seconds: float) -> bool:
         try:
             if not self._lock.acquire(blocking=seconds > 0):
                 return False  # another thread is fetching, and its events are shared
@@ -79,12 +79,16 @@ class RemoteReader:
             if self._backend.closed:
                 raise DatabaseClosedError("the database is closed: open it again")
             since = self._since
-            events, sequence, place = self._backend.send(
-                METHODS["watch"], self._collection, (self._filter, since, seconds), {}, self._line
+            events, sequence, position = self._backend.send(
+                METHODS["watch"],
+                self._collection,
+                (self._filter, since, seconds),
+                {},
+                self._connection,
             )
             ready = iter(events)
             if self._since is since:  # otherwise a signal handler has read further
-                self._ready, self.sequence, self._since = ready, sequence, place
+                self._ready, self.sequence, self._since = ready, sequence, position
                 if self._pin is not None:
                     self._pin.move(self.sequence)
             return bool(events)
@@ -96,7 +100,7 @@ class RemoteReader:
         """Stop reading and discard the pending events."""
         self._stopped = True
         self._ready = iter([])
-        self._line.close()
+        self._connection.close()
         if self._pin is not None:
             self._pin.close()
 

@@ -43,7 +43,7 @@ IN_MEMORY = ":memory:"  # the conventional name of an in-memory database
 _PATH_OR_NONE = "a path, or None for memory-only"
 
 
-def _refuse(name: str, value: object, allowed: str) -> NoReturn:
+def _reject(name: str, value: object, allowed: str) -> NoReturn:
     raise ConfigError(f"{name}: {value!r} is not possible; allowed: {allowed}")
 
 
@@ -57,32 +57,32 @@ def _enum(kind: type[_E], name: str, value: object) -> _E:
     try:
         return kind(value)
     except ValueError:
-        _refuse(name, value, choices(kind))
+        _reject(name, value, choices(kind))
 
 
-def _number(name: str, value: object, most: float, allowed: str) -> float:
+def _number(name: str, value: object, maximum: float, allowed: str) -> float:
     value = plain(value)
     if isinstance(value, bool) or not isinstance(value, (int, float)):
-        _refuse(name, value, allowed)
-    if not (0 < value <= most) or not math.isfinite(value):
-        _refuse(name, value, allowed)
+        _reject(name, value, allowed)
+    if not (0 < value <= maximum) or not math.isfinite(value):
+        _reject(name, value, allowed)
     return value
 
 
-def _whole(name: str, value: object, most: int, allowed: str) -> int:
+def _integer(name: str, value: object, maximum: int, allowed: str) -> int:
     value = plain(value)
-    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= most:
-        _refuse(name, value, allowed)
+    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= maximum:
+        _reject(name, value, allowed)
     return value
 
 
 def path_setting(name: str, value: object, allowed: str = "a path") -> str:
     """Return a path as a str. Raises ConfigError for the setting `name`."""
     if not isinstance(value, (str, bytes, os.PathLike)):
-        _refuse(name, value, allowed)
+        _reject(name, value, allowed)
     path = os.fsdecode(value)
     if not path or "\0" in path:
-        _refuse(name, value, "a path that is not empty and holds no zero byte")
+        _reject(name, value, "a path that is not empty and holds no zero byte")
     if path[0] == "~" and not os.path.lexists(path.split(os.sep)[0]):
         return os.path.expanduser(path)
     return path
@@ -101,13 +101,13 @@ def _max_memory(value: object) -> int:
     """Return the memory limit in bytes."""
     size = size_of(value) if isinstance(value, str) else None
     allowed = "a number of bytes, text such as '2GiB', or None"
-    return _whole("max_memory", value if size is None else size, sys.maxsize, allowed)
+    return _integer("max_memory", value if size is None else size, sys.maxsize, allowed)
 
 
 def flag_setting(name: str, value: object) -> bool:
     value = plain(value)
     if not isinstance(value, bool):
-        _refuse(name, value, "True or False")
+        _reject(name, value, "True or False")
     return value
 
 
@@ -115,7 +115,7 @@ def seconds_setting(name: str, value: object) -> float:
     """Return a timeout in seconds. Raises ConfigError for the setting `name`."""
     value = plain(value)
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not value >= 0:
-        _refuse(name, value, "seconds, 0 or more")
+        _reject(name, value, "seconds, 0 or more")
     return value
 
 
@@ -125,8 +125,8 @@ def _directory(value: object) -> str | None:
 
 def _is_memory(directory: str | None, mode: object) -> bool:
     """Return whether a path means an in-memory database rather than a directory."""
-    says_so = mode is _BY_DIRECTORY or mode == StorageMode.MEMORY_ONLY
-    return directory == IN_MEMORY and says_so and not os.path.lexists(directory)
+    mode_allows = mode is _BY_DIRECTORY or mode == StorageMode.MEMORY_ONLY
+    return directory == IN_MEMORY and mode_allows and not os.path.lexists(directory)
 
 
 def _unknown(names: Mapping[str, object], known: list[str]) -> NoReturn:
@@ -245,7 +245,7 @@ class Config:
         if unknown:
             _unknown(unknown, [field.name for field in fields(self)])
         if default is not None and not callable(default):
-            _refuse("default", default, "a function of a value, or None")
+            _reject("default", default, "a function of a value, or None")
         directory = _directory(data_dir)
         on_disk = sync_writes or read_only or not create  # these imply a directory
         if _is_memory(directory, storage_mode) and not on_disk:
@@ -254,12 +254,12 @@ class Config:
             storage_mode = StorageMode.MEMORY_FIRST if directory else StorageMode.MEMORY_ONLY
         mode = _enum(StorageMode, "storage_mode", storage_mode)
         replicas = f"a whole number from 1 to {REPLICAS_MAX}"
-        replication_factor = _whole(
+        replication_factor = _integer(
             "replication_factor", replication_factor, REPLICAS_MAX, replicas
         )
         if quorum_size is not None:
             allowed = f"None, or 1 to the replication_factor, {replication_factor}"
-            quorum_size = _whole("quorum_size", quorum_size, replication_factor, allowed)
+            quorum_size = _integer("quorum_size", quorum_size, replication_factor, allowed)
         settings = {
             "data_dir": directory,
             "storage_mode": mode,
@@ -288,51 +288,51 @@ class Config:
         }
         for name, value in settings.items():
             object.__setattr__(self, name, value)
-        self._check_together()
+        self._check_combinations()
 
-    def _check_together(self) -> None:
+    def _check_combinations(self) -> None:
         """Check the combinations of settings that each mode requires or excludes."""
         mode = self.storage_mode
         if mode.durable and self.data_dir is None:
-            _refuse("data_dir", None, f"a path, since storage_mode is {mode.value!r}")
+            _reject("data_dir", None, f"a path, since storage_mode is {mode.value!r}")
         if not mode.durable and self.data_dir is not None:
-            _refuse("data_dir", self.data_dir, "None, since storage_mode is 'memory-only'")
+            _reject("data_dir", self.data_dir, "None, since storage_mode is 'memory-only'")
         if self.sync_writes and not mode.durable:
-            _refuse("sync_writes", True, "False, since storage_mode is 'memory-only'")
+            _reject("sync_writes", True, "False, since storage_mode is 'memory-only'")
         if self.read_only and not mode.durable:
-            _refuse("read_only", True, "False, since storage_mode is 'memory-only'")
+            _reject("read_only", True, "False, since storage_mode is 'memory-only'")
         if self.share and not mode.durable:
-            _refuse("share", True, "False, since storage_mode is 'memory-only'")
+            _reject("share", True, "False, since storage_mode is 'memory-only'")
         if self.share and self.read_only:
-            _refuse("share", True, "False, since read_only reads beside the owner by itself")
+            _reject("share", True, "False, since read_only reads beside the owner by itself")
         if self.cluster is not None and (not mode.durable or self.share or self.read_only):
-            _refuse("cluster", self.cluster, "None, unless one process has a data_dir for itself")
+            _reject("cluster", self.cluster, "None, unless one process has a data_dir for itself")
         if self.max_memory is not None and mode.bounded:
             allowed = f"None, since storage_mode is {mode.value!r}: cache_size bounds its memory"
-            _refuse("max_memory", self.max_memory, allowed)
+            _reject("max_memory", self.max_memory, allowed)
 
         if self.evict and mode.durable:
-            _refuse(
+            _reject(
                 "evict",
                 True,
                 f"False, since documents in {self.data_dir} must not get lost: "
                 "cache_size bounds the memory of hybrid and persistent",
             )
         if self.evict and self.max_memory is None:
-            _refuse("evict", True, "False, unless max_memory is given, as in max_memory='64MB'")
+            _reject("evict", True, "False, unless max_memory is given, as in max_memory='64MB'")
 
     @classmethod
     def from_dict(cls, settings: Mapping[str, Any]) -> Config:
         """Build a Config from settings by name, all of which are optional."""
         if not isinstance(settings, Mapping):
             raise ConfigError(f"settings: a mapping is wanted, not {type(settings).__name__}")
-        odd = [name for name in settings if not isinstance(name, str)]
-        if odd:
-            raise ConfigError(f"{odd[0]!r}: names of settings are strings")
+        invalid = [name for name in settings if not isinstance(name, str)]
+        if invalid:
+            raise ConfigError(f"{invalid[0]!r}: names of settings are strings")
         return cls(**settings)
 
     @classmethod
-    def from_file(cls, path: str | os.PathLike[str], **instead: Any) -> Config:
+    def from_file(cls, path: str | os.PathLike[str], **overrides: Any) -> Config:
         """Read a TOML file. A relative data_dir is relative to the working directory.
 
         Keyword arguments override the file's settings.
@@ -340,7 +340,7 @@ class Config:
         path = path_setting("path", path)
         settings = read_settings(path)
         try:
-            return cls.from_dict({**settings, **instead})
+            return cls.from_dict({**settings, **overrides})
         except ConfigError as error:
             raise ConfigError(f"{path}: {error}") from None
 

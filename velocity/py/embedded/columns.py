@@ -34,7 +34,7 @@ def in_memory(name: str, documents: Iterable[Document]) -> ColumnsBase:
 
 def column(path: str, source: ColumnsBase, filter: Mapping[str, Any] | None) -> Any:
     """Implement Collection.column."""
-    numpy = needed("numpy", "numpy")
+    numpy = import_extra("numpy", "numpy")
     [data] = source._columns(checked_paths("path", [path]), filter)
     if path.startswith("-") and data.met == NULL:  # otherwise a field has this name
         raise QueryError(f"path: {path!r}: a column is of one path; to_arrow leaves fields out")
@@ -45,13 +45,13 @@ def to_arrow(
     fields: Iterable[str] | None, source: ColumnsBase, filter: Mapping[str, Any] | None
 ) -> Any:
     """Implement Collection.to_arrow."""
-    pyarrow, numpy = needed("pyarrow", "arrow"), needed("numpy", "arrow")
-    paths, left_out = _wanted_columns(
+    pyarrow, numpy = import_extra("pyarrow", "arrow"), import_extra("numpy", "arrow")
+    paths, excluded = _selected_columns(
         fields, lambda path: source._columns([path], None)[0].met not in (0, NULL)
     )
     ids, *rest = source._columns(paths, filter)
     columns = [ids, *(data for data in rest if data.name != ID)]
-    columns = [data for data in columns if data.name not in left_out]
+    columns = [data for data in columns if data.name not in excluded]
     return pyarrow.Table.from_arrays(
         [arrow_array(numpy, pyarrow, data) for data in columns],
         names=[data.name for data in columns],
@@ -71,7 +71,7 @@ def put_arrow(target: ColumnsBase, data: Any, id_field: str, timezone: str | Non
     return put_rows(target, stream(), id_field, id_field != ID, _east_us(timezone))
 
 
-def _wanted_columns(
+def _selected_columns(
     fields: Any, is_field: Callable[[str], bool]
 ) -> tuple[list[str | None] | None, list[str]]:
     """Return the paths to read (None: all) and the names of the columns to exclude."""
@@ -83,18 +83,18 @@ def _wanted_columns(
     if isinstance(fields, Mapping):
         if not all(isinstance(meaning, (int, float)) for meaning in fields.values()):
             raise QueryError("fields: a table keeps (1) or leaves out (0); aggregate computes")
-        left_out = [path for path in named if not fields[path]]
+        excluded = [path for path in named if not fields[path]]
         kept = [path for path in named if fields[path] and path != ID]
     else:
         signed = [path for path in named if path.startswith("-") and not is_field(path)]
-        left_out = [path[1:] for path in signed]
+        excluded = [path[1:] for path in signed]
         kept = [path for path in named if path not in signed and path != ID]
-    if kept and left_out not in ([], [ID]):
+    if kept and excluded not in ([], [ID]):
         raise QueryError("fields: names either fields to keep or, with '-', to take out")
-    for path in left_out:
+    for path in excluded:
         if "." in path:
             raise QueryError(f"fields: a table leaves out whole columns, not {path!r}")
-    return None if left_out and not kept else [None, *kept], left_out
+    return None if excluded and not kept else [None, *kept], excluded
 
 
 def _with_index(data: Any) -> Any:
@@ -120,7 +120,7 @@ def _east_us(timezone: str | None) -> int | None:
     return offset.utcoffset(None) // timedelta(microseconds=1)
 
 
-def needed(module: str, extra: str) -> Any:
+def import_extra(module: str, extra: str) -> Any:
     try:
         return importlib.import_module(module)
     except ImportError as error:
@@ -133,10 +133,10 @@ def checked_paths(what: str, paths: Iterable[str]) -> list[str | None]:
     for path in paths:
         if not isinstance(path, str):
             raise QueryError(f"{what}: a path is a string, not {type(path).__name__}")
-        wanted = None if path == ID else path
-        if wanted in checked:
+        converted = None if path == ID else path
+        if converted in checked:
             raise QueryError(f"{what}: {path!r} is named twice")
-        checked.append(wanted)
+        checked.append(converted)
     return checked
 
 
@@ -198,13 +198,13 @@ def array_of(pyarrow: Any, name: str, values: list[Any]) -> Any:
     try:
         made = pyarrow.array(values)
         if "timestamp" in str(made.type) or "binary" in str(made.type):
-            _check_alike(values)
+            _check_same_type(values)
     except (pyarrow.ArrowException, TypeError, ValueError, OverflowError) as error:
         raise QueryError(f"{name!r}: its values do not go together in Arrow: {error}") from error
     return made
 
 
-def _check_alike(values: list[Any]) -> None:
+def _check_same_type(values: list[Any]) -> None:
     """Raise TypeError for datetimes mixed with numbers, or bytes with strings, which pyarrow would
     coerce.
     """
@@ -212,10 +212,10 @@ def _check_alike(values: list[Any]) -> None:
     if len(kinds) > 1 and kinds & {datetime, bytes}:
         raise TypeError("there are " + " and ".join(sorted(kind.__name__ for kind in kinds)))
     if kinds == {list}:
-        _check_alike([item for value in values if value for item in value])
+        _check_same_type([item for value in values if value for item in value])
     if kinds == {dict}:
         for name in {name for value in values if value for name in value}:
-            _check_alike([value[name] for value in values if value and name in value])
+            _check_same_type([value[name] for value in values if value and name in value])
 
 
 def _arrow_layout(numpy: Any, pyarrow: Any, data: ColumnData, kinds: int) -> list[Any]:

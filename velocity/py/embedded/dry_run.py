@@ -9,11 +9,11 @@ from typing import Any
 from velocity._core.engine import CollectionBase, Engine
 
 
-class _Judged(Exception):
+class _Abort(Exception):
     """Aborts the batch of a dry run."""
 
 
-def refuse_unstorable(engine: Engine, *ops: tuple[Any, ...]) -> None:
+def validate_ops(engine: Engine, *ops: tuple[Any, ...]) -> None:
     """Have the core encode operations, which raises SchemaError for any that cannot be stored.
 
     The batch is then aborted, so nothing is applied.
@@ -21,18 +21,18 @@ def refuse_unstorable(engine: Engine, *ops: tuple[Any, ...]) -> None:
 
     def batch() -> Iterator[tuple[Any, ...]]:
         yield from ops
-        raise _Judged
+        raise _Abort
 
     try:
         engine.apply(batch())
-    except _Judged:
+    except _Abort:
         pass
 
 
-def refuse_unstorable_documents(name: str, documents: Mapping[str, Any]) -> None:
+def validate_documents(name: str, documents: Mapping[str, Any]) -> None:
     """Like `validate_ops`, for documents by id in a collection that does not exist yet."""
     with closing(Engine()) as scratch:
         scratch.create_collection(name, 0)
         collection = CollectionBase(scratch, name)
         puts = (("put", collection, id, fields, None, None) for id, fields in documents.items())
-        refuse_unstorable(scratch, *puts)
+        validate_ops(scratch, *puts)

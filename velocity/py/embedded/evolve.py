@@ -26,7 +26,7 @@ _TYPES = {
     FieldType.OBJECT: "object",
 }
 
-_changing = native_lock()  # serializes schema installations and changes
+_schema_lock = native_lock()  # serializes schema installations and changes
 
 
 def first_metadata(schema: Schema | None) -> Metadata:
@@ -49,7 +49,7 @@ def make_ready(collection: CollectionBase) -> None:
 
 @uninterrupted
 def _prepare(collection: CollectionBase) -> None:
-    with _changing:
+    with _schema_lock:
         if collection._ready:
             return
         metadata = read_metadata(collection)
@@ -77,28 +77,28 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
 
     Raises SchemaError, listing the first documents that do not conform, or UniqueError.
     """
-    with _changing:
+    with _schema_lock:
         before = stored_schema(read_metadata(collection))
         old, new = _indexes(before), _indexes(schema)
         # An index whose definition changes is first built under a temporary name.
         changed = [new[name] for name in new if name in old and new[name] != old[name]]
-        made = _make_indexes(
+        created = _create_indexes(
             collection,
             [new[name] for name in new if name not in old]
             + [{**index, "name": index["name"] + "~"} for index in changed],
         )
         dropped = [name for name in old if name not in new]
-        gone = {*dropped, *(index["name"] for index in changed)}
-        kept = [index.name for index in indexes.infos(collection) if index.name not in gone]
+        obsolete = {*dropped, *(index["name"] for index in changed)}
+        kept = [index.name for index in indexes.infos(collection) if index.name not in obsolete]
         try:
-            _put_under(collection, schema, kept)
+            _switch_schema(collection, schema, kept)
         except BaseException:
-            _drop_indexes(collection, made)
+            _drop_indexes(collection, created)
             raise
         _drop_indexes(collection, dropped)
         for index in changed:
             _drop_indexes(collection, [index["name"]])
-            _make_indexes(collection, [index])
+            _create_indexes(collection, [index])
             _drop_indexes(collection, [index["name"] + "~"])
         if schema is not None:
             try:
@@ -110,20 +110,20 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
                 ) from error
 
 
-def _put_under(collection: CollectionBase, schema: Schema | None, indexes: list[str]) -> None:
+def _switch_schema(collection: CollectionBase, schema: Schema | None, indexes: list[str]) -> None:
     """Validate the documents and store the schema. Raises SchemaError if any do not conform.
     `indexes` names the indexes that will remain.
     """
-    wrong = evolve_schema(
+    invalid = evolve_schema(
         collection,
         None if schema is None else schema._compiled(),
         indexes,
-        lambda: change_metadata(collection, lambda m: _keep(m, schema)),
+        lambda: change_metadata(collection, lambda m: _store_schema(m, schema)),
     )
-    if wrong:
+    if invalid:
         raise SchemaError(
             f"collection {collection.name!r} has documents that do not fit the new schema; "
-            "nothing was changed: " + "; ".join(f"{id!r}: {why}" for id, why in wrong)
+            "nothing was changed: " + "; ".join(f"{id!r}: {reason}" for id, reason in invalid)
         )
 
 
@@ -151,25 +151,25 @@ def _where(field: Field) -> Metadata | None:
     return {field.name: {"$type": _TYPES[field.type]}}
 
 
-def _make_indexes(collection: CollectionBase, wanted: list[Metadata]) -> list[str]:
+def _create_indexes(collection: CollectionBase, definitions: list[Metadata]) -> list[str]:
     """Create the missing indexes and return their names. On failure, drop them again."""
-    there = {index.name for index in indexes.infos(collection)}
-    made: list[str] = []
+    existing = {index.name for index in indexes.infos(collection)}
+    created: list[str] = []
     try:
-        for index in wanted:
+        for index in definitions:
             indexes.create(collection, indexes.definition_of(index))
-            if index["name"] not in there:
-                made.append(index["name"])
+            if index["name"] not in existing:
+                created.append(index["name"])
     except BaseException:
-        _drop_indexes(collection, made)
+        _drop_indexes(collection, created)
         raise
-    return made
+    return created
 
 
 def _drop_indexes(collection: CollectionBase, names: list[str]) -> None:
-    there = {index.name for index in indexes.infos(collection)}
+    existing = {index.name for index in indexes.infos(collection)}
     for name in names:
-        if name in there:
+        if name in existing:
             indexes.drop(collection, name)
 
 
@@ -182,7 +182,7 @@ def check_not_of_schema(collection: str, schema: Schema | None, index: str) -> N
         )
 
 
-def _keep(metadata: Metadata, schema: Schema | None) -> None:
+def _store_schema(metadata: Metadata, schema: Schema | None) -> None:
     metadata.pop("filling", None)
     metadata.pop("schema", None)
     if schema is not None:

@@ -45,7 +45,7 @@ IndexFields = str | Iterable[str | tuple[str, int]]
 # A lock for each index that is being created or dropped, by engine, collection and name.
 _index_locks: weakref.WeakValueDictionary[tuple[int, int, str], Any] = weakref.WeakValueDictionary()
 _index_locks_guard = native_lock()
-_following = native_lock()  # held in follow_indexes
+_follow_lock = native_lock()  # held in follow_indexes
 
 
 def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:
@@ -88,9 +88,9 @@ def _definitions(metadata: Metadata) -> list[dict[str, Any]]:
 
 
 def _definition(collection: CollectionBase, name: str) -> dict[str, Any] | None:
-    for known in _definitions(read_metadata(collection)):
-        if known["name"] == name:
-            return known
+    for stored in _definitions(read_metadata(collection)):
+        if stored["name"] == name:
+            return stored
     return None
 
 
@@ -127,8 +127,8 @@ def create(collection: CollectionBase, index: IndexDefinition) -> None:
 def _create(collection: CollectionBase, definition: Metadata) -> None:
     name, where = definition["name"], definition["where"]
     if not create_index(collection, name, definition["fields"], definition["unique"], where):
-        known = _definition(collection, name)
-        if values_equal(known, unpack(pack(definition))):  # compare the stored forms
+        stored = _definition(collection, name)
+        if values_equal(stored, unpack(pack(definition))):  # compare the stored forms
             return
         raise SchemaError(
             f"collection {collection.name!r} has an index {name!r} with another definition; drop "
@@ -149,7 +149,7 @@ def drop(collection: CollectionBase, name: str) -> None:
     """Drop an index and its definition. Raises NotFoundError."""
 
     def remove(metadata: Metadata) -> None:
-        kept = [known for known in _definitions(metadata) if known["name"] != name]
+        kept = [stored for stored in _definitions(metadata) if stored["name"] != name]
         if len(kept) == len(_definitions(metadata)):
             raise NotFoundError(f"collection {collection.name!r} has no index {name!r}")
         if kept:
@@ -163,20 +163,20 @@ def drop(collection: CollectionBase, name: str) -> None:
         drop_index(collection, name)
 
 
-def definition_of(known: Metadata) -> IndexDefinition:
+def definition_of(stored: Metadata) -> IndexDefinition:
     """Convert an index's entry in the metadata to an IndexDefinition."""
-    fields = [(path, direction) for path, direction in known["fields"]]
-    return IndexDefinition(known["name"], fields, known["unique"], known["where"])
+    fields = [(path, direction) for path, direction in stored["fields"]]
+    return IndexDefinition(stored["name"], fields, stored["unique"], stored["where"])
 
 
-def _find(collection: CollectionBase, known: Metadata) -> Index | None:
+def _find(collection: CollectionBase, stored: Metadata) -> Index | None:
     """Return the index with this definition, if it is ready. A read-only process may still have an
     earlier one of the same name.
     """
-    index = find_index(collection, known["name"])
+    index = find_index(collection, stored["name"])
     if index is None or not is_follower(collection._engine):
         return index
-    return index if index_matches(index, *definition_of(known)[1:]) else None
+    return index if index_matches(index, *definition_of(stored)[1:]) else None
 
 
 def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple[Index, Any]]:
@@ -187,10 +187,10 @@ def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple
     failed = None
     while True:
         definitions = _definitions(read_metadata(collection))
-        found = [(_find(collection, known), known["where"]) for known in definitions]
+        found = [(_find(collection, stored), stored["where"]) for stored in definitions]
         ready = [(index, where) for index, where in found if index is not None]
-        lacks = len(ready) < len(found) and is_follower(collection._engine)
-        if not (build and lacks) or repr(definitions) == failed:
+        incomplete = len(ready) < len(found) and is_follower(collection._engine)
+        if not (build and incomplete) or repr(definitions) == failed:
             return ready
         failed = None if follow_indexes(collection) else repr(definitions)
 
@@ -213,7 +213,7 @@ def infos(collection: CollectionBase) -> list[IndexInfo]:
 
 def stored_indexes(collection: CollectionBase) -> list[IndexDefinition]:
     """Return the index definitions in a collection's metadata."""
-    return [definition_of(known) for known in _definitions(read_metadata(collection))]
+    return [definition_of(stored) for stored in _definitions(read_metadata(collection))]
 
 
 def build(collection: CollectionBase) -> None:
@@ -230,20 +230,20 @@ def follow_indexes(collection: CollectionBase) -> bool:
     could not be built, for lack of memory or because the owner has since dropped it.
     """
     complete = True
-    with _following:
+    with _follow_lock:
         collection = CollectionBase(collection._engine.root, collection.name)  # accepts writes
         definitions = _definitions(read_metadata(collection))
-        kept = {known["name"] for known in definitions if _find(collection, known)}
-        gone = set(index_names(collection)) - kept
-        for name in gone:
+        kept = {stored["name"] for stored in definitions if _find(collection, stored)}
+        obsolete = set(index_names(collection)) - kept
+        for name in obsolete:
             drop_index(collection, name)
-        for known in definitions:
+        for stored in definitions:
             try:
-                if known["name"] not in kept:
-                    create_index(collection, *definition_of(known))
+                if stored["name"] not in kept:
+                    create_index(collection, *definition_of(stored))
             except (MemoryLimitError, NotFoundError, SchemaError, UniqueError):
                 complete = False
-        if gone or len(kept) < len(definitions):
+        if obsolete or len(kept) < len(definitions):
             clear_plan_cache(collection)
     return complete
 

@@ -23,7 +23,7 @@ _HEAD = 5  # bytes before the name dictionary
 
 Metadata = dict[str, Any]
 
-_changing = native_lock()  # held for each read-modify-write
+_metadata_lock = native_lock()  # held for each read-modify-write
 
 
 def pack(metadata: Metadata) -> bytes:
@@ -63,7 +63,7 @@ def change_metadata(collection: CollectionBase, change: Callable[[Metadata], obj
 
     Raises StorageError, in which case nothing was changed, or SchemaError above 1 MiB.
     """
-    with _changing:
+    with _metadata_lock:
         metadata = read_metadata(collection)
         change(metadata)
         collection._engine.set_metadata(collection, pack(metadata))

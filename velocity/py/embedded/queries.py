@@ -23,18 +23,18 @@ from velocity._core.errors import (
 from velocity._core.filter import Filter
 from velocity.py.embedded.call_stats import log_slow_query
 from velocity.py.embedded.indexes import ready_indexes
-from velocity.py.embedded.planner.id_lookup import answer_by_id
+from velocity.py.embedded.planner.id_lookup import query_by_id
 from velocity.py.embedded.planner.index_use import UsableIndex
 from velocity.py.embedded.planner.plan import Plan, Planner, is_type_alone
 from velocity.py.embedded.planner.plan_cache import cached_plan
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort, checked_filter, sort_of
-from velocity.py.language.conditions import Conditions, conditions_of, judges_documents
+from velocity.py.language.conditions import Conditions, conditions_of, has_document_operator
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.operators import Update
 
 INDEX_SHARE = 300  # documents that the core scans in the time of one index lookup
-GATHERED_FEW = 20_000  # the core scans this many documents faster than a plan is made
+SMALL_COLLECTION = 20_000  # the core scans this many documents faster than a plan is made
 
 
 class Queries(QueryBase):
@@ -48,18 +48,18 @@ class Queries(QueryBase):
             if type(id) is str and id.isascii() and 0 < len(id) <= 1024:  # certainly a valid id
                 found: Document | None = self.get(id)
                 return found
-        documents = self._answer(
+        documents = self._query(
             checked_filter(filter, self._engine.default), sort, sort_of(sort), 0, 1
         )[0]
         return documents[0] if documents else None
 
-    def _answer(
+    def _query(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
         """Plan and run a query. Return (documents, keys examined, documents examined, plan)."""
         compiled = self._filter(filter) if filter else None
         if names_id(filter):
-            return self._answer_by_id(filter, order, skip, limit)
+            return self._query_by_id(filter, order, skip, limit)
         conditions = conditions_of(filter)
         while True:
             version = self._index_version()
@@ -67,7 +67,7 @@ class Queries(QueryBase):
                 # The plan ignores `skip`, so that all pages of a query have the same order.
                 plan = self._planner().plan(filter, conditions, order, limit)
                 if plan.kind == "scan" and order and order[0][0] == ID:
-                    return self._answer_by_id(filter, order, skip, limit)
+                    return self._query_by_id(filter, order, skip, limit)
                 documents, keys, examined, plan = self._execute(
                     plan, compiled, conditions, order, skip, limit
                 )
@@ -75,9 +75,9 @@ class Queries(QueryBase):
                 self._check_usable()
                 continue
             if limit != 0:
-                looked = None if limit is None else skip + limit
+                count = None if limit is None else skip + limit
                 entries = keys if plan.ordered else plan.estimate
-                self._keep(plan, version, filter, sort, order, entries, looked)
+                self._cache(plan, version, filter, sort, order, entries, count)
             return documents, keys, examined, plan
 
     def _execute(
@@ -104,17 +104,17 @@ class Queries(QueryBase):
         assert documents is not None  # there is no budget
         return documents, keys + more_keys, examined + more_examined, plan
 
-    def _answer_by_id(
+    def _query_by_id(
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
-        documents, looked, way, ordered = answer_by_id(self, filter, order, skip, limit)
-        plan = Plan("id", ordered=ordered, covered=way.exact and not way.rest, why=way.why)
-        return documents, looked, looked, plan
+        documents, examined, lookup, ordered = query_by_id(self, filter, order, skip, limit)
+        plan = Plan("id", ordered=ordered, covered=lookup.exact and not lookup.rest, why=lookup.why)
+        return documents, examined, examined, plan
 
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> dict[str, Any]:
-        documents, keys, examined, plan = self._answer(filter, sort, order, skip, limit)
+        documents, keys, examined, plan = self._query(filter, sort, order, skip, limit)
         ordering = None if not order else "index" if plan.ordered else "sort"
         return {
             "collection": self.name,
@@ -137,12 +137,12 @@ class Queries(QueryBase):
         }
 
     def _count(self, filter: Mapping[str, Any]) -> int:
-        known: int | None = self._count_cached(filter, True)
-        if known is not None:
-            return known
+        cached: int | None = self._count_cached(filter, True)
+        if cached is not None:
+            return cached
         compiled = self._filter(filter)
         if names_id(filter):
-            return len(self._answer(filter, None, (), 0, None)[0])
+            return len(self._query(filter, None, (), 0, None)[0])
         conditions = conditions_of(filter)
         while True:
             try:
@@ -153,27 +153,27 @@ class Queries(QueryBase):
                 if plan is None or found is None:
                     plan = planner.plan(filter, conditions, (), None)
                     found = self._count_plan(plan, compiled)
-                self._keep(plan, version, filter, COUNTING, (), plan.estimate, None)
+                self._cache(plan, version, filter, COUNTING, (), plan.estimate, None)
                 return found
             except (IndexGone, NotFoundError):
                 self._check_usable()
 
-    def _reads_much(self, filter: Mapping[str, Any]) -> bool:
+    def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
         """Return whether a full scan in the core is the best way to evaluate the filter: it has no
         condition on ids, and no selective index.
         """
         if names_id(filter):
             return False
-        if not filter or len(self) < GATHERED_FEW:
+        if not filter or len(self) < SMALL_COLLECTION:
             return True
         plan = self._planner().plan(filter, conditions_of(filter), (), None)
         return plan.kind == "scan" or plan.estimate * INDEX_SHARE > len(self)
 
     def _report_slow(
-        self, call: str, seconds: float, what: Any, sort: Any = None, *others: Any
+        self, call: str, seconds: float, query: Any, sort: Any = None, *others: Any
     ) -> None:
         """Called by the core after a slow query."""
-        log_slow_query(self, call, seconds, what, sort)
+        log_slow_query(self, call, seconds, query, sort)
 
     def _plan_of(self, filter: Any, sort: Any) -> Plan:
         """Return the plan of a query without running it."""
@@ -184,12 +184,12 @@ class Queries(QueryBase):
 
     def _planner(self) -> Planner:
         version = self._index_version()
-        known = self._usable.get(None)
-        if known is None or known[0] != version:
-            known = self._usable[None] = (version, _usable_indexes(self))
-        return Planner(len(self), known[1], _implies)
+        cached = self._usable.get(None)
+        if cached is None or cached[0] != version:
+            cached = self._usable[None] = (version, _usable_indexes(self))
+        return Planner(len(self), cached[1], _implies)
 
-    def _keep(
+    def _cache(
         self,
         plan: Plan,
         version: int,
@@ -197,18 +197,18 @@ class Queries(QueryBase):
         sort: Any,
         order: Sort,
         examined: int,
-        wanted: int | None,
+        limit: int | None,
     ) -> None:
         """Cache the plan in the core for queries of this shape. The plan examined `examined`
         entries to find `limit` documents (None: all).
         """
-        if not plan.cacheable or judges_documents(filter):
+        if not plan.cacheable or has_document_operator(filter):
             return
-        shape = self._shape(filter, sort, wanted is None)
+        shape = self._shape(filter, sort, limit is None)
         if shape is not None:
-            kept = cached_plan(plan, filter, order, sort is COUNTING)
-            if kept is not None:
-                self._cache_plan(shape, kept, version, examined, wanted)
+            cached = cached_plan(plan, filter, order, sort is COUNTING)
+            if cached is not None:
+                self._cache_plan(shape, cached, version, examined, limit)
 
 
 def _usable_indexes(collection: Queries) -> list[UsableIndex]:

@@ -46,8 +46,8 @@ class Watch(Iterator[ChangeEvent]):
     ) -> None:
         make: Callable[..., ChangeEvent | None] = ChangeEvent
         if isinstance(filter, Mapping) and names_id(filter):
-            make, filter = _chosen(filter), None
-        self._begin(ChangeReader(collection, *_place(since), filter, make))
+            make, filter = _id_filter(filter), None
+        self._begin(ChangeReader(collection, *_start_position(since), filter, make))
 
     def _begin(self, reader: Any) -> None:
         self._reader = reader
@@ -95,7 +95,7 @@ class Watch(Iterator[ChangeEvent]):
 
     def _wait(self, deadline: float | None) -> bool:
         """Read, and wait for one slice if there is nothing new. Return False at the deadline."""
-        sequence = self._read_on()
+        sequence = self._poll()
         if sequence is not None:
             if self._ends_with_main_thread:
                 check_main_thread()
@@ -108,7 +108,7 @@ class Watch(Iterator[ChangeEvent]):
     def _wait_after(self, sequence: int, seconds: float) -> None:
         wait_cooperatively(partial(self._reader.wait, sequence), seconds)
 
-    def _read_on(self) -> int | None:
+    def _poll(self) -> int | None:
         """Read events without waiting. Return None if some may be available, or else the sequence
         number up to which there are none.
         """
@@ -125,26 +125,26 @@ class Watch(Iterator[ChangeEvent]):
         self._reader.stop()
 
 
-def _chosen(filter: Mapping[str, Any]) -> Callable[..., ChangeEvent | None]:
+def _id_filter(filter: Mapping[str, Any]) -> Callable[..., ChangeEvent | None]:
     """Return an event factory for a filter on "_id", which encoded bodies do not contain.
 
     The factory returns None for a change that does not match. A removal is matched only by its id.
     """
-    whole, gone = Filter(filter), Filter({ID: filter[ID]} if ID in filter else {})
+    for_document, for_removal = Filter(filter), Filter({ID: filter[ID]} if ID in filter else {})
 
     def make(
-        kind: ChangeKind, id: str, document: Document | None, *place: int
+        kind: ChangeKind, id: str, document: Document | None, *position: int
     ) -> ChangeEvent | None:
         if document is None:
-            fits = gone.matches({ID: id})
+            matches = for_removal.matches({ID: id})
         else:
-            fits = whole.matches({**document.fields, ID: id})
-        return ChangeEvent(kind, id, document, *place) if fits else None
+            matches = for_document.matches({**document.fields, ID: id})
+        return ChangeEvent(kind, id, document, *position) if matches else None
 
     return make
 
 
-def _place(since: Any) -> tuple[int | None, int | None]:
+def _start_position(since: Any) -> tuple[int | None, int | None]:
     """Return the start position: (sequence number, position in its batch or None for its end)."""
     if isinstance(since, ChangeEvent):
         return since.sequence, since.position

@@ -19,16 +19,16 @@ def checked_filter(filter: Any, default: Default | None = None) -> Mapping[str, 
         return {}
     if not isinstance(filter, Mapping):
         raise QueryError(f"filter: wants an object, not {type(filter).__name__}")
-    known: Mapping[str, Any] = plain(filter, default)
-    return known
+    converted: Mapping[str, Any] = plain(filter, default)
+    return converted
 
 
 def checked_update(update: Any, default: Default | None = None) -> Mapping[str, Any]:
     """Return the update as a mapping, using a Document's current `fields`. Raises QueryError."""
-    known = plain(update.fields if isinstance(update, Document) else update, default)
-    if not isinstance(known, Mapping):
+    converted = plain(update.fields if isinstance(update, Document) else update, default)
+    if not isinstance(converted, Mapping):
         raise QueryError(f"update: wants an object, not {type(update).__name__}")
-    return known
+    return converted
 
 
 def checked_count(name: str, count: Any) -> int | None:

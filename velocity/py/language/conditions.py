@@ -103,12 +103,12 @@ def conditions_of(filter: Mapping[str, Any]) -> Conditions:
     return found
 
 
-def judges_documents(filter: Mapping[str, Any]) -> bool:
+def has_document_operator(filter: Mapping[str, Any]) -> bool:
     """Whether a checked filter has an operator on whole documents, such as $expr."""
     return any(
         name in DOCUMENT_OPERATORS
         or name == "$comment"
-        or (name in BRANCHES and any(map(judges_documents, wanted)))
+        or (name in BRANCHES and any(map(has_document_operator, wanted)))
         for name, wanted in filter.items()
     )
 

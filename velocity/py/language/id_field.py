@@ -17,13 +17,13 @@ def names_id(filter: Mapping[str, Any], depth: int = 0) -> bool:
     """Return whether a filter refers to "_id". Excessive nesting is rejected at compile time."""
     if depth > DEPTH_MAX:
         return False
-    for name, wanted in filter.items():
+    for name, condition in filter.items():
         if isinstance(name, str) and name.partition(".")[0] == ID:
             return True
-        if name in DOCUMENT_OPERATORS and _reads_id(wanted):
+        if name in DOCUMENT_OPERATORS and _reads_id(condition):
             return True
-        if name in BRANCHES and isinstance(wanted, (list, tuple)):
-            branches = (branch for branch in wanted if isinstance(branch, Mapping))
+        if name in BRANCHES and isinstance(condition, (list, tuple)):
+            branches = (branch for branch in condition if isinstance(branch, Mapping))
             if any(names_id(branch, depth + 1) for branch in branches):
                 return True
     return False

@@ -10,7 +10,7 @@ from velocity._core.engine import Engine, write_backup
 from velocity._core.errors import UnavailableError
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 
-PIECE = 1 << 20  # bytes sent at a time
+CHUNK_SIZE = 1 << 20  # bytes sent at a time
 INTERRUPTED = "the backup was interrupted by a shutdown or failover of the server. Start it again"
 
 
@@ -34,12 +34,12 @@ class BackupStream:
         try:
             with closing(self._writer), self._source as engine:
                 self._summary = write_backup(
-                    engine, self._writer.fileno(), "a client", self._before, self._tell
+                    engine, self._writer.fileno(), "a client", self._before, self._on_progress
                 )
         except Exception as error:
             self._error = error
 
-    def _tell(self, count: int) -> None:
+    def _on_progress(self, count: int) -> None:
         self._count = count
         if self._stopped:
             raise UnavailableError("the client has gone", "not-applied")
@@ -48,7 +48,7 @@ class BackupStream:
         """Return (next bytes, documents so far, summary). At the end the bytes are empty and the
         summary is set, unless the backup must be restarted.
         """
-        data = b"" if self._stopped else self._reader.recv(PIECE)
+        data = b"" if self._stopped else self._reader.recv(CHUNK_SIZE)
         if self._stopped:  # `close` discards bytes
             raise UnavailableError(INTERRUPTED, "not-applied")
         if data:
@@ -62,7 +62,7 @@ class BackupStream:
         """End the backup, complete or not. Both the connection and the server may call this."""
         with self._closing:
             self._stopped = True
-            while self._reader.fileno() >= 0 and self._reader.recv(PIECE):
+            while self._reader.fileno() >= 0 and self._reader.recv(CHUNK_SIZE):
                 pass  # drain, so that the writer reaches its next check of _stopped
             self._thread.join()
             self._reader.close()

@@ -52,7 +52,7 @@ def checked_addresses(
     tls_setting(tls)
     if not addresses:
         raise ConfigError("serve: wants an address, such as 127.0.0.1:7101 or unix:PATH")
-    wanted = [address_of(each) for each in addresses]
-    for address in wanted:
+    parsed = [address_of(each) for each in addresses]
+    for address in parsed:
         address.require_tls(tls, insecure)
-    return wanted
+    return parsed

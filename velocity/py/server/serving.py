@@ -23,7 +23,7 @@ from velocity.py.runtime.threads import BackgroundThread, native_lock
 from velocity.py.server.dispatch import answer, answer_documents
 from velocity.py.server.session import Session
 from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import PATIENCE, ThreadServer, join_soon
+from velocity.py.server.threads import STALL_TIMEOUT, ThreadServer, join_with_grace
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import error_data
@@ -56,7 +56,7 @@ class Server:
         db: VelocityDB,
         addresses: Sequence[Address],
         tls: TLSConfig | None = None,
-        patience: float = PATIENCE,
+        stall_timeout: float = STALL_TIMEOUT,
         marks: memoryview | None = None,
     ) -> None:
         """`marks` is the memory in which the core keeps each connection's request mark."""
@@ -69,7 +69,7 @@ class Server:
         self._threads: dict[Wait, BackgroundThread] = {}
         self._sessions: dict[int, Session] = {}  # by connection
         self._lock = native_lock()  # guards _threads
-        self._answers = FastPathHandler(backend.engine)
+        self._handler = FastPathHandler(backend.engine)
         sockets = []
         try:
             for address in addresses:
@@ -80,14 +80,14 @@ class Server:
                 if its_tls is None and not backend.engine.has_local_owner:
                     sockets.append(listener.socket)
                 else:
-                    self._threaded.append(ThreadServer(db, listener.socket, its_tls, patience))
+                    self._threaded.append(ThreadServer(db, listener.socket, its_tls, stall_timeout))
             descriptors = [each.detach() for each in sockets]
-            self._core = SocketServer(self._answers, descriptors, _refusals(), patience, marks)
+            self._core = SocketServer(self._handler, descriptors, _refusals(), stall_timeout, marks)
         except BaseException:
             self._close_listeners()
             raise
-        self._start(self._answer_short)
-        self._start(self._answer_calls, None)
+        self._start(self._handle_control)
+        self._start(self._handle_calls, None)
         self._registry.append(self)
         stop_at_exit(self)
 
@@ -136,7 +136,7 @@ class Server:
         self._core.join()
         with self._lock:
             threads = list(self._threads.values())
-        join_soon(threads)
+        join_with_grace(threads)
 
     def _start(self, work: Callable[..., None], *args: object) -> None:
         registered = Wait()
@@ -154,31 +154,31 @@ class Server:
             self._threads[registered] = BackgroundThread("velocity-serve", run)
         registered.wait(REGISTRATION)
 
-    def _answer_short(self) -> None:
+    def _handle_control(self) -> None:
         """Handle handshakes and disconnects, which must not queue behind calls."""
         while (request := self._core.take(control=True)) is not None:
             if request.kind == HELLO:
-                request.answer(*self._greet(request))
+                request.answer(*self._handshake(request))
             elif request.kind == ENDED:
                 self._sessions.pop(request.connection, Session()).close()
 
-    def _greet(self, request: Request) -> tuple[int, bytes]:
+    def _handshake(self, request: Request) -> tuple[int, bytes]:
         try:
             check_hello(request.payload)
-            place, turn = divmod(request.connection, 1 << 32)
-            mark = {"place": place, "turn": turn} if self._marked else {}
+            slot, generation = divmod(request.connection, 1 << 32)
+            mark = {"place": slot, "turn": generation} if self._marked else {}
             about = welcome(self._db, mailboxes=True, **mark)
         except VelocityError as error:
             return ERROR, encoded(error_data(error))
         self._sessions[request.connection] = Session()
         return WELCOME, about
 
-    def _answer_calls(self, idle: float | None) -> None:
+    def _handle_calls(self, idle: float | None) -> None:
         """Handle calls until the server stops, or none arrives for `idle` seconds."""
         while (request := self._core.take(timeout=-1 if idle is None else idle)) is not None:
             if self._core.backlogged and len(self._threads) < THREADS_MAX:
                 with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
-                    self._start(self._answer_calls, IDLE)
+                    self._start(self._handle_calls, IDLE)
             session = self._sessions.get(request.connection)
             if session is None:
                 continue  # the client has disconnected
@@ -186,4 +186,4 @@ class Server:
             if request.kind == CALL:
                 request.answer(*answer(self._db, request.payload, session))
             else:
-                request.answer(*answer_documents(self._answers, request.kind, request.payload))
+                request.answer(*answer_documents(self._handler, request.kind, request.payload))

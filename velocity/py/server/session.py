@@ -27,9 +27,9 @@ from velocity.py.server.backups import INTERRUPTED, BackupStream
 from velocity.py.server.watch_retention import retain_changes
 
 PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
-WAIT_MOST = 1.0  # maximum seconds that a client's watch may block a thread
+WAIT_MAX = 1.0  # maximum seconds that a client's watch may block a thread
 
-Place = tuple[int, int | None]  # sequence number, and position in the batch or None
+Position = tuple[int, int | None]  # sequence number, and position in the batch or None
 
 
 class ServedWatch(Watch):
@@ -44,7 +44,7 @@ class Session:
     def __init__(self) -> None:
         self.watch: Watch | None = None
         self.watched: DirectCollection | None = None
-        self.place: Place | None = None  # of the last change sent to the client
+        self.position: Position | None = None  # of the last change sent to the client
         self.backup: BackupStream | None = None
         self.closed = False
 
@@ -147,9 +147,9 @@ def _watch(
     filter: Any,
     since: Any,
     seconds: float,
-) -> tuple[list[ChangeEvent], int, Place]:
+) -> tuple[list[ChangeEvent], int, Position]:
     """Wait for the changes after `since`. Return (events, sequence number read, new position)."""
-    if session.watch is None or since != session.place:
+    if session.watch is None or since != session.position:
         if session.watch is not None:
             session.watch.close()
         after = since
@@ -160,15 +160,15 @@ def _watch(
         session.watch, session.watched = ServedWatch(local, filter, after), local
     watch = session.watch
     start = watch._reader.sequence
-    first = watch.next(min(float(seconds), WAIT_MOST))
+    first = watch.next(min(float(seconds), WAIT_MAX))
     events = [] if first is None else [first, *watch._events]
     read = watch._reader.sequence
     if watch.closed:  # by a stopping server, which discards the events that were read
         return [], start, (start, None) if since is None else since
-    session.place = read, None
+    session.position = read, None
     if events and events[-1].sequence > read:  # part of a large batch
-        session.place = events[-1].sequence, events[-1].position
-    return events, read, session.place
+        session.position = events[-1].sequence, events[-1].position
+    return events, read, session.position
 
 
 def _backup(db: VelocityDB, session: Session, before: dict[str, Any] | None) -> None:

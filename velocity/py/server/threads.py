@@ -41,13 +41,13 @@ from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
-PATIENCE = 60.0  # seconds for which a client may stall in the middle of a transfer
+STALL_TIMEOUT = 60.0  # seconds for which a client may stall in the middle of a transfer
 GRACE = 5.0  # the same during shutdown
 ACCEPT_WAIT = 0.5  # seconds: on macOS, shutting the listener down does not end an accept
 CONNECTIONS_MAX = 1000  # each has a thread
 
 
-def join_soon(threads: Iterable[threading.Thread | BackgroundThread]) -> None:
+def join_with_grace(threads: Iterable[threading.Thread | BackgroundThread]) -> None:
     """Join threads for at most GRACE seconds. A longer call ends when the database closes."""
     end = time.monotonic() + GRACE
     for thread in threads:
@@ -57,7 +57,7 @@ def join_soon(threads: Iterable[threading.Thread | BackgroundThread]) -> None:
 class RequestBatcher(Protocol):
     """Batches calls across connections."""
 
-    def begin(self, payload: bytes, place: ClientConnection, request: int) -> bool:
+    def begin(self, payload: bytes, connection: ClientConnection, request: int) -> bool:
         """Accept a call and reply later. Return False if it cannot be batched."""
 
     def flush(self) -> None:
@@ -72,7 +72,7 @@ class ThreadServer:
         db: VelocityDB,
         listener: socket.socket,
         tls: TLSConfig | None = None,
-        patience: float = PATIENCE,
+        stall_timeout: float = STALL_TIMEOUT,
         peers: Callable[[Channel, bytes], None] | None = None,
         batcher: RequestBatcher | None = None,
         execute: Execute = execute,
@@ -82,7 +82,7 @@ class ThreadServer:
         call.
         """
         self._db, self._execute = db, execute
-        self._answers = FastPathHandler(engine_of(db))
+        self._handler = FastPathHandler(engine_of(db))
         self._peers, self._batcher = peers, batcher
         self._listener = listener
         listener.settimeout(ACCEPT_WAIT)
@@ -90,11 +90,11 @@ class ThreadServer:
         if tls is not None:
             db._backend.admin.monitor_certificate(tls.cert)
             db._backend.admin.monitor_certificate(tls.ca)
-        self._patience = patience
+        self._stall_timeout = stall_timeout
         self._connections: dict[socket.socket, threading.Thread] = {}
-        self._shared: set[ClientConnection] = set()
+        self._multiplexed: set[ClientConnection] = set()
         self._clients: set[ClientConnection] = set()  # excludes peers
-        self._nodes: set[threading.Thread] = set()  # the threads of peer connections
+        self._peer_threads: set[threading.Thread] = set()  # the threads of peer connections
         self._lock = threading.Lock()  # guards the connections
         self._closed = False
         self._thread = threading.Thread(target=self._accept, name="velocity-serve", daemon=True)
@@ -111,30 +111,32 @@ class ThreadServer:
         """
         self._closed = True
         with self._lock:
-            shared = list(self._shared)
-        for channel in shared:
+            multiplexed = list(self._multiplexed)
+        for channel in multiplexed:
             channel.send_notice(ERROR, STOP_NOTICE)
         self._end(socket.SHUT_RD)
         with self._lock:
-            threads = {self._thread, *self._connections.values()} - self._nodes
-        join_soon(threads)
+            threads = {self._thread, *self._connections.values()} - self._peer_threads
+        join_with_grace(threads)
         with self._lock:
-            nodes, self._nodes = self._nodes, set()
+            peer_threads, self._peer_threads = self._peer_threads, set()
         self._end(socket.SHUT_RDWR)  # a client that does not read would block its thread
-        join_soon(nodes)
+        join_with_grace(peer_threads)
         self._listener.close()
 
     def _end(self, how: int) -> None:
         with self._lock:
-            kept = {each.socket for each in self._shared} if how == socket.SHUT_RD else set()
-            kept |= {each for each, thread in self._connections.items() if thread in self._nodes}
+            kept = {each.socket for each in self._multiplexed} if how == socket.SHUT_RD else set()
+            kept |= {
+                each for each, thread in self._connections.items() if thread in self._peer_threads
+            }
             for each in {self._listener, *self._connections} - kept:
                 with contextlib.suppress(OSError):
                     socket.socket.shutdown(each, how)  # SSLSocket.shutdown would end TLS
 
-    def _stops(self) -> bool:
+    def _must_close(self) -> bool:
         """Return whether this thread's connection must close."""
-        return self._closed and threading.current_thread() not in self._nodes
+        return self._closed and threading.current_thread() not in self._peer_threads
 
     def _accept(self) -> None:
         while not self._closed:
@@ -155,18 +157,18 @@ class ThreadServer:
     def _serve(self, connection: socket.socket) -> None:
         session = Session()
         try:
-            connection.settimeout(self._patience)
+            connection.settimeout(self._stall_timeout)
             if connection.family != socket.AF_UNIX:
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             secured = connection
             if self._tls is not None:
                 secured = self._tls.wrap_socket(connection.dup(), server_side=True)
-            with contextlib.closing(ClientConnection(secured, self._stops)) as channel:
+            with contextlib.closing(ClientConnection(secured, self._must_close)) as channel:
                 try:
-                    self._answer_all(channel, session)
+                    self._handle_connection(channel, session)
                 finally:
                     with self._lock:
-                        self._shared.discard(channel)
+                        self._multiplexed.discard(channel)
                     self._clients.discard(channel)
                     if self._closed and channel.handshake_done and channel.wait_for_deferred(GRACE):
                         channel.send(0, ERROR, STOP_NOTICE)
@@ -178,10 +180,10 @@ class ThreadServer:
         finally:
             session.close()
             with self._lock:
-                self._nodes.discard(self._connections.pop(connection))
+                self._peer_threads.discard(self._connections.pop(connection))
             connection.close()
 
-    def _answer_all(self, channel: ClientConnection, session: Session) -> None:
+    def _handle_connection(self, channel: ClientConnection, session: Session) -> None:
         request = 0
         try:
             request, kind, payload = channel.receive(HELLO_MAX)
@@ -189,7 +191,7 @@ class ThreadServer:
                 with self._lock:
                     if self._closed:
                         return
-                    self._nodes.add(threading.current_thread())
+                    self._peer_threads.add(threading.current_thread())
                 self._peers(channel, payload)
                 return
             if kind != HELLO:
@@ -203,23 +205,23 @@ class ThreadServer:
             while True:
                 request, kind, payload = channel.receive()
                 if kind in (READ, APPLY) and self._peers is None:
-                    channel.send(request, *answer_documents(self._answers, kind, payload))
+                    channel.send(request, *answer_documents(self._handler, kind, payload))
                 elif kind == CALL:
-                    self._answer(channel, request, payload, session)
+                    self._handle_call(channel, request, payload, session)
                 else:
                     raise FrameError(f"this server knows no frame of kind {kind}")
         except FrameError as error:
             logger.warning("a connection was refused: %s", error)
             channel.send(request, ERROR, encoded(error_data(error)))
 
-    def _answer(
+    def _handle_call(
         self, channel: ClientConnection, request: int, payload: bytes, session: Session
     ) -> None:
         batcher = self._batcher
         if request == MULTIPLEX and channel.plain and not channel.multiplexed:
             channel.multiplexed = True
             with self._lock:
-                self._shared.add(channel)
+                self._multiplexed.add(channel)
         closed = self._closed
         if batcher is not None:
             batched = not closed and batcher.begin(payload, channel, request)

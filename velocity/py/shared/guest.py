@@ -77,7 +77,7 @@ class SharedPool(Pool):
             connection.had_no_effect = partial(self._had_no_effect, marks, *slot)
         return connection
 
-    def _had_no_effect(self, marks: MarkFile, slot: int, turn: int, request: int) -> bool:
+    def _had_no_effect(self, marks: MarkFile, slot: int, generation: int, request: int) -> bool:
         """Return whether the owner was killed before it applied the request."""
         try:
             another = self._connect(time.monotonic() + self.timeout)
@@ -86,7 +86,7 @@ class SharedPool(Pool):
         self.keep(another)
         if another.instance == marks.instance:
             return False  # it may still be executing the request
-        return marks.proves_no_effect(slot, turn, request)
+        return marks.proves_no_effect(slot, generation, request)
 
     def _connect(self, end: float, only: Address | None = None) -> Connection:
         """Connect to the owner, failing over to this process if there is none."""
@@ -94,7 +94,7 @@ class SharedPool(Pool):
             if self.closed:
                 raise DatabaseClosedError("the database is closed: open it again")
             try:
-                if self._take_over():
+                if self._become_owner():
                     end = time.monotonic() + max(self.timeout, SILENCE)  # excludes recovery
                     continue
                 cause = f"{self.directory}: this process owns the database"
@@ -105,7 +105,7 @@ class SharedPool(Pool):
             time.sleep(PAUSE)
         return connection
 
-    def _take_over(self) -> bool:
+    def _become_owner(self) -> bool:
         """Become the owner. Return False if this pool already is. Raises DatabaseLockedError if
         another process is.
         """

@@ -22,7 +22,7 @@ from velocity.py.shared.outcomes import create_marks
 from velocity.py.wire.addresses import Address, address_of
 
 SOCKET = "velocity.sock"
-LEAVING = 1.0  # seconds that a finalizer waits for the directory to be released
+LEAVE_TIMEOUT = 1.0  # seconds that a finalizer waits for the directory to be released
 
 _services: weakref.WeakKeyDictionary[Any, Service] = weakref.WeakKeyDictionary()  # by engine
 _lock = native_lock()  # guards _services and their users; a finalizer may run at any time
@@ -49,7 +49,7 @@ class Service:
 
     def leave_with(self, user: object) -> Callable[[], None]:
         """Leave when `user` is garbage collected. Return a function that leaves earlier."""
-        finalizer = weakref.finalize(user, self._leave_forgotten)
+        finalizer = weakref.finalize(user, self._leave_from_finalizer)
         finalizer.atexit = False  # the program's exit handlers may still use the database
 
         def leave() -> None:
@@ -58,12 +58,12 @@ class Service:
 
         return leave
 
-    def _leave_forgotten(self) -> None:
+    def _leave_from_finalizer(self) -> None:
         """Leave from a finalizer, which may run in one of the threads that `leave` joins."""
         if threading.get_ident() == threading.main_thread().ident:
             self.leave()
         else:
-            BackgroundThread("velocity-leave", self.leave).join(LEAVING)
+            BackgroundThread("velocity-leave", self.leave).join(LEAVE_TIMEOUT)
 
     def leave(self) -> None:
         """Remove one user. The last one stops the server and releases the directory."""

@@ -21,7 +21,7 @@ from velocity.py.records.enums import StorageMode
 from velocity.py.simulation.disks import InvariantViolation, Step
 from velocity.py.simulation.site import SimulatedNode
 from velocity.py.simulation.world import World
-from velocity.py.wire.values import encoded, unspelled
+from velocity.py.wire.values import decode_value, encoded
 
 NAME, IDS = "documents", 12
 LAYOUT = {NAME: (1, b"")}
@@ -272,7 +272,7 @@ class EventualWorld(World):
         self._record_members(members)
         node, (_, groups) = unpacked(data)
         for *_, rows in groups if node in members.all else ():
-            for id, clock, by, _, _, _, fields in map(unspelled, rows):
+            for id, clock, by, _, _, _, fields in map(decode_value, rows):
                 value = None if fields is None else fields["value"]
                 self.newest[id] = max((clock, by, value), self.newest.get(id, (0, "", None)))
 

@@ -46,9 +46,14 @@ from velocity.py.values.equality import copied
 from velocity.py.wire.arguments import Verbatim, shielded_call
 from velocity.py.wire.frames import MESSAGE_MAX
 
-_NOTHING = {"NaTType", "NAType", "datetime64", "MaskedConstant"}  # other libraries' missing values
+_MISSING_TYPES = {
+    "NaTType",
+    "NAType",
+    "datetime64",
+    "MaskedConstant",
+}  # other libraries' missing values
 _ONE_FIELD = b"\1\0\0"  # the start of a message with one unnamed field
-PIECE = 8 << 20  # bytes; values longer than a document are split into chunks
+CHUNK_SIZE = 8 << 20  # bytes; values longer than a document are split into chunks
 
 EncodeCall = Callable[[tuple[Any, ...], dict[str, Any]], bytes]
 
@@ -71,7 +76,7 @@ class Foreign:
         return self._text
 
 
-class Spelled(bytes):
+class EncodedValue(bytes):
     """An already encoded value. Lets documents pass between engines without being decoded into
     Python objects.
     """
@@ -79,30 +84,30 @@ class Spelled(bytes):
     __slots__ = ()
 
 
-def spelled(value: Any) -> bytes:
+def encode_value(value: Any) -> bytes:
     """Return the encoding of a value within a message."""
     return encoded({"": value})[len(_ONE_FIELD) :]
 
 
-def unspelled(value: bytes) -> Any:
+def decode_value(value: bytes) -> Any:
     """Invert `encode_value`. Raises ValueError if the input is malformed."""
     return decoded(_ONE_FIELD + value)[""]
 
 
 def encoded(
-    message: dict[str, Any], default: Default | None = None, most: int = MESSAGE_MAX
+    message: dict[str, Any], default: Default | None = None, size_max: int = MESSAGE_MAX
 ) -> bytes:
     """Encode a message of at most `size_max` bytes. `default` is as in Config."""
-    return message_encode(message, _mark_with(default), most)
+    return message_encode(message, _mark_with(default), size_max)
 
 
-def call_encoder(fields: dict[str, Any], default: Default | None, most: int) -> EncodeCall:
+def call_encoder(fields: dict[str, Any], default: Default | None, size_max: int) -> EncodeCall:
     """Return an encoder for calls that have these fields besides their arguments.
 
     A call that could not be decoded raises when it is encoded. The arguments come last, because
     excessive nesting truncates the rest of a message.
     """
-    encode = CallEncoder(fields, _mark_with(default), decoded, most).encode
+    encode = CallEncoder(fields, _mark_with(default), decoded, size_max).encode
     return encode if default is None else lambda args, kwargs: encode(*shielded_call(args, kwargs))
 
 
@@ -127,7 +132,7 @@ def _mark_with(default: Default | None) -> Callable[[Any], Any]:
 
 def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
     kind = type(value)
-    if kind is Spelled:
+    if kind is EncodedValue:
         return value  # type: ignore[no-any-return]
     known = _MARKS.get(kind)
     if known is not None:
@@ -139,10 +144,12 @@ def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
         if default is not None:
             _, named = shielded_call((), named)
         return ["record", kind.__name__, named]
-    ours = plain(value, default)
-    if ours is not value:
-        return ["value", ours]
-    if kind.__name__ in _NOTHING:  # not as its base type: the core has a specific error for it
+    converted = plain(value, default)
+    if converted is not value:
+        return ["value", converted]
+    if (
+        kind.__name__ in _MISSING_TYPES
+    ):  # not as its base type: the core has a specific error for it
         return ["foreign", kind.__name__, str(value), None]
     if isinstance(value, Mapping):
         return ["object", [[name, item] for name, item in value.items()]]
@@ -181,11 +188,11 @@ def _mark_time(value: datetime) -> list[Any]:
 
 def _mark_text(value: str) -> list[Any]:
     """Encode a string that has lone surrogates or is larger than a document."""
-    return ["text", _pieces(value.encode("utf-8", "surrogatepass"))]
+    return ["text", _chunks(value.encode("utf-8", "surrogatepass"))]
 
 
-def _pieces(value: bytes) -> list[bytes]:
-    return [value[at : at + PIECE] for at in range(0, len(value), PIECE)]
+def _chunks(value: bytes) -> list[bytes]:
+    return [value[at : at + CHUNK_SIZE] for at in range(0, len(value), CHUNK_SIZE)]
 
 
 _MARKS: dict[type, Callable[[Any], list[Any]]] = {
@@ -201,21 +208,21 @@ _MARKS: dict[type, Callable[[Any], list[Any]]] = {
     dict: lambda value: ["object", [[name, item] for name, item in value.items()]],
     int: lambda value: ["int", hex(value)],
     str: _mark_text,
-    bytes: lambda value: ["bytes", _pieces(value)],
+    bytes: lambda value: ["bytes", _chunks(value)],
     datetime: _mark_time,
 }
 
 
 def _unmark(what: Any) -> Any:
     if what is None:  # nested too deeply to be sent; a cycle causes the same error here
-        endless: dict[str, Any] = {}
-        endless["deep"] = endless
-        return endless
+        cyclic: dict[str, Any] = {}
+        cyclic["deep"] = cyclic
+        return cyclic
     if type(what) is dict:  # the marker's content was too deep, not the value itself
         return what
     try:
         kind, *rest = what
-        return _MADE[kind](*rest)
+        return _DECODERS[kind](*rest)
     except (KeyError, TypeError, re.error, OverflowError) as error:
         raise ValueError(f"malformed message: {error}") from None
 
@@ -251,7 +258,7 @@ def _make_foreign(name: str, text: str, items: list[Any] | None) -> Any:
     return type(str(name), (Foreign,), {"__iter__": lambda self: iter(items)})(str(text))
 
 
-_MADE: dict[str, Callable[..., Any]] = {
+_DECODERS: dict[str, Callable[..., Any]] = {
     "tuple": tuple,
     "set": set,
     "document": _make_document,
@@ -264,7 +271,7 @@ _MADE: dict[str, Callable[..., Any]] = {
     "duration": timedelta,
     "object": _make_object,
     "int": lambda text: int(text, 16),
-    "text": lambda pieces: b"".join(pieces).decode("utf-8", "surrogatepass"),
+    "text": lambda chunks: b"".join(chunks).decode("utf-8", "surrogatepass"),
     "bytes": b"".join,
     "time": datetime.fromisoformat,
     "value": lambda value: value,

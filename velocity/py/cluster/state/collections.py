@@ -11,7 +11,7 @@ from velocity._core.errors import ConsistencyError
 from velocity.py.backends.direct import DirectCollection
 from velocity.py.embedded.planner.plan import Plan
 from velocity.py.language.arguments import Sort
-from velocity.py.language.conditions import judges_documents
+from velocity.py.language.conditions import has_document_operator
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.values.clock import is_applying
 
@@ -34,22 +34,24 @@ class ReplicaCollection(DirectCollection):
     def _check_output(self, name: str) -> None:
         raise replicated_output()
 
-    def _answer(
+    def _query(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
         if not is_applying():
-            return super()._answer(filter, sort, order, skip, limit)
+            return super()._query(filter, sort, order, skip, limit)
         compiled = self._filter(filter)
-        if judges_documents(filter) and not names_id(filter):
+        if has_document_operator(filter) and not names_id(filter):
             # An expression can fail or draw random numbers: all nodes must evaluate it for the
             # same documents in the same order.
-            rest = {name: it for name, it in filter.items() if not judges_documents({name: it})}
-            found, keys, examined, plan = self._answer(rest, sort, order, 0, None)
+            rest = {
+                name: it for name, it in filter.items() if not has_document_operator({name: it})
+            }
+            found, keys, examined, plan = self._query(rest, sort, order, 0, None)
             found = [each for each in found if self._matches(each, compiled)]
             return found[skip:][:limit], keys, examined, plan
         if not order and limit is None:  # faster than a sorted query
-            found, keys, examined, plan = super()._answer(filter, None, (), 0, None)
+            found, keys, examined, plan = super()._query(filter, None, (), 0, None)
             return sorted(found, key=attrgetter("id"))[skip:], keys, examined, plan
         if all(path != ID for path, _ in order):
             order = (*order, (ID, 1))
-        return super()._answer(filter, order, order, skip, limit)
+        return super()._query(filter, order, order, skip, limit)

@@ -20,7 +20,7 @@ from velocity.py.backends.direct import DirectCollection
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import ChunkStore
 from velocity.py.cluster.state.eventual import EventualDatabase, clock_of
-from velocity.py.wire.values import spelled, unspelled
+from velocity.py.wire.values import decode_value, encode_value
 
 APPLIED = "at"  # the document with the applied index and the watermarks
 MEMBERS = "members"  # the document with the configuration as of that index
@@ -94,14 +94,16 @@ class Merger:
 
     def merge_rows(self, name: str, writes: Sequence[WriteRow]) -> None:
         """Apply those of `writes` that are newer than the local documents."""
-        self._merge_encoded(name, [spelled([*write]) for write in writes])
+        self._merge_encoded(name, [encode_value([*write]) for write in writes])
 
     def _merge_encoded(self, name: str, writes: list[bytes]) -> None:
         collection, clock_records = self.db.documents(name), self.db.clock_records(name)
         self.watermark_needed = True
         while True:
             try:
-                merge = LastWriteWinsBatch(collection, clock_records, writes, self._wins, unspelled)
+                merge = LastWriteWinsBatch(
+                    collection, clock_records, writes, self._wins, decode_value
+                )
                 with self.stamps_after(merge.newest):
                     self.merged_sequences.add(merge.apply())
                 return

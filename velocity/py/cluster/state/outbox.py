@@ -19,7 +19,7 @@ from velocity._core.engine import ChangeReader, coalesce_changes, pack_writes
 from velocity._core.errors import ConflictError, HistoryLostError
 from velocity.py.cluster.state.eventual import clock_of
 from velocity.py.cluster.state.last_write_wins import Merger, Write, WriteRow, write_row
-from velocity.py.wire.values import Spelled, spelled
+from velocity.py.wire.values import EncodedValue, encode_value
 
 # The document that stores the feed positions sent so far. Its stamp is the node's next watermark.
 WATERMARK = "mark"
@@ -166,7 +166,7 @@ class Outbox:
 
     def _next(
         self, name: str, number: int, watermark: int, budget: _Budget
-    ) -> list[WriteRow] | Spelled:
+    ) -> list[WriteRow] | EncodedValue:
         """Take a collection's next writes, until the watermark is reached or the budget is
         spent."""
         if budget.remains and not self._unsent.get(number):
@@ -181,13 +181,13 @@ class Outbox:
         for write in islice(reversed(found), max(budget.count, 0)):
             if size >= budget.bytes:
                 break
-            size += len(spelled([*write])) if type(write) is Write else write.__sizeof__()
+            size += len(encode_value([*write])) if type(write) is Write else write.__sizeof__()
             taken.append(write)
         del found[len(found) - len(taken) :]
         budget.spend(len(taken), size)
         budget.complete &= not found
         if taken and (packed := pack_writes(taken, node)):
-            return Spelled(packed)
+            return EncodedValue(packed)
         return [
             write_row(it, it._stamp, node) if isinstance(it, Document) else [*it] for it in taken
         ]

@@ -109,7 +109,7 @@ class Step(Transaction):
 
     def remember(self, collection: str, document: Document) -> None:
         """Have the commit check that a document, found outside of this step, has not changed."""
-        self._remember(collection, document)
+        self._record_read(collection, document)
 
     def remove(self, collection: str, filter: Mapping[str, Any] | None = None) -> list[str]:
         """Delete what matches now, or all there is; the ids.

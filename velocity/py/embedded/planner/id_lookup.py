@@ -75,7 +75,7 @@ def _end(bound: Bound, after: bool) -> bytes:
     return _bytes(bound.value) + (b"\0" if after else b"")
 
 
-def answer_by_id(
+def query_by_id(
     collection: Any, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
 ) -> tuple[list[Document], int, IdPlan, bool]:
     """Run the query.
@@ -107,7 +107,7 @@ def _candidates(collection: Any, plan: IdPlan, reverse: bool, order: Sort) -> It
     elif plan.limited or not plan.rest:
         yield from Scan(collection, plan.low, plan.high, reverse)
     else:
-        yield from collection._answer(plan.rest, None, (), 0, None)[0]
+        yield from collection._query(plan.rest, None, (), 0, None)[0]
 
 
 def _matching(
