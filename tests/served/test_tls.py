@@ -143,7 +143,7 @@ def test_a_fork_does_not_keep_the_port():
         with velocity.connect(*server.addresses, tls=certificates("node")) as remote:
 
             def child():
-                (secured,) = server._secured
+                (secured,) = server._threaded
                 assert {each.fileno() for each in (secured._listener, *secured._connections)} == {
                     -1
                 }
