@@ -211,7 +211,11 @@ class Backend(Protocol):
 
     @abstractmethod
     def apply(self, ops: Iterable[Op]) -> list[int]:
-        """Check the conditions and apply the writes atomically, as Engine.apply does."""
+        """Check the conditions and apply the writes atomically, as Engine.apply does.
+
+        The id, fields and ttl of an operation are validated before the next one is requested, so
+        that the caller knows which one an error is about. If `ops` raises, nothing is written.
+        """
 
     @abstractmethod
     def change_count(self, collection: Collection) -> int:

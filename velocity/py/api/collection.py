@@ -18,6 +18,7 @@ from collections.abc import (
     Sequence,
     ValuesView,
 )
+from contextlib import AbstractContextManager
 from html import escape
 from typing import Any, TypeVar, overload
 
@@ -36,7 +37,7 @@ from velocity.py.api.backend import Backend, Op, unsupported
 from velocity.py.api.bulk import delete_all, id_and_fields, id_list, put_in_chunks, write_all
 from velocity.py.api.distinct import distinct
 from velocity.py.api.methods import Call, Method, intercepted
-from velocity.py.api.swap import Swap, value_of
+from velocity.py.api.swap import checked_swap, value_of
 from velocity.py.embedded import columns
 from velocity.py.embedded.indexes import IndexFields, index_definition
 from velocity.py.embedded.watch import Watch
@@ -49,6 +50,7 @@ from velocity.py.records.enums import Consistency, choices
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.results import CASRequest
 from velocity.py.records.search_hit import SearchHit
+from velocity.py.runtime.threads import native_lock
 from velocity.py.schema.definition import Schema, schema_of
 from velocity.py.values.ids import new_id
 
@@ -60,6 +62,8 @@ Objects = Sequence[Mapping[str, Any]]
 SearchFields = str | Iterable[str] | Mapping[str, float] | None
 
 REQUIRED: Any = object()  # pop has no default
+
+_upserting: AbstractContextManager[object] = native_lock()
 
 
 class Collection(MutableMapping[str, Any]):
@@ -311,10 +315,10 @@ class Collection(MutableMapping[str, Any]):
         """
         self._check_level(consistency, True)
         if not isinstance(id, str):
-            if (expected, value, expected_version) != (None, None, None):
+            if any(each is not None for each in (expected, value, expected_version)):
                 raise SchemaError(f"an id must be a str, not {type(id).__name__}")
             return self._swap_request(id, consistency)
-        swap = Swap(expected, value, expected_version, replace, self._backend.default)
+        swap = checked_swap(self, CASRequest(id, expected, value, expected_version, replace, ttl))
         while True:
             document = self.get(id)
             if not swap.holds(document):
@@ -464,7 +468,7 @@ class Collection(MutableMapping[str, Any]):
         """Return the number of documents or, with a filter, of matching documents."""
         filter = self._plain_filter(filter)
         self._check_level(consistency, False)
-        return len(self._backend.find(self, filter))
+        return self._count(filter)
 
     @intercepted
     def distinct(
@@ -778,6 +782,13 @@ class Collection(MutableMapping[str, Any]):
         most = checked_count("limit", limit)
         self._check_level(consistency, False)
         return *id_range(prefix, start, end), bool(reverse), most
+
+    def _count(self, filter: Mapping[str, Any]) -> int:
+        return len(self._backend.find(self, filter))
+
+    def _upsert_lock(self) -> AbstractContextManager[object]:
+        """Held from an upsert's last search to its insert."""
+        return _upserting
 
     def _ids(self) -> list[str]:
         return list(self)

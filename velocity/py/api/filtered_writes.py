@@ -17,7 +17,6 @@ from velocity.py.api.backend import Op
 from velocity.py.language.arguments import checked_count, checked_update
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import new_document
-from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -25,8 +24,6 @@ if TYPE_CHECKING:
 ROUNDS_MAX = 100  # attempts at a batch of all matches, before concurrent writers win
 EXACT_MAX = 3  # attempts that read again when a document has gone, before it is skipped
 STRICT_MAX = 10  # attempts at an upsert that allows no other write between search and insert
-
-_upserting = native_lock()
 
 Filter = Mapping[str, Any]
 Write = tuple[str, Mapping[str, Any] | None]  # the kind of an operation, and its fields
@@ -189,13 +186,13 @@ def _write_matches(
 
 
 def _insert_unless_found(collection: Collection, filter: Filter, insert: Op, strict: bool) -> bool:
-    """Search once more, and insert if nothing matches. Upserts of one process run one at a time, so
-    that later ones find what the first has inserted.
+    """Search once more, and insert if nothing matches. Upserts run one at a time, so that later
+    ones find what the first has inserted.
 
     strict: insert only if the collection has not changed since the search. Otherwise concurrent
     writes are ordered after the upsert, so that constant writers cannot starve it.
     """
-    with _upserting:
+    with collection._upsert_lock():
         unchanged = "unchanged", collection, None, None, None, collection.change_count
         if collection.find_one(filter) is not None:
             return False

@@ -9,7 +9,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult
 from velocity.py.language.arguments import checked_count, sort_of
-from velocity.py.language.expressions.sort import Sort
+from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import Project, part_of
 
@@ -99,8 +99,7 @@ def overlay_result(
     order, count_max = sort_of(sort), checked_count("limit", limit)
     skipped = checked_count("offset", offset) or 0
     if order:
-        key = Sort("sort", dict(order)).key
-        found.sort(key=lambda document: key({**document.fields, ID: document.id}))
+        found.sort(key=lambda document: sort_key({**document.fields, ID: document.id}, order))
     end = len(found) if count_max is None else skipped + count_max
     page = [part_of(each, project) for each in found[skipped:end]]
     return QueryResult(page, end < len(found), len(found))

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from velocity._core.arguments import as_object
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, plain
+from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.records.results import CASRequest
 from velocity.py.values.equality import copied, fields_match, is_object
 from velocity.py.values.ordering import is_integer
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
 
 
 def checked_object(what: str, fields: Any, default: Default | None) -> Mapping[str, Any]:
@@ -34,26 +40,51 @@ class Swap:
         replace: bool,
         default: Default | None,
     ) -> None:
-        self._value, self._replace = checked_object("value", value, default), replace
-        self._expected = None if expected is None else checked_object("expected", expected, default)
-        self._version = plain(expected_version)
-        if self._version is not None and not is_integer(self._version):
-            kind = type(self._version).__name__
+        self.value, self._replace = checked_object("value", value, default), replace
+        self.expected = None if expected is None else checked_object("expected", expected, default)
+        self.version = plain(expected_version)
+        if self.version is not None and not is_integer(self.version):
+            kind = type(self.version).__name__
             raise SchemaError(f"expected_version must be an int, not {kind}")
 
     def holds(self, document: Document | None) -> bool:
         """Whether the document is as expected."""
-        if self._expected is None and not self._version:
+        if self.expected is None and not self.version:
             return document is None
-        if document is None or self._version not in (None, document.version):
+        if document is None or self.version not in (None, document.version):
             return False
-        return fields_match(document, self._expected or {})
+        return fields_match(document, self.expected or {})
 
     def write(self, document: Document | None) -> tuple[str, dict[str, Any]]:
         """Return the kind of the write and the complete new fields."""
         if document is None or self._replace:
-            return "put" if document is None else "replace", dict(self._value)
-        return "rewrite", {**copied(document.to_dict()), **self._value}
+            return "put" if document is None else "replace", dict(self.value)
+        return "rewrite", {**copied(document.to_dict()), **self.value}
+
+
+def checked_swap(collection: Collection, request: CASRequest) -> Swap:
+    """Check the arguments of Collection.compare_and_swap as the core does: all of them, even if
+    nothing will be written."""
+    id, value, expected, ttl = request.key, request.value, request.expected, request.ttl
+    backend = collection._backend
+    if value is None:
+        raise SchemaError(
+            "compare_and_swap needs a value: the fields to set when the document is as expected"
+        )
+    value = as_object("value", value, backend.default)
+    expected = None if expected is None else as_object("expected", expected, backend.default)
+    swap = Swap(expected, value, request.expected_version, request.replace, backend.default)
+    if swap.version is not None and not 0 <= swap.version < 2**64:
+        raise SchemaError(
+            "expected_version must be a version, or 0 when the document must not exist, "
+            f"not {swap.version}"
+        )
+    validate_ops(
+        backend,
+        ("put", collection, id, swap.value, ttl, None),
+        ("put", collection, id, swap.expected or {}, None, None),
+    )
+    return swap
 
 
 def value_of(document: Document | None) -> dict[str, Any] | None:

@@ -13,13 +13,13 @@ if TYPE_CHECKING:
 
 
 class WriteCount(threading.local):
-    """The calls of the current thread that may have changed something."""
+    """Counts the current thread's calls that may have written."""
 
     count = 0
 
 
 class SharedWriteCount:
-    """The same for all threads together."""
+    """Like WriteCount, for all threads together."""
 
     count = 0
 

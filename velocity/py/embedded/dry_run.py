@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
-from typing import Any
+from typing import Any, Protocol
 
 from velocity._core.engine import CollectionBase, Engine
 
@@ -13,7 +13,13 @@ class _Abort(Exception):
     """Aborts the batch of a dry run."""
 
 
-def validate_ops(engine: Engine, *ops: tuple[Any, ...]) -> None:
+class AppliesBatches(Protocol):
+    """An Engine or a Backend."""
+
+    def apply(self, ops: Iterable[Any], /) -> list[int]: ...
+
+
+def validate_ops(engine: AppliesBatches, *ops: tuple[Any, ...]) -> None:
     """Have the core encode operations, which raises SchemaError for any that cannot be stored.
 
     The batch is then aborted, so nothing is applied.

@@ -53,6 +53,11 @@ class Sort:
         return heapq.nsmallest(limit, documents, key=key)
 
 
+def sort_key(document: Fields, order: Order) -> bytes:
+    """The key of a document for the validated sort of a `find`."""
+    return b"".join(_key(document, path.split("."), direction) for path, direction in order)
+
+
 def _key(document: Fields, parts: list[str], direction: int) -> bytes:
     """The key of a document's value at a path, or the key of None when it has none."""
     keys: list[bytes] = []
