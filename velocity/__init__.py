@@ -96,6 +96,7 @@ from velocity.py.server.serve import serve
 
 if TYPE_CHECKING:
     from velocity import aio as aio
+    from velocity import backend as backend
     from velocity import colonyos as colonyos
 
 __version__ = "0.1.0"
@@ -158,7 +159,7 @@ __all__ = [
 
 
 def __getattr__(name: str) -> Any:
-    if name in ("aio", "colonyos"):  # imported on first use, because they are slow to load
+    if name in ("aio", "backend", "colonyos"):  # imported on first use, to keep startup fast
         import importlib
 
         return importlib.import_module(f"velocity.{name}")

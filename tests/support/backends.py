@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import importlib
 import sysconfig
 import tempfile
 import uuid
@@ -257,7 +256,9 @@ def backend_named(name: str) -> Backend:
     if name in BACKENDS:
         return BACKENDS[name]
     if name == "sqlite":
-        importlib.import_module("examples.sqlite_backend")  # registers the scheme
+        from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
+
+        velocity.backend.register_backend("sqlite", SQLiteBackend)
         return url_backend("sqlite://{path}")
     if "://" in name:
         return url_backend(name)

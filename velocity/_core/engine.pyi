@@ -652,6 +652,12 @@ def pack_documents(documents: list[Document]) -> tuple[bytes, bytes] | None:
 def unpack_documents(names: bytes, records: bytes) -> list[Document]:
     """Invert pack_documents. Raises ValueError if the input is malformed."""
 
+def make_documents(
+    records: Iterable[tuple[str, Mapping[str, Any], int, int, int, int]],
+) -> list[Document]:
+    """Documents that behave like those read from an engine. A record is (id, fields, version,
+    created, modified, expires), with times in ns since 1970. Raises SchemaError."""
+
 def coalesce_changes(changes: Iterable[Any], found: dict[str, Document]) -> tuple[int, int, int]:
     """Record the latest document of each id in `found`. Return the growth in documents and in
     bytes, and the timestamp of the last document, or 0.

@@ -1,7 +1,7 @@
 """PagedScan: a scan that fetches one page of documents at a time.
 
-A document is as it was when its page was fetched. The caller's own writes since then are visible,
-because the page is fetched again after each.
+A document reflects the time at which its page was fetched. The caller's own later writes are
+visible, because the page is fetched again after each.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Any
 from velocity._core.engine import detect_fork
 from velocity.py.runtime.threads import released_on_fork
 
-PAGE_FIRST = 32  # documents, so that the first come soon; each later page has twice as many
+PAGE_FIRST = 32  # documents; small for a fast first result, then doubled for each page
 PAGE_MAX = 1024
 
 

@@ -1,5 +1,5 @@
-# Serialization of documents for another process, as records and a name dictionary. Included by
-# engine.pyx.
+# Documents outside an engine, as records and a name dictionary: for another process, and for
+# storage backends. Included by engine.pyx.
 
 cdef extern from "value/record.h" nogil:
     vel_status record_append(vel_buffer *to, const uint8_t *record)
@@ -52,3 +52,32 @@ def unpack_documents(bytes names not None, bytes records not None):
         documents.append(document_new(shared, shared.names, at))
         at += vel_align8(record_size(at))
     return documents
+
+
+def make_documents(records):
+    """Documents that behave like those read from an engine. A record is (id, fields, version,
+    created, modified, expires), with times in ns since 1970. Raises SchemaError."""
+    cdef _SharedNames shared = _SharedNames.__new__(_SharedNames)
+    cdef vel_record r
+    cdef vel_buffer body, record
+    cdef Py_ssize_t id_size
+    cdef list documents = []
+    memset(&r, 0, sizeof(r))
+    memset(&body, 0, sizeof(body))
+    memset(&record, 0, sizeof(record))
+    try:
+        for id, fields, version, created, modified, expires in records:
+            r.id = <const uint8_t *>id_bytes(id, &id_size)
+            r.id_size, r.flags = <uint16_t>id_size, 0
+            r.version, r.created, r.modified, r.expiry = version, created, modified, expires
+            body.size = 0
+            body_encode(fields, shared.names, &body)
+            r.body, r.body_size = body.data, <uint32_t>body.size
+            if buffer_reserve(&record, record_measure(&r)):
+                raise MemoryError()
+            record_write(&r, record.data)
+            documents.append(document_new(shared, shared.names, record.data))
+        return documents
+    finally:
+        buffer_free(&body)
+        buffer_free(&record)

@@ -1,0 +1,237 @@
+"""A VelocityDB backend that stores a database in a SQLite file, which processes can share.
+
+velocity.connect("sqlite:///var/lib/app.db") opens an absolute path, and "sqlite://app.db" a
+relative one.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import threading
+import time
+import weakref
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from typing import Any
+from urllib.parse import unquote
+
+from velocity import ConfigError, StorageError, UnavailableError
+from velocity.backend import CatalogEntry, Change, ConnectOptions, Record, StorageBackend
+
+PAGE_RECORDS = 256
+PAGE_BYTES = 4 << 20  # a page ends after this much data
+END = b"\xff"  # above every id, because UTF-8 has no such byte
+
+SETUP = """
+PRAGMA journal_mode = WAL;
+PRAGMA synchronous = FULL;
+CREATE TABLE IF NOT EXISTS collections (
+    name TEXT NOT NULL UNIQUE, number INTEGER PRIMARY KEY AUTOINCREMENT, level INTEGER NOT NULL,
+    metadata BLOB NOT NULL, change_count INTEGER NOT NULL DEFAULT 0,
+    size INTEGER NOT NULL DEFAULT 0);
+CREATE TABLE IF NOT EXISTS records (
+    number INTEGER NOT NULL, id BLOB NOT NULL, stamp INTEGER NOT NULL, expires INTEGER NOT NULL,
+    data BLOB NOT NULL, PRIMARY KEY (number, id));
+CREATE INDEX IF NOT EXISTS expiring ON records (expires, number) WHERE expires > 0;
+CREATE TRIGGER IF NOT EXISTS inserted AFTER INSERT ON records
+    BEGIN UPDATE collections SET size = size + 1 WHERE number = new.number; END;
+CREATE TRIGGER IF NOT EXISTS deleted AFTER DELETE ON records
+    BEGIN UPDATE collections SET size = size - 1 WHERE number = old.number; END;
+"""
+ENTRIES = "SELECT name, number, level, metadata, change_count FROM collections"
+
+
+class SQLiteBackend(StorageBackend):
+    """Threads share one connection."""
+
+    def __init__(self, url: str, options: ConnectOptions) -> None:
+        super().__init__(options)
+        path = unquote(url.partition("://")[2])
+        if not path:
+            raise ConfigError("a sqlite URL must have a path, such as sqlite:///var/lib/app.db")
+        self.path = os.path.abspath(path)
+        self.lock = threading.RLock()
+        self.connection: sqlite3.Connection | None = None
+        with _registry_lock:
+            _backends.add(self)
+        self.catalog()  # reports an unusable file now
+
+    def __str__(self) -> str:
+        return f"{self.path!r}, {super().__str__()}"
+
+    def catalog(self) -> list[CatalogEntry]:
+        return [CatalogEntry(*row) for row in self.query(ENTRIES)]
+
+    def catalog_entry(self, name: str) -> CatalogEntry | None:
+        rows = self.query(f"{ENTRIES} WHERE name = ?", name)
+        return CatalogEntry(*rows[0]) if rows else None
+
+    def add_entry(self, name: str, level: int, metadata: bytes) -> bool:
+        insert = "INSERT OR IGNORE INTO collections (name, level, metadata) VALUES (?, ?, ?)"
+        with self.write_lock() as sql:
+            return sql.execute(insert, (name, level, metadata)).rowcount == 1
+
+    def remove_entry(self, number: int) -> bool:
+        with self.write_lock() as sql:
+            sql.execute("DELETE FROM records WHERE number = ?", (number,))
+            return sql.execute("DELETE FROM collections WHERE number = ?", (number,)).rowcount == 1
+
+    def read_records(self, number: int, ids: Sequence[str]) -> list[Record]:
+        marks = ",".join("?" * len(ids))
+        select = f"SELECT id, data FROM records WHERE number = ? AND id IN ({marks})"
+        rows = self.query(select, number, *(id.encode() for id in ids))
+        return [Record.from_bytes(id.decode(), data) for id, data in rows]
+
+    def scan_records(
+        self, number: int, low: bytes, high: bytes | None, reverse: bool, limit: int
+    ) -> list[Record]:
+        high = END if high is None else high
+        where = f"number = ? AND id >= ? AND id < ? ORDER BY id {'DESC' if reverse else 'ASC'}"
+        return self.page(where, number, low, high, limit)
+
+    def candidates(self, number: int, filter: Mapping[str, Any]) -> Iterator[Record] | None:
+        """Records hold strings as UTF-8, so SQLite can skip those that lack a required one."""
+        for path, value in filter.items():
+            if isinstance(value, str) and value and not path.startswith(("$", "_id")):
+                return self.containing(number, value.encode())
+        return None
+
+    def containing(self, number: int, text: bytes) -> Iterator[Record]:
+        where, last = "number = ? AND id > ? AND instr(data, ?) ORDER BY id", ""
+        while page := self.page(where, number, last.encode(), text, PAGE_RECORDS):
+            yield from page
+            last = page[-1].id
+
+    def page(self, where: str, *arguments: object) -> list[Record]:
+        select = f"SELECT id, data FROM records WHERE {where} LIMIT ?"
+        rows, size = [], 0
+        with self.connected() as sql, closing(sql.execute(select, arguments)) as cursor:
+            while size < PAGE_BYTES and (row := cursor.fetchone()):
+                rows.append(row)
+                size += len(row[1])
+        return [Record.from_bytes(id.decode(), data) for id, data in rows]
+
+    def count_records(self, number: int, now: int) -> int:
+        select = """SELECT size - (SELECT count(*) FROM records INDEXED BY expiring
+            WHERE expires > 0 AND expires <= ? AND number = c.number)
+            FROM collections AS c WHERE number = ?"""
+        return sum(count for (count,) in self.query(select, now, number))
+
+    def commit(self, changes: Sequence[Change]) -> bool:
+        with self.write_lock() as sql:
+            if not all(_holds(sql, change) for change in changes):
+                return False
+            for change in changes:
+                _write(sql, change)
+            return True
+
+    def purge(self, now: int) -> None:
+        self.query("DELETE FROM records WHERE expires > 0 AND expires <= ?", now)
+
+    def disconnect(self) -> None:
+        with self.lock:
+            if self.connection is not None:
+                self.connection.close()
+                self.connection = None
+
+    @contextmanager
+    def write_lock(self) -> Iterator[sqlite3.Connection]:
+        """A write transaction, or a savepoint within one."""
+        with self.connected() as sql:
+            nested = sql.in_transaction
+            try:
+                sql.execute("SAVEPOINT nested" if nested else "BEGIN IMMEDIATE")
+                yield sql
+                sql.execute("RELEASE nested" if nested else "COMMIT")
+            except BaseException:
+                if sql.in_transaction:
+                    sql.execute("ROLLBACK TO nested" if nested else "ROLLBACK")
+                raise
+
+    def query(self, statement: str, *arguments: object) -> list[Any]:
+        with self.connected() as sql:
+            return sql.execute(statement, arguments).fetchall()
+
+    @contextmanager
+    def connected(self) -> Iterator[sqlite3.Connection]:
+        """Exclusive use of the connection. Translates SQLite's errors."""
+        with self.lock:
+            self.check_open()
+            try:
+                if self.connection is None:
+                    self.connection = _connect(self.path, self.config.timeout)
+                yield self.connection
+            except sqlite3.Error as error:
+                if _is_busy(error):
+                    raise UnavailableError(f"{self.path}: {error}", "not-applied") from error
+                raise StorageError(f"{self.path}: {error}") from error
+
+
+def _holds(sql: sqlite3.Connection, change: Change) -> bool:
+    row = sql.execute(f"{ENTRIES} WHERE number = ?", (change.number,)).fetchone()
+    if row is None or (entry := CatalogEntry(*row)).metadata != change.metadata:
+        return False
+    if change.max_change_count is not None and entry.change_count > change.max_change_count:
+        return False
+    select = "SELECT coalesce(max(stamp), 0) FROM records WHERE number = ? AND id = ?"
+    return all(
+        sql.execute(select, (change.number, id.encode())).fetchone() == (stamp,)
+        for id, stamp in change.stamps.items()
+    )
+
+
+def _write(sql: sqlite3.Connection, change: Change) -> None:
+    number = change.number
+    sql.executemany(
+        """INSERT INTO records VALUES (?, ?, ?, ?, ?) ON CONFLICT (number, id) DO UPDATE
+        SET stamp = excluded.stamp, expires = excluded.expires, data = excluded.data""",
+        ((number, r.id.encode(), r.stamp, r.expires, r.to_bytes()) for r in change.puts),
+    )
+    deletes = ((number, id.encode()) for id in change.deletes)
+    sql.executemany("DELETE FROM records WHERE number = ? AND id = ?", deletes)
+    if change.stamp:
+        update = "UPDATE collections SET change_count = max(change_count + 1, ?) WHERE number = ?"
+        sql.execute(update, (change.stamp, number))
+    if change.new_metadata is not None:
+        update = "UPDATE collections SET metadata = ? WHERE number = ?"
+        sql.execute(update, (change.new_metadata, number))
+
+
+def _connect(path: str, timeout: float) -> sqlite3.Connection:
+    deadline = time.monotonic() + timeout
+    while True:
+        sql = sqlite3.connect(path, timeout, isolation_level=None, check_same_thread=False)
+        try:
+            sql.executescript(SETUP)
+            return sql
+        except sqlite3.Error as error:
+            sql.close()
+            # SQLite does not wait when two connections switch a new file to WAL at once.
+            if not _is_busy(error) or time.monotonic() > deadline:
+                raise
+
+
+def _is_busy(error: sqlite3.Error) -> bool:
+    return "database is locked" in str(error)
+
+
+# A SQLite connection must not cross a fork. Both processes reconnect on their next call.
+_backends: weakref.WeakSet[SQLiteBackend] = weakref.WeakSet()
+_registry_lock = threading.Lock()
+_held = ExitStack()
+
+
+def _before_fork() -> None:
+    _registry_lock.acquire()
+    for backend in list(_backends):
+        _held.enter_context(backend.lock)
+        backend.disconnect()
+
+
+def _after_fork() -> None:
+    _held.close()
+    _registry_lock.release()
+
+
+os.register_at_fork(before=_before_fork, after_in_parent=_after_fork, after_in_child=_after_fork)

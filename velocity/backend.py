@@ -1,0 +1,34 @@
+"""Everything that the author of a storage backend needs. See docs/backends.md."""
+
+from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported
+from velocity.py.api.handles import CollectionHandle
+from velocity.py.api.methods import METHODS, Access, Call, Method, Target
+from velocity.py.api.registry import ConnectOptions, register_backend
+from velocity.py.backends.storage.backend import StorageAdmin, StorageBackend
+from velocity.py.backends.storage.handle import StorageCollection
+from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
+from velocity.py.records.index_info import IndexDefinition
+
+__all__ = [
+    "METHODS",
+    "Access",
+    "Admin",
+    "Backend",
+    "Call",
+    "Capabilities",
+    "CatalogEntry",
+    "Change",
+    "CollectionHandle",
+    "ConnectOptions",
+    "DocumentScan",
+    "IndexDefinition",
+    "Method",
+    "Op",
+    "Record",
+    "StorageAdmin",
+    "StorageBackend",
+    "StorageCollection",
+    "Target",
+    "register_backend",
+    "unsupported",
+]

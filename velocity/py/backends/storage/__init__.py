@@ -1,0 +1,1 @@
+"""StorageBackend: the whole Backend interface on a few storage primitives."""

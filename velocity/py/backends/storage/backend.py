@@ -1,0 +1,241 @@
+"""StorageBackend: the base class of a backend that only stores records."""
+
+from __future__ import annotations
+
+import time
+import weakref
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.engine import CollectionBase, validated_fields
+from velocity._core.errors import (
+    DatabaseClosedError,
+    NotFoundError,
+    SchemaError,
+    StorageError,
+    UnavailableError,
+)
+from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
+from velocity.py.api.collection import Collection
+from velocity.py.api.registry import ConnectOptions
+from velocity.py.backends.storage import definitions, reads, writes
+from velocity.py.backends.storage.handle import StorageCollection
+from velocity.py.backends.storage.pending import metadata_of
+from velocity.py.backends.storage.primitives import CatalogEntry, Storage
+from velocity.py.backends.storage.stage import Stage
+from velocity.py.config.settings import Config
+from velocity.py.embedded import evolve, indexes
+from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.embedded.metadata import pack
+from velocity.py.language.arguments import sort_of
+from velocity.py.records.enums import Consistency
+from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
+from velocity.py.records.results import Health, Stats
+from velocity.py.schema.definition import Schema
+
+PURGE_INTERVAL = 1.0  # seconds; writes remove expired records at most this often
+
+
+class StorageAdmin(Admin):
+    """The monitoring and maintenance calls of a StorageBackend."""
+
+    def __init__(self, backend: StorageBackend) -> None:
+        self._backend: StorageBackend = weakref.proxy(backend)  # a cycle would delay its release
+        self._opened = time.monotonic()
+
+    def stats(self) -> Stats:
+        self._backend.check_open()
+        now, entries = time.time_ns(), list(self._backend.catalog())
+        documents = sum(self._backend.count_records(entry.number, now) for entry in entries)
+        return Stats(len(entries), documents, uptime=time.monotonic() - self._opened)
+
+    def health(self) -> Health:
+        self._backend.check_open()
+        try:
+            list(self._backend.catalog())
+        except (StorageError, UnavailableError) as error:
+            return Health.of({"storage": str(error)})
+        return Health.of({"storage": "ok"})
+
+    def flush(self) -> None:
+        self._backend.check_open()  # commits are durable
+
+    def compact(self) -> int:
+        self._backend.check_open()
+        self._backend.purge(time.time_ns())
+        return 0
+
+
+class StorageBackend(Storage, Backend):
+    """Implements Backend with the embedded engine's results and errors. A subclass implements the
+    abstract methods of Storage.
+
+    It caches nothing, so any number of processes can use the same storage.
+
+    Attributes:
+        collection_type: The class of the collection handles.
+    """
+
+    capabilities = Capabilities(
+        unique_indexes=False, explain=False, watch=False, search=False, backup=False
+    )
+    collection_type = StorageCollection
+
+    def __init__(self, options: ConnectOptions) -> None:
+        super().__init__()
+        self._config = Config(default=options.default, timeout=options.timeout)
+        self.default = options.default
+        self.admin = StorageAdmin(self)
+        self._closed = False
+        self._last_write = object()  # replaced by each write
+        self._next_purge = 0.0
+
+    def __str__(self) -> str:
+        return f"{type(self).__name__}, {'closed' if self.closed else 'open'}"
+
+    @property
+    def config(self) -> Config:
+        return self._config
+
+    @property
+    def closed(self) -> bool:
+        return self._closed
+
+    def close(self) -> None:
+        self._closed = True
+        self.invalidate_scans()
+        self.disconnect()
+
+    # --- for subclasses ---
+
+    def check_open(self) -> None:
+        """Raise DatabaseClosedError after `close`."""
+        if self._closed:
+            raise DatabaseClosedError("the database is closed: open it again")
+
+    def entry_of(self, collection: Collection) -> CatalogEntry:
+        """Read a handle's catalog entry. Raises NotFoundError if the collection was dropped."""
+        self.check_open()
+        entry = self.catalog_entry(collection.name)
+        if entry is None or entry.number != collection._number:
+            raise NotFoundError(f"collection {collection.name!r} was dropped")
+        return entry
+
+    def invalidate_scans(self) -> None:
+        """Make open scans fetch their pages again. Call it after a write that bypasses `apply`."""
+        self._last_write = object()
+
+    # --- the catalog ---
+
+    def list_collections(self) -> list[str]:
+        self.check_open()
+        return sorted(entry.name for entry in self.catalog())
+
+    def collection(self, name: str) -> Collection:
+        handle = self.collection_type(self, self._named(name))
+        with suppress(SchemaError):  # the next evolve reports it
+            definitions.fill(self, handle)  # finishes an evolve that was interrupted
+        return handle
+
+    def create_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        self.check_open()
+        metadata = evolve.first_metadata(schema)
+        definitions.check_supported(self, metadata)
+        with Stage() as stage:
+            stage.collection(name, pack(metadata))  # validates both
+        level = level or self._config.default_consistency
+        return self.add_entry(name, level.level, pack(metadata))
+
+    def drop_collection(self, name: str) -> None:
+        try:
+            while not self.remove_entry(self._named(name).number):
+                pass  # a concurrent call dropped it first
+        finally:
+            self.invalidate_scans()
+
+    def _named(self, name: str) -> CatalogEntry:
+        self.check_open()
+        with Stage() as stage:
+            stage.engine.drop_collection(name)  # validates the name
+            entry = self.catalog_entry(name)
+            if entry is None:
+                CollectionBase(stage.engine, name)  # raises the engine's NotFoundError
+        assert entry is not None
+        return entry
+
+    def schema(self, collection: Collection) -> Schema | None:
+        return evolve.stored_schema(metadata_of(self.entry_of(collection)))
+
+    def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        def change(staged: CollectionBase) -> None:
+            evolve.evolve(staged, schema)
+
+        definitions.alter(self, collection, change, check=schema is not None)
+        definitions.fill(self, collection)
+
+    def indexes(self, collection: Collection) -> list[IndexInfo]:
+        stored = metadata_of(self.entry_of(collection)).get("indexes", ())
+        return [
+            IndexInfo(name, signed_fields(fields), unique, where, False, 0, 0)
+            for name, fields, unique, where in map(indexes.definition_of, stored)
+        ]
+
+    def create_index(self, collection: Collection, index: IndexDefinition) -> None:
+        definitions.alter(self, collection, lambda staged: indexes.create(staged, index))
+
+    def drop_index(self, collection: Collection, name: str) -> None:
+        def change(staged: CollectionBase) -> None:
+            evolve.check_not_of_schema(collection.name, self.schema(collection), name)
+            indexes.drop(staged, name)
+
+        definitions.alter(self, collection, change, check=False)
+
+    # --- documents ---
+
+    def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
+        return reads.read(self, collection, ids)
+
+    def scan(
+        self,
+        collection: Collection,
+        low: bytes,
+        high: bytes | None,
+        reverse: bool = False,
+        limit: int | None = None,
+        ids: bool = False,
+    ) -> DocumentScan:
+        self.check_open()
+        return reads.StorageScan(self, collection, low, high, reverse, limit, ids)
+
+    def find(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any],
+        sort: Any = None,
+        skip: int = 0,
+        limit: int | None = None,
+    ) -> list[Document]:
+        return reads.find(self, collection, filter, sort_of(sort), skip, limit)
+
+    def validate(self, op: Op) -> Mapping[str, Any]:
+        kind, collection, id, fields, ttl, _ = op
+        with Stage(self.default) as stage:
+            staged = stage.collection(collection.name, self.entry_of(collection).metadata)
+            stored = validated_fields(staged, id, fields, kind != "rewrite")
+            validate_ops(stage.engine, (kind, staged, id, stored, ttl, None))
+        return stored
+
+    def apply(self, ops: Iterable[Op]) -> list[int]:
+        return writes.apply(self, ops)[0]
+
+    def change_count(self, collection: Collection) -> int:
+        return self.entry_of(collection).change_count
+
+    def _purge_if_due(self) -> None:
+        if time.monotonic() >= self._next_purge:
+            self._next_purge = time.monotonic() + PURGE_INTERVAL
+            self.purge(time.time_ns())

@@ -1,0 +1,171 @@
+"""Changes a collection's schema and indexes while other threads and processes write to it."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from velocity._core.engine import CollectionBase, validated_fields
+from velocity._core.errors import ConflictError, SchemaError, VelocityError
+from velocity.py.api.backend import Op, unsupported
+from velocity.py.api.collection import Collection
+from velocity.py.backends.storage.pending import PENDING, metadata_of, violation
+from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
+from velocity.py.backends.storage.reads import pages, records_by_id
+from velocity.py.backends.storage.stage import Stage
+from velocity.py.embedded.metadata import Metadata, pack, read_metadata
+
+if TYPE_CHECKING:
+    from velocity.py.backends.storage.backend import StorageBackend
+
+FILLING = "filling"  # a token for each new schema, while documents may still lack its defaults
+REPORTED_MAX = 5  # documents in one error, as in the embedded engine
+PENDING_MAX = 16  # per collection; the oldest is discarded, and its owner starts again
+
+
+def check_supported(backend: StorageBackend, metadata: Metadata) -> None:
+    """Raise ConfigError for a definition that the backend would not enforce."""
+    unique = any(index["unique"] for index in metadata.get("indexes", ()))
+    if unique and not backend.capabilities.unique_indexes:
+        raise unsupported("unique indexes")
+
+
+def alter(
+    backend: StorageBackend,
+    collection: Collection,
+    change: Callable[[CollectionBase], None],
+    check: bool = True,
+) -> None:
+    """Store the definition that `change` gives an empty copy of the collection.
+
+    check: whether existing documents could violate it.
+    """
+    while True:
+        entry = backend.entry_of(collection)
+        old = _definition(metadata_of(entry))
+        with Stage() as stage:
+            staged = stage.collection(entry.name, pack(old))
+            change(staged)
+            new = _definition(read_metadata(staged))
+        check_supported(backend, new)
+        if pack(new) == pack(old):
+            return
+        if check:
+            if _install_checked(backend, collection, old, new):
+                return
+        elif _store(backend, entry, _replaced(metadata_of(entry), new)):
+            return
+
+
+def _install_checked(
+    backend: StorageBackend, collection: Collection, old: Metadata, new: Metadata
+) -> bool:
+    """See pending.py. Return False if a concurrent change of the definition came first."""
+    token, definition = secrets.token_hex(8), pack(new)
+
+    def announce(metadata: Metadata) -> Metadata | None:
+        if pack(_definition(metadata)) != pack(old):
+            return None
+        others = list(metadata.get(PENDING, {}).items())[1 - PENDING_MAX :]
+        own = {"definition": definition, "violation": None}
+        return {**metadata, PENDING: {**dict(others), token: own}}
+
+    def install(metadata: Metadata) -> Metadata | None:
+        own = metadata.get(PENDING, {}).get(token)
+        if own is not None and own["violation"] is not None:
+            raise SchemaError(own["violation"])
+        return None if own is None else _replaced(metadata, new)
+
+    def withdraw(metadata: Metadata) -> Metadata | None:
+        return None if metadata.get(PENDING, {}).pop(token, None) is None else metadata
+
+    if not _update(backend, collection, announce):
+        return False
+    try:
+        _check_documents(backend, collection, definition)
+        return _update(backend, collection, install)
+    except BaseException:
+        with suppress(VelocityError):
+            _update(backend, collection, withdraw)
+        raise
+
+
+def _check_documents(backend: StorageBackend, collection: Collection, definition: bytes) -> None:
+    """Raise a SchemaError that names the first documents which violate the definition."""
+    check = partial(violation, collection.name, definition)
+    suspects = (each for page in pages(backend, collection) if check(page) for each in page)
+    wrong = list(islice((each for each in suspects if check([each])), REPORTED_MAX))
+    if wrong:
+        raise SchemaError(check(wrong))
+
+
+def fill(backend: StorageBackend, collection: Collection) -> None:
+    """Rewrite the documents that lack the schema's defaults or conversions, if there may be any."""
+    token = metadata_of(backend.entry_of(collection)).get(FILLING)
+    if not token:
+        return
+    try:
+        for records in pages(backend, collection):
+            _fill_records(backend, collection, records)
+    except SchemaError:
+        if metadata_of(backend.entry_of(collection)).get(FILLING) == token:
+            raise
+        return  # a later schema has replaced this one
+
+    def finish(metadata: Metadata) -> Metadata | None:
+        return metadata if metadata.pop(FILLING, None) == token else None
+
+    _update(backend, collection, finish)
+
+
+def _fill_records(
+    backend: StorageBackend, collection: Collection, records: Sequence[Record]
+) -> None:
+    """After a conflict each document is retried alone, so that writers cannot starve a page."""
+    entry = backend.entry_of(collection)
+    ops: list[Op] = []
+    with Stage() as stage:
+        staged = stage.collection(entry.name, entry.metadata)
+        for id, fields, *_, stamp, _ in records:
+            filled = dict(validated_fields(staged, id, fields, True))
+            if pack(filled) != pack(fields):
+                ops.append(("rewrite_if_present", collection, id, filled, None, stamp))
+    try:
+        backend.apply(ops)
+    except ConflictError:
+        for id in (id for _, _, id, *_ in ops if id is not None):
+            current = records_by_id(backend, entry.number, [id]).values()
+            _fill_records(backend, collection, list(current))
+
+
+def _definition(metadata: Metadata) -> Metadata:
+    """The schema and the indexes, without the state of changes that are in progress."""
+    return {key: metadata[key] for key in sorted(metadata) if key not in (PENDING, FILLING)}
+
+
+def _replaced(metadata: Metadata, new: Metadata) -> Metadata:
+    """Discards the pending definitions, because they were derived from the old one."""
+    same = pack({"schema": metadata.get("schema")}) == pack({"schema": new.get("schema")})
+    filling = metadata.get(FILLING) if same else secrets.token_hex(8)
+    return {**new, FILLING: filling} if filling and "schema" in new else new
+
+
+def _update(
+    backend: StorageBackend, collection: Collection, edit: Callable[[Metadata], Metadata | None]
+) -> bool:
+    """Atomically replace the metadata with the result of `edit`. Return False if that is None."""
+    while True:
+        entry = backend.entry_of(collection)
+        edited = edit(metadata_of(entry))
+        if edited is None:
+            return False
+        if _store(backend, entry, edited):
+            return True
+
+
+def _store(backend: StorageBackend, entry: CatalogEntry, metadata: Metadata) -> bool:
+    return backend.commit([Change(entry.number, entry.metadata, new_metadata=pack(metadata))])

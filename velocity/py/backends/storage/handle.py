@@ -1,0 +1,57 @@
+"""StorageCollection: the handle of a collection in a StorageBackend."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Mapping
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.document import Document
+from velocity._core.engine import detect_fork, make_documents
+from velocity._core.errors import ConflictError
+from velocity.py.api.backend import Op
+from velocity.py.api.handles import CollectionHandle
+from velocity.py.backends.storage import reads, writes
+from velocity.py.backends.storage.primitives import CatalogEntry
+from velocity.py.runtime.threads import released_on_fork
+
+if TYPE_CHECKING:
+    from velocity.py.backends.storage.backend import StorageBackend
+
+
+class StorageCollection(CollectionHandle):
+    """To push a method down, override it in a subclass and make that the backend's
+    `collection_type`."""
+
+    _backend: StorageBackend
+
+    def __init__(self, backend: StorageBackend, entry: CatalogEntry) -> None:
+        super().__init__(backend, entry.name, entry.number, entry.level)
+        self._claiming = released_on_fork(threading.RLock())
+
+    @property
+    def _stale(self) -> bool:
+        self._backend.check_open()
+        entry = self._backend.catalog_entry(self.name)
+        return entry is None or entry.number != self._number
+
+    def _count(self, filter: Mapping[str, Any]) -> int:
+        return reads.count(self._backend, self, filter)
+
+    def _write_if(self, op: Op) -> Document | None:
+        try:
+            _, [change] = writes.apply(self._backend, [op])
+        except ConflictError:
+            return None
+        return make_documents(change.puts)[0]
+
+    def _claim(self, *args: Any, **kwargs: Any) -> Document | None:
+        """Threads take turns: concurrent searches would find the same document, and all but one
+        would have to search again."""
+        detect_fork()
+        with self._claiming:
+            return super()._claim(*args, **kwargs)
+
+    def _upsert_lock(self) -> AbstractContextManager[object]:
+        return self._backend.write_lock()

@@ -1,0 +1,55 @@
+"""Pending definitions: schemas and indexes that are being checked against a collection.
+
+The check scans the collection while other processes write, and it holds no lock. So the new
+definition is first added to the metadata as pending, which makes every write that began earlier
+start again. A later write that violates it still succeeds, but records the violation in the same
+commit, and the new definition is then rejected. One that a crashed process has left is harmless.
+
+    metadata["pending"] = {token: {"definition": packed metadata, "violation": message or None}}
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from velocity._core.errors import CorruptionError, SchemaError
+from velocity.py.backends.storage.primitives import CatalogEntry, Record
+from velocity.py.backends.storage.stage import Stage
+from velocity.py.embedded import evolve, indexes
+from velocity.py.embedded.metadata import Metadata, pack, unpack
+
+PENDING = "pending"
+
+
+def metadata_of(entry: CatalogEntry) -> Metadata:
+    try:
+        return unpack(entry.metadata)
+    except ValueError as error:
+        text = f"the schema and indexes of collection {entry.name!r} cannot be read: {error}"
+        raise CorruptionError(text) from None
+
+
+def violation(name: str, definition: bytes, records: Sequence[Record]) -> str | None:
+    """Return the error message if a record violates the schema or cannot be indexed."""
+    metadata = unpack(definition)
+    with Stage() as stage:
+        collection = stage.collection(name, b"", (each._replace(expires=0) for each in records))
+        try:
+            for index in metadata.get("indexes", ()):
+                indexes.create(collection, indexes.definition_of(index))
+            evolve.evolve(collection, evolve.stored_schema(metadata))
+        except SchemaError as error:
+            return str(error)
+    return None
+
+
+def with_violations(entry: CatalogEntry, records: Sequence[Record]) -> bytes | None:
+    """Return the metadata to commit with these records, or None if it stays as it is."""
+    if not records:
+        return None
+    metadata, violated = metadata_of(entry), False
+    for pending in metadata.get(PENDING, {}).values():
+        if pending["violation"] is None:
+            pending["violation"] = violation(entry.name, pending["definition"], records)
+            violated = violated or pending["violation"] is not None
+    return pack(metadata) if violated else None

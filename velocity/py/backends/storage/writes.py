@@ -1,0 +1,148 @@
+"""Backend.apply on the storage primitives.
+
+An attempt reads the records that the batch touches, applies the batch to copies in a Stage, and
+commits the difference on the condition that what it read is unchanged. After a conflict it is
+repeated under the storage's write lock.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from contextlib import nullcontext
+from itertools import count
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.engine import CollectionBase, validated_fields
+from velocity._core.errors import SchemaError, UnavailableError
+from velocity.py.api.backend import Op
+from velocity.py.api.collection import Collection
+from velocity.py.backends.storage.pending import with_violations
+from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
+from velocity.py.backends.storage.reads import records_by_id
+from velocity.py.backends.storage.stage import Stage
+from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.values.clock import fixed_time
+
+if TYPE_CHECKING:
+    from velocity.py.backends.storage.backend import StorageBackend
+
+ATTEMPTS_MIN = 10  # before the timeout may end a batch that keeps conflicting
+
+_ON_COLLECTION = ("unchanged", "unwritten")  # conditions on the change count
+
+
+def apply(backend: StorageBackend, ops: Iterable[Op]) -> tuple[list[int], list[Change]]:
+    """Return the result of each operation, and what was committed."""
+    backend.check_open()
+    with Stage(backend.default, deterministic=True) as stage:
+        batch = _checked(backend, stage, ops)
+        if not batch:
+            return [], []
+        backend._purge_if_due()
+        deadline = time.monotonic() + backend.config.timeout
+        for attempt in count():
+            if attempt >= ATTEMPTS_MIN and time.monotonic() > deadline:
+                break
+            try:
+                with backend.write_lock() if attempt else nullcontext():
+                    results, changes = _evaluate(backend, stage, batch)
+                    if backend.commit(changes):
+                        return results, changes
+            finally:
+                backend.invalidate_scans()
+    raise UnavailableError(
+        "the write timed out: too many conflicts with concurrent writes. Write fewer documents at "
+        "once, or retry",
+        "not-applied",
+    )
+
+
+def _checked(backend: StorageBackend, stage: Stage, ops: Iterable[Op]) -> list[Op]:
+    """Check each operation before the next is produced, and copy its fields."""
+    batch: list[Op] = []
+    staged: dict[str, CollectionBase] = {}
+    for kind, collection, id, fields, ttl, expected in ops:
+        name = collection.name
+        if collection._backend is not backend:
+            raise SchemaError(f"collection {name!r} belongs to another database")
+        if name not in staged:
+            staged[name] = stage.collection(name)
+        if fields is not None:
+            fields = validated_fields(staged[name], id, fields, False)
+        validate_ops(stage.engine, (kind, staged[name], id, fields, ttl, expected))
+        batch.append((kind, collection, id, fields, ttl, expected))
+    return batch
+
+
+def _evaluate(
+    backend: StorageBackend, stage: Stage, batch: list[Op]
+) -> tuple[list[int], list[Change]]:
+    """Apply a batch in the stage. Raises what the embedded engine would."""
+    touched: dict[int, tuple[Collection, dict[str, None]]] = {}
+    for kind, collection, id, *_ in batch:
+        _, ids = touched.setdefault(collection._number, (collection, {}))
+        if id is not None and kind not in _ON_COLLECTION:
+            ids[id] = None
+    parts = {}
+    for number, (collection, ids) in touched.items():
+        entry = backend.entry_of(collection)
+        parts[number] = _Part(entry, list(ids), records_by_id(backend, number, list(ids)))
+    now = time.time_ns()
+    with fixed_time(now - 1):
+        for part in parts.values():
+            part.load(stage, now)
+    with fixed_time(now):
+        results = stage.engine.apply(parts[op[1]._number].staged_op(op) for op in batch)
+        changes = [part.change() for part in parts.values()]
+    for part, change in zip(parts.values(), changes):
+        change.new_metadata = with_violations(part.entry, change.puts)
+    return results, changes
+
+
+class _Part:
+    """One collection of an attempt. In the stage, the documents that were loaded have the stamp
+    `now - 1`, and those that the batch has written `now`."""
+
+    def __init__(self, entry: CatalogEntry, ids: list[str], stored: dict[str, Record]) -> None:
+        self.entry, self._ids, self._stored = entry, ids, stored
+        self._max_change_count: int | None = None
+
+    def load(self, stage: Stage, now: int) -> None:
+        self._now = now
+        self._live = {id: record for id, record in self._stored.items() if record.is_live(now)}
+        self._staged = stage.collection(self.entry.name, self.entry.metadata, self._live.values())
+
+    def staged_op(self, op: Op) -> tuple[str, CollectionBase, str | None, Any, Any, int | None]:
+        """Translate the expected stamp into one that holds in the stage only if it holds here."""
+        kind, _, id, fields, ttl, expected = op
+        if kind in _ON_COLLECTION:
+            self._max_change_count = self.entry.change_count
+            holds = expected == self.entry.change_count
+            kind, expected = "unchanged", self._staged.change_count + (not holds)
+        elif expected:
+            holds = id in self._live and self._live[id].stamp == expected
+            expected = self._now - 1 if holds else self._now
+        return kind, self._staged, id, fields, ttl, expected
+
+    def change(self) -> Change:
+        """The difference between the stage and the storage."""
+        entry = self.entry
+        stamps = {id: self._stored[id].stamp if id in self._stored else 0 for id in self._ids}
+        change = Change(entry.number, entry.metadata, self._max_change_count, stamps)
+        stamp = max(self._now, max([entry.change_count, *stamps.values()]) + 1)
+        for id, document in zip(self._ids, self._staged.get_many(self._ids)):
+            if document is None:
+                if id in self._live:
+                    change.deletes.append(id)
+            elif document._stamp == self._now:
+                created, _, expires = document._times
+                created = stamp if created == self._now else created
+                fields = document.to_dict()
+                change.puts.append(Record(id, fields, document.version, created, stamp, expires))
+        if change.puts or change.deletes:
+            change.stamp = stamp
+        # The change count is at least the stamp of every record that has been deleted.
+        if change.max_change_count is None and any(not stamps[each.id] for each in change.puts):
+            change.max_change_count = stamp - 1
+        return change
