@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections import OrderedDict
+from collections import OrderedDict, namedtuple
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from zoneinfo import ZoneInfo
@@ -231,6 +231,7 @@ def test_a_wrong_name(users):
 LARGEST = (16 << 20) - 7  # one field: its count, number and tag take a byte each, the size four
 
 
+@pytest.mark.needs("large_writes")
 def test_the_largest_document(durable):
     users = durable.open().create_collection("users")
     payload = bytes(range(256)) * (LARGEST // 256 + 1)
@@ -315,3 +316,13 @@ def test_a_field_that_two_keys_name(users):
 
     with pytest.raises(SchemaError, match="a field twice"):
         users.put("x", {Name("Size"): 1, "Size": 2})
+
+
+def test_subclasses_of_list_and_tuple_are_stored_and_matched_as_lists(users):
+    class Tags(list):
+        pass
+
+    point = namedtuple("Point", "x y")(1, 2)
+    users.put("a", {"point": point})
+    assert users.update_where({"point": point}, {"tags": Tags(["x"])}) == 1
+    assert users["a"].fields == {"point": [1, 2], "tags": ["x"]}

@@ -159,7 +159,7 @@ def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
         return ["value", list(value)]
     if isinstance(value, datetime):
         return _mark_time(value)
-    for base in (str, bytes, int, float):
+    for base in (str, bytes, int, float, list, tuple):
         if isinstance(value, base):
             return ["value", base(value)]  # type: ignore[arg-type]
     items = list(value) if isinstance(value, Iterable) else None
