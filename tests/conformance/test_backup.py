@@ -10,15 +10,28 @@ from support.store import contents
 pytestmark = pytest.mark.needs("backup")
 
 
-def test_a_full_and_an_incremental_backup_restore_the_documents(db, users, tmp_path):
-    files = [tmp_path / "full.vdb", tmp_path / "incremental.vdb"]
-    users.put_many((f"u{n}", {"n": n}) for n in range(100))
-    users.create_index("n")
-    db.backup(files[0])
-    users.update("u1", {"n": -1})
-    users.delete("u2")
-    db.backup(files[1], since=files[0])
-    velocity.restore(files, tmp_path / "restored")
-    with velocity.open(tmp_path / "restored", create=False) as restored:
+def assert_restores(files, users, directory):
+    velocity.restore(files, directory)
+    with velocity.open(directory, create=False) as restored:
         assert contents(restored["users"]) == contents(users)
         assert [index.name for index in restored["users"].indexes] == ["n_1"]
+
+
+@pytest.fixture
+def full(db, users, tmp_path):
+    users.put_many((f"u{n}", {"n": n}) for n in range(100))
+    users.create_index("n")
+    db.backup(tmp_path / "full.vdb")
+    return tmp_path / "full.vdb"
+
+
+def test_a_full_backup_restores_the_documents(users, full, tmp_path):
+    assert_restores([full], users, tmp_path / "restored")
+
+
+@pytest.mark.needs("single_node")  # the backup of a node is always a full one
+def test_an_incremental_backup_restores_the_changes(db, users, full, tmp_path):
+    users.update("u1", {"n": -1})
+    users.delete("u2")
+    db.backup(tmp_path / "incremental.vdb", since=full)
+    assert_restores([full, tmp_path / "incremental.vdb"], users, tmp_path / "restored")

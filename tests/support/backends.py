@@ -261,7 +261,10 @@ def backend_named(name: str) -> Backend:
         velocity.backend.register_backend("sqlite", SQLiteBackend)
         return url_backend("sqlite://{path}")
     if "://" in name:
-        return url_backend(name)
+        try:
+            return url_backend(name)
+        except velocity.ConfigError as error:
+            raise pytest.UsageError(f"--backend: {error}") from error
     raise pytest.UsageError(f"--backend: expected a URL, sqlite or one of {', '.join(BACKENDS)}")
 
 

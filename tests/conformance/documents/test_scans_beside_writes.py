@@ -140,6 +140,7 @@ def test_nothing_older_than_the_call_beside_a_writer(db):
     run_threads(work, 2)
 
 
+@pytest.mark.needs("large_writes")
 def test_large_documents_are_read_ahead_in_small_numbers(db):
     files = db.create_collection("files")
     files.put_many((f"f{n:03}", {"data": bytes(200_000)}) for n in range(100))
