@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-import re
-
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import ConnectOptions, backend_for_addresses, backend_for_url
 from velocity.py.config.settings import flag_setting, seconds_setting
 from velocity.py.config.tls import TLSConfig, tls_setting
+from velocity.py.wire.addresses import UNIX
 
-_URL = re.compile(r"(?!unix:)[A-Za-z][A-Za-z0-9+.-]*://")  # unix:///a/b is the socket /a/b
+
+def _is_url(address: object) -> bool:
+    """unix:///a/b is not a URL but the socket /a/b."""
+    return isinstance(address, str) and "://" in address and not address.startswith(UNIX)
 
 
 def connect(
@@ -34,7 +36,7 @@ def connect(
         tls_setting(tls), seconds_setting("timeout", timeout), default, insecure
     )
     tracing = flag_setting("tracing", tracing)
-    if not any(isinstance(each, str) and _URL.match(each) for each in addresses):
+    if not any(map(_is_url, addresses)):
         backend = backend_for_addresses(list(addresses), options)
     elif len(addresses) == 1:
         backend = backend_for_url(addresses[0], options)

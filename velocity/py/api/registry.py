@@ -6,6 +6,7 @@ Backends are built on this package, so they are named here and imported on first
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from importlib import import_module
@@ -18,6 +19,8 @@ from velocity.py.config.settings import Config
 from velocity.py.config.tls import TLSConfig
 
 ENTRY_POINTS = "velocity.backends"  # the group in which other packages register URL schemes
+
+_SCHEME = re.compile(r"(?!unix$)[a-z][a-z0-9+.-]*", re.IGNORECASE | re.ASCII)
 
 _EMBEDDED = "velocity.py.backends.embedded:EmbeddedBackend"
 _SHARED = "velocity.py.shared.opening:open_shared"
@@ -59,7 +62,13 @@ def backend_for_addresses(addresses: list[str], options: ConnectOptions) -> Back
 
 def _velocity_url(url: str, options: ConnectOptions) -> Backend:
     """velocity://HOST:PORT[,HOST:PORT...]"""
-    return backend_for_addresses(url.partition("://")[2].removesuffix("/").split(","), options)
+    addresses = url.partition("://")[2].removesuffix("/")
+    if "@" in addresses or "?" in addresses:  # errors quote an address, which would show a password
+        raise ConfigError(
+            "a velocity:// URL must not have credentials or parameters. Pass tls=TLSConfig(...) to "
+            "authenticate"
+        )
+    return backend_for_addresses(addresses.split(","), options)
 
 
 _factories: dict[str, Factory] = {"velocity": _velocity_url}
@@ -69,9 +78,13 @@ def register_backend(scheme: str, factory: Factory) -> None:
     """Have velocity.connect("scheme://...") call factory(url, options).
 
     An installed package uses an entry point in the group "velocity.backends" instead. Raises
-    ConfigError if another factory is registered for the scheme.
+    ConfigError if the scheme is invalid or has another factory.
     """
-    if _factories.setdefault(scheme.lower(), factory) is not factory:
+    if not isinstance(scheme, str) or not _SCHEME.fullmatch(scheme):
+        raise ConfigError(f"scheme must be a URL scheme other than 'unix', got {scheme!r}")
+    if not callable(factory):
+        raise ConfigError(f"factory must be callable, got {type(factory).__name__}")
+    if _factories.setdefault(scheme.lower(), factory) != factory:
         raise ConfigError(f"the URL scheme {scheme!r} is already registered")
 
 
@@ -101,7 +114,7 @@ def _installed(scheme: str) -> Factory:
     [point] = found.values()
     try:
         factory: Factory = point.load()
-    except (ImportError, AttributeError) as error:
+    except Exception as error:  # importing runs the provider's code
         raise ConfigError(f"cannot load the {scheme!r} backend {point.value}: {error}") from error
     return factory
 
