@@ -1,5 +1,6 @@
 """Everything that the author of a storage backend needs. See docs/backends.md."""
 
+from velocity._core.engine import make_documents
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Access, Call, Method, Target
@@ -29,6 +30,7 @@ __all__ = [
     "StorageBackend",
     "StorageCollection",
     "Target",
+    "make_documents",
     "register_backend",
     "unsupported",
 ]

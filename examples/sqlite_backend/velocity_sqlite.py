@@ -47,10 +47,10 @@ class SQLiteBackend(StorageBackend):
 
     def __init__(self, url: str, options: ConnectOptions) -> None:
         super().__init__(options)
-        path = unquote(url.partition("://")[2])
-        if not path:
-            raise ConfigError("a sqlite URL must have a path, such as sqlite:///var/lib/app.db")
-        self.path = os.path.abspath(path)
+        path = url.partition("://")[2]
+        if not path or "@" in path.partition("/")[0] or "?" in path:
+            raise ConfigError("a sqlite URL must have only a path, such as sqlite:///data/app.db")
+        self.path = os.path.abspath(unquote(path))
         self.lock = threading.RLock()
         self.connection: sqlite3.Connection | None = None
         with _registry_lock:
@@ -120,10 +120,11 @@ class SQLiteBackend(StorageBackend):
 
     def commit(self, changes: Sequence[Change]) -> bool:
         with self.write_lock() as sql:
-            if not all(_holds(sql, change) for change in changes):
+            entries = [_entry(sql, change.number) for change in changes]
+            if not all(c.holds(entry, _stamps(sql, c)) for c, entry in zip(changes, entries)):
                 return False
-            for change in changes:
-                _write(sql, change)
+            for change, entry in zip(changes, entries):
+                _write(sql, change, entry)
             return True
 
     def purge(self, now: int) -> None:
@@ -137,17 +138,14 @@ class SQLiteBackend(StorageBackend):
 
     @contextmanager
     def write_lock(self) -> Iterator[sqlite3.Connection]:
-        """A write transaction, or a savepoint within one."""
+        """A write transaction. Nested uses share the outermost one."""
         with self.connected() as sql:
-            nested = sql.in_transaction
-            try:
-                sql.execute("SAVEPOINT nested" if nested else "BEGIN IMMEDIATE")
+            if sql.in_transaction:
                 yield sql
-                sql.execute("RELEASE nested" if nested else "COMMIT")
-            except BaseException:
-                if sql.in_transaction:
-                    sql.execute("ROLLBACK TO nested" if nested else "ROLLBACK")
-                raise
+                return
+            with sql:  # commits, or rolls back after an exception
+                sql.execute("BEGIN IMMEDIATE")
+                yield sql
 
     def query(self, statement: str, *arguments: object) -> list[Any]:
         with self.connected() as sql:
@@ -168,20 +166,20 @@ class SQLiteBackend(StorageBackend):
                 raise StorageError(f"{self.path}: {error}") from error
 
 
-def _holds(sql: sqlite3.Connection, change: Change) -> bool:
-    row = sql.execute(f"{ENTRIES} WHERE number = ?", (change.number,)).fetchone()
-    if row is None or (entry := CatalogEntry(*row)).metadata != change.metadata:
-        return False
-    if change.max_change_count is not None and entry.change_count > change.max_change_count:
-        return False
-    select = "SELECT coalesce(max(stamp), 0) FROM records WHERE number = ? AND id = ?"
-    return all(
-        sql.execute(select, (change.number, id.encode())).fetchone() == (stamp,)
-        for id, stamp in change.stamps.items()
-    )
+def _entry(sql: sqlite3.Connection, number: int) -> CatalogEntry | None:
+    row = sql.execute(f"{ENTRIES} WHERE number = ?", (number,)).fetchone()
+    return None if row is None else CatalogEntry(*row)
 
 
-def _write(sql: sqlite3.Connection, change: Change) -> None:
+def _stamps(sql: sqlite3.Connection, change: Change) -> dict[str, int]:
+    select = "SELECT stamp FROM records WHERE number = ? AND id = ?"
+    rows = {
+        id: sql.execute(select, (change.number, id.encode())).fetchone() for id in change.stamps
+    }
+    return {id: row[0] for id, row in rows.items() if row is not None}
+
+
+def _write(sql: sqlite3.Connection, change: Change, entry: CatalogEntry) -> None:
     number = change.number
     sql.executemany(
         """INSERT INTO records VALUES (?, ?, ?, ?, ?) ON CONFLICT (number, id) DO UPDATE
@@ -190,12 +188,9 @@ def _write(sql: sqlite3.Connection, change: Change) -> None:
     )
     deletes = ((number, id.encode()) for id in change.deletes)
     sql.executemany("DELETE FROM records WHERE number = ? AND id = ?", deletes)
-    if change.stamp:
-        update = "UPDATE collections SET change_count = max(change_count + 1, ?) WHERE number = ?"
-        sql.execute(update, (change.stamp, number))
-    if change.new_metadata is not None:
-        update = "UPDATE collections SET metadata = ? WHERE number = ?"
-        sql.execute(update, (change.new_metadata, number))
+    if (new := change.applied_to(entry)) != entry:
+        update = "UPDATE collections SET metadata = ?, change_count = ? WHERE number = ?"
+        sql.execute(update, (new.metadata, new.change_count, number))
 
 
 def _connect(path: str, timeout: float) -> sqlite3.Connection:

@@ -130,6 +130,14 @@ def test_colonyos_is_imported_on_first_use_and_has_the_objects_of_the_older_path
     assert all(getattr(colonyos, name) is getattr(older, name) for name in older.__all__)
 
 
+def test_backend_is_imported_on_first_use_and_documents_its_names():
+    code = "import sys, velocity; assert 'velocity.backend' not in sys.modules; velocity.backend.StorageBackend"
+    subprocess.run([sys.executable, "-c", code], check=True, cwd=PACKAGE.parent, timeout=DEADLINE)
+    names = velocity.backend.__all__
+    assert set(names) == {name for name in vars(velocity.backend) if not name.startswith("_")}
+    assert [name for name in names if not inspect.getdoc(getattr(velocity.backend, name))] == []
+
+
 def parameters(callable_):
     """Names of the parameters after self, with '*' before the keyword-only ones."""
     names, keyword = [], False

@@ -29,6 +29,14 @@ def id_list(ids: Iterable[str], verb: str) -> list[str]:
     return list(each(ids, verb, "ids"))
 
 
+def apply_to(collection: Collection, ops: Iterable[Op]) -> list[int]:
+    """Apply a batch of one collection. Raises NotFoundError after a drop, even if it is empty."""
+    results = collection._backend.apply(ops)
+    if not results:
+        collection._backend.read(collection, [])
+    return results
+
+
 def write_all(
     collection: Collection, kind: str, pairs: Iterable[Any], ttl: TimeToLive | None
 ) -> int:
@@ -43,7 +51,7 @@ def write_all(
             position = None
 
     try:
-        return len(collection._backend.apply(ops()))
+        return len(apply_to(collection, ops()))
     except SchemaError as error:
         if position is not None:
             error.args = (f"item {position}: {error}",)

@@ -34,7 +34,14 @@ from velocity._core.errors import (
 from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Backend, Op, unsupported
-from velocity.py.api.bulk import delete_all, id_and_fields, id_list, put_in_chunks, write_all
+from velocity.py.api.bulk import (
+    apply_to,
+    delete_all,
+    id_and_fields,
+    id_list,
+    put_in_chunks,
+    write_all,
+)
 from velocity.py.api.distinct import distinct
 from velocity.py.api.methods import Call, Method, intercepted
 from velocity.py.api.swap import checked_swap, value_of
@@ -291,7 +298,7 @@ class Collection(MutableMapping[str, Any]):
         """Delete documents atomically. Return how many existed."""
         self._check_level(consistency, True)
         deletes = [("delete", self, id, None, None, None) for id in id_list(ids, "delete")]
-        return sum(self._backend.apply(deletes))
+        return sum(apply_to(self, deletes))
 
     @intercepted
     def compare_and_swap(

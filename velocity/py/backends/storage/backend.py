@@ -22,7 +22,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.backends.storage import definitions, reads, writes
 from velocity.py.backends.storage.handle import StorageCollection
-from velocity.py.backends.storage.pending import metadata_of
+from velocity.py.backends.storage.pending import definition_of, metadata_of
 from velocity.py.backends.storage.primitives import CatalogEntry, Storage
 from velocity.py.backends.storage.stage import Stage
 from velocity.py.config.settings import Config
@@ -160,11 +160,12 @@ class StorageBackend(Storage, Backend):
     def _named(self, name: str) -> CatalogEntry:
         self.check_open()
         with Stage() as stage:
-            stage.engine.drop_collection(name)  # validates the name
-            entry = self.catalog_entry(name)
-            if entry is None:
-                CollectionBase(stage.engine, name)  # raises the engine's NotFoundError
-        assert entry is not None
+            stage.collection(name)  # validates the name
+        entry = self.catalog_entry(name)
+        if entry is None:
+            raise NotFoundError(
+                f"there is no collection {name!r}; create it with create_collection({name!r})"
+            )
         return entry
 
     def schema(self, collection: Collection) -> Schema | None:
@@ -224,7 +225,7 @@ class StorageBackend(Storage, Backend):
     def validate(self, op: Op) -> Mapping[str, Any]:
         kind, collection, id, fields, ttl, _ = op
         with Stage(self.default) as stage:
-            staged = stage.collection(collection.name, self.entry_of(collection).metadata)
+            staged = stage.collection(collection.name, definition_of(self.entry_of(collection)))
             stored = validated_fields(staged, id, fields, kind != "rewrite")
             validate_ops(stage.engine, (kind, staged, id, stored, ttl, None))
         return stored

@@ -13,16 +13,22 @@ from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import ConflictError, SchemaError, VelocityError
 from velocity.py.api.backend import Op, unsupported
 from velocity.py.api.collection import Collection
-from velocity.py.backends.storage.pending import PENDING, metadata_of, violation
+from velocity.py.backends.storage.pending import (
+    FILLING,
+    PENDING,
+    definition_of,
+    metadata_of,
+    packed_definition,
+    violation,
+)
 from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.backends.storage.reads import pages, records_by_id
 from velocity.py.backends.storage.stage import Stage
-from velocity.py.embedded.metadata import Metadata, pack, read_metadata
+from velocity.py.embedded.metadata import Metadata, pack, read_metadata, unpack
 
 if TYPE_CHECKING:
     from velocity.py.backends.storage.backend import StorageBackend
 
-FILLING = "filling"  # a token for each new schema, while documents may still lack its defaults
 REPORTED_MAX = 5  # documents in one error, as in the embedded engine
 PENDING_MAX = 16  # per collection; the oldest is discarded, and its owner starts again
 
@@ -46,13 +52,13 @@ def alter(
     """
     while True:
         entry = backend.entry_of(collection)
-        old = _definition(metadata_of(entry))
+        old = definition_of(entry)
         with Stage() as stage:
-            staged = stage.collection(entry.name, pack(old))
+            staged = stage.collection(entry.name, old)
             change(staged)
-            new = _definition(read_metadata(staged))
-        check_supported(backend, new)
-        if pack(new) == pack(old):
+            new = packed_definition(read_metadata(staged))
+        check_supported(backend, unpack(new))
+        if new == old:
             return
         if check:
             if _install_checked(backend, collection, old, new):
@@ -62,16 +68,16 @@ def alter(
 
 
 def _install_checked(
-    backend: StorageBackend, collection: Collection, old: Metadata, new: Metadata
+    backend: StorageBackend, collection: Collection, old: bytes, new: bytes
 ) -> bool:
     """See pending.py. Return False if a concurrent change of the definition came first."""
-    token, definition = secrets.token_hex(8), pack(new)
+    token = secrets.token_hex(8)
 
     def announce(metadata: Metadata) -> Metadata | None:
-        if pack(_definition(metadata)) != pack(old):
+        if packed_definition(metadata) != old:
             return None
         others = list(metadata.get(PENDING, {}).items())[1 - PENDING_MAX :]
-        own = {"definition": definition, "violation": None}
+        own = {"definition": new, "violation": None}
         return {**metadata, PENDING: {**dict(others), token: own}}
 
     def install(metadata: Metadata) -> Metadata | None:
@@ -86,7 +92,7 @@ def _install_checked(
     if not _update(backend, collection, announce):
         return False
     try:
-        _check_documents(backend, collection, definition)
+        _check_documents(backend, collection, new)
         return _update(backend, collection, install)
     except BaseException:
         with suppress(VelocityError):
@@ -129,7 +135,7 @@ def _fill_records(
     entry = backend.entry_of(collection)
     ops: list[Op] = []
     with Stage() as stage:
-        staged = stage.collection(entry.name, entry.metadata)
+        staged = stage.collection(entry.name, definition_of(entry))
         for id, fields, *_, stamp, _ in records:
             filled = dict(validated_fields(staged, id, fields, True))
             if pack(filled) != pack(fields):
@@ -142,13 +148,9 @@ def _fill_records(
             _fill_records(backend, collection, list(current))
 
 
-def _definition(metadata: Metadata) -> Metadata:
-    """The schema and the indexes, without the state of changes that are in progress."""
-    return {key: metadata[key] for key in sorted(metadata) if key not in (PENDING, FILLING)}
-
-
-def _replaced(metadata: Metadata, new: Metadata) -> Metadata:
+def _replaced(metadata: Metadata, definition: bytes) -> Metadata:
     """Discards the pending definitions, because they were derived from the old one."""
+    new = unpack(definition)
     same = pack({"schema": metadata.get("schema")}) == pack({"schema": new.get("schema")})
     filling = metadata.get(FILLING) if same else secrets.token_hex(8)
     return {**new, FILLING: filling} if filling and "schema" in new else new

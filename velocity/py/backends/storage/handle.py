@@ -31,6 +31,16 @@ class StorageCollection(CollectionHandle):
         self._claiming = released_on_fork(threading.RLock())
 
     @property
+    def backend(self) -> StorageBackend:
+        """The backend that stores the collection."""
+        return self._backend
+
+    @property
+    def number(self) -> int:
+        """The collection's number, as the storage primitives take it."""
+        return self._number
+
+    @property
     def _stale(self) -> bool:
         self._backend.check_open()
         entry = self._backend.catalog_entry(self.name)

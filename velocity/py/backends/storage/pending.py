@@ -19,6 +19,7 @@ from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.metadata import Metadata, pack, unpack
 
 PENDING = "pending"
+FILLING = "filling"  # a token for each new schema, while documents may still lack its defaults
 
 
 def metadata_of(entry: CatalogEntry) -> Metadata:
@@ -27,6 +28,15 @@ def metadata_of(entry: CatalogEntry) -> Metadata:
     except ValueError as error:
         text = f"the schema and indexes of collection {entry.name!r} cannot be read: {error}"
         raise CorruptionError(text) from None
+
+
+def packed_definition(metadata: Metadata) -> bytes:
+    """Pack the schema and the indexes, without the state of changes that are in progress."""
+    return pack({key: metadata[key] for key in sorted(metadata) if key not in (PENDING, FILLING)})
+
+
+def definition_of(entry: CatalogEntry) -> bytes:
+    return packed_definition(metadata_of(entry))
 
 
 def violation(name: str, definition: bytes, records: Sequence[Record]) -> str | None:

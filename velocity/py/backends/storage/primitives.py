@@ -96,6 +96,21 @@ class Change:
     stamp: int = 0
     new_metadata: bytes | None = None
 
+    def holds(self, entry: CatalogEntry | None, stamps: Mapping[str, int]) -> bool:
+        """Evaluate the conditions, given the collection's entry and the stamps of its records."""
+        return (
+            entry is not None
+            and entry.metadata == self.metadata
+            and (self.max_change_count is None or entry.change_count <= self.max_change_count)
+            and all(stamps.get(id, 0) == stamp for id, stamp in self.stamps.items())
+        )
+
+    def applied_to(self, entry: CatalogEntry) -> CatalogEntry:
+        """Return the collection's entry as it is after the commit."""
+        if self.stamp:
+            entry = entry._replace(change_count=max(entry.change_count + 1, self.stamp))
+        return entry if self.new_metadata is None else entry._replace(metadata=self.new_metadata)
+
 
 class Storage(ABC):
     """Records by collection number and id. Any thread, and a forked child, may call any method.

@@ -15,7 +15,7 @@ from velocity._core.foreign import Default
 from velocity.py.backends.storage.primitives import Record
 from velocity.py.embedded.evolve import stored_schema
 from velocity.py.embedded.indexes import stored_indexes
-from velocity.py.embedded.metadata import read_metadata, unpack
+from velocity.py.embedded.metadata import unpack
 from velocity.py.language.arguments import Sort
 
 
@@ -37,18 +37,17 @@ class Stage:
         self.engine.close()
 
     def collection(
-        self, name: str, metadata: bytes = b"", records: Iterable[Record] = ()
+        self, name: str, definition: bytes = b"", records: Iterable[Record] = ()
     ) -> CollectionBase:
         """Create a collection with a schema, indexes and records, replacing any of that name.
 
         The records are not checked against the schema. Their stamps become the current time.
         """
         self.engine.drop_collection(name)
-        self.engine.create_collection(name, 0, metadata)
+        self.engine.create_collection(name, 0, definition)
         collection = CollectionBase(self.engine, name)
-        if metadata:
-            read_metadata(collection)  # raises CorruptionError
-            set_schema(collection, _compiled_schema(metadata))
+        if definition:
+            set_schema(collection, _compiled_schema(definition))
             create_indexes(collection, stored_indexes(collection))
         merges: Iterable[Any] = (
             ("merge", collection, id, fields, (version, created, expires), None)
@@ -66,6 +65,6 @@ def check_sort(order: Sort) -> None:
 
 
 @lru_cache(maxsize=64)
-def _compiled_schema(metadata: bytes) -> Any:
-    schema = stored_schema(unpack(metadata))
+def _compiled_schema(definition: bytes) -> Any:
+    schema = stored_schema(unpack(definition))
     return None if schema is None else schema._compiled()

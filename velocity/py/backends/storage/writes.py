@@ -17,7 +17,7 @@ from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import SchemaError, UnavailableError
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
-from velocity.py.backends.storage.pending import with_violations
+from velocity.py.backends.storage.pending import definition_of, with_violations
 from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.backends.storage.reads import records_by_id
 from velocity.py.backends.storage.stage import Stage
@@ -111,7 +111,8 @@ class _Part:
     def load(self, stage: Stage, now: int) -> None:
         self._now = now
         self._live = {id: record for id, record in self._stored.items() if record.is_live(now)}
-        self._staged = stage.collection(self.entry.name, self.entry.metadata, self._live.values())
+        definition = definition_of(self.entry)
+        self._staged = stage.collection(self.entry.name, definition, self._live.values())
 
     def staged_op(self, op: Op) -> tuple[str, CollectionBase, str | None, Any, Any, int | None]:
         """Translate the expected stamp into one that holds in the stage only if it holds here."""
@@ -137,7 +138,10 @@ class _Part:
                     change.deletes.append(id)
             elif document._stamp == self._now:
                 created, _, expires = document._times
-                created = stamp if created == self._now else created
+                if created == self._now:
+                    created = stamp
+                elif created == self._now - 1 and id in self._live:
+                    created = self._live[id].created  # from a clock that is ahead of this one
                 fields = document.to_dict()
                 change.puts.append(Record(id, fields, document.version, created, stamp, expires))
         if change.puts or change.deletes:
