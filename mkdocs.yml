@@ -94,6 +94,7 @@ nav:
           - embedding.md
           - colonyos.md
           - cache.md
+          - backends.md
       - Come from elsewhere:
           - from-sqlite3.md
           - from-diskcache.md
@@ -111,6 +112,7 @@ nav:
           - reference/documents.md
           - reference/schema.md
           - reference/operations.md
+          - reference/backend.md
       - changelog.md
   - Operate:
       - backup.md
