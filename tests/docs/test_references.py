@@ -28,8 +28,8 @@ PATH = re.compile(
     re.VERBOSE,
 )
 PLACEHOLDER = re.compile(r"\bTARGET\b")  # any fuzz target
-# Not velocity.sock, which is a file.
-DOTTED_NAME = re.compile(r"(?<![\w./-])velocity(?:\.(?!sock\b)[A-Za-z_]\w*)+")
+# Not the file velocity.sock, nor the entry point group velocity.backends.
+DOTTED_NAME = re.compile(r"(?<![\w./-])velocity(?:\.(?!(?:sock|backends)\b)[A-Za-z_]\w*)+")
 
 
 @cache
