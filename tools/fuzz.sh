@@ -78,7 +78,7 @@ bounded() (
 run() {
     local target=$1 corpus=$out/kept/$1
     rm -rf "$corpus"
-    "$python" tests/fuzz/kept.py unpack "$target" "$corpus"
+    "$python" tests/fuzz/corpus_file.py unpack "$target" "$corpus"
     mkdir -p "$out/corpus/$target" "$out/found"
     bounded "$seconds" "$target" -max_len=2048 -timeout=20 -artifact_prefix="$out/found/$target-" \
         "$out/corpus/$target" "$corpus"

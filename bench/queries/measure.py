@@ -10,7 +10,7 @@ import velocity
 from bench.harness.command import Say, data_folder
 from bench.harness.data import document_id
 from bench.harness.timing import Samples
-from bench.harness.timing import measure as take_turns
+from bench.harness.timing import measure as measure_cases
 from bench.queries import claims
 from bench.queries.calls import LIMIT, calls
 from bench.queries.documents import AGES, INDEXES, Sqlite, open_duckdb, people, person
@@ -109,5 +109,5 @@ def measure(count: int, rounds: int, block_ms: float, parent: Path | None, say: 
 
 
 def measured(work: Work, rounds: int, block_ms: float) -> Result:
-    samples = take_turns(work.cases, max(2, int(rounds * work.rounds)), block_ms / 1e3)
+    samples = measure_cases(work.cases, max(2, int(rounds * work.rounds)), block_ms / 1e3)
     return Result(work.title, samples, work.goals, work.per_second, work.unit)

@@ -14,7 +14,7 @@ import tempfile
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
-import kept
+import corpus_file
 
 HERE = Path(__file__).resolve().parent
 DOCUMENTS = [
@@ -47,18 +47,18 @@ def cut_files(directory, when):
     """The files as they are, and of the segments the names and one record of each combination of flags."""
     from velocity._core.testing import storage
 
-    kept.add("manifest", when, (directory / "MANIFEST").read_bytes())
+    corpus_file.add("manifest", when, (directory / "MANIFEST").read_bytes())
     for path in directory.glob("*.seg"):
         data = path.read_bytes()
         _, frames, end, _ = storage.walk_segment(data)
-        kept.add("segment", when, data[:end])
+        corpus_file.add("segment", when, data[:end])
         for op in (op for frame in frames for op in frame["ops"]):
             payload = op["payload"]
             if op["kind"] == storage.OP_DEFINE:
                 name, size = f"from{payload[0]}", len(payload).to_bytes(2, "little")
-                kept.add("names", name, size + payload)
+                corpus_file.add("names", name, size + payload)
             else:
-                kept.add("record", f"flags{payload[6]}", payload)
+                corpus_file.add("record", f"flags{payload[6]}", payload)
 
 
 def encode_bodies():
@@ -69,10 +69,12 @@ def encode_bodies():
     count = len(codec.names()).to_bytes(1, "little")
     for number, body in enumerate(bodies):
         other = bodies[number - 1]
-        kept.add("body", f"pair{number}", count + len(body).to_bytes(2, "little") + body + other)
-        kept.add("decode", f"document{number}", count + body)
+        corpus_file.add(
+            "body", f"pair{number}", count + len(body).to_bytes(2, "little") + body + other
+        )
+        corpus_file.add("decode", f"document{number}", count + body)
     for number, id in enumerate(IDS):
-        kept.add("id", f"id{number}", id.encode())
+        corpus_file.add("id", f"id{number}", id.encode())
 
 
 def seed_readers():
@@ -90,27 +92,29 @@ def seed_readers():
         conditions = [bytes([op]) + paths[op % len(paths)] + bytes([op, 1]) for op in range(2, 16)]
         joined = b"\0" + bytes([2]) + conditions[3] + b"\x81" + bytes([2]) + conditions[4]
         one, two, three = paths[0], b"".join(paths[:2]), b"".join(paths[-3:])
-        kept.add("path", f"document{at}", count + paths[at % len(paths)] + pair + b"a.0.b")
-        kept.add("order", f"pair{at}", count + pair)
+        corpus_file.add("path", f"document{at}", count + paths[at % len(paths)] + pair + b"a.0.b")
+        corpus_file.add("order", f"pair{at}", count + pair)
         for n, condition in enumerate([*conditions, joined, b"".join(conditions[3:9])]):
             if n % len(DOCUMENTS) == at or n > 13:
-                kept.add("filter", f"pair{at}with{n}", count + pair + condition)
+                corpus_file.add("filter", f"pair{at}with{n}", count + pair + condition)
         for name in ("keys", "columns", "sort"):
-            kept.add(name, f"one{at}", count + b"\x00" + one + pair)
-            kept.add(name, f"three{at}", count + b"\xaa" + three + pair)
-        kept.add("group", f"one{at}", count + b"\x09" + one + b"\3" + one + pair)
-        kept.add("group", f"two{at}", count + b"\x16" + two + b"\1" + one + b"\4" + one + pair)
+            corpus_file.add(name, f"one{at}", count + b"\x00" + one + pair)
+            corpus_file.add(name, f"three{at}", count + b"\xaa" + three + pair)
+        corpus_file.add("group", f"one{at}", count + b"\x09" + one + b"\3" + one + pair)
+        corpus_file.add(
+            "group", f"two{at}", count + b"\x16" + two + b"\1" + one + b"\4" + one + pair
+        )
         types = b"".join(number[name] + bytes([n | 16]) for n, name in enumerate(number))
-        kept.add("schema", f"pair{at}", count + b"\x04" + types[:8] + pair)
-        kept.add("schema", f"filled{at}", count + b"\x8c" + types[:8] + pair)
+        corpus_file.add("schema", f"pair{at}", count + b"\x04" + types[:8] + pair)
+        corpus_file.add("schema", f"filled{at}", count + b"\x8c" + types[:8] + pair)
     for at, text in enumerate(TIMES):
-        kept.add("rfc3339", f"time{at}", text.encode())
+        corpus_file.add("rfc3339", f"time{at}", text.encode())
 
 
 def seed_backup(db, name, directory):
     path = Path(directory) / name
     db.backup(path)
-    kept.add("backup", name, path.read_bytes())
+    corpus_file.add("backup", name, path.read_bytes())
 
 
 def frames_of(*messages):
@@ -142,30 +146,30 @@ def seed_wire():
             "delete_many": names.delete_many(["c", "none"]),
         }
         for name, call in calls.items():
-            kept.add("fast_path", name, bytes([call.kind % 2, 2]) + call.payload)
-            kept.add(
+            corpus_file.add("fast_path", name, bytes([call.kind % 2, 2]) + call.payload)
+            corpus_file.add(
                 "mailbox", name, struct.pack("<BI", call.kind, len(call.payload)) + call.payload
             )
             answer = answers.answer(call.kind, call.payload)
-            kept.add(
+            corpus_file.add(
                 "fast_path",
                 f"answer-{name}",
                 bytes([128 + (3 if name == "get_many" else 1), 2]) + answer,
             )
-            kept.add(
+            corpus_file.add(
                 "frames", name, b"\7" + frames_of((1, call.kind, [call.payload]), (2, 6, [b""]))
             )
-    kept.add(
+    corpus_file.add(
         "frames", "pieces", b"\3" + frames_of((1, 4, [b"one", b"", b"two"]), (1, 4, [b"three"]))
     )
-    kept.add(
+    corpus_file.add(
         "frames",
         "mixed",
         b"\3" + frames_of((1, 4, [b"one", b"two"]))[:15] + frames_of((2, 4, [b""])),
     )
-    kept.add("frames", "length", b"\1" + bytes(12))
-    kept.add("mailbox", "kind", struct.pack("<BI", 4, 3) + b"abc")
-    kept.add("mailbox", "size", struct.pack("<BI", 16, 0xFFFFFFFF) + b"abc")
+    corpus_file.add("frames", "length", b"\1" + bytes(12))
+    corpus_file.add("mailbox", "kind", struct.pack("<BI", 4, 3) + b"abc")
+    corpus_file.add("mailbox", "size", struct.pack("<BI", 16, 0xFFFFFFFF) + b"abc")
 
 
 def seed_calls():
@@ -175,15 +179,17 @@ def seed_calls():
     nested = {"n0": [1.5, "é", {"n1": None}], "n1": {"n0": "x" * 300}}
     for method, fields in {"put": nested, "update": {"n1": 2}, "replace": {"new": 1}}.items():
         call = encoded({"method": method, "collection": ["c", 2], "args": ["a", fields]})
-        kept.add("call", method, call)
-    kept.add("call", "cut-off", call[:-1])
+        corpus_file.add("call", method, call)
+    corpus_file.add("call", "cut-off", call[:-1])
 
 
 def seed_sent():
     from velocity.py.wire.values import encode_value
 
     for name, fields in {"put": {"n0": [1.5, "é"]}, "delete": None, "no-fields": 3}.items():
-        kept.add("write_codec", name, encode_value(["é", 1 << 60, "n2", 3, 1 << 59, 0, fields]))
+        corpus_file.add(
+            "write_codec", name, encode_value(["é", 1 << 60, "n2", 3, 1 << 59, 0, fields])
+        )
 
 
 def seed_runs(directory):
@@ -196,13 +202,13 @@ def seed_runs(directory):
 
     leaves = page(0, b"\0\4ab", b"\1\3c", b"\2\2d") + page(0, b"\0\2m", b"\1\2n")
     root = page(1, b"\0\0" + struct.pack("<Iq", 1, 1), b"\0\2m" + struct.pack("<Iq", 2, 2))
-    kept.add("run", "tree", b"\0\1a" + leaves + root)
+    corpus_file.add("run", "tree", b"\0\1a" + leaves + root)
     for name, word in ("filter", b"\xff"), ("wrong-filter", b"\0"):
-        kept.add(
+        corpus_file.add(
             "run", name, b"\0\1a" + leaves + root + struct.pack("<HI", 4092, 0xFFFF) + word * 4088
         )
-    kept.add("run", "no-child", b"\0\1a" + root.replace(b"m\2", b"m\7"))
-    kept.add("run", "list", b"\1" + (directory / "RUNS").read_bytes()[:-8])
+    corpus_file.add("run", "no-child", b"\0\1a" + root.replace(b"m\2", b"m\7"))
+    corpus_file.add("run", "list", b"\1" + (directory / "RUNS").read_bytes()[:-8])
 
 
 def main():

@@ -1,4 +1,4 @@
-"""Every kept input of the fuzz targets, through the extensions: an answer or the reader's own error, and what is accepted
+"""Every corpus input of the fuzz targets, through the extensions: an answer or the reader's own error, and what is accepted
 is written back as it was.
 
 The targets check more (tests/fuzz/*.c, `make fuzz`); this runs wherever the tests do, and under sanitizers in `make asan`.
@@ -14,7 +14,7 @@ from datetime import datetime
 from pathlib import Path
 
 import pytest
-from fuzz import kept
+from fuzz import corpus_file
 from fuzz.runs import run
 from fuzz.test_corpus_documents import TARGETS as OF_DOCUMENTS
 from fuzz.wire import TARGETS as OF_WIRE
@@ -200,7 +200,7 @@ def accepts(target, data):
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.__name__)
 def test_kept_inputs(target):
     """Some are accepted and some refused, so that both ways are walked."""
-    accepted = [accepts(target, data) for data in kept.read(target.__name__).values()]
+    accepted = [accepts(target, data) for data in corpus_file.read(target.__name__).values()]
     assert any(accepted)
     assert not all(accepted)
 
@@ -208,7 +208,7 @@ def test_kept_inputs(target):
 def test_every_target_is_replayed():
     harnesses = {path.stem for path in Path(__file__).parent.glob("*.c")} - {"canary"}
     assert {target.__name__ for target in [*TARGETS, *OF_DOCUMENTS]} == harnesses
-    assert kept.targets() == harnesses
+    assert corpus_file.targets() == harnesses
 
 
 def test_the_sources_that_targets_are_built_of_are_there():
@@ -220,11 +220,11 @@ def test_the_sources_that_targets_are_built_of_are_there():
 
 def test_inputs_go_out_and_come_back(tmp_path, monkeypatch):
     """Also those that no text could hold, under the names they had."""
-    monkeypatch.setattr(kept, "CORPUS", tmp_path)
+    monkeypatch.setattr(corpus_file, "CORPUS", tmp_path)
     inputs = {"empty": b"", "all": bytes(range(256)), "cut-off": b"\0\n x"}
-    kept.write("one", inputs)
-    kept.unpack("one", tmp_path / "files")
+    corpus_file.write("one", inputs)
+    corpus_file.unpack("one", tmp_path / "files")
     (tmp_path / "files" / "all").rename(tmp_path / "files" / ("f" * 40))
     (tmp_path / "files" / ("e" * 40)).write_bytes(b"new")
-    kept.pack("one", tmp_path / "files")
-    assert kept.read("one") == inputs | {"e" * 12: b"new"}
+    corpus_file.pack("one", tmp_path / "files")
+    assert corpus_file.read("one") == inputs | {"e" * 12: b"new"}

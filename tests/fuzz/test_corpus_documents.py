@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 import pytest
-from fuzz import kept
+from fuzz import corpus_file
 
 from support.crash.hostile import HostileLog
 from support.fuzz_input import Input, names_of
@@ -141,6 +141,6 @@ def log(tmp_path_factory):
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.__name__)
 def test_kept_inputs(target, log):
     """Some are of two documents that can be decoded, and some are not."""
-    whole = [target(log, Input(data)) for data in kept.read(target.__name__).values()]
+    whole = [target(log, Input(data)) for data in corpus_file.read(target.__name__).values()]
     assert any(whole)
     assert not all(whole)

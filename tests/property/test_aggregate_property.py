@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 import velocity
 from support.models import naive_aggregate as naive
-from velocity.py.embedded import group_pushdown as fast
+from velocity.py.embedded import group_pushdown
 from velocity.py.language.aggregate.registry import Context, compile_stages
 from velocity.py.language.expressions.compiler import Compiler
 
@@ -195,7 +195,7 @@ def test_group_is_the_same_in_the_core_and_in_the_stages(db, contents, match, gr
 def test_the_core_takes_the_usual_groups():
     context = Context(Compiler(""), database=object())
     [group] = compile_stages(context, [{"$group": {"_id": "$a.b", "n": {"$count": {}}}}])
-    assert fast.core_group(group) == ("a.b", ["a.b"], [("n", "$count", 0, 0)])
+    assert group_pushdown.core_group(group) == ("a.b", ["a.b"], [("n", "$count", 0, 0)])
 
 
 @pytest.mark.slow

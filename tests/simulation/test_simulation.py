@@ -6,8 +6,8 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from support.cluster.planted import world_with  # noqa: E402
-from support.cluster.scenes import SCENES, play  # noqa: E402
+from support.cluster.injected_faults import world_with  # noqa: E402
+from support.cluster.scenarios import SCENES, play  # noqa: E402
 from velocity import CorruptionError  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
 from velocity.py.simulation.disks import InvariantViolation  # noqa: E402

@@ -12,7 +12,7 @@ import velocity
 from support.processes.owner import Owner
 from support.searching import found
 from support.waiting import waitpid
-from velocity.py.embedded.search import follower as search_followed
+from velocity.py.embedded.search import follower
 from velocity.py.embedded.search.index import SearchIndex
 
 FILL = """
@@ -34,7 +34,7 @@ def owner(tmp_path):
 def left(tmp_path, monkeypatch):
     """Where processes that only read have their files."""
     (tmp_path / "memory").mkdir()
-    monkeypatch.setattr(search_followed, "MEMORY", str(tmp_path / "memory"))
+    monkeypatch.setattr(follower, "MEMORY", str(tmp_path / "memory"))
     return tmp_path / "memory"
 
 
@@ -87,8 +87,8 @@ def test_it_is_made_anew_where_that_cannot_be_used(
     if damaged.startswith("nothing"):
         for variable in ("TMPDIR", "TEMP", "TMP"):
             monkeypatch.delenv(variable, raising=False)
-        monkeypatch.setattr(search_followed, "MEMORY", str(tmp_path / "none"))
-        monkeypatch.setattr(search_followed.tempfile, "gettempdir", lambda: str(tmp_path / "none"))
+        monkeypatch.setattr(follower, "MEMORY", str(tmp_path / "none"))
+        monkeypatch.setattr(follower.tempfile, "gettempdir", lambda: str(tmp_path / "none"))
     for path in index.glob(damaged):
         path.write_bytes(b"]" + path.read_bytes()[1:])
     with velocity.open(tmp_path / "data", read_only=True) as reader:
@@ -99,7 +99,7 @@ def test_it_is_made_anew_where_that_cannot_be_used(
 def test_what_a_killed_process_has_left_goes(owner, left, tmp_path):
     with Owner(tmp_path / "data", read_only=True) as reader:
         reader.do(
-            f"from velocity.py.embedded.search import follower as search_followed; search_followed.MEMORY = {str(left)!r}"
+            f"from velocity.py.embedded.search import follower; follower.MEMORY = {str(left)!r}"
         )
         reader.do('assert len(db["articles"].search("word7", limit=100)) == 20')
         reader.stop(signal.SIGKILL)

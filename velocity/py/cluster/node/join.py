@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from velocity._core.errors import ConfigError, QueryError, UnavailableError
-from velocity._core.waiting import steady_clock as clock
+from velocity._core.waiting import steady_clock
 from velocity.py.api.connect import connect
 from velocity.py.cluster.node.node import Node
 from velocity.py.config.cluster import ClusterConfig
@@ -50,7 +50,7 @@ def check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> No
 
 
 def _catch_up(node: Node, timeout: float) -> None:
-    last_progress, progressed_at = None, clock()
+    last_progress, progressed_at = None, steady_clock()
     while True:
         try:
             node.read_barrier(min(timeout, 1.0))
@@ -58,7 +58,7 @@ def _catch_up(node: Node, timeout: float) -> None:
         except UnavailableError as error:
             if node.failure:
                 raise
-            progress, now = node.progress(), clock()
+            progress, now = node.progress(), steady_clock()
             if progress != last_progress:
                 last_progress, progressed_at = progress, now
             connected = node.peers.any_alive() and node.transport.any_connected()

@@ -12,8 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
-from velocity._core.waiting import Call, Wait
-from velocity._core.waiting import steady_clock as clock
+from velocity._core.waiting import Call, Wait, steady_clock
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.node.peers import Peers
@@ -88,7 +87,9 @@ class Node:
             self._log_store.close()
             raise
         self.replica = self.state.replica
-        self.peers = Peers(cluster, self._log_store.number, lambda: self.replica.members, clock)
+        self.peers = Peers(
+            cluster, self._log_store.number, lambda: self.replica.members, steady_clock
+        )
         self.transport = Transport(
             self.name,
             cluster.tls,
@@ -101,7 +102,7 @@ class Node:
             log,
             self.state,
             self.transport.send,
-            clock,
+            steady_clock,
             random.Random(),
             max_voters=voters,
         )
@@ -111,7 +112,7 @@ class Node:
         self.joined = bool(self.members.all)
         self._threads = [
             threading.Thread(target=self._run_driver, name="velocity-node", daemon=True),
-            threading.Thread(target=self._run_helper, name="velocity-clerk", daemon=True),
+            threading.Thread(target=self._run_helper, name="velocity-helper", daemon=True),
         ]
         for thread in self._threads:
             thread.start()
@@ -199,12 +200,12 @@ class Node:
         self, action: str, name: str, info: dict[str, Any], timeout: float
     ) -> None:
         """Add or remove a member, and wait until the change is applied. Raises UnavailableError."""
-        deadline = clock() + timeout
+        deadline = steady_clock() + timeout
         while (name in self.replica.members.all) != (action == "add"):
             if action == "remove" and name == self.name and self.left:
                 return
             self._check_running()
-            if clock() > deadline:
+            if steady_clock() > deadline:
                 raise self.unavailable("unknown")
             self._enqueue(self._consensus.membership.request_change, action, name, info)
             with self._members_changed:
@@ -308,7 +309,10 @@ class Node:
     def _run_driver(self) -> None:
         while self._stopped is None:
             interval = self._consensus.timing.heartbeat if self._idle else TICK_INTERVAL
-            if self._driver_wakeup.wait(interval) or clock() > self._last_tick + TICK_INTERVAL / 2:
+            if (
+                self._driver_wakeup.wait(interval)
+                or steady_clock() > self._last_tick + TICK_INTERVAL / 2
+            ):
                 self._drive(wait=True)
 
     def _run_helper(self) -> None:
@@ -320,7 +324,7 @@ class Node:
         while self._stopped is None:
             self._helper_wakeup.wait(TIMEOUT_CHECK_INTERVAL)
             self.reads.serve()
-            if (now := clock()) >= last_check + TIMEOUT_CHECK_INTERVAL:
+            if (now := steady_clock()) >= last_check + TIMEOUT_CHECK_INTERVAL:
                 last_check = now
                 for queue in (self.writes, self.reads):
                     queue.line.wake_next()  # in case a thread died before waking the next one
@@ -360,7 +364,7 @@ class Node:
             if not (full_tick or self.writes.busy or self.reads.busy):
                 self._consensus.persist()
                 return
-            self._last_tick = clock()
+            self._last_tick = steady_clock()
             self.reads.request_barriers(self._consensus)
             if not self.writes.waiting and self.replica.has_expired() and self._consensus.is_leader:
                 self.writes.waiting.append(Call(EXPIRE, None, Wait(gone=True)))

@@ -1,10 +1,10 @@
-"""The inputs that are kept for the fuzz targets, one file for each target: tests/fuzz/corpus/TARGET.txt.
+"""The checked-in corpus of the fuzz targets, one file per target: tests/fuzz/corpus/TARGET.txt.
 
-    python tests/fuzz/kept.py unpack TARGET DIRECTORY   # each input a file, as libFuzzer reads them
-    python tests/fuzz/kept.py pack TARGET DIRECTORY     # keep these files, and no other inputs
-    python tests/fuzz/kept.py add TARGET NAME FILE      # keep one more
+    python tests/fuzz/corpus_file.py unpack TARGET DIRECTORY   # one file per input, for libFuzzer
+    python tests/fuzz/corpus_file.py pack TARGET DIRECTORY     # replace the corpus with these files
+    python tests/fuzz/corpus_file.py add TARGET NAME FILE      # add one input
 
-A line is the input's name and its bytes in base64. Lines are in the order of their names.
+Each line has an input's name and its bytes in base64. Lines are sorted by name.
 """
 
 from __future__ import annotations

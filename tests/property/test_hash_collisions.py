@@ -1,4 +1,4 @@
-"""Documents whose ids have one 64-bit hash: indexes, batches and queries, as if each had its own."""
+"""Indexes, batches and queries are correct for documents whose ids have the same 64-bit hash."""
 
 from __future__ import annotations
 

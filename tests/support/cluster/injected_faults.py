@@ -1,4 +1,4 @@
-"""Planted faults of the consensus. Each must be caught, or the simulation proves nothing."""
+"""Faults injected into the consensus code. The simulation must detect each one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which runs are joined when, what a join keeps, and what spares a lookup the reading of a run."""
+"""Merging of runs: which are merged and when, what survives, and which runs a lookup skips."""
 
 from __future__ import annotations
 

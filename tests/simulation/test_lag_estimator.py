@@ -1,4 +1,4 @@
-"""How far a node is behind, as it knows by itself."""
+"""A node's own estimate of its replication lag."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
-from support.cluster.scenes import Stage  # noqa: E402
+from support.cluster.scenarios import Stage  # noqa: E402
 from velocity.py.simulation.disks import REQUEST  # noqa: E402
 
 

@@ -1,4 +1,4 @@
-"""What an index knows of lists: plans for plain values hold as long as no document has one."""
+"""Multikey indexes: plans for scalar values stay valid until a document has a list."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Blocks of packed segments, and the files that compaction packs."""
+"""Blocks of compressed segments, and the files that compaction compresses."""
 
 import random
 

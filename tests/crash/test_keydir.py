@@ -1,4 +1,4 @@
-"""Maps: what the runs say of where documents are, so that opening reads none of them."""
+"""The keydir: the runs store each document's log address, so that opening reads no documents."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The journal's disk holds what the simulation's model of it holds, and the journal stays small."""
+"""The Raft log store agrees with the simulation's model of it, and the Raft log stays small."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Plans that are kept by shape: the next queries of a shape, with other values, give what a fresh plan gives."""
+"""A plan cached by query shape returns the same results as a fresh plan, for any values."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The database has every method of a collection, asyncio every method of both; with signatures."""
+"""The database has every collection method, and velocity.aio has both, with equal signatures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A single node's directory becomes a cluster's first node, and a node's can be read without the cluster."""
+"""A standalone directory bootstraps a cluster, and a node's directory is readable on its own."""
 
 from __future__ import annotations
 

@@ -1,11 +1,11 @@
-"""The shortest schedules for faults that random ones meet seldom.
+"""Minimal schedules for faults that random schedules rarely trigger.
 
-A scene holds on the consensus as it is, and breaks with its fault (planted.py).
+A scenario passes on the real code and fails with its injected fault (injected_faults.py).
 """
 
 from __future__ import annotations
 
-from support.cluster.planted import world_with
+from support.cluster.injected_faults import world_with
 from velocity.py.cluster.raft.members import Members
 from velocity.py.simulation.disks import REQUEST, InvariantViolation
 from velocity.py.simulation.site import SimulatedNode

@@ -1,4 +1,4 @@
-"""Tables of bounded databases: what the runs have of them leaves memory, and comes again when it is asked for."""
+"""In bounded modes, flushed hash table partitions are evicted and faulted in on demand."""
 
 from __future__ import annotations
 

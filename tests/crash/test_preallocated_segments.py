@@ -1,4 +1,4 @@
-"""The segment that is made ready before it is needed: never in the way of what is in the log."""
+"""A preallocated segment never interferes with the contents of the log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Calls that many threads of a client make at once: they share a connection, and go into the log together."""
+"""Concurrent calls from one client share a connection and are batched into the Raft log."""
 
 from __future__ import annotations
 
