@@ -5,8 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from velocity.py.aio.wrappers import AsyncWrapper
-from velocity.py.aio.wrappers import waits as _wait
+from velocity.py.aio.wrappers import AsyncWrapper, waits
 from velocity.py.api.cluster import Cluster
 from velocity.py.config.cluster import Member
 
@@ -16,11 +15,11 @@ class AsyncCluster(AsyncWrapper[Cluster]):
 
     __slots__ = ()
 
-    members = _wait(Cluster.members)
-    leader = _wait(Cluster.leader)
-    add_node = _wait(Cluster.add_node)
-    remove_node = _wait(Cluster.remove_node)
-    leave = _wait(Cluster.leave)
+    members = waits(Cluster.members)
+    leader = waits(Cluster.leader)
+    add_node = waits(Cluster.add_node)
+    remove_node = waits(Cluster.remove_node)
+    leave = waits(Cluster.leave)
 
     async def on_change(self, callback: Callable[[Member], object]) -> None:
         """Like Cluster.on_change, but the callback runs on the event loop."""
