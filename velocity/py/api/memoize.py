@@ -1,7 +1,7 @@
-"""db.memoize: keeps the results of a function in a collection, under its arguments.
+"""db.memoize: caches a function's results in a collection, keyed by its arguments.
 
-A caller that finds no result takes the turn for its id. Others that want the same result wait until
-that turn ends.
+On a miss, one caller computes the result. Concurrent callers with the same arguments wait for that
+computation and then look the result up again.
 """
 
 from __future__ import annotations
@@ -36,22 +36,22 @@ P = ParamSpec("P")
 T = TypeVar("T")
 R = TypeVar("R", covariant=True)
 
-_RESULT = "result"  # the field
+_RESULT = "result"  # the field that holds the result
 _OVER: Future[None] = Future()
 _OVER.set_result(None)
 
 
 class CacheInfo(NamedTuple):
-    """What cache_info() of a memoized function returns, as functools has it."""
+    """The result of a memoized function's cache_info(), as in functools."""
 
     hits: int
     misses: int
-    maxsize: int | None  # None: the database has the limit
+    maxsize: int | None  # always None: the database's limits apply
     currsize: int
 
 
 class Memoized(Protocol, Generic[P, R]):
-    """A function whose results are kept."""
+    """A function whose results are cached."""
 
     @property
     def __wrapped__(self) -> Callable[P, R]: ...
@@ -68,7 +68,7 @@ class _Turn(NamedTuple):
 
 
 class _Memory:
-    """The results of one function."""
+    """The cached results of one function."""
 
     def __init__(
         self,
@@ -85,8 +85,8 @@ class _Memory:
         self.key = key
         self.results = _collection_for(db, self.name, collection)
         self.hits = self.misses = 0
-        self.ended = 0  # turns, ever
-        self.lock = native_lock()  # of all that follows and the counts
+        self.ended = 0  # computations that have ended
+        self.lock = native_lock()  # protects `pending` and the counters
         self.turns: dict[str, _Turn] = {}
 
     def ids_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
@@ -101,7 +101,7 @@ class _Memory:
             ) from error
 
     def found(self, ids: list[str]) -> list[Any]:
-        """The result, in a list; an empty one: there is none."""
+        """Return a list with the cached result, or an empty list on a miss."""
         for id in ids:
             document = self.results.get(id)
             if document is not None:
@@ -111,11 +111,14 @@ class _Memory:
         return []
 
     def take_turn(self, id: str, ended: int, owner: object) -> Future[None] | None:
-        """None: the owner is to compute the result and end the turn. Else look for it again when
-        this is over. ended: turns, before it was looked for."""
+        """Start computing a result, or return a future to wait for before looking it up again.
+
+        If this returns None, the caller must compute the result and call end_computation. `ended`
+        is the value of self.ended before the lookup that missed.
+        """
         with self.lock:
             turn = self.turns.get(id)
-            if turn is not None and turn.pid != os.getpid():  # inherited by a fork: it never ends
+            if turn is not None and turn.pid != os.getpid():  # inherited across fork
                 turn = None
             if turn is not None and turn.owner == owner:
                 raise RecursionError(f"{self.name}: calls itself with the same arguments")
@@ -134,12 +137,12 @@ class _Memory:
         over.set_result(None)
 
     def keep(self, id: str, result: Any) -> Any:
-        """Store a result; returns what later calls will get, without a read that stats() counts."""
+        """Store a result. Return it as later calls will see it, without a read in stats()."""
         fields = plain({_RESULT: result}, self.results._backend.default)
         try:
             self.results.put(id, fields, ttl=self.ttl)
         except MemoryLimitError:
-            return result  # too large to be kept
+            return result  # too large to cache
         except SchemaError as error:
             raise SchemaError(f"{self.name}: its result cannot be kept: {error}") from None
         codec = Codec()
@@ -165,7 +168,7 @@ def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
             "allowed: the name of a collection for them"
         )
     number = 1
-    while True:  # functions may have the same name, and must not have each other's results
+    while True:  # functions with the same name must not share results
         try:
             return db.create_collection(name if number == 1 else f"{name} {number}")
         except DuplicateKeyError:
@@ -196,7 +199,7 @@ def _call(memory: _Memory, function: Callable[..., Any]) -> Callable[..., Any]:
 def _coroutine(
     memory: _Memory, function: Callable[..., Any], may_wait: bool
 ) -> Callable[..., Coroutine[Any, Any, Any]]:
-    import asyncio  # slow to load, and there already where it is needed
+    import asyncio  # deferred: slow to import, and already loaded if there are coroutines
 
     async def run(call: Callable[..., Any], *args: Any) -> Any:
         return await asyncio.to_thread(call, *args) if may_wait else call(*args)
@@ -212,7 +215,7 @@ def _coroutine(
             over = memory.take_turn(id, ended, asyncio.current_task())
             if over is None:
                 break
-            # Who is cancelled leaves the turn to the others.
+            # Shielded, so that cancelling one waiter does not cancel the shared future.
             await asyncio.shield(asyncio.wrap_future(over))
         try:
             return await run(memory.keep, id, await function(*args, **kwargs))
@@ -242,13 +245,15 @@ def memoize(
     collection: str | None = None,
     key: Callable[..., Any] | None = None,
 ) -> Any:
-    """A decorator that keeps the results of a function or coroutine here, by its arguments.
+    """Decorator that caches the results of a function or coroutine in this database.
 
-    ttl: how long, in seconds or as a timedelta. collection: its name, which a database with a
-    directory needs; functions that name the same one share results. key: takes the arguments and
-    returns what tells them apart.
+    Args:
+        ttl: Time to live of a result, in seconds or as a timedelta.
+        collection: Name of the collection for the results. Required unless the database is in
+            memory. Functions that use the same collection share results.
+        key: Function that builds the cache key from the call's arguments.
     """
-    db: Any = getattr(self, "_sync", self)  # of velocity.aio: the one behind it
+    db: Any = getattr(self, "_sync", self)  # unwrap a velocity.aio database
     if function is None:
         return lambda function: _memoized(db, function, ttl, collection, key)
     return _memoized(db, function, ttl, collection, key)
@@ -278,6 +283,6 @@ def _memoized(
 
 
 def _forget(db: VelocityDB, name: str) -> None:
-    """The function is gone, and its results were nobody else's."""
+    """Drop the private collection of a function that has been garbage collected."""
     with suppress(VelocityError):
         db.drop_collection(name)

@@ -1,4 +1,4 @@
-"""TypedCollection: a collection whose documents are instances of a program's own type."""
+"""TypedCollection: a collection whose documents are instances of an application type."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Update = Mapping[str, Any] | Sequence[Mapping[str, Any]]  # fields, operators or
 
 @dataclass(frozen=True)
 class TypedResult(Generic[T]):
-    """What a typed find gives: documents of the type, and their ids in the same order."""
+    """The result of a typed find: the instances, and their ids in the same order."""
 
     documents: list[T]
     ids: list[str]
@@ -34,17 +34,17 @@ class TypedResult(Generic[T]):
 
 
 class TypedCollection(MutableMapping[str, T]):
-    """The methods of Collection that take and give documents; `untyped` has all others.
+    """The Collection methods that accept or return documents. Use `untyped` for the others.
 
-    Reading and writing raise SchemaError for a document that does not fit the type. Fields that the
-    type does not have are left out, and gone when the instance is put again. What `fields` leaves
-    out has the default of the type, so it must have one.
+    Reads and writes raise SchemaError for a document that is not valid for the type. Fields that
+    the type does not declare are ignored, and are lost if the instance is written back. Fields
+    excluded by `fields` take the type's default, so they must have one.
     """
 
     def __init__(self, collection: Collection, type: type[T]) -> None:
         self.untyped = collection
         self.type = type
-        self._all: Any = collection  # takes a T, which is one of the types that it stores
+        self._all: Any = collection  # untyped view for writes
         self._read = reader_of(type)
         self._default = collection._backend.default or written
 
@@ -52,7 +52,7 @@ class TypedCollection(MutableMapping[str, T]):
         return f"<velocity.TypedCollection {self.untyped.name!r} of {self.type.__name__}>"
 
     def _plain(self, value: Any) -> Any:
-        """What a program gives, with values that documents hold."""
+        """Convert an argument to values that documents support."""
         return plain(value, self._default)
 
     def _made(self, document: Document) -> T:
@@ -68,8 +68,11 @@ class TypedCollection(MutableMapping[str, T]):
             ) from error
 
     def _fields(self, value: T, id: str | None = None) -> Any:
-        """What is stored for an instance, which can be read again. A `default` of the program's own
-        may store what only the program can read."""
+        """Return the fields to store for an instance, after checking that they can be read back.
+
+        The check is skipped with a custom `default`, whose output only the application may be able
+        to read.
+        """
         fields = self._plain(value)
         if self._default is written:
             self._instance(fields, "what was given" if id is None else f"document {id!r}")
@@ -217,6 +220,6 @@ class _TypedScan(Iterator[T]):
         return self._made(next(self._documents))
 
     def next_nowait(self) -> T | None:
-        """As Scan's."""
+        """Like Scan.next_nowait."""
         document = self._documents.next_nowait()
         return None if document is None else self._made(document)

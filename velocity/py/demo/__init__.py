@@ -1,5 +1,5 @@
-"""The demonstration: a job scheduler whose worker process is killed half way.
+"""The demo: a job scheduler whose worker process is killed halfway through.
 
-jobs.py makes or reads the jobs, worker.py is the process that owns the database, scheduler.py
-starts, watches and kills it, proof.py shows afterwards that every job ran exactly once.
+jobs.py generates or reads the jobs, worker.py is the process that owns the database, scheduler.py
+starts, monitors and kills it, and proof.py verifies that every job ran exactly once.
 """

@@ -1,4 +1,4 @@
-"""Jobs: made ones, always the same, or those of a trace in the Standard Workload Format 2.2."""
+"""Jobs for the demo: synthetic, or from a trace in the Standard Workload Format 2.2."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ SEED = 20_051_120
 GZIP_MAGIC = b"\x1f\x8b"
 QUEUES = ("short", "long", "gpu", "night")
 
-# Columns of a trace that become fields, by position from 0; -1 stands for unknown.
+# The zero-based trace columns that become fields. A value of -1 means unknown.
 COLUMNS = {
     "number": 0,
     "submit_time": 1,
@@ -29,7 +29,7 @@ Job = tuple[str, dict[str, Any]]
 
 
 class TraceError(Exception):
-    """A trace that cannot be read at all."""
+    """The trace is unreadable or unusable."""
 
 
 def job_id(number: int) -> str:
@@ -41,7 +41,7 @@ def _waiting(fields: dict[str, Any]) -> dict[str, Any]:
 
 
 def made_jobs(count: int) -> Iterator[Job]:
-    """The same jobs every time."""
+    """Generate synthetic jobs, deterministically."""
     chance = random.Random(SEED).random
     submit_time = 0.0
     for number in range(1, count + 1):
@@ -49,7 +49,7 @@ def made_jobs(count: int) -> Iterator[Job]:
         fields = {
             "number": number,
             "submit_time": int(submit_time),
-            "run_time": int(10 ** (5 * chance())),  # seconds to a day
+            "run_time": int(10 ** (5 * chance())),  # one second to about a day
             "processors": 1 << int(8 * chance()),
             "user": int(200 * chance()),
             "group": int(20 * chance()),
@@ -59,9 +59,9 @@ def made_jobs(count: int) -> Iterator[Job]:
 
 
 def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Job]:
-    """The jobs of a trace, gzip or plain. A line that is no job goes to `report`, with its number.
+    """Read the jobs of a trace, plain or gzipped. Invalid lines are passed to `report`.
 
-    Raises TraceError when the file cannot be read.
+    Raises TraceError if the file cannot be read.
     """
     seen: set[int] = set()
     try:

@@ -1,6 +1,6 @@
-"""Latencies of one kind of operation, as a histogram that is small to send and quick to add to.
+"""A compact latency histogram for one kind of operation.
 
-Buckets grow by 1/32: a percentile is right to 3 %. One thread adds; others may read meanwhile.
+Buckets grow by 1/32, so percentiles are accurate to 3 %. One thread may add while others read.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ def _bucket(nanoseconds: int) -> int:
 
 
 def _middle(bucket: int) -> float:
-    """The time in the middle of a bucket; the inverse of _bucket."""
+    """Return the midpoint of a bucket in nanoseconds; the inverse of _bucket."""
     shift = max(0, (bucket >> _STEPS) - 1)
     low = (bucket - (shift << _STEPS)) << shift
     return low + ((1 << shift) - 1) / 2
@@ -39,7 +39,7 @@ class Latencies:
             self.buckets[bucket] = self.buckets.get(bucket, 0) + count
 
     def percentile(self, part: float) -> float:
-        """Microseconds that this part (0 to 1) of the operations took at most; 0 when none."""
+        """Return the latency in microseconds at a quantile (0 to 1), or 0 if empty."""
         left = part * self.count
         for bucket in sorted(self.buckets):
             left -= self.buckets[bucket]

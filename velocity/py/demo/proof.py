@@ -1,4 +1,4 @@
-"""The proof: what the database holds after the kill, judged against what was loaded."""
+"""Verifies the contents of the database after the kill against the jobs that were loaded."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ FAULTS_SHOWN = 10
 
 @dataclass
 class Proof:
-    """holds: everything was proved. lines: what to print."""
+    """The verification result: whether all checks passed, and the lines to print."""
 
     holds: bool = True
     lines: list[str] = field(default_factory=list)
@@ -61,8 +61,10 @@ def _lost(jobs: dict[str, Document], numbers: dict[str, int]) -> Iterator[str]:
 
 
 def _not_once(jobs: dict[str, Document], runs: dict[str, Document]) -> Iterator[str]:
-    """Jobs that ran more than once. A run is stored under its job's id, so a second run raises the
-    version."""
+    """Report jobs that did not run exactly once.
+
+    A run is stored under its job's id, so a second run increments the version.
+    """
     for id, job in jobs.items():
         run = runs.get(id)
         if job["state"] != "done":
@@ -77,14 +79,14 @@ def _not_once(jobs: dict[str, Document], runs: dict[str, Document]) -> Iterator[
 
 
 def _versions(jobs: dict[str, Document]) -> Iterator[str]:
-    """One for the load; two per attempt: the claim, and a taking back or at last the finish."""
+    """Check versions: 1 for the load, plus 2 per attempt (the claim, then requeue or finish)."""
     for id, job in jobs.items():
         if job.version != 1 + 2 * job["attempt"]:
             yield f"{id} has version {job.version} after {job['attempt']} attempts"
 
 
 def _acknowledged(proof: Proof, mode: str, first: WorkerResult, second: WorkerResult) -> None:
-    """Persistent keeps all that was acknowledged; the others may lose the last flush_interval."""
+    """Check acknowledged writes. Only non-persistent modes may lose the last flush_interval."""
     lost = max(0, first.done - second.done_before)
     found = f"{first.done:,} jobs were acknowledged as done before the kill"
     if mode == StorageMode.PERSISTENT.value:

@@ -1,4 +1,4 @@
-"""What the demonstration measured, and the table that shows it."""
+"""The demo's measurements and their table."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ MEGABYTE = 1 << 20
 
 @dataclass
 class WorkerResult:
-    """What one worker process reported last. Sizes are bytes."""
+    """The last report of one worker process. Sizes are in bytes."""
 
     done: int = 0
     lost: int = 0  # compare-and-swaps that another thread won
-    taken_back: int = 0  # claims that a killed process had left
-    done_before: int = 0  # jobs that were done when it opened the database
-    open_seconds: float = 0.0  # from its start to the first claim
-    seconds: float = 0.0  # from the first claim on
+    taken_back: int = 0  # jobs requeued because a killed process had claimed them
+    done_before: int = 0  # jobs already done when it opened the database
+    open_seconds: float = 0.0  # from process start to the first claim
+    seconds: float = 0.0  # since the first claim
     memory: int = 0
     resident: int = 0
     disk: int = 0
@@ -31,7 +31,7 @@ class WorkerResult:
 def facts_of(
     total: int, load_seconds: float, first: WorkerResult, second: WorkerResult
 ) -> dict[str, Any]:
-    """What print_table shows, for programs."""
+    """Return the data of print_table in machine-readable form."""
     claims, finishes = Latencies(), Latencies()
     for result in (first, second):
         claims.merge(result.claims)

@@ -1,4 +1,4 @@
-"""The parent: loads the jobs, runs the worker process, kills it half way, runs another, proves."""
+"""The parent process: loads the jobs, kills the first worker halfway, runs another, verifies."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ BAR = 40
 
 
 class WorkerFailed(Exception):
-    """The worker process ended by itself, with an error."""
+    """The worker process exited with an unexpected status."""
 
 
 class Demo:
@@ -38,11 +38,11 @@ class Demo:
         self._jobs, self._trace = jobs, trace
         self._workers, self._mode, self._keep = workers, mode, keep
         self._bad_lines = 0
-        self.facts: dict[str, Any] = {"ok": False}  # after `run`: what came out
+        self.facts: dict[str, Any] = {"ok": False}  # the results, set by `run`
         self._live = sys.stdout.isatty()
 
     def run(self) -> int:
-        """0 when every job was proved to have run exactly once, else 1."""
+        """Return the exit status: 0 if every job verifiably ran exactly once, otherwise 1."""
         directory = self._directory()
         try:
             return self._run(directory)
@@ -60,7 +60,7 @@ class Demo:
 
     def _run(self, directory: str) -> int:
         jobs = self._make_jobs()
-        numbers = {id: fields["number"] for id, fields in jobs}  # what the proof must find again
+        numbers = {id: fields["number"] for id, fields in jobs}  # expected by `prove`
         start = time.perf_counter()
         self._load(directory, jobs)
         load_seconds = time.perf_counter() - start
@@ -110,7 +110,7 @@ class Demo:
                 collection.insert_many(jobs[at : at + BATCH])
 
     def _work(self, directory: str, number: int, total: int, kill_at: int | None) -> WorkerResult:
-        """Run a worker process to its end, or kill it once `kill_at` jobs are done."""
+        """Run a worker process to completion, or kill it once `kill_at` jobs are done."""
         start = time.perf_counter()
         process = self._start(directory, number, total, kill_at)
         result = WorkerResult()
@@ -143,7 +143,7 @@ class Demo:
         module = "velocity.py.demo.worker"
         arguments = [directory, self._mode, str(self._workers), str(number)]
         if kill_at is not None:
-            # Few jobs are done before the first report comes: it may not finish them all.
+            # Cap the worker, or it could finish a small workload before its first report.
             arguments.append(str(max(kill_at, 3 * total // 4)))
         return subprocess.Popen(
             [sys.executable, "-m", module, *arguments],

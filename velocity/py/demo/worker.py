@@ -1,13 +1,14 @@
-"""The worker process: owns the database, and runs threads that claim and finish jobs.
+"""The worker process: owns the database and runs threads that claim and finish jobs.
 
-A claim is a compare-and-swap from waiting to running. A finish is one atomic step that takes the
-job from running to done, if it is still this thread's, and records the run; so a job that was done
-has exactly one run, whenever the process is killed.
+A claim is a compare-and-swap from waiting to running. A finish is one transaction that moves the
+job from running to done, if this thread still holds the claim, and records the run. So a finished
+job has exactly one run, regardless of when the process is killed.
 
-It tells its parent how far it is as JSON lines on standard output:
+Progress is reported to the parent as JSON lines on standard output.
+
     python -m velocity.py.demo.worker DIRECTORY MODE THREADS NUMBER [FINISHES]
 
-FINISHES: how many jobs it may finish. Then it waits, with claims open, to be killed.
+After finishing FINISHES jobs, the worker blocks with open claims until it is killed.
 """
 
 from __future__ import annotations
@@ -27,14 +28,14 @@ from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 
 REPORT_INTERVAL = 0.02  # seconds
-CONTESTED = 50  # one job in so many is tried by every thread
+CONTESTED = 50  # all threads compete for one job in this many
 MAXRSS_UNIT = 1 if sys.platform == "darwin" else 1024  # bytes per unit of ru_maxrss
 
 Candidate = tuple[str, int]  # id, attempts so far
 
 
 class Executor(threading.Thread):
-    """Claims and finishes its candidates, one after the other."""
+    """Claims and finishes its candidate jobs sequentially."""
 
     def __init__(
         self,
@@ -43,10 +44,10 @@ class Executor(threading.Thread):
         candidates: list[Candidate],
         finishes: threading.Semaphore | None,
     ) -> None:
-        # A daemon: when there is no parent to report to, nothing waits for one that was held.
+        # A daemon thread, so that a blocked executor cannot prevent exit if the parent is gone.
         super().__init__(name=name, daemon=True)
         self._db = db
-        self._may_finish = finishes  # how many more jobs may be finished; None: all
+        self._may_finish = finishes  # permits to finish jobs; None if unlimited
         self._candidates = candidates
         self.claims, self.finishes = Latencies(), Latencies()
         self.done = self.lost = 0
@@ -68,7 +69,7 @@ class Executor(threading.Thread):
         after_claim = time.perf_counter_ns()
         self.claims.add(after_claim - start)
         if not claimed:
-            self.lost += 1  # another thread was quicker
+            self.lost += 1  # another thread claimed it first
             return
         if self._may_finish is not None:
             self._may_finish.acquire()
@@ -88,7 +89,7 @@ class Executor(threading.Thread):
 
 
 def candidates_of(db: VelocityDB) -> tuple[list[Candidate], int, int]:
-    """Jobs that wait, how many claims a killed process left and were taken back, jobs done."""
+    """Requeue abandoned claims. Return (waiting jobs, number requeued, number done)."""
     jobs = db["jobs"]
     waiting: list[Candidate] = []
     taken_back = done = 0
@@ -106,7 +107,7 @@ def candidates_of(db: VelocityDB) -> tuple[list[Candidate], int, int]:
 
 
 def shares(waiting: list[Candidate], threads: int) -> list[list[Candidate]]:
-    """Disjoint lists, but for the contested jobs: those are in every list, at the same place."""
+    """Split the jobs among the threads. Contested jobs are included in every list."""
     lists: list[list[Candidate]] = [[] for _ in range(threads)]
     for position, candidate in enumerate(waiting):
         if position % CONTESTED == 0:

@@ -1,1 +1,1 @@
-"""MongoDB's query language: filters, updates, expressions, pipelines. It reads no storage."""
+"""The MongoDB query language: filters, updates, expressions and pipelines. Storage-independent."""

@@ -1,4 +1,4 @@
-"""Checks the arguments of queries."""
+"""Validation of query arguments."""
 
 from __future__ import annotations
 

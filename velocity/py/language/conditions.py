@@ -1,7 +1,7 @@
-"""Reads equalities and ranges of values from a filter, by path, for the planner.
+"""Extracts equality and range conditions per path from a filter, for the planner.
 
-Only what an index can answer is taken from the filter; `exact` tells whether that is all of it. The
-filter itself has been checked by the time this is called (filter.pyx), so nothing is refused here.
+Only conditions that an index can serve are extracted; `exact` is true if they are equivalent to the
+filter. The filter has already been validated (filter.pyx), so nothing is rejected here.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS, operand_of
 
-BRANCHES = frozenset({"$and", "$or", "$nor"})  # of conditions on an object's fields
+BRANCHES = frozenset({"$and", "$or", "$nor"})  # logical operators that combine filters
 _SPECIAL = set("\\.^$*+?{}[]|()")
 _QUANTIFIERS = set("*?{")
 _SCALARS = (type(None), bool, int, float, str, bytes, datetime)
@@ -24,7 +24,7 @@ _POSITION = re.compile(r"\.\d+(?:\.|$)")
 
 @dataclass(frozen=True)
 class Bound:
-    """One end of a range; included: the value itself is in it."""
+    """One end of a range, inclusive if `included`."""
 
     value: Any
     included: bool
@@ -32,18 +32,16 @@ class Bound:
 
 @dataclass
 class Limits:
-    """What a filter says about the values at one path: they are in `equal`, or between two
-    bounds."""
+    """The constraint on one path: a set of values (`equal`), or a range."""
 
     equal: list[Any] | None = None
     low: Bound | None = None
     high: Bound | None = None
     exact: bool = True
-    whole: bool = False  # bounds are of an expression: across types, and lists as they are
+    whole: bool = False  # $expr bounds: they span types, and lists are not expanded
 
     def meet(self, other: Limits) -> None:
-        """The limits when both hold. What one set of limits cannot express is left to the
-        filter."""
+        """Intersect with `other`, in place. Clears `exact` if the result is only approximate."""
         if self.bounded and other.bounded and self.whole is not other.whole:
             if self.whole:
                 self.low, self.high, self.whole = other.low, other.high, False
@@ -73,8 +71,9 @@ class Limits:
 
 @dataclass
 class Conditions:
-    """A filter as the planner sees it: limits by path, which must all hold, and for each $or its
-    alternatives. exact: `paths` say everything."""
+    """The planner's view of a filter: limits per path, which must all hold, and the branches of
+    each $or. `exact` is false if the filter has other conditions too.
+    """
 
     paths: dict[str, Limits] = field(default_factory=dict)
     alternatives: list[list[Conditions]] = field(default_factory=list)
@@ -88,7 +87,7 @@ class Conditions:
         )
 
     def constants(self) -> dict[str, Any]:
-        """The paths that can have only one value."""
+        """Return the paths that are constrained to a single value, with that value."""
         return {
             path: limits.equal[0]
             for path, limits in self.paths.items()
@@ -97,14 +96,14 @@ class Conditions:
 
 
 def conditions_of(filter: Mapping[str, Any]) -> Conditions:
-    """What the planner needs from a filter."""
+    """Extract the conditions of a validated filter."""
     found = Conditions()
     _collect(filter, found)
     return found
 
 
 def has_document_operator(filter: Mapping[str, Any]) -> bool:
-    """Whether a checked filter has an operator on whole documents, such as $expr."""
+    """Whether a validated filter has a document-level operator, such as $expr."""
     return any(
         name in DOCUMENT_OPERATORS
         or name == "$comment"
@@ -114,8 +113,11 @@ def has_document_operator(filter: Mapping[str, Any]) -> bool:
 
 
 def has_position(path: str) -> bool:
-    """Whether a part of the path may be a position in a list. An index then holds what is at the
-    position, while null also equals what the other elements lack."""
+    """Whether a path component may be a list position.
+
+    An index then holds only the value at that position, whereas a filter for null also matches
+    other elements that lack the field.
+    """
     return _POSITION.search(path) is not None
 
 
@@ -149,8 +151,7 @@ _TURNED = {"$eq": "$eq", "$gt": "$lt", "$gte": "$lte", "$lt": "$gt", "$lte": "$g
 
 
 def _collect_expression(spec: Any, found: Conditions) -> None:
-    """What an expression that has to be true says of fields: comparisons with values, all of which
-    must hold."""
+    """Collect the field-to-constant comparisons that must hold for an $expr to be true."""
     if not isinstance(spec, Mapping) or len(spec) != 1:
         return
     [(operator, sides)] = spec.items()
@@ -206,8 +207,9 @@ def _limits_of_operator(operator: str, argument: Any, wanted: Mapping[str, Any])
 
 
 def _one_of(values: list[Any]) -> Limits:
-    """Lists match as a whole or by an element, and objects whatever the order of their fields: both
-    are left to the filter."""
+    """Return the limits for a set of scalars. Other values are left to the filter: lists match
+    either as a whole or by element, and objects match regardless of field order.
+    """
     if all(isinstance(value, _SCALARS) for value in values):
         return Limits(equal=values)
     return Limits(exact=False)
@@ -219,12 +221,11 @@ def _range_of(operator: str, argument: Any) -> Limits:
     bound = Bound(argument, operator.endswith("e"))
     if operator.startswith("$gt"):
         return Limits(low=bound)
-    return Limits(high=bound)  # the range leaves out what is not a number, as the filter does
+    return Limits(high=bound)  # the range excludes NaN, as the filter does
 
 
 def _prefix_of(pattern: str) -> Limits:
-    """A pattern that begins with ^ and characters that stand for themselves only fits strings that
-    begin with them."""
+    """Return the range for a pattern that starts with ^ and a literal prefix."""
     if not pattern.startswith("^") or "|" in pattern:
         return Limits(exact=False)
     literals: list[str] = []
@@ -233,7 +234,7 @@ def _prefix_of(pattern: str) -> Limits:
         if character == "\\":
             character = next(rest, "")
             if not character or character.isalnum():
-                break  # a class, or a reference
+                break  # a character class or a backreference
         elif character in _SPECIAL:
             if character in _QUANTIFIERS:
                 del literals[-1:]
@@ -247,7 +248,7 @@ def _prefix_of(pattern: str) -> Limits:
 
 
 def _after_prefix(prefix: str) -> str | None:
-    """The first string after all that begin with the prefix, in the order of code points."""
+    """Return the smallest string, in code point order, above all strings with this prefix."""
     while prefix:
         code = ord(prefix[-1])
         if code < _LAST_CODE_POINT:

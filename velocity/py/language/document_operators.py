@@ -1,7 +1,7 @@
-"""Filter operators on whole documents: $expr, $jsonSchema and $sampleRate.
+"""Document-level filter operators: $expr, $jsonSchema and $sampleRate.
 
-The core asks for the function of each when it compiles a filter that has one. It answers an $expr
-that only compares fields by itself.
+The core calls these functions when it compiles a filter that has such an operator. It evaluates an
+$expr that only compares fields without calling Python.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ Condition = Callable[[Fields], bool]
 
 
 def _expr(spec: Any) -> Condition:
-    """Of an expression, or of what a pipeline has compiled with its variables."""
+    """Compile an expression. A callable has already been compiled by a pipeline."""
     if callable(spec):
         condition: Condition = spec
         return condition
@@ -32,7 +32,7 @@ def _expr(spec: Any) -> Condition:
 
 
 def _json_schema(spec: Any) -> Condition:
-    from velocity.py.language.json_schema import compile_schema  # few programs need it
+    from velocity.py.language.json_schema import compile_schema  # deferred: rarely used
 
     try:
         return compile_schema(spec)

@@ -9,7 +9,7 @@ from velocity._core.filter_arguments import DOCUMENT_OPERATORS
 from velocity.py.language.conditions import BRANCHES
 
 ID = "_id"
-DEPTH_MAX = 100  # levels of $and, $or and $nor that a filter may have
+DEPTH_MAX = 100  # maximum nesting of $and, $or and $nor in a filter
 _WITH_ID = ("$_id", "$$ROOT", "$$CURRENT")
 
 

@@ -1,6 +1,6 @@
-"""$jsonSchema: which documents fit a JSON Schema, draft 4 as MongoDB reads it.
+"""$jsonSchema: matches documents against a JSON Schema (MongoDB's variant of draft 4).
 
-Each keyword is compiled into a check of one value. A keyword about a type says nothing of values of
+Each keyword is compiled to a predicate on one value. A type-specific keyword accepts all values of
 other types.
 """
 
@@ -19,7 +19,7 @@ from velocity.py.values.ordering import is_number, order_key
 
 Check = Callable[[Any], bool]
 
-_TYPES = {  # of `type`: the names that `bsonType` has for them
+_TYPES = {  # the `bsonType` names for each `type` name
     "object": {"object"},
     "array": {"array"},
     "string": {"string"},
@@ -36,7 +36,7 @@ _TEXTS = frozenset({"title", "description"})
 
 
 def compile_schema(spec: Any) -> Check:
-    """Raises QueryError that names the place of what makes no sense."""
+    """Compile a schema. Raises QueryError with the location of an invalid keyword."""
     if not isinstance(spec, Mapping):
         raise QueryError(f"wants an object, not {kind_of(spec)}")
     checks: list[Check] = []
@@ -74,7 +74,7 @@ def _bson_type(argument: Any, _spec: Any) -> Check:
     wanted = _names(argument, _BSON_TYPES)
     if "number" in wanted:
         wanted |= _TYPES["number"]
-    if "long" in wanted:  # an int is what its size makes it, not what it was written as
+    if "long" in wanted:  # ints are typed by magnitude, so a small long reads as "int"
         wanted.add("int")
     return lambda value: type_of(value) in wanted
 
@@ -274,7 +274,7 @@ def _items(argument: Any, spec: Mapping[str, Any]) -> Check:
 def _additional_items(argument: Any, _spec: Any) -> Check:
     if not isinstance(argument, bool):
         compile_schema(argument)
-    return lambda _value: True  # `items` knows it
+    return lambda _value: True  # enforced by `items`
 
 
 def _unique_items(argument: Any, _spec: Any) -> Check:

@@ -1,4 +1,4 @@
-"""What `fields` keeps of the documents that a query gives."""
+"""Projection of query results by the `fields` argument."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ Project = Callable[[Document], dict[str, Any]]
 
 
 def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
-    """A function that takes the wanted fields out of a document. None: all fields are wanted.
+    """Compile `fields` to a projection function, or return None to keep all fields.
 
-    fields: paths to keep, or paths with a "-" in front to take out; or a projection of MongoDB.
+    `fields` is a list of paths to include, a list of paths prefixed with "-" to exclude, or a
+    MongoDB projection.
     """
     if fields is None:
         return None
@@ -45,15 +46,17 @@ def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
 
 
 def part_of(document: Document, project: Project | None) -> Document:
-    """What a projection leaves of any document, stored or not, with its version and times."""
+    """Project a document, stored or not, preserving its version and timestamps."""
     if project is None:
         return document
     return _copied(document.id, project(document), document.version, document._times)
 
 
 def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
-    """What cuts the document that a write returns to `fields`. Projections that can fail on a
-    document are refused here, since by then it would be written."""
+    """Compile the projection of the document that a write returns.
+
+    Projections that can fail on a document are rejected, because they would fail after the write.
+    """
     if not _only_chooses(fields):
         raise QueryError(
             "fields: a write returns paths, $slice and $elemMatch; expressions and $ are for find"
@@ -63,7 +66,7 @@ def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
 
 
 def _only_chooses(fields: Any) -> bool:
-    from velocity.py.language.aggregate.projected_lists import is_slice  # few programs need it
+    from velocity.py.language.aggregate.projected_lists import is_slice  # deferred: rarely used
 
     if not isinstance(fields, Mapping):
         paths = fields if isinstance(fields, (list, tuple, set, frozenset)) else ()
@@ -78,7 +81,7 @@ def _only_chooses(fields: Any) -> bool:
 
 
 def _projected(spec: Mapping[str, Any], filter: Mapping[str, Any]) -> Project:
-    from velocity.py.language.aggregate.projection import compile_project  # few programs need it
+    from velocity.py.language.aggregate.projection import compile_project  # deferred import
     from velocity.py.language.aggregate.registry import FIND, Context
 
     context = Context(Compiler("fields"), None, within=FIND, found_by=filter)
@@ -104,14 +107,14 @@ def _kept(paths: list[list[str]]) -> Project:
 def _add_path(tree: dict[str, Any], parts: list[str]) -> None:
     for at, part in enumerate(parts):
         if part in tree and not tree[part]:
-            return  # the whole of it was asked for
+            return  # an ancestor is already included
         tree = tree.setdefault(part, {})
         if at == len(parts) - 1:
             tree.clear()
 
 
 def _project(value: Any, tree: dict[str, Any]) -> Any:
-    """The parts of an object that the tree names. In a list, those of each object."""
+    """Keep the paths in `tree`. In a list, this applies to each object."""
     if isinstance(value, dict):
         return {
             name: _project(value[name], inner) if inner else value[name]

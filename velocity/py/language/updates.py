@@ -1,5 +1,4 @@
-"""Updates: fields to merge, operators, or a pipeline. One is read once, for any number of
-documents."""
+"""Parses an update (fields to merge, operators or a pipeline) once for any number of documents."""
 
 from __future__ import annotations
 
@@ -13,16 +12,16 @@ from velocity.py.language.operators.paths import Fields, kind_of
 
 
 class Change(Protocol):
-    """An update that was read."""
+    """A parsed update."""
 
     @property
     def new_id(self) -> Any:
-        """The id that an upsert gives a new document; None: any id."""
+        """The id for a document that an upsert inserts, or None to generate one."""
 
     def apply(
         self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
     ) -> Fields:
-        """The new fields of the document of this id; those given do not change."""
+        """Return the new fields of the document with this id, without modifying `fields`."""
 
 
 class _Merge:
@@ -66,7 +65,7 @@ class _Pipeline:
 def read_update(
     update: Any, filter: Mapping[str, Any] | None = None, array_filters: Any = None
 ) -> Change:
-    """filter: what the documents were found by, for `$` in paths. Raises QueryError."""
+    """Parse an update. `filter` selected the documents and resolves `$`. Raises QueryError."""
     if isinstance(update, (list, tuple)):
         if array_filters is not None:
             raise QueryError("array_filters: an update by a pipeline takes none")

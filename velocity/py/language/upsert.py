@@ -1,4 +1,4 @@
-"""What an upsert inserts where nothing matches."""
+"""Builds the document that an upsert inserts if nothing matches."""
 
 from __future__ import annotations
 
@@ -16,8 +16,10 @@ from velocity.py.values.ids import new_id
 
 
 def new_document(filter: Mapping[str, Any], change: Change) -> Document:
-    """Make a document from a filter's equalities, and apply the update to it. Raises QueryError if
-    they contradict each other."""
+    """Build a document from a filter's equalities, and apply the update to it.
+
+    Raises QueryError if the equalities conflict.
+    """
     start = equalities(filter)
     id = start.pop(ID, None)
     fields = Update({"$set": start}).apply({}) if start else {}
@@ -27,7 +29,7 @@ def new_document(filter: Mapping[str, Any], change: Change) -> Document:
 
 
 def equalities(filter: Mapping[str, Any]) -> dict[str, Any]:
-    """Paths for which a filter, which has been checked, leaves one value."""
+    """Return the paths that a validated filter constrains to one value, with those values."""
     found: dict[str, Any] = {}
     for name, wanted in filter.items():
         if name == "$and" or (name == "$or" and len(wanted) == 1):
@@ -50,7 +52,7 @@ def _add(found: dict[str, Any], path: str, value: Any) -> None:
 
 
 def _values_of(wanted: Any) -> list[Any]:
-    """What a field has to be equal to; none: something else is asked for."""
+    """Return the values that a condition requires a field to equal, if any."""
     if not has_operators(wanted):
         return [] if _is_condition(wanted) else [wanted]
     choices = wanted.get("$in", ())

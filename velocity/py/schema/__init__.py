@@ -1,1 +1,1 @@
-"""Schemas, and documents as instances of a program's own types."""
+"""Schemas, and conversion of documents to application types."""

@@ -1,4 +1,4 @@
-"""The fields of a dataclass, pydantic model, msgspec Struct or TypedDict as a schema's fields."""
+"""Derives schema fields from a dataclass, pydantic model, msgspec Struct or TypedDict."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from velocity.py.schema.text_types import TEXT_TYPES, written
 _SETTINGS = ("indexed", "unique", "fulltext", "required", "type")
 _UNIONS = (Union, getattr(types, "UnionType", Union))
 _FACTORIES: tuple[Any, ...] = (list, dict, tuple, set, str, bytes, int, float, bool)
-# In order: a bool is an int, and a str is a Sequence.
+# Order matters: a bool is an int, and a str is a Sequence.
 _TYPES: tuple[tuple[Any, FieldType], ...] = (
     (bool, FieldType.BOOL),
     (int, FieldType.INT),
@@ -33,7 +33,7 @@ _TYPES: tuple[tuple[Any, FieldType], ...] = (
 
 
 class _Declared(NamedTuple):
-    """One field of a type. factory: makes its default; both MISSING: it has none."""
+    """A field of a model. It has no default if `default` and `factory` are both MISSING."""
 
     name: str
     hint: Any
@@ -43,7 +43,7 @@ class _Declared(NamedTuple):
 
 
 def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Each field's name and what add_field takes for it. Raises SchemaError naming the field."""
+    """Yield each field's name and its add_field arguments. Raises SchemaError if unsupported."""
     try:
         declared = _declared(model)
     except NameError as error:
@@ -109,7 +109,7 @@ def _declared(model: Any) -> list[_Declared]:
 
 
 def hints_of(model: Any, extras: bool = True) -> dict[str, Any]:
-    """The types of a class's fields. A class that is defined in a function may name itself."""
+    """Return a class's type hints. Resolves self-references of classes defined in a function."""
     try:
         return typing.get_type_hints(model, include_extras=extras)
     except NameError:
@@ -118,8 +118,11 @@ def hints_of(model: Any, extras: bool = True) -> dict[str, Any]:
 
 
 def required_keys(model: Any) -> set[str]:
-    """The keys that a TypedDict must have. `__required_keys__` alone is wrong where the types are
-    texts, as with `from __future__ import annotations`."""
+    """Return the required keys of a TypedDict.
+
+    `__required_keys__` alone is wrong for string annotations, as with `from __future__ import
+    annotations`.
+    """
     hints = hints_of(model)
     said = {name: getattr(get_origin(hint), "_name", "") for name, hint in hints.items()}
     required = {name for name in model.__required_keys__ if said.get(name) != "NotRequired"}
@@ -127,7 +130,7 @@ def required_keys(model: Any) -> set[str]:
 
 
 def _default_of(field: _Declared) -> Any:
-    """The field's default, or None if it has none."""
+    """Return the field's default, or None if it has none."""
     if field.default is not dataclasses.MISSING:
         return _plain(field.default)
     if field.factory is dataclasses.MISSING:
@@ -150,7 +153,7 @@ def _plain(value: Any) -> Any:
 
 
 def _type_of(name: str, hint: Any) -> tuple[FieldType, bool]:
-    """The field type for a type hint, and whether None fits it."""
+    """Return the field type for a type hint, and whether the hint allows None."""
     if get_origin(hint) in _UNIONS:
         kinds = [_type_of(name, part)[0] for part in get_args(hint) if part is not type(None)]
         return _one_of(name, hint, set(kinds)), type(None) in get_args(hint)

@@ -1,7 +1,4 @@
-"""Documents as instances of a program's own types.
-
-These are dataclasses, pydantic models, msgspec structs and TypedDicts.
-"""
+"""Converts documents to dataclasses, pydantic models, msgspec Structs and TypedDicts."""
 
 from __future__ import annotations
 
@@ -38,9 +35,11 @@ _WRAPPERS = tuple(
 
 
 def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
-    """Returns a function that makes an instance from a document's fields. The function raises
-    ValueError or TypeError for fields that do not fit. reader_of raises SchemaError for an unknown
-    type, and for one whose fields name what is not there."""
+    """Return a function that builds an instance of `model` from a document's fields.
+
+    That function raises ValueError or TypeError for invalid fields. reader_of raises SchemaError if
+    the type is unsupported or its annotations cannot be resolved.
+    """
     readers = _Readers()
     try:
         reader = readers.of_class(model)
@@ -59,7 +58,7 @@ def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
 
 
 def _is_plain_struct(model: Any) -> bool:
-    """Whether msgspec alone reads all that was ever stored for the struct."""
+    """Whether msgspec.convert can read every form in which this struct may have been stored."""
     config = getattr(model, "__struct_config__", None)
     if config is None or config.array_like or config.tag is not None:
         return False
@@ -68,10 +67,10 @@ def _is_plain_struct(model: Any) -> bool:
 
 @dataclasses.dataclass(frozen=True)
 class _Instances:
-    """Reads objects as instances of one class."""
+    """Converts objects to instances of one class."""
 
     model: Any
-    names: frozenset[str]  # that its objects are stored with
+    names: frozenset[str]  # the stored field names
     read: Reader
 
     def __call__(self, value: Any) -> Any:
@@ -79,10 +78,10 @@ class _Instances:
 
 
 class _Readers:
-    """Makes functions that turn a stored value into one of the type that a hint names."""
+    """Builds functions that convert a stored value to the type of a hint."""
 
     def __init__(self) -> None:
-        self.known: dict[Any, _Instances] = {}  # a type may contain itself
+        self.known: dict[Any, _Instances] = {}  # memoized, because types may be recursive
 
     def of(self, hint: Any) -> Reader:
         if hasattr(hint, "__supertype__"):  # a NewType
@@ -124,7 +123,7 @@ class _Readers:
         return lambda value: value
 
     def of_class(self, model: Any) -> _Instances | None:
-        """None: the model is no class whose instances are objects."""
+        """Return the reader for a model class, or None if this is not one."""
         if model in self.known:
             return self.known[model]
         if callable(getattr(model, "model_validate", None)):
@@ -162,10 +161,10 @@ class _Readers:
         return known
 
     def _struct(self, model: Any) -> _Instances:
-        """Objects have the names and tags that msgspec encodes, or the names of the attributes."""
+        """Build a reader that accepts msgspec's encoded names and tags, or attribute names."""
         import msgspec
 
-        msgspec.msgpack.Decoder(model)  # raises TypeError for types that msgspec does not read
+        msgspec.msgpack.Decoder(model)  # raises TypeError for unsupported types
         readers: dict[str, Reader] = {}
         fields, config = msgspec.structs.fields(model), model.__struct_config__
         names = {each.encode_name: each.name for each in fields}
@@ -190,12 +189,12 @@ class _Readers:
 
 
 def _pydantic(model: Any) -> _Instances:
-    """Documents have the names of the fields, whatever their aliases are."""
+    """Build a reader for a pydantic model. Documents use field names, not aliases."""
     import pydantic
 
     if not model.__pydantic_complete__:
         model.model_rebuild()
-    computed = frozenset(model.model_computed_fields)  # stored, but not taken by every model
+    computed = frozenset(model.model_computed_fields)  # stored, but some models reject them
     by_name = tuple(map(int, pydantic.VERSION.split(".")[:2])) >= (2, 11)
     settings = {"by_name": True} if by_name else {}
 
@@ -231,10 +230,10 @@ def _union(readers: list[Reader], optional: bool) -> Reader:
 
 
 def _closest(fitting: list[tuple[Reader, Any]], stored: Any) -> Any:
-    """Of an object as several types, that whose fields are most nearly the stored ones."""
+    """Of several valid union members, return the one whose fields best match the stored keys."""
 
     def distance(reader: Reader) -> tuple[int, float]:
-        if not isinstance(reader, _Instances):  # a dict, which has any
+        if not isinstance(reader, _Instances):  # a dict, which accepts any keys
             return 0, float("inf")
         return len(stored - reader.names), len(reader.names - stored)
 
@@ -272,10 +271,10 @@ def _text_reader(hint: Any) -> Reader:
     def read(value: Any) -> Any:
         try:
             return TEXT_TYPES[hint](_checked(value, str))
-        except ArithmeticError:  # of Decimal
+        except ArithmeticError:  # raised by Decimal
             raise ValueError(f"{value!r} is no {hint.__name__}") from None
 
-    if hint is Decimal:  # numbers are stored, too, as by import
+    if hint is Decimal:  # may also be stored as a number, for example by import
         return lambda value: read(value if isinstance(value, str) else repr(value))
     return read
 

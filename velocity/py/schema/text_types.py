@@ -1,4 +1,4 @@
-"""Types that documents do not have, and what typed handles store for them."""
+"""The stored form, in typed collections, of types that documents do not support."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from uuid import UUID
 
 
 def _time_of(text: str) -> time:
-    """Python 3.10 reads a fraction only with three or six digits, and no Z."""
+    """Parse a time. Python 3.10 accepts only three or six fractional digits, and no Z."""
     text = re.sub(r"(?<=\.)[0-9]+", lambda digits: digits[0][:6].ljust(6, "0"), text)
     return time.fromisoformat(text[:-1] + "+00:00" if text.endswith("Z") else text)
 
 
-# Stored as texts; each with what makes a value from one.
+# Types that are stored as strings, with their parsers.
 TEXT_TYPES: dict[Any, Callable[[str], Any]] = {
     date: date.fromisoformat,
     time: _time_of,
@@ -27,7 +27,7 @@ TEXT_TYPES: dict[Any, Callable[[str], Any]] = {
 
 
 def written(value: Any) -> Any:
-    """What is stored for a value. One of a type that is not known here stays as it is."""
+    """Return the stored form of a value. Values of other types are returned unchanged."""
     if isinstance(value, (date, time)) and not isinstance(value, datetime):
         return value.isoformat()
     if isinstance(value, (set, frozenset)):

@@ -1,1 +1,1 @@
-"""Aggregation: MongoDB's pipelines over a collection."""
+"""Aggregation pipelines, compatible with MongoDB."""

@@ -1,4 +1,4 @@
-"""All stages: importing this module declares them. It is not imported before a pipeline comes."""
+"""All pipeline stages. Importing this module registers them; it is imported on first use."""
 
 from velocity.py.language.aggregate import densify, group, lookup, outputs, reshape, stages, window
 from velocity.py.language.aggregate.registry import STAGES

@@ -1,4 +1,4 @@
-"""$densify: documents for the values that lie between those that are there."""
+"""$densify: creates documents for the gaps in a sequence of values."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from velocity.py.language.expressions.values import (
 )
 from velocity.py.values.ordering import is_number
 
-DOCUMENTS_MAX = 500_000  # that one stage makes, as in MongoDB
+DOCUMENTS_MAX = 500_000  # generated per stage, as in MongoDB
 
 
 class _Steps:
-    """The values from one to another at equal distances."""
+    """Evenly spaced numbers or datetimes."""
 
     def __init__(self, context: Context, step: Any, unit: Any) -> None:
         self._context = context
@@ -47,9 +47,10 @@ class _Steps:
 
 @stage("$densify", "{field, partitionByFields?, range: {step, unit?, bounds}}")
 def _densify(context: Context, spec: Any) -> Stage:
-    """Documents that have only the field, for each step at which there is none. bounds: "full" from
-    the least to the greatest value of all, "partition" of those in the partition, or a list of
-    two values."""
+    """Adds a document for each step that has none, with only the field and the partition fields.
+    `bounds` is "full" (the range of all values), "partition" (the range within each partition) or a
+    list of two values.
+    """
     spec = context.compiler.parts(spec, ("field", "range"), ("partitionByFields",))
     path = checked_path(f"{context.place}: field", spec["field"])
     names = spec.get("partitionByFields", [])
@@ -93,7 +94,7 @@ class _Densify:
             parts.setdefault(key, []).append((value, document))
         yield from rest
         if not self._by and not parts and not isinstance(self._bounds, str):
-            parts[b""] = []  # the range is filled all the same
+            parts[b""] = []  # explicit bounds are filled even without input
         values = [value for part in parts.values() for value, _ in part]
         made = 0
         for _, part in sorted(parts.items()):
@@ -107,7 +108,7 @@ class _Densify:
     def _filled(
         self, part: list[tuple[Any, Fields]], values: list[Any]
     ) -> Iterator[tuple[Fields, bool]]:
-        """The documents of a partition and new ones between them."""
+        """Yield (document, is generated) for a partition with its gaps filled."""
         known = values if self._bounds == "full" else [value for value, _ in part]
         explicit = not isinstance(self._bounds, str)
         start, end = self._bounds if explicit else (min(known), max(known))

@@ -1,4 +1,4 @@
-"""Documents gathered by a key: $group $bucket $bucketAuto $sortByCount."""
+"""Grouping stages: $group, $bucket, $bucketAuto and $sortByCount."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from velocity.py.values.ordering import is_number
 
 
 class Field(NamedTuple):
-    """One accumulated field: its accumulator as it was written, and compiled."""
+    """An accumulated field, with its accumulator in source and compiled form."""
 
     name: str
     spec: Mapping[str, Any]
@@ -41,7 +41,7 @@ def _fields_of(context: Context, spec: Mapping[str, Any]) -> list[Field]:
 
 
 class Gathering:
-    """The accumulated fields of groups."""
+    """Creates, updates and finalizes the accumulator states of each group."""
 
     def __init__(self, fields: list[Field], scope: Scope) -> None:
         self._names = [field.name for field in fields]
@@ -65,7 +65,9 @@ class Gathering:
 
 @stage("$group", "{_id: expression, name: accumulator, ...}")
 class Group:
-    """A document for each value of the expression; None makes one of all."""
+    """Outputs one document per distinct value of the `_id` expression. None puts all documents in
+    one group.
+    """
 
     def __init__(self, context: Context, spec: Any) -> None:
         fields = checked_mapping(context.place, spec, "an object with _id and accumulators")
@@ -95,7 +97,7 @@ class Group:
 
 @stage("$sortByCount", "expression")
 def _sort_by_count(context: Context, spec: Any) -> Stage:
-    """{_id, count} for each value of the expression, those with most documents first."""
+    """Outputs {_id, count} for each distinct value of the expression, by descending count."""
     if not isinstance(spec, Mapping) and not (isinstance(spec, str) and spec.startswith("$")):
         context.fail(f"wants a path that begins with '$', or an operator, not {spec!r:.80}")
     group = Group(context, {"_id": spec, "count": {"$sum": 1}})
@@ -110,8 +112,9 @@ def _bucket_output(context: Context, spec: Mapping[str, Any]) -> list[Field]:
 
 @stage("$bucket", "{groupBy, boundaries, default?, output?}")
 def _bucket(context: Context, spec: Any) -> Stage:
-    """A group for each range between two boundaries; `_id` is the lower one, which is in it. What
-    lies outside goes to `default`; without one it is an error."""
+    """Groups by the ranges between boundaries. `_id` is the inclusive lower boundary. Values
+    outside all ranges go to `default`, or raise an error if there is none.
+    """
     spec = context.compiler.parts(spec, ("groupBy", "boundaries"), ("default", "output"))
     boundaries = context.at("boundaries").expression(spec["boundaries"])({}, context.scope)
     if not isinstance(boundaries, list) or len(boundaries) < 2:
@@ -148,9 +151,10 @@ def _bucket(context: Context, spec: Any) -> Stage:
 
 @stage("$bucketAuto", "{groupBy, buckets, output?, granularity?}")
 def _bucket_auto(context: Context, spec: Any) -> Stage:
-    """At most so many groups of about the same size; `_id` is {min, max}. granularity: a series of
-    preferred numbers for these bounds: 1-2-5 R5 R10 R20 R40 R80 E6 E12 E24 E48 E96 E192
-    POWERSOF2."""
+    """Splits the documents into at most `buckets` groups of similar size; `_id` is {min, max}.
+    `granularity` rounds the bounds to a preferred number series: 1-2-5 R5 R10 R20 R40 R80 E6 E12
+    E24 E48 E96 E192 POWERSOF2.
+    """
     spec = context.compiler.parts(spec, ("groupBy", "buckets"), ("output", "granularity"))
     if spec.get("output") == {}:
         spec = {name: part for name, part in spec.items() if name != "output"}
@@ -184,8 +188,10 @@ def _or_null(value: Any) -> Any:
 def _parts(
     values: list[Any], count: int, series: str | None
 ) -> Iterator[tuple[Any, Any, int, int]]:
-    """Sorted values in so many parts: the bounds of each, and its positions. Equal values are in
-    one part."""
+    """Split sorted values into at most `count` buckets, and yield (min, max, start, end) for each.
+
+    Equal values stay in the same bucket.
+    """
     size = max(math.floor(len(values) / count + 0.5), 1)
     start, low = 0, None
     for number in range(count):

@@ -1,4 +1,4 @@
-"""The equality join of $lookup: by an index for a few documents, through a hash table for many."""
+"""The equality join of $lookup: index lookups for a few documents, a hash join for many."""
 
 from __future__ import annotations
 
@@ -9,25 +9,27 @@ from velocity.py.language.expressions.values import MISSING, Fields, leaves
 from velocity.py.language.operators.paths import list_position
 from velocity.py.values.ordering import order_key
 
-INDEX_SHARE = 20  # documents that are read in the time in which an index finds those for one
+INDEX_SHARE = 20  # one index lookup costs as much as scanning this many documents
 
 
 class Joined:
-    """The other collection's documents by their values at a path. It is read whole when that takes
-    less time than asking an index again and again."""
+    """Finds the foreign documents that match a local one.
+
+    Uses index lookups until they have cost as much as a full scan, then builds a hash table.
+    """
 
     def __init__(self, database: Database, name: str, local: list[str], foreign: list[str]) -> None:
         self._database = database
         self._name = name
         self._local = local
         self._foreign = foreign
-        self._left = database.indexed(name, ".".join(foreign)) // INDEX_SHARE  # times to ask it
+        self._left = database.indexed(name, ".".join(foreign)) // INDEX_SHARE  # remaining
         self._found: list[Fields] | None = None
         self._positions: dict[bytes, list[int]] = {}
 
     def matches(self, document: Fields) -> list[Fields]:
         wanted = _wanted(document, self._local)
-        plain = not any(isinstance(value, dict) for value in wanted.values())  # no operators in it
+        plain = not any(isinstance(value, dict) for value in wanted.values())  # not operators
         if self._found is None and self._left > 0 and plain:
             self._left -= 1
             filter = {".".join(self._foreign): {"$in": list(wanted.values())}}
@@ -46,8 +48,10 @@ class Joined:
 
 
 def _wanted(document: Fields, parts: list[str]) -> dict[bytes, Any]:
-    """The values that a document asks for, by their keys: those of a list's elements, or null when
-    it has no value."""
+    """Return the join values of a local document by order key.
+
+    A list contributes its elements. A document without a value joins on null.
+    """
     found: dict[bytes, Any] = {}
     for leaf in leaves(document, parts):
         if leaf is not MISSING:
@@ -57,10 +61,12 @@ def _wanted(document: Fields, parts: list[str]) -> dict[bytes, Any]:
 
 
 def offered(document: Fields, parts: list[str], missing: bool = True) -> set[bytes]:
-    """Keys of what a filter would find in a document: a list's elements and the whole list.
-    missing: no value counts as null."""
+    """Return the keys that an equality filter matches at a path: a list's elements and the list.
+
+    With `missing`, a missing value counts as null.
+    """
     keys: set[bytes] = set()
-    whole: set[int] = set()  # a list that stands at a position is compared as a whole
+    whole: set[int] = set()  # ids of lists selected by position, which are not expanded
     if list_position(parts[-1]) is not None:
         holders = (each for each in leaves(document, parts[:-1]) if isinstance(each, list))
         whole = {id(item) for holder in holders for item in holder}

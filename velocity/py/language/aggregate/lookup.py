@@ -1,4 +1,4 @@
-"""The stages that read other collections: $lookup $graphLookup $unionWith, and $facet."""
+"""Stages that read other collections ($lookup, $graphLookup, $unionWith), and $facet."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from velocity.py.values.ordering import order_key
 
 @stage("$facet", "{name: pipeline, ...}")
 def _facet(context: Context, spec: Any) -> Stage:
-    """Several pipelines over the same documents, each in a field of one result."""
+    """Runs several pipelines on the same input, and outputs one document with a field for each."""
     fields = checked_mapping(context.place, spec, "an object of names and pipelines")
     if not fields:
         context.fail("wants one pipeline or more")
@@ -49,26 +49,25 @@ def _facet(context: Context, spec: Any) -> Stage:
 
 
 def other_collection(context: Context, name: Any, what: str) -> str:
-    """The checked name of a collection."""
+    """Validate and return the name of a collection."""
     if not isinstance(name, str):
         context.fail(f"{what}: wants a collection's name, not {name!r}")
     database = context.database
-    assert database is not None  # such stages are in no update
+    assert database is not None  # this stage is not allowed in updates
     database.check(name)
     return name
 
 
 @stage("$unionWith", "collection, or {coll, pipeline?}")
 def _union(context: Context, spec: Any) -> Stage:
-    """The documents, and behind them those of another collection, or what a pipeline gives of
-    it."""
+    """Appends the documents of another collection, optionally passed through a pipeline."""
     if not isinstance(spec, Mapping):
         spec = {"coll": spec}
     spec = context.compiler.parts(spec, (), ("coll", "pipeline"))
     inner = context.at("pipeline")._replace(within="$unionWith")
     stages = compile_stages(inner, spec.get("pipeline", []))
     database, name = context.database, ""
-    assert database is not None  # it is in no update
+    assert database is not None  # this stage is not allowed in updates
     if "coll" in spec:
         name = other_collection(context, spec["coll"], "coll")
 
@@ -81,9 +80,11 @@ def _union(context: Context, spec: Any) -> Stage:
 
 @stage("$lookup", "{from, localField, foreignField, as, let?, pipeline?}")
 class Lookup:
-    """In `as` a list of the documents of another collection that have an equal value, or that a
-    pipeline gives. A list means its elements; an empty one, or nothing at all, means null. The
-    pipeline may use the variables of `let`. A collection that does not exist is empty."""
+    """Left outer join. Stores in `as` the documents of another collection that have an equal value,
+    or the output of a pipeline. A list matches by its elements; an empty list or a missing value
+    matches null. The pipeline can use the variables of `let`. A collection that does not exist is
+    treated as empty.
+    """
 
     def __init__(self, context: Context, spec: Any) -> None:
         joins = not isinstance(spec, Mapping) or "pipeline" not in spec
@@ -94,7 +95,7 @@ class Lookup:
         )
         if ("localField" in fields) is not ("foreignField" in fields):
             context.fail("wants localField and foreignField, or neither")
-        assert context.database is not None  # it is in no update
+        assert context.database is not None  # this stage is not allowed in updates
         self._database, self._name = context.database, ""
         if "from" in fields:
             self._name = other_collection(context, fields["from"], "from")
@@ -123,12 +124,12 @@ class Lookup:
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         read: Callable[[Fields], Iterable[Fields]] | None = None
         for document in documents:
-            if read is None:  # the other collection is read once, when the first document comes
+            if read is None:  # set up once, on the first input document
                 read = self._source()
             yield with_value(document, self._as, list(read(document)))
 
     def _source(self) -> Callable[[Fields], Iterable[Fields]]:
-        """What gives the documents that belong to one."""
+        """Return a function from an input document to its joined documents."""
         if not self._let and self._paths is None:
             self._scope.update(self._outer)
             same = list(self._database.documents(self._name, self._stages))
@@ -156,9 +157,9 @@ class Lookup:
     "restrictSearchWithMatch?}",
 )
 class GraphLookup:
-    """In `as` a list of all documents of a collection that can be reached: from the value of
-    `startWith` to those that have it in connectToField, from their connectFromField to others, and
-    so on."""
+    """Recursive search. Stores in `as` all documents whose connectToField matches `startWith`, then
+    those that match their connectFromField, and so on.
+    """
 
     def __init__(self, context: Context, spec: Any) -> None:
         names = ("from", "startWith", "connectFromField", "connectToField", "as")
@@ -181,7 +182,7 @@ class GraphLookup:
             self._fits = Filter(wanted).matches
         except QueryError as error:
             inner.fail(str(error))
-        assert context.database is not None  # it is in no update
+        assert context.database is not None  # this stage is not allowed in updates
         self._database = context.database
         self._name = other_collection(context, fields["from"], "from")
 

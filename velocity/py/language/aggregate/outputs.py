@@ -1,4 +1,4 @@
-"""The stages that write what comes to them into a collection: $out and $merge."""
+"""Stages that write their input to a collection: $out and $merge."""
 
 from __future__ import annotations
 
@@ -30,12 +30,11 @@ from velocity.py.language.expressions.values import (
 from velocity.py.values.ids import new_id
 from velocity.py.values.ordering import is_number, order_key
 
-Operation = tuple[Any, ...]  # of the engine
+Operation = tuple[Any, ...]  # an item of Backend.apply
 
 
 def id_text(value: Any) -> str:
-    """The id under which a result is stored: ids are strings, so other values are written as one;
-    an object as JSON."""
+    """Convert an `_id` value to a document id, which must be a string. Objects become JSON."""
     if value is MISSING:
         return new_id()
     if isinstance(value, str):
@@ -53,7 +52,7 @@ def _split(document: Fields) -> tuple[str, Fields]:
 
 
 def _name_of(context: Context, spec: Any, what: str) -> str:
-    """A collection's name, also in an object with db and coll: there is one database."""
+    """Return the output collection's name. In {db, coll}, `db` is ignored."""
     if isinstance(spec, Mapping):
         spec = context.compiler.parts(spec, ("coll",), ("db",))["coll"]
     name = other_collection(context, spec, what)
@@ -64,8 +63,9 @@ def _name_of(context: Context, spec: Any, what: str) -> str:
 
 @stage("$out", "collection")
 def _out(context: Context, spec: Any) -> Stage:
-    """Replace all documents of a collection by these, in one step; it is made where there is none.
-    The pipeline gives nothing."""
+    """Atomically replaces the contents of a collection, creating it if necessary. The pipeline
+    returns no documents.
+    """
     name, database = _name_of(context, spec, "collection"), context.database
     assert database is not None
 
@@ -88,7 +88,7 @@ def _out(context: Context, spec: Any) -> Stage:
     return out
 
 
-Change = Callable[[Fields, Fields], Fields | None]  # of the old and the new fields; None: nothing
+Change = Callable[[Fields, Fields], Fields | None]  # (old, new) -> fields, or None to keep old
 
 
 def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> Change:
@@ -119,8 +119,11 @@ def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> 
 
 
 def _operation(collection: Target, id: str, fields: Fields, old: Document | None) -> Operation:
-    """The write of a merged document, unless another writer has changed it. A document that expires
-    or is evicted during the merge counts as merged first and removed afterwards."""
+    """Return the write for a merged document, conditional on no concurrent change.
+
+    A document that expires or is evicted during the merge counts as merged first and removed
+    afterwards.
+    """
     if old is None:
         return "insert", collection, id, fields, None, None
     transient = old.expires is not None or collection._evicts
@@ -130,10 +133,11 @@ def _operation(collection: Target, id: str, fields: Fields, old: Document | None
 
 @stage("$merge", "collection, or {into, on?, let?, whenMatched?, whenNotMatched?}")
 class Merge:
-    """Write the documents into a collection, all in one step. on: the id, or fields that tell which
-    document is meant. whenMatched: "merge", "replace", "keepExisting", "fail" or a pipeline, in
-    which the new document is $$new. whenNotMatched: "insert", "discard" or "fail". The pipeline
-    gives nothing."""
+    """Atomically merges the documents into a collection. `on` is the id or the fields that identify
+    the target document. `whenMatched` is "merge", "replace", "keepExisting", "fail" or a pipeline,
+    in which $$new is the incoming document. `whenNotMatched` is "insert", "discard" or "fail". The
+    pipeline returns no documents.
+    """
 
     def __init__(self, context: Context, spec: Any) -> None:
         if not isinstance(spec, Mapping) or "into" not in spec:
@@ -169,14 +173,14 @@ class Merge:
                     for id, fields in written.items()
                 )
                 return []
-            except ConflictError:  # another writer was between
+            except ConflictError:  # a concurrent write: retry
                 continue
 
     def _merged(
         self, collection: Target | None, documents: list[Fields]
     ) -> tuple[dict[str, Fields], dict[str, Document]]:
-        """By id, the fields to write and the stored documents that they were computed from."""
-        ids: dict[bytes, str] = {}  # which document is meant, by the key of `on`
+        """Return the fields to write and the stored documents they were computed from, by id."""
+        ids: dict[bytes, str] = {}  # target id by the key of the `on` fields
         stored: dict[str, Document] = {}
         written: dict[str, Fields] = {}
         for document in documents:
@@ -201,7 +205,7 @@ class Merge:
         return written, stored
 
     def _wanted(self, document: Fields) -> tuple[bytes, Fields]:
-        """The key of the fields in `on`, and the filter that finds the document with them."""
+        """Return the key of the `on` fields, and the filter that finds the target document."""
         wanted: Fields = {}
         for path, parts in self._on:
             value = value_at(document, parts)

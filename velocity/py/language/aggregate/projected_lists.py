@@ -1,4 +1,4 @@
-"""Projections that keep a part of a list: $slice, $elemMatch, and `$` for the element found."""
+"""Projections of part of a list: $slice, $elemMatch and the positional `$`."""
 
 from __future__ import annotations
 
@@ -17,8 +17,10 @@ Pairs = list[tuple[str, Any]]
 
 
 def is_slice(meaning: Any) -> bool:
-    """Whether it is {"$slice": count} or {"$slice": [skip, count]}. The expression of that name has
-    a list first."""
+    """Whether this is the projection {"$slice": count} or {"$slice": [skip, count]}.
+
+    The $slice expression differs in taking a list as its first argument.
+    """
     if not isinstance(meaning, Mapping) or list(meaning) != ["$slice"]:
         return False
     cut = meaning["$slice"]
@@ -27,7 +29,7 @@ def is_slice(meaning: Any) -> bool:
 
 
 def changed_list(context: Context, meaning: Any) -> Callable[[Any], Any] | None:
-    """What $slice or $elemMatch makes of a value; None: it is neither."""
+    """Compile a $slice or $elemMatch projection. Return None for anything else."""
     if is_slice(meaning):
         return _cut(context.at("$slice"), meaning["$slice"])
     if not isinstance(meaning, Mapping) or list(meaning) != ["$elemMatch"]:
@@ -63,8 +65,10 @@ def _cut(context: Context, wanted: Any) -> Callable[[Any], Any]:
 
 
 def first_found(context: Context, pairs: Pairs) -> tuple[Callable[[Fields], Fields] | None, Pairs]:
-    """What leaves in the list of a path with `.$` only the element that the filter has found, and
-    the paths without it."""
+    """Compile the positional projection `path.$`, which keeps the element the filter matched.
+
+    Return its function, or None if there is none, and the pairs with the `.$` removed.
+    """
     positional = [path for path, _ in pairs if path.endswith(".$")]
     if not positional:
         return None, pairs
@@ -87,8 +91,7 @@ def first_found(context: Context, pairs: Pairs) -> tuple[Callable[[Fields], Fiel
 
 
 def _only(fields: Fields, parts: list[str], position: int) -> Fields:
-    """The fields with the first list on the way cut to one element; without it when it is
-    shorter."""
+    """Reduce the first list on the path to one element, or remove it if it is too short."""
     name, *rest = parts
     value = fields.get(name)
     if isinstance(value, list):

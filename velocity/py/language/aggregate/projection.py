@@ -1,6 +1,6 @@
-"""$project and $set: a tree of the paths they name, applied to each document.
+"""$project and $set, compiled to a tree of paths that is applied to each document.
 
-A path through a list means every element of it that is an object.
+A path through a list applies to every element that is an object.
 """
 
 from __future__ import annotations
@@ -28,21 +28,21 @@ Changed = Callable[[Any], Any]
 
 
 class _Node:
-    """What a projection says about the fields of one object. Each name has one meaning."""
+    """The projection of one object. Each field name is in at most one of the containers."""
 
     __slots__ = ("changed", "children", "computed", "computes", "kept")
 
     def __init__(self) -> None:
-        self.changed: dict[str, Changed] = {}  # kept, but not as they are
-        self.kept: set[str] = set()  # or, in an exclusion, taken out
+        self.changed: dict[str, Changed] = {}  # kept, after $slice or $elemMatch
+        self.kept: set[str] = set()  # in an exclusion: removed
         self.computed: dict[str, Expression] = {}
         self.children: dict[str, _Node] = {}
-        self.computes = False  # anything here or below
+        self.computes = False  # this node or a descendant has computed fields
 
     def add(
         self, place: str, path: str, meaning: Expression | None, changed: Changed | None = None
     ) -> None:
-        """Add a path. Without an expression or a change it is kept or taken out."""
+        """Add a path. Without an expression or a transform, it is included or excluded."""
         node = self
         *way, last = checked_path(place, path)
         for part in way:
@@ -73,7 +73,7 @@ class _Node:
         return result
 
     def _inner(self, name: str, value: Any, within: Callable[[_Node, Any], Any]) -> Any:
-        """The value of a field that is changed, or that has named fields inside."""
+        """Return a field's value after its transform or its nested projection, if any."""
         if name in self.changed:
             return self.changed[name](value)
         return within(self.children[name], value) if name in self.children else value
@@ -83,7 +83,7 @@ class _Node:
             return self.include(value)
         if isinstance(value, list):
             items = (self._include_value(item) for item in value)
-            if self.computes:  # into each element, which `compute` makes an object
+            if self.computes:  # keep every element: `compute` adds fields to each
                 return [{} if item is MISSING else item for item in items]
             return [item for item in items if item is not MISSING]
         return MISSING
@@ -104,7 +104,7 @@ class _Node:
         return value
 
     def compute(self, fields: Fields, document: Fields, scope: Scope) -> Fields:
-        """The fields with the computed ones, whose expressions see the whole document."""
+        """Return `fields` plus the computed fields. Expressions are evaluated on `document`."""
         result = dict(fields)
         for name, expression in self.computed.items():
             value = expression(document, scope)
@@ -124,7 +124,7 @@ class _Node:
 
 
 def _flattened(place: str, spec: Mapping[str, Any], prefix: str = "") -> list[tuple[str, Any]]:
-    """(dotted path, meaning); an object that is no expression stands for paths inside it."""
+    """Return (dotted path, value) pairs. Nested objects without operators are flattened."""
     pairs: list[tuple[str, Any]] = []
     for name, meaning in checked_mapping(place, spec, _MANY_FIELDS).items():
         path = prefix + name
@@ -145,7 +145,7 @@ def compile_add_fields(context: Context, spec: Any) -> Callable[[Fields], Fields
 
 
 def _is_switch(meaning: Any) -> bool:
-    """Whether a meaning says yes or no rather than what to compute."""
+    """Whether a projection value is an include or exclude flag rather than an expression."""
     return isinstance(meaning, bool) or is_number(meaning)
 
 
@@ -183,8 +183,11 @@ def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
 
 
 def _excludes(pairs: list[tuple[str, Any]], others: list[tuple[str, Any]]) -> bool:
-    """Whether what is not named stays. "_id" may be taken out of an inclusion and kept in an
-    exclusion, and a $slice alone keeps all else. $elemMatch goes with either."""
+    """Whether the projection is an exclusion, which keeps the fields that it does not name.
+
+    "_id" may be excluded from an inclusion and included in an exclusion. $slice alone keeps all
+    other fields. $elemMatch is allowed in both kinds.
+    """
     deciding = [meaning for _, meaning in others if not is_slice(meaning)]
     if others and not deciding:
         return True
@@ -194,7 +197,7 @@ def _excludes(pairs: list[tuple[str, Any]], others: list[tuple[str, Any]]) -> bo
 
 
 def _add_id(context: Context, root: _Node, pairs: list[tuple[str, Any]], excludes: bool) -> None:
-    # It is kept unless what is in it is named.
+    # _id is kept by default, unless an inclusion names paths inside it.
     inside = any(path.startswith("_id.") for path, _ in pairs)
     meaning = dict(pairs).get("_id", excludes or not inside)
     if not _is_switch(meaning):

@@ -1,6 +1,6 @@
-"""Declares the stages of pipelines: each once, with its argument and the function that compiles it.
+"""The registry of pipeline stages, and the pipeline compiler.
 
-The docstring of the function describes the stage in docs/aggregation.md.
+The docstring of a stage's compile function describes the stage in docs/aggregation.md.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 Stage = Callable[[Iterable[Fields]], Iterable[Fields]]
 
-FIND = "find"  # what a projection is within that is no stage
+FIND = "find"  # Context.within for the projection of a query
 
 
 class Target(Protocol):
@@ -34,39 +34,38 @@ class Target(Protocol):
 
 
 class Database(Protocol):
-    """The other collections, for the stages that use them."""
+    """Access to other collections, for the stages that need it."""
 
     def check(self, name: str) -> None:
-        """Refuse what can name no collection. Raises VelocityError."""
+        """Raise VelocityError if this is not a valid collection name."""
 
     def documents(self, name: str, stages: list[Stage]) -> Iterable[Fields]:
-        """What stages give of a collection, nothing where there is none."""
+        """Run stages on a collection. A collection that does not exist is empty."""
 
     def indexed(self, name: str, path: str) -> int:
-        """How many documents a collection has, if an index finds them by the value at a path; else
-        0."""
+        """Return the collection's size if an index supports lookups by this path, otherwise 0."""
 
     def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
-        """The documents of a collection that match."""
+        """Return the documents of a collection that match a filter."""
 
     def check_output(self, name: str) -> None:
         """Raise ConsistencyError if the pipeline may not write to this collection."""
 
     def existing(self, name: str) -> Target | None:
-        """The collection, if there is one."""
+        """Return the collection, or None if it does not exist."""
 
     def create(self, name: str, documents: Mapping[str, Fields]) -> Target:
         """Create an empty collection for these documents, unless they cannot be stored."""
 
 
 class Context(NamedTuple):
-    """Where a stage stands, and what it may use."""
+    """The position of a stage, for error messages, and the resources available to it."""
 
     compiler: Compiler
-    database: Database | None  # None: in an update
+    database: Database | None  # None in an update
     scope: Mapping[str, Any] = MappingProxyType({})  # values of the compiler's variables
-    within: str = ""  # the stage or call whose pipeline it is
-    found_by: Mapping[str, Any] | None = None  # the filter that the documents have just met
+    within: str = ""  # the enclosing stage or call
+    found_by: Mapping[str, Any] | None = None  # the filter that selected the input, for `$`
 
     @property
     def place(self) -> str:
@@ -83,7 +82,7 @@ class Context(NamedTuple):
 
 
 class Declared(NamedTuple):
-    """One stage as it is looked up and documented."""
+    """A registered stage: its documentation and its compile function."""
 
     argument: str
     about: str
@@ -95,8 +94,7 @@ STAGES: dict[str, Declared] = {}
 
 
 def stage(name: str, argument: str, *, in_updates: bool = False) -> Callable[[Any], Any]:
-    """Declare a function of the context and the argument, or a class with an instance for each
-    stage."""
+    """Register a stage: a function or class that is called with the context and the argument."""
 
     def declare(compile: Any) -> Any:
         about = (inspect.getdoc(compile) or "").replace("\n", " ")
@@ -107,8 +105,8 @@ def stage(name: str, argument: str, *, in_updates: bool = False) -> Callable[[An
 
 
 def compile_stages(context: Context, stages: Any) -> list[Stage]:
-    """Compile every stage. A QueryError names the place of a wrong one; positions count from 0."""
-    from velocity.py.language.aggregate.declared import STAGES  # many programs need none
+    """Compile a pipeline. A QueryError reports the zero-based position of an invalid stage."""
+    from velocity.py.language.aggregate.declared import STAGES  # deferred: often unused
     from velocity.py.language.aggregate.stages import joined
 
     if not isinstance(stages, (list, tuple)):

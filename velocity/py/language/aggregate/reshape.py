@@ -1,5 +1,4 @@
-"""The stages that make one document of another: $project $set $unset $replaceWith $redact
-$unwind."""
+"""Stages that reshape documents: $project, $set, $unset, $replaceWith, $redact and $unwind."""
 
 from __future__ import annotations
 
@@ -25,20 +24,20 @@ def _each(change: Callable[[Fields], Fields]) -> Stage:
 
 @stage("$project", "{path: 1, 0 or an expression, ...}", in_updates=True)
 def _project(context: Context, spec: Any) -> Stage:
-    """Keep, take out or compute fields. A path through a list means each object in it."""
+    """Includes, excludes or computes fields. A path through a list applies to each object in it."""
     return _each(compile_project(context, spec))
 
 
 @stage("$addFields", "{path: expression, ...}", in_updates=True)
 @stage("$set", "{path: expression, ...}", in_updates=True)
 def _set(context: Context, spec: Any) -> Stage:
-    """Set fields to the values of expressions. $set and $addFields are one."""
+    """Sets fields to the values of expressions. $set and $addFields are synonyms."""
     return _each(compile_add_fields(context, spec))
 
 
 @stage("$unset", "path, or a list of paths", in_updates=True)
 def _unset(context: Context, spec: Any) -> Stage:
-    """Take fields out."""
+    """Removes fields."""
     paths = [spec] if isinstance(spec, str) else spec
     if not isinstance(paths, (list, tuple)) or not paths:
         context.fail(f"wants a path or a list of paths, not {kind_of(spec)}")
@@ -62,20 +61,21 @@ def _replacing(context: Context, expression: Expression) -> Stage:
 
 @stage("$replaceRoot", "{newRoot: expression}", in_updates=True)
 def _replace_root(context: Context, spec: Any) -> Stage:
-    """The value of an expression in place of the document."""
+    """Replaces the document with the value of an expression."""
     return _replacing(context, context.compiler.named(spec, ("newRoot",))["newRoot"])
 
 
 @stage("$replaceWith", "expression", in_updates=True)
 def _replace_with(context: Context, spec: Any) -> Stage:
-    """The same."""
+    """Shorthand for $replaceRoot."""
     return _replacing(context, context.expression(spec))
 
 
 @stage("$redact", "expression")
 def _redact(context: Context, spec: Any) -> Stage:
-    """For the document, and for each object in it: $$KEEP, $$PRUNE to take it out, or $$DESCEND to
-    keep its fields and ask again of the objects in them."""
+    """Evaluates the expression for the document and its nested objects: $$KEEP keeps the object,
+    $$PRUNE removes it, and $$DESCEND keeps its fields and evaluates the objects in them.
+    """
     names = ("KEEP", "PRUNE", "DESCEND")
     answers = {name: object() for name in names}
     decide = context.compiler.knowing("ROOT", *names).expression(spec)
@@ -107,7 +107,7 @@ def _redact(context: Context, spec: Any) -> Stage:
 
 @stage("$unwind", "path, or {path, preserveNullAndEmptyArrays?, includeArrayIndex?}")
 class Unwind:
-    """A document for each element of a list."""
+    """Outputs one document per element of a list."""
 
     def __init__(self, context: Context, spec: Any) -> None:
         names = ("path", "preserveNullAndEmptyArrays", "includeArrayIndex")

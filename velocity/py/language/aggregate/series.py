@@ -1,7 +1,6 @@
-"""Series of preferred numbers, to which $bucketAuto rounds its bounds.
+"""Preferred number series, to which $bucketAuto rounds its bounds.
 
-Each series has the numbers of one decade, and continues in the others. R40 has no 335, as in
-MongoDB.
+Each series lists one decade and repeats in the others. R40 omits 335, as in MongoDB.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ _WRITTEN = {
     "E12": "10 12 15 18 22 27 33 39 47 56 68 82",
     "E24": "10 11 12 13 15 16 18 20 22 24 27 30 33 36 39 43 47 51 56 62 68 75 82 91",
 }
-_COMPUTED = {"E48": 48, "E96": 96, "E192": 192}  # numbers in a decade, at equal ratios
+_COMPUTED = {"E48": 48, "E96": 96, "E192": 192}  # geometric series: values per decade
 _POWERS = "POWERSOF2"
 
 
@@ -35,7 +34,7 @@ def _numbers(name: str) -> tuple[int, ...]:
         return tuple(map(int, _WRITTEN[name].split()))
     count = _COMPUTED[name]
     made = [round(100 * 10 ** (at / count)) for at in range(count)]
-    return tuple(920 if number == 919 else number for number in made)  # as the standard has it
+    return tuple(920 if number == 919 else number for number in made)  # E192 has 920
 
 
 def check_series(place: str, name: Any) -> None:
@@ -45,7 +44,7 @@ def check_series(place: str, name: Any) -> None:
 
 
 def rounded(name: str, value: float, up: bool) -> float:
-    """The next number of a series that is greater, or less; 0 stays 0."""
+    """Round strictly up or down to the next value of a series. 0 stays 0."""
     if value == 0:
         return value
     if name == _POWERS:

@@ -1,4 +1,4 @@
-"""The stages that choose documents: $match $sort $limit $skip $count $sample $documents."""
+"""Stages that select documents: $match, $sort, $limit, $skip, $count, $sample, $documents."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from velocity.py.values.ordering import INT_MAX, as_integer, is_integer
 
 @stage("$match", "a filter")
 class Match:
-    """The documents that match."""
+    """Keeps the documents that match a filter."""
 
     def __init__(self, context: Context, spec: Any) -> None:
-        self.spec = checked_mapping(context.place, spec, "a filter")  # for who can filter by itself
-        self.alone = not context.compiler.variables  # it means the same without its pipeline
+        self.spec = checked_mapping(context.place, spec, "a filter")  # for pushdown
+        self.alone = not context.compiler.variables  # independent of pipeline variables
         try:
             wanted = self.spec if self.alone else _with_variables(context, self.spec)
             self._matches = Filter(wanted).matches
@@ -40,7 +40,7 @@ class Match:
 
 
 def _with_variables(context: Context, spec: Any) -> Any:
-    """A filter whose $expr are functions that know the variables of the pipeline."""
+    """Return the filter with each $expr compiled against the pipeline's variables."""
     if not isinstance(spec, Mapping):
         return spec
     changed = dict(spec)
@@ -65,7 +65,7 @@ def checked_count(context: Context, count: Any, least: int) -> int:
 
 @stage("$limit", "count")
 class Limit:
-    """The first so many."""
+    """Keeps the first `count` documents."""
 
     def __init__(self, context: Context, count: Any) -> None:
         self.count = checked_count(context, count, 1)
@@ -76,7 +76,7 @@ class Limit:
 
 @stage("$skip", "count")
 class Skip:
-    """All but the first so many."""
+    """Skips the first `count` documents."""
 
     def __init__(self, context: Context, count: Any) -> None:
         self.count = checked_count(context, count, 0)
@@ -87,15 +87,16 @@ class Skip:
 
 @stage("$sort", "{path: 1 or -1, ...}")
 class SortStage(Sort):
-    """In an order. A list counts by its least element, descending by its greatest. With a $limit
-    right behind, only so many are kept."""
+    """Sorts the documents. A list sorts by its smallest element, or by its largest if descending.
+    If $limit follows directly, only that many documents are held in memory.
+    """
 
     def __init__(self, context: Context, spec: Any) -> None:
         super().__init__(context.place, spec)
 
 
 class TopSort:
-    """A $sort and the $limit behind it."""
+    """A $sort fused with the $limit that follows it."""
 
     def __init__(self, sort: SortStage, limit: Limit) -> None:
         self.sort = sort
@@ -106,7 +107,7 @@ class TopSort:
 
 
 def joined(before: list[Stage], made: Stage) -> list[Stage]:
-    """A stage and the one before it, as one where that is less work."""
+    """Return the previous stage, if any, and the new one, fused if that is cheaper."""
     if before and isinstance(made, Limit) and isinstance(before[0], SortStage):
         return [TopSort(before[0], made)]
     return [*before, made]
@@ -114,7 +115,7 @@ def joined(before: list[Stage], made: Stage) -> list[Stage]:
 
 @stage("$count", "name")
 class Count:
-    """One document with the count under this name; none when there is nothing to count."""
+    """Outputs one document with the count in the named field, or none if the input is empty."""
 
     def __init__(self, context: Context, name: Any) -> None:
         self._name = checked_name(context.place, name)
@@ -128,7 +129,7 @@ class Count:
 
 @stage("$sample", "{size}")
 def _sample(context: Context, spec: Any) -> Stage:
-    """So many documents, drawn at random."""
+    """Selects `size` documents at random."""
     size = checked_count(context.at("size"), context.compiler.parts(spec, ("size",))["size"], 1)
 
     def sample(documents: Iterable[Fields]) -> list[Fields]:
@@ -140,7 +141,7 @@ def _sample(context: Context, spec: Any) -> Stage:
 
 @stage("$documents", "a list of objects")
 def _documents(context: Context, spec: Any) -> Stage:
-    """These documents in place of those of the collection."""
+    """Uses the given documents as input instead of the collection."""
     source = context.expression(spec)
 
     def given(_documents: Iterable[Fields]) -> list[Fields]:

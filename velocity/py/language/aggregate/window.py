@@ -1,4 +1,4 @@
-"""$setWindowFields: fields computed from the documents beside each document; and $fill."""
+"""The window stages: $setWindowFields and $fill."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ Outputs = list[tuple[list[str], OfPartition]]
 
 
 class _Partitions:
-    """Documents in partitions, each in an order."""
+    """Splits documents into partitions and sorts each."""
 
     def __init__(self, context: Context, key: Expression | None, order: Any) -> None:
         self._scope = context.scope
@@ -65,9 +65,10 @@ def _with_outputs(partitions: _Partitions, outputs: Outputs) -> Stage:
 
 @stage("$setWindowFields", "{partitionBy?, sortBy?, output}")
 def _set_window_fields(context: Context, spec: Any) -> Stage:
-    """Fields computed from the documents beside each one, in its partition and order. output:
-    {path: {accumulator or window operator: argument, window: {documents: [from, to]}}}, or {range:
-    [from, to], unit} for values; bounds are numbers, "current" and "unbounded"."""
+    """Computes fields from a window of documents in the same sorted partition. `output` is {path:
+    {accumulator or window operator: argument, window: {documents: [from, to]}}}; use {range: [from,
+    to], unit} for a window of values. Bounds are numbers, "current" or "unbounded".
+    """
     spec = context.compiler.parts(spec, ("output",), ("partitionBy", "sortBy"))
     key = None
     if "partitionBy" in spec:
@@ -103,12 +104,12 @@ def _output(context: Context, spec: Any, sorted_by: int) -> OfPartition:
         context.fail(f"{name}: unknown; known: {' '.join([*ACCUMULATORS, *WINDOW_FUNCTIONS])}")
     bounds = read_window(context.at("window"), spec.get("window"), sorted_by)
     if name in ("$push", "$addToSet", "$first", "$last", "$min", "$max"):
-        argument = [argument]  # here a list is a value, not the list of arguments
+        argument = [argument]  # a list is one value here, not an argument list
     return _accumulating(ACCUMULATORS[name].compile(inner.compiler, argument), bounds, context)
 
 
 def _accumulating(accumulated: Accumulated, bounds: Bounds, context: Context) -> OfPartition:
-    """What an accumulator gives of each window. A window that only grows is not read again."""
+    """Apply an accumulator to each window. A window that only grows is updated incrementally."""
 
     def compute(partition: Partition) -> list[Any]:
         scope: Scope = context.scope
@@ -137,8 +138,9 @@ _METHODS = {"linear": "$linearFill", "locf": "$locf"}
 
 @stage("$fill", "{output, sortBy?, partitionBy?, partitionByFields?}")
 def _fill(context: Context, spec: Any) -> Stage:
-    """Values for fields that are null or missing. output: {path: {value: expression}}, or {method:
-    "linear" or "locf"} as $linearFill and $locf."""
+    """Fills in null and missing fields. `output` is {path: {value: expression}} or {path: {method:
+    "linear" or "locf"}}, which work like $linearFill and $locf.
+    """
     spec = context.compiler.parts(spec, ("output",), ("sortBy", "partitionBy", "partitionByFields"))
     by = spec.get("partitionBy")
     if "partitionByFields" in spec:

@@ -1,7 +1,7 @@
-"""Windows of $setWindowFields: for each document of a partition, those beside it that count.
+"""Window bounds of $setWindowFields.
 
-A window is a number of documents before and behind the current one, or a range of values around its
-own.
+A window is a number of documents before and after the current one, or a range of sort values around
+its own.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from velocity.py.language.expressions.date_units import checked_unit, shifted
 from velocity.py.language.expressions.values import kind_of
 from velocity.py.values.ordering import as_integer, is_integer, is_number
 
-Bounds = Callable[[Sequence[Any]], Iterator[tuple[int, int]]]  # of the sorted values: from, to
+Bounds = Callable[[Sequence[Any]], Iterator[tuple[int, int]]]  # sort values -> (start, end) each
 
 _WORDS = ("unbounded", "current")
 
 
 def everything(values: Sequence[Any]) -> Iterator[tuple[int, int]]:
-    """The whole partition, for each document."""
+    """The unbounded window: the entire partition for each document."""
     return iter([(0, len(values))] * len(values))
 
 
 def read_window(context: Context, spec: Any, sorted_by: int) -> Bounds:
-    """sorted_by: the number of fields that the documents are sorted by."""
+    """Compile a window specification. `sorted_by` is the number of sort fields."""
     if spec is None:
         return everything
     parts = context.compiler.parts(spec, (), ("documents", "range", "unit"))
@@ -55,7 +55,7 @@ def read_window(context: Context, spec: Any, sorted_by: int) -> Bounds:
 
 
 def _checked(context: Context, bound: Any, whole: bool) -> Any:
-    """The bound as a number; None: there is none."""
+    """Return a bound as a number, or None if it is unbounded."""
     if bound in _WORDS:
         return None if bound == "unbounded" else 0
     number = as_integer(bound)
@@ -99,7 +99,7 @@ def _by_value(
 
 
 def checked_output(context: Context, spec: Any) -> Mapping[str, Any]:
-    """One field of `output`: one operator, and perhaps a window."""
+    """Validate one field of `output`: one operator and an optional window."""
     if not isinstance(spec, Mapping) or len([name for name in spec if name != "window"]) != 1:
         context.fail("wants an object with one operator, and perhaps a window")
     return spec

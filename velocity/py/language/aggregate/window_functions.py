@@ -1,5 +1,4 @@
-"""Operators of $setWindowFields alone. Those that take a window work on a part of the partition,
-the others on all of it."""
+"""Operators specific to $setWindowFields. Some take a window; the rest use the full partition."""
 
 from __future__ import annotations
 
@@ -17,19 +16,19 @@ from velocity.py.values.ordering import as_integer, is_integer, is_number
 
 
 class Partition(NamedTuple):
-    """Documents that belong together, in their order."""
+    """The documents of one partition, in sort order."""
 
     documents: Sequence[Fields]
-    values: Sequence[Any]  # of the one field that they are sorted by; else nothing
-    keys: Sequence[bytes]  # of the order: equal ones are of equal documents
+    values: Sequence[Any]  # values of the sort field; empty unless there is exactly one
+    keys: Sequence[bytes]  # sort keys: equal for documents that tie
 
 
-OfWindow = Callable[[Partition, int, int], Any]  # from and to which document
-OfPartition = Callable[[Partition], Sequence[Any]]  # a value for each document
+OfWindow = Callable[[Partition, int, int], Any]  # (partition, start, end) -> value
+OfPartition = Callable[[Partition], Sequence[Any]]  # one value per document
 
 
 class WindowFunction(NamedTuple):
-    """One operator as it is looked up and documented."""
+    """A registered window operator: its documentation and its compile function."""
 
     argument: str
     about: str
@@ -56,14 +55,14 @@ def _check_empty(context: Context, argument: Any) -> None:
 
 @_declare("$documentNumber", "{}")
 def _document_number(context: Context, argument: Any) -> OfPartition:
-    """The document's position in its partition, from 1."""
+    """The document's position in its partition, starting at 1."""
     _check_empty(context, argument)
     return lambda partition: range(1, len(partition.documents) + 1)
 
 
 @_declare("$rank", "{}")
 def _rank(context: Context, argument: Any) -> OfPartition:
-    """The same, where equal ones have the position of their first."""
+    """The document's rank. Ties share a rank and leave a gap after it."""
     _check_empty(context, argument)
 
     def rank(partition: Partition) -> list[int]:
@@ -78,7 +77,7 @@ def _rank(context: Context, argument: Any) -> OfPartition:
 
 @_declare("$denseRank", "{}")
 def _dense_rank(context: Context, argument: Any) -> OfPartition:
-    """The same without gaps behind equal ones."""
+    """The document's rank, without gaps after ties."""
     _check_empty(context, argument)
 
     def rank(partition: Partition) -> list[int]:
@@ -90,7 +89,7 @@ def _dense_rank(context: Context, argument: Any) -> OfPartition:
 
 @_declare("$shift", "{output, by, default?}")
 def _shift(context: Context, argument: Any) -> OfPartition:
-    """The output of the document so many positions further, or `default`."""
+    """The value of `output` for the document `by` positions later, or `default`."""
     parts = context.compiler.parts(argument, ("output", "by"), ("default",))
     output = context.at("output").expression(parts["output"])
     other = context.at("default").expression(parts.get("default"))
@@ -110,8 +109,9 @@ def _shift(context: Context, argument: Any) -> OfPartition:
 
 @_declare("$expMovingAvg", "{input, N or alpha}")
 def _moving_average(context: Context, argument: Any) -> OfPartition:
-    """The mean in which each number weighs more than those before it: alpha, from 0 to 1, or
-    2 / (N + 1)."""
+    """The exponential moving average. The current value has the weight `alpha` (between 0 and 1),
+    or 2 / (N + 1).
+    """
     parts = context.compiler.parts(argument, ("input",), ("N", "alpha"))
     if ("N" in parts) is ("alpha" in parts):
         context.fail("wants either N or alpha")
@@ -141,7 +141,7 @@ def _moving_average(context: Context, argument: Any) -> OfPartition:
 
 @_declare("$locf", "expression")
 def _last_observed(context: Context, argument: Any) -> OfPartition:
-    """The value, or where it is null or missing, the last one before."""
+    """The value, or the last non-null value if it is null or missing."""
     source = context.expression(argument)
 
     def fill(partition: Partition) -> list[Any]:
@@ -166,7 +166,7 @@ _MILLISECOND = timedelta(milliseconds=1)
 
 @_declare("$linearFill", "expression")
 def _linear(context: Context, argument: Any) -> OfPartition:
-    """The number, or where it is null or missing, what lies on the line between its neighbours."""
+    """The number, or a linear interpolation of its neighbours if it is null or missing."""
     source = context.expression(argument)
 
     def fill(partition: Partition) -> list[Any]:
@@ -194,7 +194,7 @@ def _linear(context: Context, argument: Any) -> OfPartition:
 
 
 def _places(context: Context, partition: Partition) -> Sequence[Any]:
-    """The values that documents are sorted by, checked to be numbers or times."""
+    """Return the sort values, which must be all numbers or all datetimes."""
     if len(partition.values) != len(partition.documents):
         context.fail("wants a sortBy of one field")
     kinds = {isinstance(value, datetime) for value in partition.values}
@@ -205,7 +205,7 @@ def _places(context: Context, partition: Partition) -> Sequence[Any]:
 
 
 def _unit_size(context: Context, unit: Any) -> int:
-    """Milliseconds of a unit that always has the same."""
+    """Return the length in milliseconds of a fixed-length unit."""
     sizes = dict(zip(UNITS[3:], (604_800_000, 86_400_000, 3_600_000, 60_000, 1000, 1)))
     if unit not in tuple(sizes):
         context.fail(f"unit: {unit!r:.80} is none of {' '.join(sizes)}")
@@ -215,7 +215,7 @@ def _unit_size(context: Context, unit: Any) -> int:
 def _curve(
     context: Context, argument: Any
 ) -> Callable[[Partition, int, int], list[tuple[float, Any]]]:
-    """Points of a curve: how far along the order, and the value there."""
+    """Compile a function that returns a window's points as (sort offset, input value)."""
     parts = context.compiler.parts(argument, ("input",), ("unit",))
     source = context.at("input").expression(parts["input"])
     size = _unit_size(context, parts["unit"]) if "unit" in parts else None
@@ -238,8 +238,9 @@ def _curve(
 
 @_declare("$derivative", "{input, unit?}", True)
 def _derivative(context: Context, argument: Any) -> OfWindow:
-    """How much the input changes from the first to the last document of the window, for each step
-    of 1 in the field that is sorted by, or for each unit of time."""
+    """The rate of change of the input between the first and last document of the window, per unit
+    of the sort field or per `unit` of time.
+    """
     points = _curve(context, argument)
 
     def derivative(partition: Partition, start: int, end: int) -> Any:
@@ -253,7 +254,7 @@ def _derivative(context: Context, argument: Any) -> OfWindow:
 
 @_declare("$integral", "{input, unit?}", True)
 def _integral(context: Context, argument: Any) -> OfWindow:
-    """The area below the line through the inputs of the window."""
+    """The area under the curve of the input over the window, by the trapezoidal rule."""
     points = _curve(context, argument)
 
     def integral(partition: Partition, start: int, end: int) -> Any:
@@ -289,5 +290,5 @@ def _covariance(name: str, about: str, taken_off: int) -> None:
     _declare(name, "number, number", True)(compile)
 
 
-_covariance("$covariancePop", "The covariance of two numbers in the documents of the window.", 0)
-_covariance("$covarianceSamp", "The same, estimated from them as a sample.", 1)
+_covariance("$covariancePop", "The population covariance of two expressions over the window.", 0)
+_covariance("$covarianceSamp", "The sample covariance.", 1)

@@ -1,1 +1,1 @@
-"""Expressions of MongoDB's language: in pipelines, updates and $expr."""
+"""MongoDB expressions, as used in pipelines, updates and $expr."""

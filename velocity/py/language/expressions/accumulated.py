@@ -1,4 +1,4 @@
-"""Accumulators as expressions: of several values, or of the elements of a list."""
+"""Accumulators as expressions. They apply to several values, or to the elements of a list."""
 
 from __future__ import annotations
 
@@ -38,23 +38,23 @@ def _declare(name: str, start: Callable[[], State], about: str) -> None:
     form(name, "...")(compile)
 
 
-_declare("$sum", Sum, "The sum of the numbers among the arguments, or in one that is a list.")
-_declare("$avg", Average, "Their mean, or null without any.")
-_declare("$min", Smallest, "The least argument, or element of one that is a list; null counts not.")
-_declare("$max", Largest, "The greatest.")
-_declare("$stdDevPop", lambda: Deviation(False), "The standard deviation of the numbers.")
-_declare("$stdDevSamp", lambda: Deviation(True), "The same, estimated from them as a sample.")
+_declare("$sum", Sum, "The sum of the numeric arguments, or of the numbers in a single list.")
+_declare("$avg", Average, "The mean of the numbers, or null if there are none.")
+_declare("$min", Smallest, "The smallest argument, or element of a single list, ignoring null.")
+_declare("$max", Largest, "The largest value.")
+_declare("$stdDevPop", lambda: Deviation(False), "The population standard deviation.")
+_declare("$stdDevSamp", lambda: Deviation(True), "The sample standard deviation.")
 
 
 @operator("$first")
 def first(place: str, items: Any) -> Any:
-    """The first element of a list; missing when it is empty."""
+    """The first element of a list, or missing if it is empty."""
     return checked_list(place, items)[0] if items != [] else MISSING
 
 
 @operator("$last")
 def last(place: str, items: Any) -> Any:
-    """The last element of a list; missing when it is empty."""
+    """The last element of a list, or missing if it is empty."""
     return checked_list(place, items)[-1] if items != [] else MISSING
 
 
@@ -77,13 +77,13 @@ def _sorted(place: str, n: Any, input: Any, reverse: bool) -> list[Any]:
 
 @operator("$minN", named=True, nulls=False)
 def least_of(place: str, n: Any, input: Any) -> list[Any]:
-    """The n least elements of a list, null passed over."""
+    """The n smallest elements of a list, ignoring null."""
     return _sorted(place, n, input, False)
 
 
 @operator("$maxN", named=True, nulls=False)
 def greatest_of(place: str, n: Any, input: Any) -> list[Any]:
-    """The n greatest elements of a list, the greatest first."""
+    """The n largest elements of a list, in descending order."""
     return _sorted(place, n, input, True)
 
 

@@ -1,7 +1,7 @@
-"""Accumulators: what $group, $bucket and $setWindowFields gather from several documents.
+"""The accumulators of $group, $bucket and $setWindowFields.
 
-Each is declared once. Its compile function turns the argument into an expression, evaluated for
-each document, and into a function that makes the state to which its values are added.
+An accumulator's compile function turns its argument into an expression, which is evaluated for each
+document, and a factory for the state to which the values are added.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
 
-Start = Callable[[Fields, Scope], State]  # of a group: takes the fields of its _id
+Start = Callable[[Fields, Scope], State]  # creates a group's state from its _id fields
 
 
 class Accumulated(NamedTuple):
-    """One accumulator with its argument, compiled."""
+    """A compiled accumulator with its argument."""
 
     expression: Expression
     start: Start
@@ -49,7 +49,7 @@ Compile = Callable[["Compiler", Any], Accumulated]
 
 
 class Accumulator(NamedTuple):
-    """One accumulator as it is looked up and documented."""
+    """A registered accumulator: its documentation and its compile function."""
 
     arguments: str
     about: str
@@ -60,7 +60,7 @@ ACCUMULATORS: dict[str, Accumulator] = {}
 
 
 def accumulator(name: str, arguments: str) -> Callable[[Compile], Compile]:
-    """Declare one that reads its argument by itself."""
+    """Register an accumulator that parses its own argument."""
 
     def declare(compile: Compile) -> Compile:
         about = (inspect.getdoc(compile) or "").replace("\n", " ")
@@ -71,7 +71,7 @@ def accumulator(name: str, arguments: str) -> Callable[[Compile], Compile]:
 
 
 def _of_one(name: str, make: Callable[[], State], about: str) -> None:
-    """Declare one whose argument is one expression."""
+    """Register an accumulator whose argument is a single expression."""
 
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
         if isinstance(argument, (list, tuple)):
@@ -84,21 +84,21 @@ def _of_one(name: str, make: Callable[[], State], about: str) -> None:
     accumulator(name, "value")(compile)
 
 
-_of_one("$sum", Sum, "The sum of the numbers; other values are passed over.")
-_of_one("$avg", Average, "Their mean, or null without any.")
-_of_one("$min", Smallest, "The least value in the order of all types, or null.")
-_of_one("$max", Largest, "The greatest.")
-_of_one("$first", First, "The first value, null when it is missing.")
+_of_one("$sum", Sum, "The sum of the numbers; other values are ignored.")
+_of_one("$avg", Average, "The mean of the numbers, or null if there are none.")
+_of_one("$min", Smallest, "The smallest value in the sort order across all types, or null.")
+_of_one("$max", Largest, "The largest value.")
+_of_one("$first", First, "The first value, or null if it is missing.")
 _of_one("$last", Last, "The last value.")
-_of_one("$push", Push, "A list of all values but missing ones.")
-_of_one("$addToSet", AddToSet, "The same, each value once.")
-_of_one("$stdDevPop", lambda: Deviation(False), "The standard deviation of the numbers.")
-_of_one("$stdDevSamp", lambda: Deviation(True), "The same, estimated from them as a sample.")
+_of_one("$push", Push, "A list of all values, except missing ones.")
+_of_one("$addToSet", AddToSet, "A list of the distinct values.")
+_of_one("$stdDevPop", lambda: Deviation(False), "The population standard deviation.")
+_of_one("$stdDevSamp", lambda: Deviation(True), "The sample standard deviation.")
 
 
 @accumulator("$count", "{}")
 def _count(compiler: Compiler, argument: Any) -> Accumulated:
-    """How many documents there are."""
+    """The number of documents."""
     if argument != {}:
         compiler.fail(f"wants an empty object, not {argument!r}")
     return Accumulated(lambda _document, _scope: 1, lambda _id, _scope: Sum())
@@ -106,33 +106,33 @@ def _count(compiler: Compiler, argument: Any) -> Accumulated:
 
 @accumulator("$mergeObjects", "value")
 def _merge(compiler: Compiler, argument: Any) -> Accumulated:
-    """One object with the fields of all; the last of a name counts."""
+    """Merges objects into one. The last value of a field wins."""
     place = compiler.place
     return Accumulated(compiler.expression(argument), lambda _id, _scope: Merged(place))
 
 
 @accumulator("$concatArrays", "value")
 def _concatenate(compiler: Compiler, argument: Any) -> Accumulated:
-    """One list of the elements of all lists."""
+    """Concatenates lists."""
     place = compiler.place
     return Accumulated(compiler.expression(argument), lambda _id, _scope: Joined(place, Push()))
 
 
 @accumulator("$setUnion", "value")
 def _unite(compiler: Compiler, argument: Any) -> Accumulated:
-    """The same, each element once."""
+    """The distinct elements of all lists."""
     place = compiler.place
     return Accumulated(compiler.expression(argument), lambda _id, _scope: Joined(place, AddToSet()))
 
 
 def _number_of(compiler: Compiler, spec: Any) -> Callable[[Fields, Scope], int]:
-    """The n of an accumulator: an expression that may use the fields of the group's _id."""
+    """Compile an accumulator's `n`, which may refer to the fields of the group's _id."""
     expression, place = compiler.at("n").expression(spec), compiler.place
     return lambda id, scope: whole(place, expression(id, scope), "n", 1)
 
 
 def _several(name: str, about: str, reverse: bool) -> None:
-    """$firstN and $lastN."""
+    """Register $firstN or $lastN."""
 
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
         spec = compiler.parts(argument, ("n", "input"))
@@ -148,12 +148,12 @@ def _several(name: str, about: str, reverse: bool) -> None:
     accumulator(name, "{n, input}")(compile)
 
 
-_several("$firstN", "The first n values, missing ones as null.", False)
+_several("$firstN", "The first n values; missing ones become null.", False)
 _several("$lastN", "The last n values.", True)
 
 
 def _extremes(name: str, about: str, descending: bool) -> None:
-    """$minN and $maxN."""
+    """Register $minN or $maxN."""
 
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
         spec = compiler.parts(argument, ("n", "input"))
@@ -167,12 +167,12 @@ def _extremes(name: str, about: str, descending: bool) -> None:
     accumulator(name, "{n, input}")(compile)
 
 
-_extremes("$minN", "The n least values, null and missing passed over.", False)
-_extremes("$maxN", "The n greatest values, the greatest first.", True)
+_extremes("$minN", "The n smallest values, ignoring null and missing.", False)
+_extremes("$maxN", "The n largest values, in descending order.", True)
 
 
 def _ranked(name: str, about: str, reverse: bool, one: bool) -> None:
-    """$top $bottom $topN $bottomN."""
+    """Register $top, $bottom, $topN or $bottomN."""
 
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
         names = ("sortBy", "output") if one else ("n", "sortBy", "output")
@@ -193,16 +193,16 @@ def _ranked(name: str, about: str, reverse: bool, one: bool) -> None:
     accumulator(name, "{sortBy, output}" if one else "{n, sortBy, output}")(compile)
 
 
-_ranked("$top", "The output of the first document in an order.", False, True)
-_ranked("$bottom", "The output of the last one.", True, True)
-_ranked("$topN", "A list of the outputs of the first n.", False, False)
-_ranked("$bottomN", "A list of the outputs of the last n.", True, False)
+_ranked("$top", "The output of the first document in sort order.", False, True)
+_ranked("$bottom", "The output of the last document in sort order.", True, True)
+_ranked("$topN", "The outputs of the first n documents.", False, False)
+_ranked("$bottomN", "The outputs of the last n documents.", True, False)
 
 METHODS = ("approximate", "discrete", "continuous")
 
 
 def percentiles(compiler: Compiler, argument: Any, median: bool) -> Accumulated:
-    """The input of $median or $percentile, and what makes its state."""
+    """Compile the argument of $median or $percentile."""
     spec = compiler.parts(argument, ("input", "method") if median else ("input", "p", "method"))
     method = spec["method"]
     if method not in METHODS:
@@ -220,25 +220,26 @@ def percentiles(compiler: Compiler, argument: Any, median: bool) -> Accumulated:
         return Only(state) if median else state
 
     if not compiler.variables:
-        start({}, {})  # refuses a wrong p, also where no document comes
+        start({}, {})  # rejects an invalid p even if there is no input
     return Accumulated(compiler.at("input").expression(spec["input"]), start)
 
 
 @accumulator("$median", "{input, method}")
 def _median(compiler: Compiler, argument: Any) -> Accumulated:
-    """The median of the numbers; method: "approximate" or "discrete" for one of them, "continuous"
-    for a value between two."""
+    """The median of the numbers. `method` is "approximate" or "discrete" to return one of them, or
+    "continuous" to interpolate.
+    """
     return percentiles(compiler, argument, True)
 
 
 @accumulator("$percentile", "{input, p, method}")
 def _percentile(compiler: Compiler, argument: Any) -> Accumulated:
-    """For each share of the list p, from 0 to 1, the number below which that share lies."""
+    """The percentiles of the numbers, for each fraction (0 to 1) in the list `p`."""
     return percentiles(compiler, argument, False)
 
 
 def compile_accumulator(compiler: Compiler, spec: Any) -> Accumulated:
-    """Of an object with one accumulator and its argument."""
+    """Compile an object of the form {accumulator: argument}."""
     if not isinstance(spec, Mapping) or len(spec) != 1:
         compiler.fail(f"wants an object with one accumulator: {' '.join(ACCUMULATORS)}")
     [(name, argument)] = spec.items()

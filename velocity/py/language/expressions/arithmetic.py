@@ -16,7 +16,7 @@ from velocity.py.values.clock import random_fraction
 from velocity.py.values.ordering import INT_MAX, INT_MIN, as_integer, is_integer, is_number
 
 ROUND_PLACES = range(-20, 101)
-_ALL_DIGITS = Context(prec=500)  # of any float with so many places
+_ALL_DIGITS = Context(prec=500)  # enough digits for any float at any of ROUND_PLACES
 
 
 def check_numbers(place: str, *values: Any) -> None:
@@ -26,7 +26,7 @@ def check_numbers(place: str, *values: Any) -> None:
 
 
 def fitted(result: Any) -> Any:
-    """A whole number past 64 bits becomes a float."""
+    """Convert an integer that overflows 64 bits to a float."""
     if isinstance(result, int) and not INT_MIN <= result <= INT_MAX:
         return float(result)
     return result
@@ -41,7 +41,7 @@ def shifted(place: str, moment: datetime, milliseconds: float) -> datetime:
 
 @operator("$add")
 def add(place: str, *values: Any) -> Any:
-    """The sum. With one time among the numbers, they are milliseconds that are added to it."""
+    """The sum. If one argument is a datetime, the numbers are added to it as milliseconds."""
     moments = [value for value in values if isinstance(value, datetime)]
     if len(moments) > 1:
         fail(place, "adds numbers to one time at most")
@@ -53,7 +53,7 @@ def add(place: str, *values: Any) -> Any:
 
 @operator("$subtract")
 def subtract(place: str, left: Any, right: Any) -> Any:
-    """The difference. Of two times it is in milliseconds; from a time milliseconds are taken."""
+    """The difference: milliseconds for two datetimes, or a datetime minus milliseconds."""
     if isinstance(left, datetime):
         if isinstance(right, datetime):
             return (left - right) // timedelta(milliseconds=1)
@@ -69,13 +69,13 @@ def multiply(place: str, *values: Any) -> Any:
     check_numbers(place, *values)
     try:
         return fitted(math.prod(values))
-    except OverflowError:  # of a whole number that no float can hold
+    except OverflowError:  # an integer too large for a float
         return math.prod(map(float, values))
 
 
 @operator("$divide")
 def divide(place: str, left: Any, right: Any) -> Any:
-    """The quotient, a float."""
+    """The quotient, as a float."""
     check_numbers(place, left, right)
     if right == 0:
         fail(place, "cannot divide by zero")
@@ -95,7 +95,7 @@ def modulo(place: str, left: Any, right: Any) -> Any:
 
 @operator("$abs")
 def absolute(place: str, value: Any) -> Any:
-    """The number without its sign."""
+    """The absolute value."""
     check_numbers(place, value)
     return fitted(abs(value))
 
@@ -109,13 +109,13 @@ def _whole(place: str, value: Any, rounding: Callable[[Any], int]) -> Any:
 
 @operator("$ceil")
 def ceiling(place: str, value: Any) -> Any:
-    """The least whole number that is not below it."""
+    """The smallest integer greater than or equal to the number."""
     return _whole(place, value, math.ceil)
 
 
 @operator("$floor")
 def floor(place: str, value: Any) -> Any:
-    """The greatest whole number that is not above it."""
+    """The largest integer less than or equal to the number."""
     return _whole(place, value, math.floor)
 
 
@@ -129,7 +129,7 @@ def _digits(place: str, value: Any, digits: Any) -> int:
 
 @operator("$round")
 def round_number(place: str, value: Any, digits: Any = 0) -> Any:
-    """Rounded to so many digits, half to even; below 0 they count in front of the point."""
+    """Rounds to `digits` decimal places, half to even. Negative digits round left of the point."""
     digits = _digits(place, value, digits)
     if isinstance(value, float) and not math.isfinite(value):
         return value
@@ -138,7 +138,7 @@ def round_number(place: str, value: Any, digits: Any = 0) -> Any:
 
 @operator("$trunc")
 def truncate(place: str, value: Any, digits: Any = 0) -> Any:
-    """Cut to so many digits, towards 0."""
+    """Truncates to `digits` decimal places, towards zero."""
     digits = _digits(place, value, digits)
     if not math.isfinite(value):
         return value
@@ -149,7 +149,7 @@ def truncate(place: str, value: Any, digits: Any = 0) -> Any:
 
 @operator("$pow")
 def power(place: str, value: Any, exponent: Any) -> Any:
-    """The number to the power of the exponent: an int where both are and 64 bits hold it."""
+    """The number raised to the exponent. An int if both are ints and the result fits 64 bits."""
     check_numbers(place, value, exponent)
     if value == 0 and exponent < 0:
         fail(place, "0 has no power with an exponent below 0")
@@ -162,13 +162,13 @@ def power(place: str, value: Any, exponent: Any) -> Any:
         return math.pow(value, exponent)
     except OverflowError:
         return -math.inf if value < 0 and exponent % 2 == 1 else math.inf
-    except ValueError:  # a part of a negative number's circle
+    except ValueError:  # a fractional power of a negative number
         return math.nan
 
 
 @operator("$exp")
 def exponential(place: str, exponent: Any) -> float:
-    """e to the power of the exponent."""
+    """e raised to the exponent."""
     check_numbers(place, exponent)
     try:
         return math.exp(exponent)
@@ -200,14 +200,14 @@ def natural_logarithm(place: str, value: Any) -> float:
 
 @operator("$log10")
 def common_logarithm(place: str, value: Any) -> float:
-    """The logarithm to base 10."""
+    """The base-10 logarithm."""
     _positive(place, value)
     return math.log10(value)
 
 
 @operator("$log")
 def logarithm(place: str, value: Any, base: Any) -> float:
-    """The logarithm to a base."""
+    """The logarithm to the given base."""
     _positive(place, value)
     _positive(place, base)
     if base == 1:
@@ -217,20 +217,20 @@ def logarithm(place: str, value: Any, base: Any) -> float:
 
 @operator("$sigmoid")
 def sigmoid(place: str, value: Any) -> float:
-    """1 / (1 + e to the power of the negative number)."""
+    """The logistic function, 1 / (1 + exp(-value))."""
     check_numbers(place, value)
     return 1.0 / (1.0 + float(exponential(place, -value)))
 
 
 @operator("$rand", nulls=False)
 def rand(_place: str, _nothing: Any) -> float:
-    """A random float from 0 to before 1; its argument is {}."""
+    """A random float in [0, 1). The argument is {}."""
     return random_fraction()
 
 
 @operator("$sampleRate")
 def sample(place: str, share: Any) -> bool:
-    """True for a random share of the documents, from 0 to 1."""
+    """True with the given probability, from 0 to 1."""
     check_numbers(place, share)
     return random_fraction() < float(share)
 
@@ -243,27 +243,27 @@ def _bits(place: str, values: tuple[Any, ...]) -> None:
 
 @operator("$bitAnd")
 def bit_and(place: str, *values: Any) -> int:
-    """The bits that are in all of the ints."""
+    """The bitwise AND of integers."""
     _bits(place, values)
     return reduce(and_, values, -1)
 
 
 @operator("$bitOr")
 def bit_or(place: str, *values: Any) -> int:
-    """The bits that are in any of the ints."""
+    """The bitwise OR of integers."""
     _bits(place, values)
     return reduce(or_, values, 0)
 
 
 @operator("$bitXor")
 def bit_xor(place: str, *values: Any) -> int:
-    """The bits that are in an odd number of the ints."""
+    """The bitwise XOR of integers."""
     _bits(place, values)
     return reduce(xor, values, 0)
 
 
 @operator("$bitNot")
 def bit_not(place: str, value: Any) -> int:
-    """The int with each bit inverted."""
+    """The bitwise NOT of an integer."""
     _bits(place, (value,))
     return ~int(value)

@@ -1,4 +1,4 @@
-"""Comparisons, in the order of values of all types. A missing value comes before null."""
+"""Comparisons. They use the sort order across all types, in which missing precedes null."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Any
 from velocity.py.language.expressions.registry import operator
 from velocity.py.language.expressions.values import value_key
 
-_PLAIN = frozenset({str, int})  # types whose own order is that of values
+_PLAIN = frozenset({str, int})  # Python's order for these types equals the sort order
 
 
 def compare(left: Any, right: Any) -> int:
-    """Less than 0, 0 or more than 0."""
+    """Return -1, 0 or 1."""
     if type(left) is type(right) and type(left) in _PLAIN:
         return int(left > right) - int(left < right)
     a, b = value_key(left), value_key(right)
@@ -20,41 +20,41 @@ def compare(left: Any, right: Any) -> int:
 
 @operator("$cmp", nulls=False)
 def order(_place: str, left: Any, right: Any) -> int:
-    """-1, 0 or 1: whether the first comes before, with or after the second."""
+    """-1, 0 or 1 if the first value is less than, equal to or greater than the second."""
     return compare(left, right)
 
 
 @operator("$eq", nulls=False)
 def equal(_place: str, left: Any, right: Any) -> bool:
-    """Whether they are equal."""
+    """Whether the values are equal."""
     return compare(left, right) == 0
 
 
 @operator("$ne", nulls=False)
 def not_equal(_place: str, left: Any, right: Any) -> bool:
-    """Whether they are not."""
+    """Whether the values differ."""
     return compare(left, right) != 0
 
 
 @operator("$gt", nulls=False)
 def greater(_place: str, left: Any, right: Any) -> bool:
-    """Whether the first is greater."""
+    """Whether the first value is greater than the second."""
     return compare(left, right) > 0
 
 
 @operator("$gte", nulls=False)
 def not_less(_place: str, left: Any, right: Any) -> bool:
-    """Whether the first is greater or equal."""
+    """Whether the first value is greater than or equal to the second."""
     return compare(left, right) >= 0
 
 
 @operator("$lt", nulls=False)
 def less(_place: str, left: Any, right: Any) -> bool:
-    """Whether the first is less."""
+    """Whether the first value is less than the second."""
     return compare(left, right) < 0
 
 
 @operator("$lte", nulls=False)
 def not_greater(_place: str, left: Any, right: Any) -> bool:
-    """Whether the first is less or equal."""
+    """Whether the first value is less than or equal to the second."""
     return compare(left, right) <= 0

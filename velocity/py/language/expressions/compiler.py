@@ -1,7 +1,7 @@
-"""Compiles expressions, once, into functions from a document to a value.
+"""Compiles expressions into functions from a document to a value.
 
-"$a.b" is a path, "$$name" a variable, an object with one $ name an operator, any other object or
-list is made of expressions, and everything else stands for itself.
+"$a.b" is a path, "$$name" a variable, and an object with one $ key an operator. Other objects and
+lists contain expressions. Everything else is a literal.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _VARIABLE = re.compile(r"(?:[a-z]|[^\x00-\x7f])(?:\w|[^\x00-\x7f])*")
 
 
 class Compiler:
-    """Where an expression stands, for errors, and the variables that it may name."""
+    """Compiles expressions. Tracks the location for error messages and the variables in scope."""
 
     __slots__ = ("now", "place", "variables")
 
@@ -43,18 +43,18 @@ class Compiler:
         self.now = dictated.now() if now is None else now
 
     def at(self, name: str) -> Compiler:
-        """The same, further inside."""
+        """Return a compiler for a nested location."""
         return Compiler(f"{self.place}: {name}" if self.place else name, self.variables, self.now)
 
     def knowing(self, *names: str) -> Compiler:
-        """The same with more variables."""
+        """Return a compiler with additional variables in scope."""
         return Compiler(self.place, self.variables.union(names), self.now)
 
     def fail(self, reason: str) -> NoReturn:
         fail(self.place, reason)
 
     def expression(self, spec: Any) -> Expression:
-        """Raises: QueryError."""
+        """Compile an expression. Raises QueryError if it is invalid."""
         if isinstance(spec, str):
             return self._text(spec)
         if isinstance(spec, Mapping):
@@ -70,7 +70,7 @@ class Compiler:
         return self.constant(spec)
 
     def constant(self, value: Any) -> Expression:
-        """An expression that stands for itself."""
+        """Compile a literal."""
         if not isinstance(value, re.Pattern):
             try:
                 order_key(value)
@@ -80,7 +80,7 @@ class Compiler:
         return lambda _document, _scope: own
 
     def arguments(self, argument: Any, least: int = 0, most: int | None = None) -> list[Expression]:
-        """The compiled arguments of an operator: a list, or one alone."""
+        """Compile an operator's positional arguments, given as a list or as a single value."""
         items = list(argument) if isinstance(argument, (list, tuple)) else [argument]
         if len(items) < least or (most is not None and len(items) > most):
             wanted = (
@@ -95,7 +95,7 @@ class Compiler:
     def parts(
         self, argument: Any, required: Sequence[str], optional: Sequence[str] = ()
     ) -> Mapping[str, Any]:
-        """An argument that is an object with these names, not compiled."""
+        """Validate the keys of an object argument, and return it uncompiled."""
         wanted = f"an object with {' '.join((*required, *optional))}"
         spec = checked_mapping(self.place, argument, wanted)
         for name in spec:
@@ -109,12 +109,12 @@ class Compiler:
     def named(
         self, argument: Any, required: Sequence[str], optional: Sequence[str] = ()
     ) -> dict[str, Expression]:
-        """The same, compiled."""
+        """Validate the keys of an object argument, and compile its values."""
         spec = self.parts(argument, required, optional)
         return {name: self.at(name).expression(item) for name, item in spec.items()}
 
     def variable(self, name: Any) -> str:
-        """The checked name of a new variable."""
+        """Validate and return the name of a new variable."""
         if not isinstance(name, str) or not _VARIABLE.fullmatch(name):
             self.fail(
                 f"{name!r}: a variable's name begins with a small letter, and has letters, "
@@ -173,7 +173,7 @@ class Compiler:
         return lambda _document, scope: scope[name]
 
     def _operator(self, spec: Mapping[str, Any]) -> Expression:
-        from velocity.py.language.expressions.families import OPERATORS  # many programs need none
+        from velocity.py.language.expressions.families import OPERATORS  # deferred: often unused
 
         if len(spec) != 1:
             self.fail(f"an expression has one operator, not {' '.join(spec)}")

@@ -1,4 +1,4 @@
-"""Conversions from one type to another."""
+"""Type conversions."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _OBJECT_ID = re.compile(r"[0-9a-fA-F]{24}")
 
 
 def number_text(value: float) -> str:
-    """A number as MongoDB writes it: 2.0 as 2."""
+    """Format a number as MongoDB does: 2.0 becomes "2"."""
     if isinstance(value, int):
         return str(value)
     if not math.isfinite(value):
@@ -115,7 +115,7 @@ def _to_time(place: str, value: Any) -> datetime:
 
 
 def _to_id(place: str, value: Any) -> str:
-    """An ObjectId: ids are strings here."""
+    """Convert to an ObjectId, which is represented as a string."""
     if not isinstance(value, str) or not _OBJECT_ID.fullmatch(value):
         fail(place, f"wants a string of 24 hexadecimal digits, not {value!r:.80}")
     return value.lower()
@@ -152,7 +152,7 @@ _TARGETS |= {
 }  # fmt: skip
 
 
-# Types of MongoDB that nothing becomes here: that is a case for onError.
+# MongoDB types that no value converts to. The failure triggers onError.
 _NO_TARGETS = (
     "object", "array", "undefined", "null", "regex", "dbPointer", "javascript", "symbol",
     "javascriptWithScope", "timestamp", "minKey", "maxKey",
@@ -164,7 +164,7 @@ def _from_base64url(text: str) -> bytes:
     return base64.b64decode(padded, b"-_", validate=True)
 
 
-# Of bytes in strings: what writes them, and what reads them.
+# String encodings of bytes: (encode, decode).
 _FORMATS: dict[Any, tuple[Callable[[bytes], str], Callable[[str], bytes]]] = {
     "base64": (
         lambda data: base64.b64encode(data).decode(),
@@ -182,7 +182,7 @@ _FORMATS["auto"] = _FORMATS["base64"]
 
 
 def _formatted(place: str, change: Callable[[str, Any], Any], value: Any, format: Any) -> Any:
-    """The value changed; a string of bytes, or bytes of a string, in a format."""
+    """Apply a conversion, using `format` between bytes and strings."""
     write, read = _FORMATS[format]
     try:
         if change is _to_text and isinstance(value, bytes):
@@ -206,9 +206,10 @@ def _target(place: str, to: Any) -> Callable[[str, Any], Any]:
 
 @form("$convert", "{input, to, format?, onError?, onNull?}")
 def convert(compiler: Compiler, argument: Any) -> Expression:
-    """The value as another type: double string binData objectId (a string here) bool date int long
-    decimal (a float here), or its number in MongoDB. format: of bytes in a string, base64 base64url
-    hex utf8 uuid; without it base64."""
+    """Converts to a type, given by its MongoDB name or number: double string binData objectId (as a
+    string) bool date int long decimal (as a float). `format` is the string encoding of bytes:
+    base64 (default) base64url hex utf8 uuid.
+    """
     parts = compiler.named(argument, ("input", "to"), ("format", "onError", "onNull"))
     source, to, form_of = parts["input"], parts["to"], parts.get("format")
     on_error, on_null = parts.get("onError"), parts.get("onNull")
@@ -245,11 +246,11 @@ def _declare(name: str, target: str, about: str) -> None:
     operator(name)(call)
 
 
-_declare("$toBool", "bool", "0 and false as false, all else as true.")
-_declare("$toDate", "date", "A time of a string, or of milliseconds since 1970.")
-_declare("$toDecimal", "decimal", "A float, for there are no decimals here.")
-_declare("$toDouble", "double", "A float, also of a string or of a time in milliseconds.")
-_declare("$toInt", "int", "An int of 32 bits; what is behind the point is cut off.")
-_declare("$toLong", "long", "An int of 64 bits, also of a time in milliseconds since 1970.")
-_declare("$toObjectId", "objectId", "The string of 24 hexadecimal digits, in small letters.")
-_declare("$toString", "string", "A string of a number, a bool, a time or bytes (base64).")
+_declare("$toBool", "bool", "Converts 0 and false to false, and other values to true.")
+_declare("$toDate", "date", "Converts a string, or milliseconds since 1970, to a datetime.")
+_declare("$toDecimal", "decimal", "Converts to a float; there is no decimal type.")
+_declare("$toDouble", "double", "Converts to a float; a datetime becomes milliseconds since 1970.")
+_declare("$toInt", "int", "Converts to a 32-bit integer, truncating any fraction.")
+_declare("$toLong", "long", "Converts to a 64-bit integer; a datetime becomes milliseconds.")
+_declare("$toObjectId", "objectId", "Validates and lowercases a string of 24 hexadecimal digits.")
+_declare("$toString", "string", "Converts a number, bool, datetime or bytes (base64) to a string.")

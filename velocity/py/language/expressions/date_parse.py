@@ -1,4 +1,4 @@
-"""Reads times from strings: as people and programs write them, or by a format."""
+"""Date parsing. It accepts common notations, or an explicit format."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ _TIME = (
 _ZONE = r"\s*(?P<z>[A-Za-z]{1,5}|(?:GMT|UTC)?[+-]\d\d?(?::?\d\d)?)?\s*"
 _WEEKDAY = r"\s*(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]*,?\s+)?"
 
-_PARTS = {  # of a format
+_PARTS = {  # the pattern of each format directive
     "Y": r"(?P<Y>\d{4})", "m": r"(?P<m>\d\d?)", "d": r"(?P<d>\d\d?)", "H": r"(?P<H>\d\d?)",
     "M": r"(?P<M>\d\d?)", "S": r"(?P<S>\d\d?)", "L": r"(?P<f>\d{1,3})", "j": r"(?P<j>\d{1,3})",
     "G": r"(?P<G>\d{4})", "V": r"(?P<V>\d\d?)", "u": r"(?P<u>[1-7])",
@@ -65,7 +65,7 @@ def _patterns() -> list[re.Pattern[str]]:
 
 @lru_cache(maxsize=64)
 def _pattern_of(format: str) -> re.Pattern[str] | None:
-    """None: the format has something unknown, or a part twice."""
+    """Compile a format. Return None if it has an unknown or repeated directive."""
     pieces = re.split(r"%(.?)", format, flags=re.DOTALL)
     text = "".join(
         _PARTS.get(piece, "(") if at % 2 else re.escape(piece) for at, piece in enumerate(pieces)
@@ -77,7 +77,7 @@ def _pattern_of(format: str) -> re.Pattern[str] | None:
 
 
 def _zone_in(found: Mapping[str, str]) -> tzinfo | None:
-    """The zone that a text names. Raises ValueError for one that is unknown."""
+    """Return the time zone in a parsed string, if any. Raises ValueError if it is unknown."""
     if found.get("o"):
         return timezone(timedelta(minutes=int(found["o"])))
     name = found.get("z")
@@ -94,7 +94,7 @@ def _zone_in(found: Mapping[str, str]) -> tzinfo | None:
 
 
 def _clock(found: Mapping[str, str]) -> datetime:
-    """What the clocks show. Raises ValueError for what is no date."""
+    """Return the wall-clock time in a parsed string. Raises ValueError if it is invalid."""
     if found.get("G"):
         week, day = int(found.get("V") or 1), int(found.get("u") or 1)
         if not 1 <= week <= 53:
@@ -123,7 +123,7 @@ def _month(name: str) -> int:
 def parse_time(
     place: str, text: str, zone: tzinfo = timezone.utc, format: str | None = None
 ) -> datetime:
-    """The time that a string names; without a zone in it, in this one."""
+    """Parse a datetime. `zone` applies if the string has no time zone."""
     if format is None:
         match = next(filter(None, (pattern.fullmatch(text) for pattern in _patterns())), None)
     else:
@@ -150,8 +150,9 @@ def parse_time(
 
 @form("$dateFromString", "{dateString, format?, timezone?, onError?, onNull?}")
 def date_from_string(compiler: Compiler, argument: Any) -> Expression:
-    """The time that a string names. The format is as for $dateToString; without one, usual ways to
-    write a time are known."""
+    """Parses a datetime. `format` is as for $dateToString; without it, common notations are
+    recognized.
+    """
     names = ("format", "timezone", "onError", "onNull")
     parts = compiler.named(argument, ("dateString",), names)
     place = compiler.place

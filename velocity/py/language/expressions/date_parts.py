@@ -1,5 +1,6 @@
-"""The parts of times: years, weeks, hours. They are those of UTC, or of a timezone: an offset such
-as +02:00, or a name such as Europe/Oslo."""
+"""Date parts. They are in UTC, or in `timezone`: an offset such as +02:00, or a name such as
+Europe/Oslo.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
 _UTC = zone_of("", UTC)
-_PART_MAX = 1 << 15  # of $dateFromParts: larger ones are refused
+_PART_MAX = 1 << 15  # $dateFromParts rejects parts of this magnitude
 
 
 def _part(name: str, about: str, of: Callable[[datetime], int]) -> None:
@@ -44,13 +45,13 @@ def _part(name: str, about: str, of: Callable[[datetime], int]) -> None:
     form(name, "date")(compile)
 
 
-_part("$year", "The year. Also {date, timezone}, here and below.", lambda moment: moment.year)
+_part("$year", "The year. Each part also accepts {date, timezone}.", lambda moment: moment.year)
 _part("$month", "The month, 1 to 12.", lambda moment: moment.month)
 _part("$dayOfMonth", "The day of the month.", lambda moment: moment.day)
 _part("$dayOfWeek", "1 for Sunday to 7.", lambda moment: moment.isoweekday() % 7 + 1)
 _part("$dayOfYear", "1 to 366.", lambda moment: moment.timetuple().tm_yday)
-_part("$week", "The week of the year from 0; each begins on a Sunday.", week_of)
-_part("$isoWeekYear", "The year that the ISO week is in.", lambda moment: moment.isocalendar()[0])
+_part("$week", "The week of the year, from 0. Weeks start on Sunday.", week_of)
+_part("$isoWeekYear", "The year of the ISO week.", lambda moment: moment.isocalendar()[0])
 _part("$isoWeek", "The ISO week, 1 to 53.", lambda moment: moment.isocalendar()[1])
 _part("$isoDayOfWeek", "1 for Monday to 7.", lambda moment: moment.isoweekday())
 _part("$hour", "The hour.", lambda moment: moment.hour)
@@ -61,8 +62,9 @@ _part("$millisecond", "The millisecond.", lambda moment: moment.microsecond // 1
 
 @operator("$dateToParts", named=True)
 def date_to_parts(place: str, date: Any, timezone: Any = UTC, iso8601: Any = False) -> Fields:
-    """An object with year, month, day, hour, minute, second and millisecond, or for `iso8601` with
-    isoWeekYear, isoWeek and isoDayOfWeek in place of the first three."""
+    """An object with year, month, day, hour, minute, second and millisecond. With `iso8601`,
+    isoWeekYear, isoWeek and isoDayOfWeek replace the first three.
+    """
     moment = moment_in(place, date, zone_of(place, timezone))
     if not isinstance(iso8601, bool):
         fail(place, f"iso8601: wants true or false, not {iso8601!r:.80}")
@@ -93,8 +95,9 @@ def date_from_parts(
     isoWeek: Any = 1,
     isoDayOfWeek: Any = 1,
 ) -> datetime:
-    """The time of a year and what is known beside it, or of isoWeekYear, isoWeek and isoDayOfWeek.
-    What is too large or too small for its part changes the next larger one."""
+    """Builds a datetime from `year` or `isoWeekYear` and optional smaller parts. A value out of
+    range carries into the next larger part.
+    """
     if (year is MISSING) is (isoWeekYear is MISSING):
         fail(place, "wants either year or isoWeekYear")
     parts = (year, month, day) if isoWeekYear is MISSING else (isoWeekYear, isoWeek, isoDayOfWeek)

@@ -1,4 +1,4 @@
-"""Times as strings, by formats of % and a letter."""
+"""Date formatting."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from velocity.py.language.expressions.registry import operator
 from velocity.py.language.expressions.time_zones import UTC, moment_in, zone_of
 from velocity.py.language.expressions.values import fail, is_nullish, kind_of
 
-FORMAT = "%Y-%m-%dT%H:%M:%S.%L"  # and a Z behind UTC
+FORMAT = "%Y-%m-%dT%H:%M:%S.%L"  # followed by Z for UTC
 MONTHS = (
     "January", "February", "March", "April", "May", "June", "July", "August", "September",
     "October", "November", "December",
@@ -19,7 +19,7 @@ MONTHS = (
 
 
 def week_of(moment: datetime) -> int:
-    """The week of the year, from 0: each begins on a Sunday."""
+    """Return the week of the year, from 0. Weeks start on Sunday."""
     return (moment.timetuple().tm_yday + 6 - moment.isoweekday() % 7) // 7
 
 
@@ -58,8 +58,9 @@ DIRECTIVES: dict[str, Callable[[datetime], str]] = {
 def date_to_string(
     place: str, date: Any, format: Any = ..., timezone: Any = UTC, onNull: Any = None
 ) -> Any:
-    """The time as a string. The format has %Y %m %b %B %d %H %M %S %L %j %w %u %U %G %V %z %Z and
-    %%, as MongoDB's; without one it is that of RFC 3339."""
+    """Formats a datetime. `format` supports MongoDB's %Y %m %b %B %d %H %M %S %L %j %w %u %U %G %V
+    %z %Z and %%; the default is RFC 3339.
+    """
     if is_nullish(date):
         return onNull
     if is_nullish(format) or is_nullish(timezone):

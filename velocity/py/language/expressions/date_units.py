@@ -1,4 +1,4 @@
-"""Times in units of the calendar: counted from one to another, added, and cut off."""
+"""Date arithmetic in calendar units."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from velocity.py.language.expressions.time_zones import UTC, instant_of, moment_
 from velocity.py.language.expressions.values import fail, is_nullish
 from velocity.py.values.ordering import as_integer, is_integer
 
-_SMALL = {  # units of one length each
+_SMALL = {  # fixed-length units
     "hour": timedelta(hours=1),
     "minute": timedelta(minutes=1),
     "second": timedelta(seconds=1),
@@ -22,7 +22,7 @@ UNITS = ("year", "quarter", "month", "week", "day", *_SMALL)
 _MONTHS = {"year": 12, "quarter": 3, "month": 1}
 _DAYS = {"week": 7, "day": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_REFERENCE = datetime(2000, 1, 1)  # bins of several units are counted from here
+_REFERENCE = datetime(2000, 1, 1)  # origin of the bins of $dateTrunc
 
 
 def checked_unit(place: str, unit: Any) -> str:
@@ -32,7 +32,7 @@ def checked_unit(place: str, unit: Any) -> str:
 
 
 def _weekday(place: str, name: Any) -> int:
-    """0 for Monday, of a name or its first three letters."""
+    """Parse a weekday's name or its first three letters. Monday is 0."""
     if isinstance(name, str):
         for number, known in enumerate(_WEEKDAYS):
             if name.lower() in (known, known[:3]):
@@ -41,12 +41,12 @@ def _weekday(place: str, name: Any) -> int:
 
 
 def _gives_null(unit: Any, start_of_week: Any, *others: Any) -> bool:
-    """Whether an argument is null or missing. The start of the week counts for weeks only."""
+    """Whether an argument is null or missing. `start_of_week` matters only for weeks."""
     return any(map(is_nullish, (unit, *others))) or (unit == "week" and is_nullish(start_of_week))
 
 
 def _number(clock: datetime, unit: str, weekday: int) -> int:
-    """The number of the unit, of a day or longer, that a clock's time lies in."""
+    """Return the ordinal of the day, week, month, quarter or year of a wall-clock time."""
     if unit in _MONTHS:
         return (clock.year * 12 + clock.month - 1) // _MONTHS[unit]
     days = clock.toordinal()
@@ -54,7 +54,7 @@ def _number(clock: datetime, unit: str, weekday: int) -> int:
 
 
 def _start(place: str, unit: str, number: int, weekday: int) -> datetime:
-    """What clocks show when the unit of this number begins."""
+    """Return the wall-clock time at which the unit with this ordinal starts."""
     try:
         if unit in _MONTHS:
             year, month = divmod(number * _MONTHS[unit], 12)
@@ -74,8 +74,9 @@ def date_trunc(
     timezone: Any = UTC,
     startOfWeek: Any = "sunday",
 ) -> Any:
-    """The beginning of the unit that the time lies in: year quarter month week day hour minute
-    second millisecond. With `binSize` several units count as one, from the year 2000 on."""
+    """Truncates a datetime to a unit: year quarter month week day hour minute second millisecond.
+    `binSize` groups several units, counted from the year 2000.
+    """
     if _gives_null(unit, startOfWeek, date, binSize, timezone):
         return None
     unit, size = checked_unit(place, unit), whole(place, binSize, "binSize", 1)
@@ -103,7 +104,7 @@ def _utc(moment: datetime) -> datetime:
 def difference(
     place: str, first: datetime, second: datetime, unit: str, zone: tzinfo, weekday: int = 6
 ) -> int:
-    """How often a unit begins between two times."""
+    """Count the unit boundaries between two datetimes."""
     if unit == "millisecond":
         return (second - first) // _SMALL[unit]
     a, b = moment_in(place, first, zone), moment_in(place, second, zone)
@@ -124,7 +125,7 @@ def date_diff(
     timezone: Any = UTC,
     startOfWeek: Any = "sunday",
 ) -> int | None:
-    """How often a unit begins between two times; below 0 when the second is the earlier one."""
+    """The number of unit boundaries between two datetimes; negative if `endDate` is earlier."""
     if _gives_null(unit, startOfWeek, startDate, endDate, timezone):
         return None
     unit, zone = checked_unit(place, unit), zone_of(place, timezone)
@@ -135,12 +136,12 @@ def date_diff(
 
 
 def shifted(place: str, moment: datetime, unit: str, amount: int, zone: tzinfo) -> datetime:
-    """A time so many units later. Days and longer units leave what clocks show."""
+    """Add `amount` units to a datetime. Days and longer units preserve the wall-clock time."""
     try:
         if unit in _SMALL:
             return _utc(moment + _SMALL[unit] * amount)
         clock = moment_in(place, moment, zone).replace(tzinfo=None)
-        fold = int(amount < 0) if amount else clock.fold  # of two such times the nearer one
+        fold = int(amount < 0) if amount else clock.fold  # the nearer time, if ambiguous
         if unit in _DAYS:
             return instant_of(place, clock + timedelta(days=_DAYS[unit] * amount), zone, fold)
         months = clock.year * 12 + clock.month - 1 + _MONTHS[unit] * amount
@@ -161,7 +162,7 @@ def _moved(place: str, date: Any, unit: Any, amount: Any, zone_name: Any, sign: 
 
 @operator("$dateAdd", named=True)
 def date_add(place: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC) -> datetime:
-    """The time so many units later. A day that the month has not becomes its last."""
+    """Adds `amount` units. A day beyond the end of the month becomes its last day."""
     return _moved(place, startDate, unit, amount, timezone, 1)
 
 
@@ -169,5 +170,5 @@ def date_add(place: str, startDate: Any, unit: Any, amount: Any, timezone: Any =
 def date_subtract(
     place: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
 ) -> datetime:
-    """The time so many units earlier."""
+    """Subtracts `amount` units."""
     return _moved(place, startDate, unit, amount, timezone, -1)

@@ -1,4 +1,4 @@
-"""All expression operators: importing this module declares them, family by family."""
+"""All expression operators, by family. Importing this module registers them."""
 
 from velocity.py.language.expressions import (
     accumulated,

@@ -1,4 +1,4 @@
-"""Lists: their elements, by position, by value and in an order."""
+"""Lists."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from velocity.py.values.ordering import as_integer, is_integer, order_key
 if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
-RANGE_MAX = 10_000_000  # elements that $range makes
+RANGE_MAX = 10_000_000  # maximum length of the result of $range
 
 
 def checked_list(place: str, value: Any, what: str = "a list") -> list[Any]:
@@ -30,7 +30,7 @@ def checked_list(place: str, value: Any, what: str = "a list") -> list[Any]:
 
 
 def whole(place: str, value: Any, what: str, least: int | None = None) -> int:
-    """A whole number, also from a float."""
+    """Validate and return an integer. A float with an integral value is accepted."""
     number = as_integer(value)
     if not is_integer(number) or (least is not None and number < least):
         wanted = "" if least is None else f" from {least}"
@@ -40,13 +40,13 @@ def whole(place: str, value: Any, what: str, least: int | None = None) -> int:
 
 @operator("$isArray", nulls=False)
 def is_array(_place: str, value: Any) -> bool:
-    """Whether it is a list."""
+    """Whether the value is a list."""
     return isinstance(value, list)
 
 
 @operator("$size", nulls=False)
 def size(place: str, value: Any) -> int:
-    """How many elements the list has."""
+    """The length of the list."""
     return len(checked_list(place, value))
 
 
@@ -59,7 +59,7 @@ def is_in(place: str, value: Any, items: Any) -> bool:
 
 @operator("$arrayElemAt")
 def element_at(place: str, items: Any, position: Any) -> Any:
-    """The element at a position; below 0 it counts from the end. Missing when there is none."""
+    """The element at a position, or missing. Negative positions count from the end."""
     checked_list(place, items)
     position = as_integer(position)
     if not is_integer(position):
@@ -69,14 +69,15 @@ def element_at(place: str, items: Any, position: Any) -> Any:
 
 @operator("$concatArrays")
 def concatenate(place: str, *values: Any) -> Any:
-    """One list of the elements of all."""
+    """Concatenates lists."""
     return [item for value in values for item in checked_list(place, value)]
 
 
 @operator("$slice")
 def cut(place: str, items: Any, position: Any, count: Any = MISSING) -> Any:
-    """The first elements, or the last ones with a number below 0; with three arguments so many from
-    a position on."""
+    """The first n elements, or the last if n is negative. With three arguments, `count` elements
+    starting at `position`.
+    """
     checked_list(place, items)
     position = whole(place, position, "position or count")
     if count is MISSING:
@@ -88,13 +89,13 @@ def cut(place: str, items: Any, position: Any, count: Any = MISSING) -> Any:
 
 @operator("$reverseArray")
 def reverse(place: str, items: Any) -> Any:
-    """The list from its end to its beginning."""
+    """The list in reverse order."""
     return checked_list(place, items)[::-1]
 
 
 @operator("$indexOfArray", nulls=False)
 def index_of(place: str, items: Any, value: Any, start: Any = 0, end: Any = MISSING) -> Any:
-    """The first position of the value from `start` to before `end`, or -1. Null for no list."""
+    """The first index of the value in [`start`, `end`), or -1. Null if the list is null."""
     if is_nullish(items):
         return None
     checked_list(place, items)
@@ -109,7 +110,7 @@ def index_of(place: str, items: Any, value: Any, start: Any = 0, end: Any = MISS
 
 @operator("$range", nulls=False)
 def numbers(place: str, start: Any, end: Any, step: Any = 1) -> list[int]:
-    """The whole numbers from `start` to before `end`."""
+    """The integers from `start` up to but excluding `end`."""
     start, end = whole(place, start, "start"), whole(place, end, "end")
     step = whole(place, step, "step")
     if not step:
@@ -122,8 +123,9 @@ def numbers(place: str, start: Any, end: Any, step: Any = 1) -> list[int]:
 
 @operator("$zip", nulls=False, named=True)
 def zipped(place: str, inputs: Any, useLongestLength: Any = False, defaults: Any = None) -> Any:
-    """Lists of the first elements, the second ones, and so on. They end with the shortest list, or
-    with `useLongestLength` are filled up with `defaults`."""
+    """Transposes lists. The result is as long as the shortest input; with `useLongestLength`,
+    shorter inputs are padded with `defaults`.
+    """
     checked_list(place, inputs, "a list of lists as inputs")
     if not isinstance(useLongestLength, bool):
         fail(place, f"useLongestLength: wants true or false, not {useLongestLength!r:.80}")
@@ -148,8 +150,7 @@ def zipped(place: str, inputs: Any, useLongestLength: Any = False, defaults: Any
 
 @form("$sortArray", "{input, sortBy}")
 def sort_array(compiler: Compiler, argument: Any) -> Expression:
-    """The list in an order: 1 or -1 for its elements, or an object of paths in them with 1 or
-    -1."""
+    """Sorts a list. `sortBy` is 1 or -1 to sort by element, or {path: 1 or -1, ...}."""
     spec = compiler.parts(argument, ("input", "sortBy"))
     source = compiler.at("input").expression(spec["input"])
     by, place = as_integer(spec["sortBy"]), compiler.place

@@ -1,4 +1,4 @@
-"""Conditions. False, null, a missing value and 0 count as false, everything else as true."""
+"""Logic. False, null, a missing value and 0 are false; everything else is true."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ if TYPE_CHECKING:
 
 @operator("$not", nulls=False)
 def negation(_place: str, value: Any) -> bool:
-    """Whether it counts as false."""
+    """Whether the value is false."""
     return not is_true(value)
 
 
 def _deciding(stop_at: bool) -> Compile:
-    """$and and $or: they end at the first argument that decides."""
+    """Compile $and or $or, which short-circuit at the first argument equal to `stop_at`."""
 
     def compile(compiler: Compiler, argument: Any) -> Expression:
         arguments = compiler.arguments(argument)
@@ -36,19 +36,19 @@ def _deciding(stop_at: bool) -> Compile:
 
 @form("$and", "...")
 def conjunction(compiler: Compiler, argument: Any) -> Expression:
-    """Whether all count as true; what follows one that does not is not evaluated."""
+    """Whether all arguments are true. Short-circuits."""
     return _deciding(False)(compiler, argument)
 
 
 @form("$or", "...")
 def disjunction(compiler: Compiler, argument: Any) -> Expression:
-    """Whether one counts as true; what follows it is not evaluated."""
+    """Whether any argument is true. Short-circuits."""
     return _deciding(True)(compiler, argument)
 
 
 @form("$cond", "if, then, else")
 def condition(compiler: Compiler, argument: Any) -> Expression:
-    """`then` where `if` counts as true, otherwise `else`. Also {if, then, else}."""
+    """`then` if `if` is true, otherwise `else`. Also accepts {if, then, else}."""
     if isinstance(argument, (list, tuple)):
         if len(argument) != 3:
             compiler.fail(f"wants 3 arguments (if, then, else), not {len(argument)}")
@@ -62,8 +62,9 @@ def condition(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$switch", "{branches, default?}")
 def switch(compiler: Compiler, argument: Any) -> Expression:
-    """The `then` of the first of a list of {case, then} whose case counts as true, else `default`;
-    without one that is an error."""
+    """The `then` of the first {case, then} branch whose case is true. If there is none, `default`,
+    or an error without a default.
+    """
     spec = compiler.parts(argument, ("branches",), ("default",))
     branches = spec["branches"]
     if not isinstance(branches, (list, tuple)) or not branches:
@@ -86,7 +87,7 @@ def switch(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$ifNull", "...")
 def if_null(compiler: Compiler, argument: Any) -> Expression:
-    """The first argument that is neither null nor missing, else the last one."""
+    """The first argument that is neither null nor missing, otherwise the last."""
     if not isinstance(argument, (list, tuple)) or len(argument) < 2:
         compiler.fail("wants a list of two or more arguments")
     arguments = compiler.arguments(argument)

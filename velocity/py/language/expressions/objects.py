@@ -1,4 +1,4 @@
-"""Objects and their fields, and what values are."""
+"""Objects and types."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _TYPES: dict[type, str] = {
 
 
 def type_of(value: Any) -> str:
-    """MongoDB's name of a value's type. An int is "int" within 32 bits, else "long"."""
+    """Return the MongoDB type name. An int is "int" if it fits 32 bits, otherwise "long"."""
     if value is MISSING:
         return "missing"
     if type(value) is int:
@@ -31,26 +31,27 @@ def type_of(value: Any) -> str:
 
 @operator("$type", nulls=False)
 def type_name(_place: str, value: Any) -> str:
-    """Its type: double string object array binData bool date null int long regex missing."""
+    """The type name: double string object array binData bool date null int long regex missing."""
     return type_of(value)
 
 
 @operator("$isNumber", nulls=False)
 def is_a_number(_place: str, value: Any) -> bool:
-    """Whether it is an int or a float."""
+    """Whether the value is an int or a float."""
     return is_number(value)
 
 
 @form("$literal", "value")
 def literal(compiler: Compiler, argument: Any) -> Expression:
-    """The value as it is written: nothing in it is an expression."""
+    """The value itself, not evaluated as an expression."""
     return compiler.constant(argument)
 
 
 @operator("$mergeObjects", nulls=False)
 def merge_objects(place: str, *values: Any) -> Any:
-    """One object with the fields of all; the last of a name counts. Null and missing are passed
-    over. One argument may be a list of them."""
+    """Merges objects, or one list of objects. The last value of a field wins. Null and missing
+    values are ignored.
+    """
     if len(values) == 1 and isinstance(values[0], list):
         values = tuple(values[0])
     merged: dict[str, Any] = {}
@@ -64,7 +65,7 @@ def merge_objects(place: str, *values: Any) -> Any:
 
 @operator("$objectToArray")
 def object_to_array(place: str, value: Any) -> list[Any]:
-    """A list with {k, v} for each field."""
+    """Converts an object to a list of {k, v}."""
     if not isinstance(value, dict):
         fail(place, f"wants an object, not {kind_of(value)}")
     return [{"k": name, "v": item} for name, item in value.items()]
@@ -72,7 +73,7 @@ def object_to_array(place: str, value: Any) -> list[Any]:
 
 @operator("$arrayToObject")
 def array_to_object(place: str, value: Any) -> dict[str, Any]:
-    """An object of a list of {k, v}, or of [name, value]."""
+    """Converts a list of {k, v} or of [name, value] to an object."""
     if not isinstance(value, list):
         fail(place, f"wants a list, not {kind_of(value)}")
     made: dict[str, Any] = {}
@@ -91,7 +92,7 @@ def array_to_object(place: str, value: Any) -> dict[str, Any]:
 
 
 def _field_name(compiler: Compiler, field: Any) -> Expression:
-    """A name that is written, or computed."""
+    """Compile a field name, which is a literal or an operator expression."""
     if isinstance(field, str):
         if field.startswith("$"):
             compiler.fail(f"field: {field!r} is a path; write {{'$literal': {field!r}}} for a name")
@@ -109,8 +110,9 @@ def _checked_name(place: str, name: Any) -> str:
 
 @form("$getField", "{field, input?}")
 def get_field(compiler: Compiler, argument: Any) -> Expression:
-    """The value of a field whose name may have dots or a $. Also the name alone; without an input
-    it is the document's."""
+    """The value of a field whose name may contain dots or $. `input` defaults to the document. Also
+    accepts the name alone.
+    """
     if not isinstance(argument, Mapping) or any(str(name).startswith("$") for name in argument):
         argument = {"field": argument}
     spec = compiler.parts(argument, ("field",), ("input",))
@@ -150,20 +152,20 @@ def _changing(compiler: Compiler, spec: Mapping[str, Any], value: Expression) ->
 
 @form("$setField", "{field, input, value}")
 def set_field(compiler: Compiler, argument: Any) -> Expression:
-    """The object with a field set whose name may have dots or a $."""
+    """Sets a field whose name may contain dots or $."""
     spec = compiler.parts(argument, ("field", "input", "value"))
     return _changing(compiler, spec, compiler.at("value").expression(spec["value"]))
 
 
 @form("$unsetField", "{field, input}")
 def unset_field(compiler: Compiler, argument: Any) -> Expression:
-    """The object without a field whose name may have dots or a $."""
+    """Removes a field whose name may contain dots or $."""
     spec = compiler.parts(argument, ("field", "input"))
     return _changing(compiler, spec, lambda _document, _scope: MISSING)
 
 
 def _bson_size(value: Any) -> int:
-    """Bytes that a value takes in BSON."""
+    """Return the size of a value in BSON, in bytes."""
     if value is None:
         return 0
     if isinstance(value, bool):
@@ -183,7 +185,7 @@ def _bson_size(value: Any) -> int:
 
 @operator("$bsonSize")
 def bson_size(place: str, value: Any) -> int:
-    """How many bytes the object would have as BSON."""
+    """The size of the object as BSON, in bytes."""
     if not isinstance(value, dict):
         fail(place, f"wants an object, not {kind_of(value)}")
     return _bson_size(value)
@@ -191,7 +193,7 @@ def bson_size(place: str, value: Any) -> int:
 
 @operator("$binarySize")
 def binary_size(place: str, value: Any) -> int:
-    """How many bytes a string (in UTF-8) or bytes have."""
+    """The size of a string (in UTF-8) or of bytes, in bytes."""
     if isinstance(value, bytes):
         return len(value)
     if not isinstance(value, str):

@@ -1,4 +1,4 @@
-"""Patterns in strings: regular expressions of the `regex` package."""
+"""Regular expressions. The syntax is that of the `regex` package."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Finder = Callable[[str, int], Any]
 
 
 def _finder(place: str, pattern: Any, options: Any) -> Finder:
-    """A function that finds the pattern in a text from a position on."""
+    """Return a function that searches a string for the pattern, starting at a position."""
     if isinstance(pattern, re.Pattern) and pattern.flags & (re.I | re.M | re.S | re.X) and options:
         fail(place, "options stand in the pattern already")
     try:
@@ -39,7 +39,7 @@ def _described(match: Any) -> Fields:
 
 @operator("$regexMatch", named=True, nulls=False)
 def matches(place: str, input: Any, regex: Any, options: Any = None) -> bool:
-    """Whether a string has the pattern; options i m s x. Null has none."""
+    """Whether the string matches the pattern; false for null. Options: i m s x."""
     if _nothing_in(place, input, regex):
         return False
     return _finder(place, regex, options)(input, 0) is not None
@@ -47,7 +47,7 @@ def matches(place: str, input: Any, regex: Any, options: Any = None) -> bool:
 
 @operator("$regexFind", named=True, nulls=False)
 def find(place: str, input: Any, regex: Any, options: Any = None) -> Any:
-    """{match, idx, captures} of the first place that fits the pattern, or null."""
+    """{match, idx, captures} of the first match, or null."""
     if _nothing_in(place, input, regex):
         return None
     found = _finder(place, regex, options)(input, 0)
@@ -56,7 +56,7 @@ def find(place: str, input: Any, regex: Any, options: Any = None) -> Any:
 
 @operator("$regexFindAll", named=True, nulls=False)
 def find_all(place: str, input: Any, regex: Any, options: Any = None) -> list[Fields]:
-    """The same of all places, in a list."""
+    """A list of {match, idx, captures} for all matches."""
     if _nothing_in(place, input, regex):
         return []
     finder, made, at = _finder(place, regex, options), [], 0

@@ -1,7 +1,7 @@
-"""Declares expression operators: each once, with its arguments, its function and its null rule.
+"""The registry of expression operators, with their arguments, functions and null handling.
 
-The parameters of a function are the operator's arguments. Its first sentence describes the operator
-in docs/expressions.md, whose tables are made from here (tools/expressions_page.py).
+A function's parameters are the operator's arguments. Its docstring describes the operator in
+docs/aggregation.md, whose tables tools/language_page.py generates.
 """
 
 from __future__ import annotations
@@ -15,16 +15,15 @@ from velocity.py.language.expressions.values import MISSING, Fields
 if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
-Scope = Mapping[str, Any]  # the variables of $let, $map and the like
+Scope = Mapping[str, Any]  # variables bound by $let, $map and similar operators
 Expression = Callable[[Fields, Scope], Any]
 Compile = Callable[["Compiler", Any], Expression]
 
-ABSENT: Any = object()  # of a named argument: it is not written
 _TAKES_MANY = 4  # CO_VARARGS: a parameter such as *values
 
 
 class Operator(NamedTuple):
-    """One operator as it is looked up and documented."""
+    """A registered operator: its documentation and its compile function."""
 
     name: str
     arguments: str  # as in the docs: "a, b?" or "{input, chars?}"
@@ -43,11 +42,13 @@ def _declare(name: str, arguments: str, function: Callable[..., Any], compile: C
 
 
 def operator(name: str, *, nulls: bool = True, named: bool = False) -> Callable[[Any], Any]:
-    """Declare a function of the place (for errors) and of the values of its arguments.
+    """Register a function that takes the error location and the values of the arguments.
 
-    nulls: an argument that is null or missing gives null. Without it the function sees them, and
-    MISSING for what is missing. named: the arguments are fields of one object; one that is not
-    written has the parameter's default.
+    Args:
+        name: The operator's name.
+        nulls: Return null if any argument is null or missing. If false, the function receives such
+            arguments as None or MISSING.
+        named: The arguments are the fields of one object. Omitted ones use the parameter's default.
     """
 
     def declare(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -71,8 +72,7 @@ def operator(name: str, *, nulls: bool = True, named: bool = False) -> Callable[
 
 
 def form(name: str, arguments: str) -> Callable[[Compile], Compile]:
-    """Declare an operator that compiles its argument by itself: it decides what is evaluated, and
-    when."""
+    """Register a special form, which compiles its own argument and so controls evaluation."""
 
     def declare(compile: Compile) -> Compile:
         _declare(name, arguments, compile, compile)

@@ -1,4 +1,4 @@
-"""Lists as sets: equal elements count once, and their order does not count."""
+"""Sets. Lists are treated as sets: duplicates and order are ignored."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from velocity.py.values.ordering import order_key
 
 
 def _keyed(place: str, values: Any) -> dict[bytes, Any]:
-    """The elements by their keys, each once."""
+    """Return the distinct elements by order key."""
     found: dict[bytes, Any] = {}
     for value in checked_list(place, values, "lists"):
         found.setdefault(order_key(value), value)
@@ -20,7 +20,7 @@ def _keyed(place: str, values: Any) -> dict[bytes, Any]:
 
 @operator("$setUnion")
 def union(place: str, *values: Any) -> list[Any]:
-    """What is in any of the lists."""
+    """The elements that are in any of the lists."""
     found: dict[bytes, Any] = {}
     for value in values:
         for key, item in _keyed(place, value).items():
@@ -30,21 +30,21 @@ def union(place: str, *values: Any) -> list[Any]:
 
 @operator("$setIntersection")
 def intersection(place: str, *values: Any) -> list[Any]:
-    """What is in all of the lists."""
+    """The elements that are in all of the lists."""
     first, *others = [_keyed(place, value) for value in values] or [{}]
     return [item for key, item in first.items() if all(key in other for other in others)]
 
 
 @operator("$setDifference")
 def difference(place: str, first: Any, second: Any) -> list[Any]:
-    """What is in the first list and not in the second."""
+    """The elements of the first list that are not in the second."""
     others = _keyed(place, second)
     return [value for key, value in _keyed(place, first).items() if key not in others]
 
 
 @operator("$setEquals", nulls=False)
 def equals(place: str, first: Any, second: Any, *more: Any) -> bool:
-    """Whether all have the same elements."""
+    """Whether all lists have the same elements."""
     keys = _keyed(place, first).keys()
     others = [_keyed(place, other).keys() for other in (second, *more)]
     return all(other == keys for other in others)
@@ -52,17 +52,17 @@ def equals(place: str, first: Any, second: Any, *more: Any) -> bool:
 
 @operator("$setIsSubset", nulls=False)
 def is_subset(place: str, first: Any, second: Any) -> bool:
-    """Whether the second list has all that is in the first."""
+    """Whether the first list is a subset of the second."""
     return _keyed(place, first).keys() <= _keyed(place, second).keys()
 
 
 @operator("$allElementsTrue", nulls=False)
 def all_true(place: str, values: Any) -> bool:
-    """Whether all elements count as true."""
+    """Whether all elements are true."""
     return all(map(is_true, checked_list(place, values)))
 
 
 @operator("$anyElementTrue", nulls=False)
 def any_true(place: str, values: Any) -> bool:
-    """Whether one element counts as true."""
+    """Whether any element is true."""
     return any(map(is_true, checked_list(place, values)))

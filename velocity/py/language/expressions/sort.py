@@ -1,4 +1,4 @@
-"""The order of documents, or of objects in a list, by the values at paths."""
+"""Sorting of documents, or of objects in a list, by the values at paths."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ Order = tuple[tuple[str, int], ...]
 
 
 class Sort:
-    """A compiled $sort: stable. A list sorts by its least element, descending by its greatest."""
+    """A compiled stable sort. A list sorts by its minimum, or by its maximum if descending."""
 
     def __init__(self, place: str, spec: Any) -> None:
         fields = checked_mapping(place, spec, "an object of paths with 1 or -1")
@@ -40,7 +40,7 @@ class Sort:
 
     @property
     def order(self) -> Order:
-        """As the planner takes it."""
+        """The sort as (path, direction) pairs, for the planner."""
         return tuple((".".join(parts), direction) for parts, direction in self._paths)
 
     def key(self, document: Fields) -> bytes:
@@ -54,12 +54,12 @@ class Sort:
 
 
 def sort_key(document: Fields, order: Order) -> bytes:
-    """The key of a document for the validated sort of a `find`."""
+    """Return a document's key for the validated sort of a `find`."""
     return b"".join(_key(document, path.split("."), direction) for path, direction in order)
 
 
 def _key(document: Fields, parts: list[str], direction: int) -> bytes:
-    """The key of a document's value at a path, or the key of None when it has none."""
+    """Return the sort key of the value at a path. A missing value sorts as None."""
     keys: list[bytes] = []
     for leaf in leaves(document, parts, sorting=True) or [MISSING]:
         if isinstance(leaf, list):

@@ -1,4 +1,4 @@
-"""What is gathered from values that come one after the other, as states that they are added to."""
+"""Accumulator states, which aggregate values that are added one at a time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class State(Protocol):
 
 
 class Smallest:
-    """Null and missing are skipped."""
+    """The minimum. Null and missing values are skipped."""
 
     __slots__ = ("_key", "_value")
 
@@ -54,7 +54,7 @@ class First:
     __slots__ = ("_value",)
 
     def __init__(self) -> None:
-        self._value: Any = None  # a 1-tuple once there is one
+        self._value: Any = None  # a 1-tuple once a value has been added
 
     def add(self, value: Any) -> None:
         if self._value is None:
@@ -86,7 +86,7 @@ class Push:
 
 
 class AddToSet(Push):
-    """In the order in which they came."""
+    """The distinct values, in order of first appearance."""
 
     __slots__ = ("_known",)
 
@@ -119,7 +119,7 @@ class Merged:
 
 
 class Joined:
-    """Lists, one behind the other, or each of their elements once."""
+    """Adds the elements of each list to another state."""
 
     __slots__ = ("_place", "_state")
 
@@ -137,9 +137,9 @@ class Joined:
 
 
 class Best:
-    """The first so many values in the order of their keys; of equal keys those that came first.
+    """The first `count` values in key order, or the last with `reverse`. Ties keep input order.
 
-    Values come as (key, value). reverse: the last so many.
+    Values are added as (key, value) pairs.
     """
 
     __slots__ = ("_count", "_found", "_reverse")
@@ -163,7 +163,7 @@ class Best:
 
 
 class Only:
-    """The one value of a state that gives a list."""
+    """Unwraps the single-element list that another state returns."""
 
     __slots__ = ("_state",)
 

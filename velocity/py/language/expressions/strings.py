@@ -1,5 +1,6 @@
-"""Strings: their parts, their size and their case. Positions count from 0, in characters for
-operators whose names end in CP, in bytes of UTF-8 for the others."""
+"""Strings. Positions are zero-based. They count code points for operators whose names end in CP,
+and UTF-8 bytes for the others.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from velocity.py.language.expressions.registry import operator
 from velocity.py.language.expressions.values import MISSING, fail, is_nullish, kind_of
 from velocity.py.values.ordering import is_number
 
-# What $trim takes off by itself: white space and the null character.
+# The characters that $trim removes by default: whitespace and the null character.
 _WHITE = (
     "\0 \t\n\v\f\r\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a"
 )
@@ -26,7 +27,7 @@ def checked_text(place: str, value: Any) -> str:
 
 
 def _as_text(place: str, value: Any) -> str:
-    """A string; numbers and times are written as one, and null as an empty one."""
+    """Coerce to a string. Numbers and datetimes are formatted; null becomes ""."""
     if is_nullish(value):
         return ""
     if is_number(value):
@@ -36,46 +37,46 @@ def _as_text(place: str, value: Any) -> str:
 
 @operator("$concat")
 def concatenate(place: str, *values: Any) -> Any:
-    """One string of all."""
+    """Concatenates strings."""
     return "".join([checked_text(place, value) for value in values])
 
 
 @operator("$toLower", nulls=False)
 def lower(place: str, value: Any) -> str:
-    """With small letters; only those of ASCII change. Null gives an empty string."""
+    """Converts ASCII letters to lowercase. Null becomes an empty string."""
     text = _as_text(place, value)
     return text.lower() if text.isascii() else "".join(c.lower() if c < "\x80" else c for c in text)
 
 
 @operator("$toUpper", nulls=False)
 def upper(place: str, value: Any) -> str:
-    """With capital letters; only those of ASCII change. Null gives an empty string."""
+    """Converts ASCII letters to uppercase. Null becomes an empty string."""
     text = _as_text(place, value)
     return text.upper() if text.isascii() else "".join(c.upper() if c < "\x80" else c for c in text)
 
 
 @operator("$strcasecmp", nulls=False)
 def compare_letters(place: str, first: Any, second: Any) -> int:
-    """-1, 0 or 1: the order of two strings, whatever the case of letters of ASCII."""
+    """Compares two strings, ignoring the case of ASCII letters: -1, 0 or 1."""
     a, b = upper(place, first).encode(), upper(place, second).encode()
     return int(a > b) - int(a < b)
 
 
 @operator("$strLenCP", nulls=False)
 def characters(place: str, value: Any) -> int:
-    """How many characters it has."""
+    """The length in code points."""
     return len(checked_text(place, value))
 
 
 @operator("$strLenBytes", nulls=False)
 def size(place: str, value: Any) -> int:
-    """How many bytes it has."""
+    """The length in bytes."""
     return len(checked_text(place, value).encode())
 
 
 @operator("$substrCP", nulls=False)
 def part(place: str, value: Any, start: Any, count: Any) -> str:
-    """So many characters from a position on."""
+    """`count` code points starting at `start`."""
     start, count = whole(place, start, "start", 0), whole(place, count, "count", 0)
     return _as_text(place, value)[start : start + count]
 
@@ -86,8 +87,9 @@ def _cut(number: Any) -> Any:
 
 @operator("$substrBytes", nulls=False)
 def part_of_bytes(place: str, value: Any, start: Any, count: Any) -> str:
-    """So many bytes from a position on, to the end with a count below 0. It is an error to cut a
-    character in two."""
+    """`count` bytes starting at `start`, or the rest if `count` is negative. Splitting a character
+    is an error.
+    """
     start, count = whole(place, _cut(start), "start"), whole(place, _cut(count), "count")
     data = _as_text(place, value).encode()
     if start < 0:
@@ -100,7 +102,7 @@ def part_of_bytes(place: str, value: Any, start: Any, count: Any) -> str:
 
 @operator("$substr", nulls=False)
 def part_of_old(place: str, value: Any, start: Any, count: Any) -> str:
-    """The same as $substrBytes."""
+    """A synonym for $substrBytes."""
     return str(part_of_bytes(place, value, start, count))
 
 
@@ -112,7 +114,7 @@ def _found_at(place: str, text: Any, wanted: Any, start: Any, end: Any) -> Any:
 
 @operator("$indexOfCP", nulls=False)
 def index_of(place: str, text: Any, part: Any, start: Any = 0, end: Any = MISSING) -> Any:
-    """The first character at which the part is found from `start` to `end`, or -1."""
+    """The code point index of the first occurrence between `start` and `end`, or -1."""
     if is_nullish(text):
         return None
     return _found_at(place, checked_text(place, text), checked_text(place, part), start, end)
@@ -120,7 +122,7 @@ def index_of(place: str, text: Any, part: Any, start: Any = 0, end: Any = MISSIN
 
 @operator("$indexOfBytes", nulls=False)
 def index_of_bytes(place: str, text: Any, part: Any, start: Any = 0, end: Any = MISSING) -> Any:
-    """The first byte at which the part is found from `start` to `end`, or -1."""
+    """The byte index of the first occurrence between `start` and `end`, or -1."""
     if is_nullish(text):
         return None
     data, wanted = checked_text(place, text).encode(), checked_text(place, part).encode()
@@ -129,7 +131,7 @@ def index_of_bytes(place: str, text: Any, part: Any, start: Any = 0, end: Any = 
 
 @operator("$split")
 def split(place: str, text: Any, separator: Any) -> Any:
-    """A list of the parts between the separators."""
+    """Splits a string at a separator."""
     if not checked_text(place, separator):
         fail(place, "wants a separator that is not empty")
     return checked_text(place, text).split(separator)
@@ -137,35 +139,35 @@ def split(place: str, text: Any, separator: Any) -> Any:
 
 @operator("$trim", named=True)
 def trim(place: str, input: Any, chars: Any = _WHITE) -> str:
-    """Without white space at both ends, or without any of the characters in `chars`."""
+    """Removes whitespace, or the characters in `chars`, from both ends."""
     return checked_text(place, input).strip(checked_text(place, chars))
 
 
 @operator("$ltrim", named=True)
 def trim_left(place: str, input: Any, chars: Any = _WHITE) -> str:
-    """The same at the beginning only."""
+    """Like $trim, at the start only."""
     return checked_text(place, input).lstrip(checked_text(place, chars))
 
 
 @operator("$rtrim", named=True)
 def trim_right(place: str, input: Any, chars: Any = _WHITE) -> str:
-    """The same at the end only."""
+    """Like $trim, at the end only."""
     return checked_text(place, input).rstrip(checked_text(place, chars))
 
 
 def _replaced(place: str, given: tuple[Any, Any, Any], count: int) -> str | None:
-    """What is no string is refused, also beside a null."""
+    """Replace occurrences. A non-string argument is an error even if another one is null."""
     texts = [checked_text(place, each) for each in given if not is_nullish(each)]
     return texts[0].replace(texts[1], texts[2], count) if len(texts) == len(given) else None
 
 
 @operator("$replaceOne", named=True, nulls=False)
 def replace_one(place: str, input: Any, find: Any, replacement: Any) -> str | None:
-    """With the first place at which `find` stands replaced."""
+    """Replaces the first occurrence of `find`."""
     return _replaced(place, (input, find, replacement), 1)
 
 
 @operator("$replaceAll", named=True, nulls=False)
 def replace_all(place: str, input: Any, find: Any, replacement: Any) -> str | None:
-    """With all places at which `find` stands replaced."""
+    """Replaces all occurrences of `find`."""
     return _replaced(place, (input, find, replacement), -1)

@@ -1,4 +1,4 @@
-"""Time zones: offsets from UTC and names of the IANA database."""
+"""Time zones: UTC offsets and IANA names."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _HOURS = {
 
 
 def offset_of(text: str) -> timezone | None:
-    """The zone of an offset such as +02:00, +0200 or +02."""
+    """Parse an offset such as +02:00, +0200 or +02. Return None if it is invalid."""
     found = _OFFSET.fullmatch(text)
     if found is None:
         return None
@@ -31,7 +31,7 @@ def offset_of(text: str) -> timezone | None:
 
 
 def abbreviated_zone(text: str) -> timezone | None:
-    """The zone of an abbreviation in a date's text, such as Z, B or EST."""
+    """Parse a time zone abbreviation such as Z, B or EST. Return None if it is unknown."""
     name = text.upper()
     if len(name) == 1 and name in _LETTERS:
         return timezone(timedelta(hours=_LETTERS.index(name) - 12))
@@ -50,7 +50,7 @@ def _named(name: str) -> tzinfo | None:
 
 
 def zone_of(place: str, name: Any) -> tzinfo:
-    """The zone of an offset (+02:00) or a name (Europe/Oslo)."""
+    """Return the time zone for an offset (+02:00) or a name (Europe/Oslo)."""
     found = _named(name) if isinstance(name, str) else None
     if found is None:
         fail(place, f"timezone: {name!r} is neither an offset such as '+02:00' nor a known name")
@@ -58,7 +58,7 @@ def zone_of(place: str, name: Any) -> tzinfo:
 
 
 def moment_in(place: str, value: Any, zone: tzinfo) -> datetime:
-    """A time as the clocks of a zone show it."""
+    """Convert a datetime to a time zone."""
     if not isinstance(value, datetime):
         fail(place, f"wants a time, not {kind_of(value)}")
     try:
@@ -68,8 +68,7 @@ def moment_in(place: str, value: Any, zone: tzinfo) -> datetime:
 
 
 def instant_of(place: str, clock: datetime, zone: tzinfo, fold: int = 0) -> datetime:
-    """The time, in UTC, at which the clocks of a zone show this. fold: 1 for the second time, in
-    an hour that they show twice."""
+    """Convert a wall-clock time in a zone to UTC. If it is ambiguous, fold=1 picks the later."""
     try:
         first = clock.replace(tzinfo=zone, fold=0).astimezone(timezone.utc)
         if not fold:

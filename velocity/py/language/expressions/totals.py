@@ -1,7 +1,7 @@
-"""Sums, means and deviations of numbers, as states that values are added to.
+"""Accumulator states for sums, means, deviations and percentiles.
 
-Sums of ints are exact. Sums of floats are kept in two doubles (Knuth's TwoSum), so that the order
-of the documents does not matter. group.c takes the same steps and gets the same numbers.
+Sums of ints are exact. Sums of floats are compensated with a second double (Knuth's TwoSum), so
+that document order does not matter. group.c uses the same algorithm and gets identical results.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ class _Total:
     __slots__ = ("count", "error", "floats", "high", "ints", "special")
 
     def __init__(self) -> None:
-        self.count = 0  # numbers
-        self.floats = 0  # of them floats
+        self.count = 0  # numbers added
+        self.floats = 0  # how many of them were floats
         self.ints = 0  # sum of the ints
         self.high = self.error = 0.0  # sum of the finite floats
-        self.special = 0.0  # of the infinite ones and NaN
+        self.special = 0.0  # sum of the infinities and NaNs
 
     def add(self, value: Any) -> None:
         if not is_number(value):
@@ -44,8 +44,8 @@ class _Total:
         self.high = high
 
     def as_float(self) -> float:
-        """The whole sum."""
-        if self.special != 0.0:  # also when it is NaN
+        """Return the total of ints and floats."""
+        if self.special != 0.0:  # also true for NaN
             return self.special
         whole = _Total()
         whole.high, whole.error = self.high, self.error
@@ -56,7 +56,7 @@ class _Total:
 
 
 class Sum:
-    """The sum of ints is an int, unless it exceeds 64 bits. With floats it is a float."""
+    """The sum: an int if all values are ints and it fits 64 bits, otherwise a float."""
 
     __slots__ = ("_total",)
 
@@ -74,7 +74,7 @@ class Sum:
 
 
 class Average:
-    """A float, or null when there was no number."""
+    """The mean as a float, or null if there were no numbers."""
 
     __slots__ = ("_total",)
 
@@ -89,12 +89,12 @@ class Average:
 
 
 class Deviation:
-    """The standard deviation of the numbers (Welford's way), or null when they are too few."""
+    """The standard deviation (Welford's algorithm), or null if there are too few numbers."""
 
     __slots__ = ("_count", "_least", "_mean", "_squares")
 
     def __init__(self, sample: bool) -> None:
-        self._least = int(sample)  # taken off the count, as of a sample
+        self._least = int(sample)  # Bessel's correction
         self._count = 0
         self._mean = self._squares = 0.0
 
@@ -113,7 +113,7 @@ class Deviation:
 
 
 class Percentiles:
-    """The values at shares of the sorted numbers; null where there are none."""
+    """The percentiles of the numbers; each is null if there were no numbers."""
 
     __slots__ = ("_interpolated", "_numbers", "_shares")
 

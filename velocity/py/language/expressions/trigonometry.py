@@ -1,4 +1,4 @@
-"""Angles. They are in radians."""
+"""Trigonometry. Angles are in radians."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def _declare(
     high: float = math.inf,
     finite: bool = False,
 ) -> None:
-    """A function of the numbers between two bounds, and of NaN. finite: of no infinite ones."""
+    """Register a function on [low, high] that also accepts NaN. `finite` rejects infinities."""
 
     def apply(place: str, value: Any) -> float:
         check_numbers(place, value)
@@ -29,7 +29,7 @@ def _declare(
             fail(place, f"wants a number from {low} to {high}, not {value}")
         try:
             return function(value)
-        except OverflowError:  # of $sinh and $cosh alone
+        except OverflowError:  # only $sinh and $cosh overflow
             return function(math.copysign(math.inf, value))
 
     apply.__doc__ = about
@@ -43,21 +43,21 @@ def _inverse_tangent_h(value: float) -> float:
 _declare("$sin", "The sine.", math.sin, finite=True)
 _declare("$cos", "The cosine.", math.cos, finite=True)
 _declare("$tan", "The tangent.", math.tan, finite=True)
-_declare("$asin", "The angle of a sine.", math.asin, -1, 1)
-_declare("$acos", "The angle of a cosine.", math.acos, -1, 1)
+_declare("$asin", "The inverse sine.", math.asin, -1, 1)
+_declare("$acos", "The inverse cosine.", math.acos, -1, 1)
 _declare("$acosh", "The inverse hyperbolic cosine.", math.acosh, 1, math.inf)
 _declare("$atanh", "The inverse hyperbolic tangent.", _inverse_tangent_h, -1, 1)
-_declare("$atan", "The angle of a tangent.", math.atan)
+_declare("$atan", "The inverse tangent.", math.atan)
 _declare("$sinh", "The hyperbolic sine.", math.sinh)
 _declare("$cosh", "The hyperbolic cosine.", math.cosh)
 _declare("$tanh", "The hyperbolic tangent.", math.tanh)
 _declare("$asinh", "The inverse hyperbolic sine.", math.asinh)
-_declare("$degreesToRadians", "An angle in degrees, in radians.", math.radians)
-_declare("$radiansToDegrees", "An angle in radians, in degrees.", math.degrees)
+_declare("$degreesToRadians", "Converts degrees to radians.", math.radians)
+_declare("$radiansToDegrees", "Converts radians to degrees.", math.degrees)
 
 
 @operator("$atan2")
 def angle(place: str, y: Any, x: Any) -> float:
-    """The angle of the point x, y."""
+    """The angle of the point (x, y)."""
     check_numbers(place, y, x)
     return math.atan2(y, x)

@@ -1,7 +1,7 @@
-"""What the stages share about values: the missing one, truth, paths, and errors with a place.
+"""Value helpers for stages and expressions: MISSING, truthiness, paths and located errors.
 
-A document on its way through a pipeline is a dict whose "_id" is the id. Documents are never
-changed once made: a stage that changes one makes a new dict along the path of the change.
+In a pipeline, a document is a dict with the id in "_id". Documents are immutable: a stage that
+changes one copies the dicts along the changed path.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ Fields = dict[str, Any]
 
 
 class _Missing:
-    """Stands for a missing value. It comes before null in comparisons."""
+    """The type of MISSING, which sorts before null."""
 
     __slots__ = ()
 
@@ -29,12 +29,12 @@ MISSING: Any = _Missing()
 
 
 def fail(place: str, reason: str) -> NoReturn:
-    """Refuse, naming the place in the pipeline."""
+    """Raise QueryError, prefixed with the location in the pipeline."""
     raise QueryError(f"{place}: {reason}" if place else reason)
 
 
 def kind_of(value: Any) -> str:
-    """A value's type, for error texts."""
+    """Describe a value's type for an error message."""
     if value is MISSING:
         return "a missing value"
     return "null" if value is None else type(value).__name__
@@ -45,20 +45,19 @@ def is_nullish(value: Any) -> bool:
 
 
 def is_true(value: Any) -> bool:
-    """Whether a value counts as true. False, null, missing and zero do not; empty strings and lists
-    do."""
+    """Whether a value is truthy. Only false, null, missing and zero are not."""
     if value is None or value is MISSING or value is False:
         return False
     return value is True or not isinstance(value, (int, float)) or value != 0
 
 
 def value_key(value: Any) -> bytes:
-    """The value's place in the order of values; missing comes first."""
+    """Return the order key of a value. MISSING sorts first."""
     return b"" if value is MISSING else order_key(value)
 
 
 def checked_mapping(place: str, value: Any, what: str) -> Mapping[str, Any]:
-    """An object whose names are strings."""
+    """Validate and return a mapping with string keys."""
     if not isinstance(value, Mapping):
         fail(place, f"wants {what}, not {kind_of(value)}")
     for name in value:
@@ -68,14 +67,14 @@ def checked_mapping(place: str, value: Any, what: str) -> Mapping[str, Any]:
 
 
 def checked_name(place: str, name: Any) -> str:
-    """The name of one new field: not a path."""
+    """Validate and return the name of a new field, which must not be a path."""
     if not isinstance(name, str) or not name or "." in name or name.startswith("$"):
         fail(place, f"{name!r}: wants a field's name without '.' or a leading '$'")
     return name
 
 
 def checked_path(place: str, path: Any) -> list[str]:
-    """The parts of a dotted path without a $."""
+    """Validate a dotted path and return its components, none of which may start with $."""
     if not isinstance(path, str):
         fail(place, f"{path!r}: a path is a string, not {type(path).__name__}")
     parts = path.split(".")
@@ -88,7 +87,7 @@ def checked_path(place: str, path: Any) -> list[str]:
 
 
 def value_at(value: Any, parts: list[str], start: int = 0) -> Any:
-    """What an expression's path leads to. A list gives the list of what its objects have there."""
+    """Evaluate an expression's field path. On a list, it maps over the objects in the list."""
     for at in range(start, len(parts)):
         if type(value) is dict:
             value = value.get(parts[at], MISSING)
@@ -101,7 +100,7 @@ def value_at(value: Any, parts: list[str], start: int = 0) -> Any:
 
 
 def with_value(document: Any, parts: list[str], value: Any, at: int = 0) -> Fields:
-    """The document with the value at a path, through objects only; MISSING takes the field out."""
+    """Return a copy with the value set at a path, through objects only. MISSING removes it."""
     changed = dict(document) if type(document) is dict else {}
     name = parts[at]
     if at + 1 < len(parts):
@@ -114,11 +113,11 @@ def with_value(document: Any, parts: list[str], value: Any, at: int = 0) -> Fiel
 
 
 def leaves(value: Any, parts: list[str], sorting: bool = False) -> list[Any]:
-    """Every value that a filter's or a sort's path leads to: MISSING where an object ends it, and
-    nothing at all from a list that has no object to go on in. Lists are descended.
+    """Return every value at the path of a filter or a sort, descending into lists.
 
-    sorting: where a list has the position asked for, elements without a field of that name count
-    for nothing. For a filter they are null.
+    An object without the field yields MISSING; a list without objects yields nothing. With
+    `sorting`, if a component selects an existing list position, elements without a field of that
+    name are ignored. For a filter they count as null.
     """
     if not parts:
         return [value]

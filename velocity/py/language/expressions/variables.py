@@ -1,4 +1,4 @@
-"""Variables, and what is done with each element of a list."""
+"""Variables and iteration over lists."""
 
 from __future__ import annotations
 
@@ -20,8 +20,9 @@ if TYPE_CHECKING:
 
 @form("$let", "{vars, in}")
 def let(compiler: Compiler, argument: Any) -> Expression:
-    """The value of `in`, where each name of `vars` may be used as $$name. CURRENT among them is
-    where paths begin."""
+    """Evaluates `in` with each name in `vars` bound as $$name. Binding CURRENT changes the root of
+    field paths.
+    """
     spec = compiler.parts(argument, ("vars", "in"))
     inner = compiler.at("vars")
     names = checked_mapping(inner.place, spec["vars"], "an object of names and expressions")
@@ -40,7 +41,7 @@ def let(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$map", "{input, as?, in}")
 def each(compiler: Compiler, argument: Any) -> Expression:
-    """A list of the value of `in` for each element, which is $$this or has the name in `as`."""
+    """Evaluates `in` for each element, which is bound to $$this or to the name in `as`."""
     spec = compiler.parts(argument, ("input", "in"), ("as",))
     source = compiler.at("input").expression(spec["input"])
     name = compiler.at("as").variable(spec.get("as", "this"))
@@ -63,8 +64,9 @@ def each(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$filter", "{input, as?, cond, limit?}")
 def choose(compiler: Compiler, argument: Any) -> Expression:
-    """The elements for which `cond` counts as true, at most `limit`; each is $$this or has the name
-    in `as`."""
+    """The elements for which `cond` is true, at most `limit`. Each is bound to $$this or to the
+    name in `as`.
+    """
     spec = compiler.parts(argument, ("input", "cond"), ("as", "limit"))
     source = compiler.at("input").expression(spec["input"])
     name = compiler.at("as").variable(spec.get("as", "this"))
@@ -93,8 +95,7 @@ def choose(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$reduce", "{input, initialValue, in}")
 def fold(compiler: Compiler, argument: Any) -> Expression:
-    """The last value of `in`, evaluated for each element, $$this, with the value before it,
-    $$value."""
+    """Folds a list: evaluates `in` for each element ($$this) with the result so far ($$value)."""
     spec = compiler.parts(argument, ("input", "initialValue", "in"))
     source = compiler.at("input").expression(spec["input"])
     start = compiler.at("initialValue").expression(spec["initialValue"])

@@ -1,7 +1,7 @@
-"""Update operators, with MongoDB's meaning.
+"""Update operators, with MongoDB's semantics.
 
-An Update is checked once, when it is read, and then applied to the fields of any number of
-documents. A QueryError names the operator, the path and the reason.
+An Update is validated once, when it is parsed, and can then be applied to any number of documents.
+A QueryError reports the operator, the path and the reason.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ __all__ = ["Update", "has_operators"]
 
 
 class _Operator(NamedTuple):
-    read: Callable[[Any], Any] | None  # checks the argument and makes what `apply` takes
+    read: Callable[[Any], Any] | None  # validates the argument and converts it for `apply`
     apply: Callable[[Fields, list[str], Any], None]
-    on_insert: bool = False  # only where an upsert makes the document
+    on_insert: bool = False  # applies only when an upsert inserts
 
 
 class _Change(NamedTuple):
@@ -42,9 +42,10 @@ class _Change(NamedTuple):
 
 
 class Update:
-    """The operators of one update. $currentDate sets the time at which the Update was made.
+    """A parsed operator update. $currentDate uses the time at which it was parsed.
 
-    filter: what the documents were found by. array_filters: which elements $[name] means.
+    `filter` is the query that selected the documents, for `$`. `array_filters` selects the elements
+    for $[name].
     """
 
     def __init__(
@@ -54,7 +55,7 @@ class Update:
         array_filters: Any = None,
     ) -> None:
         self._changes: list[_Change] = []
-        self._ids: list[tuple[str, Any]] = []  # operators that name the id, and what they set
+        self._ids: list[tuple[str, Any]] = []  # (operator, value) for assignments to _id
         touched: list[tuple[str, str]] = []
         now = clock.now()
         for operator, paths in operators.items():
@@ -78,16 +79,16 @@ class Update:
 
     @property
     def new_id(self) -> Any:
-        """The id that an upsert gives a new document; None: any id."""
+        """The id for a document that an upsert inserts, or None to generate one."""
         return self._ids[0][1] if self._ids else None
 
     def apply(
         self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
     ) -> Fields:
-        """Apply the operators and return the new fields. `fields` do not change.
+        """Apply the operators and return the new fields, without modifying `fields`.
 
-        id: the document's, to which it may be set. inserting: an upsert makes the document, so that
-        $setOnInsert counts.
+        `id` is the document's id, the only value that _id may be set to. `inserting` is true when
+        an upsert inserts the document, which enables $setOnInsert.
         """
         for operator, wanted in self._ids:
             if wanted != id and (inserting or operator != "$setOnInsert"):
@@ -107,7 +108,7 @@ class Update:
         return result
 
     def _placed(self, fields: Fields) -> list[_Change]:
-        """The changes with the positions that $ $[] and $[name] stand for in this document."""
+        """Return the changes with $, $[] and $[name] resolved to positions in this document."""
         placed: list[_Change] = []
         for change in self._changes:
             try:
@@ -120,7 +121,7 @@ class Update:
 
 
 def _paths_of(operator: Any, paths: Any) -> list[tuple[str, Any]]:
-    """The (path, argument) pairs of an operator. Raises QueryError if they make no sense."""
+    """Validate an operator and return its (path, argument) pairs. Raises QueryError."""
     if not isinstance(operator, str) or not operator.startswith("$"):
         raise QueryError(f"{operator!r}: an update holds operators or plain fields, not both")
     if operator not in _OPERATORS:

@@ -1,7 +1,7 @@
-"""Update operators on lists: $push $addToSet $pull $pullAll $pop.
+"""List update operators: $push, $addToSet, $pull, $pullAll and $pop.
 
-Each operator has two functions. One checks the argument once, when the update is read. The other
-applies the result to the fields, in place.
+Each operator has two functions. One parses the argument, once per update. The other applies the
+result to the fields, in place.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ PUSH_MODIFIERS = ("$each", "$slice", "$sort", "$position")
 
 
 def has_operators(value: Any) -> bool:
-    """Whether a value is an object with a name that begins with $."""
+    """Whether a value is an object with a key that starts with $."""
     if not isinstance(value, Mapping):
         return False
     return any(isinstance(name, str) and name.startswith("$") for name in value)
 
 
 def _list_at(holder: Any, part: str) -> list[Any] | None:
-    """The list at a path, or None if there is nothing."""
+    """Return the list in a field, or None if the field is absent."""
     old = child(holder, part)
     if old is ABSENT:
         return None
@@ -46,7 +46,7 @@ def _list_at(holder: Any, part: str) -> list[Any] | None:
 
 
 def _each(argument: Any, modifiers: tuple[str, ...]) -> list[Any]:
-    """The items to add: those of $each, or the argument itself."""
+    """Return the items to add: those of $each, or the argument itself."""
     if not has_operators(argument):
         return [argument]
     for name in argument:
@@ -61,7 +61,7 @@ def _each(argument: Any, modifiers: tuple[str, ...]) -> list[Any]:
 
 
 class Push(NamedTuple):
-    """A $push that was read: add the items, then sort, then cut."""
+    """A parsed $push: insert the items, then sort, then slice."""
 
     items: list[Any]
     position: int | None
@@ -82,7 +82,7 @@ def read_push(argument: Any) -> Push:
 
 
 def _read_sort(sort: Any) -> Callable[[Any], bytes]:
-    """The key of elements for 1 or -1 (by the whole element) or {path: 1 or -1, ...}."""
+    """Parse $sort into a key function: 1 or -1 (by element), or {path: 1 or -1, ...}."""
     if is_integer(sort) and sort in (1, -1):
         return lambda item: compound_key([(item, sort)])
     if not isinstance(sort, Mapping) or not sort:
@@ -100,8 +100,7 @@ def _read_sort(sort: Any) -> Callable[[Any], bytes]:
 
 
 def _value_inside(item: Any, parts: list[str]) -> Any:
-    """The value at a path inside an element, or None if there is none or the element is no
-    object."""
+    """Return the value at a path in an element, or None if absent or not in an object."""
     value = item if isinstance(item, dict) else ABSENT
     for part in parts:
         value = child(value, part)
@@ -111,7 +110,7 @@ def _value_inside(item: Any, parts: list[str]) -> Any:
 def push(root: Fields, parts: list[str], change: Push) -> None:
     holder = make_holder(root, parts)
     items = list(_list_at(holder, parts[-1]) or ())
-    # Python's slices count positions as $position does: from the end when below 0.
+    # As with $position, a negative slice index counts from the end.
     at = len(items) if change.position is None else change.position
     items[at:at] = copied(change.items)
     if change.sort_key:
@@ -139,11 +138,11 @@ def add_to_set(root: Fields, parts: list[str], items: list[Any]) -> None:
 
 
 def read_pull(argument: Any) -> Callable[[Any], bool]:
-    """A function that tells whether $pull removes an element: it meets conditions, or is equal."""
+    """Parse $pull into a predicate: an element is removed if it matches the condition or value."""
     if isinstance(argument, re.Pattern) or (
         has_operators(argument) and BRANCHES.isdisjoint(argument)
     ):
-        compiled = Filter({"element": argument})  # as a field's value, a list by its elements
+        compiled = Filter({"element": argument})  # as a field, so lists match by element
         return lambda item: compiled.matches({"element": item})
     if isinstance(argument, Mapping):
         matches: Callable[[Any], bool] = Filter.of_value(argument).matches_value

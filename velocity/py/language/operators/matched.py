@@ -1,4 +1,4 @@
-"""Which element of a list a filter has found: the position that a `$` in a path stands for."""
+"""Finds the list element that a filter matched: the position that `$` in a path refers to."""
 
 from __future__ import annotations
 
@@ -9,21 +9,21 @@ from velocity._core.filter import Filter
 from velocity.py.language.operators.lists import has_operators
 from velocity.py.language.operators.paths import Fields, list_position
 
-Condition = tuple[list[str], Any]  # a path and what is asked of its value
+Condition = tuple[list[str], Any]  # a path and the condition on its value
 
 
 class Matched:
-    """The conditions of a filter, for any number of documents that match it."""
+    """Resolves `$` for any number of documents that match one filter."""
 
     def __init__(self, filter: Mapping[str, Any]) -> None:
         self._filter = filter
-        self._tests: dict[tuple[int, str], Filter | None] = {}  # by condition and rest of its path
+        self._tests: dict[tuple[int, str], Filter | None] = {}  # by condition and path suffix
 
     def position(self, fields: Fields, path: list[str]) -> int | None:
-        """The position in the first list on a condition's way, of the element that met it.
+        """Return the position of the matching element in the first list on a condition's path.
 
-        path: of the list that is asked about. A condition on it counts more than others, and of
-        several the last one.
+        Conditions on `path`, the list in question, take precedence over others. Among several, the
+        last one wins.
         """
         found: int | None = None
         here = False
@@ -60,8 +60,10 @@ class Matched:
 
 
 def _finding(path: str, wanted: Any) -> Filter | None:
-    """The part of a condition that finds an element; None: no part does. Negations hold for all
-    elements, and the size of the list itself says nothing about one."""
+    """Return a filter for the part of a condition that selects an element, or None.
+
+    Negations apply to all elements, and the size of the list itself selects none.
+    """
     if has_operators(wanted):
         wanted = {
             name: argument
@@ -76,8 +78,7 @@ def _finding(path: str, wanted: Any) -> Filter | None:
 
 
 def _conditions(filter: Mapping[str, Any], fields: Fields) -> list[Condition]:
-    """The conditions on fields that have to hold for this document; of an $or those of the first
-    filter that matches."""
+    """Return the field conditions that hold for a document. $or uses its first matching branch."""
     found: list[Condition] = []
     for name, wanted in filter.items():
         if name == "$and":

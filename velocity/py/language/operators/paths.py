@@ -1,6 +1,6 @@
-"""Finds, makes and stores the places that dotted paths name in fields.
+"""Resolution of dotted update paths, for reading and writing.
 
-A part that is a number reaches into a list. Nothing here copies: the fields are the caller's own.
+A numeric component indexes a list. Nothing here copies: the caller must own the fields.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 
-LIST_FILL_MAX = 1_500_000  # nulls that a write past a list's end may add; MongoDB's bound
+LIST_FILL_MAX = 1_500_000  # maximum null padding for a write past a list's end, as in MongoDB
 ABSENT: Any = object()
 POSITIONAL = re.compile(r"\$(\[([a-z][A-Za-z0-9]*)?\])?")  # $ $[] $[name]
 
@@ -18,7 +18,7 @@ Fields = dict[str, Any]
 
 
 def check_path(operator: str, path: object) -> None:
-    """Refuse a path that cannot name a place to change."""
+    """Raise QueryError if this is not a valid update path."""
     if not isinstance(path, str):
         raise QueryError(f"{operator} {path!r}: a path is a string, not {type(path).__name__}")
     parts = path.split(".")
@@ -37,15 +37,14 @@ def check_path(operator: str, path: object) -> None:
 
 
 def names_id(operator: str, path: str) -> bool:
-    """Whether this sets the id itself: to what it is, or in a document that an upsert makes."""
+    """Whether this sets _id: allowed to its current value, or when an upsert inserts."""
     return path == "_id" and operator in ("$set", "$setOnInsert")
 
 
 def check_conflicts(touched: list[tuple[str, str]]) -> None:
-    """Refuse to change a path twice, or together with one inside it: the result would depend on the
-    order.
+    """Reject an update that changes a path twice, or both a path and one of its descendants.
 
-    touched: (operator, path).
+    The result would depend on the order. `touched` holds (operator, path) pairs.
     """
     seen: set[str] = set()
     for operator, path in sorted(touched, key=lambda item: item[1].split(".")):
@@ -57,14 +56,14 @@ def check_conflicts(touched: list[tuple[str, str]]) -> None:
 
 
 def list_position(part: str) -> int | None:
-    """A list position, or None when the part is not one, as "01"."""
+    """Parse a path component as a list position. Return None if it is not one, such as "01"."""
     if not part.isascii() or not part.isdigit() or len(part) > 9:
         return None
     return None if part[0] == "0" and len(part) > 1 else int(part)
 
 
 def child(parent: Any, part: str) -> Any:
-    """The value that a part names in an object or a list, or ABSENT."""
+    """Return the value of a path component in an object or a list, or ABSENT."""
     if isinstance(parent, dict):
         return parent.get(part, ABSENT)
     if isinstance(parent, list):
@@ -74,9 +73,10 @@ def child(parent: Any, part: str) -> Any:
 
 
 def find_holder(root: Fields, parts: list[str]) -> Any:
-    """The object or list that holds the last part, or ABSENT if the path does not lead there.
+    """Return the container of the last path component, or ABSENT if it does not exist.
 
-    Raises QueryError when it cannot exist: through a text, say, or a list without a position.
+    Raises QueryError if the path cannot exist, such as through a string or through a list without a
+    position.
     """
     holder: Any = root
     inner: Any = root
@@ -90,7 +90,7 @@ def find_holder(root: Fields, parts: list[str]) -> Any:
 
 
 def make_holder(root: Fields, parts: list[str]) -> Any:
-    """The object or list that holds the last part. Missing objects on the way are made."""
+    """Return the container of the last path component, creating missing objects."""
     holder: Any = root
     for part in parts[:-1]:
         inner = child(holder, part)
@@ -102,7 +102,7 @@ def make_holder(root: Fields, parts: list[str]) -> Any:
 
 
 def _check_room(holder: Any, part: str) -> None:
-    """Refuse an object or list that cannot have such a part."""
+    """Raise QueryError if the value cannot contain this path component."""
     if isinstance(holder, dict):
         return
     if not isinstance(holder, list):
@@ -112,7 +112,7 @@ def _check_room(holder: Any, part: str) -> None:
 
 
 def store(holder: Any, part: str, value: Any) -> None:
-    """Put a value into an object or, filling up with nulls, a list."""
+    """Store a value in an object or a list. A list is padded with nulls as needed."""
     _check_room(holder, part)
     if isinstance(holder, dict):
         holder[part] = value
@@ -125,5 +125,5 @@ def store(holder: Any, part: str, value: Any) -> None:
 
 
 def kind_of(value: Any) -> str:
-    """A value's type, for error texts."""
+    """Describe a value's type for an error message."""
     return "null" if value is None else type(value).__name__

@@ -1,7 +1,7 @@
-"""Parts of an update's paths that stand for positions in lists: $ $[] and $[name].
+"""The positional update operators: $, $[] and $[name].
 
-`$` is the position that the query has found, `$[]` all of them, and `$[name]` those whose elements
-meet the filter of that name in `array_filters`.
+`$` is the position that the query matched, `$[]` is every position, and `$[name]` is each position
+whose element matches the filter of that name in `array_filters`.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ def is_positional(part: str) -> bool:
 
 
 def name_in(part: str) -> str | None:
-    """The name in $[name]."""
+    """Return the name in $[name], or None for any other component."""
     found = POSITIONAL.fullmatch(part)
     return None if found is None else found[2]
 
 
 def read_array_filters(array_filters: Any) -> dict[str, Filter]:
-    """Each filter by its name, which the paths in it begin with."""
+    """Compile the array filters, keyed by the name that their paths start with."""
     if array_filters is None:
         return {}
     if not isinstance(array_filters, (list, tuple)):
@@ -65,7 +65,7 @@ def _names(spec: Mapping[str, Any]) -> Iterator[str]:
 
 
 def check_names(paths: Sequence[list[str]], known: Mapping[str, Filter]) -> None:
-    """Refuse names without a filter, and filters that no path uses."""
+    """Reject names without a filter, and filters that no path uses."""
     used = {name for parts in paths for part in parts if (name := name_in(part)) is not None}
     for name in used - known.keys():
         raise QueryError(f"$[{name}]: array_filters has no filter of this name")
@@ -80,7 +80,7 @@ def expanded(
     matched: Matched | None,
     start: int = 0,
 ) -> Iterator[list[str]]:
-    """The paths that one with such parts stands for in a document."""
+    """Yield the concrete paths that a path with positional operators expands to in a document."""
     holder: Any = root
     for at, part in enumerate(parts):
         if at >= start and is_positional(part):

@@ -1,6 +1,6 @@
-"""Update operators on one value: $set $unset $inc $mul $min $max $bit $rename.
+"""Field update operators: $set, $unset, $inc, $mul, $min, $max, $bit and $rename.
 
-Each takes the fields, the parts of a path and its argument, and changes the fields in place.
+Each takes the fields, the path components and its argument, and modifies the fields in place.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ def multiply(root: Fields, parts: list[str], factor: Any) -> None:
 
 
 def read_bits(argument: Any) -> list[tuple[Callable[[int, int], int], int]]:
-    """The steps of {and: int, or: int, xor: int}."""
+    """Parse {and: int, or: int, xor: int} into (function, operand) steps."""
     if not isinstance(argument, Mapping) or not argument:
         raise QueryError(f"wants an object with {' '.join(_BITS)}, not {argument!r:.80}")
     for name, bits in argument.items():
@@ -102,8 +102,7 @@ def change_bits(root: Fields, parts: list[str], steps: Any) -> None:
 def _set_if(
     root: Fields, parts: list[str], value: Any, better: Callable[[bytes, bytes], bool]
 ) -> None:
-    """Set the value if there is none, or if better(new, old) is true for their places in the order
-    of values."""
+    """Set the value if the field is absent, or if better(new, old) holds for their order keys."""
     holder = make_holder(root, parts)
     old = child(holder, parts[-1])
     if old is ABSENT or better(order_key(value), order_key(old)):
@@ -129,7 +128,7 @@ def rename(root: Fields, parts: list[str], target: Any) -> None:
     del holder[parts[-1]]
     new_holder = make_holder(root, new_parts)
     if isinstance(new_holder, dict):
-        new_holder.pop(new_parts[-1], None)  # the renamed field comes last, as a new one does
+        new_holder.pop(new_parts[-1], None)  # the renamed field goes last, like a new one
     store(new_holder, new_parts[-1], value)
 
 
