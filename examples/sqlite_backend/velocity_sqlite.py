@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from typing import Any
-from urllib.parse import unquote
+from urllib.parse import unquote_to_bytes
 
 from velocity import ConfigError, StorageError, UnavailableError
 from velocity.backend import CatalogEntry, Change, ConnectOptions, Record, StorageBackend
@@ -22,24 +22,26 @@ from velocity.backend import CatalogEntry, Change, ConnectOptions, Record, Stora
 PAGE_RECORDS = 256
 PAGE_BYTES = 4 << 20  # a page ends after this much data
 END = b"\xff"  # above every id, because UTF-8 has no such byte
+TIMEOUT_MAX = 2_000_000  # seconds; SQLite takes milliseconds in 32 bits, and ignores an overflow
 
 SETUP = """
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = FULL;
-CREATE TABLE IF NOT EXISTS collections (
+CREATE TABLE IF NOT EXISTS velocity_collections (
     name TEXT NOT NULL UNIQUE, number INTEGER PRIMARY KEY AUTOINCREMENT, level INTEGER NOT NULL,
     metadata BLOB NOT NULL, change_count INTEGER NOT NULL DEFAULT 0,
     size INTEGER NOT NULL DEFAULT 0);
-CREATE TABLE IF NOT EXISTS records (
+CREATE TABLE IF NOT EXISTS velocity_records (
     number INTEGER NOT NULL, id BLOB NOT NULL, stamp INTEGER NOT NULL, expires INTEGER NOT NULL,
     data BLOB NOT NULL, PRIMARY KEY (number, id));
-CREATE INDEX IF NOT EXISTS expiring ON records (expires, number) WHERE expires > 0;
-CREATE TRIGGER IF NOT EXISTS inserted AFTER INSERT ON records
-    BEGIN UPDATE collections SET size = size + 1 WHERE number = new.number; END;
-CREATE TRIGGER IF NOT EXISTS deleted AFTER DELETE ON records
-    BEGIN UPDATE collections SET size = size - 1 WHERE number = old.number; END;
+CREATE INDEX IF NOT EXISTS velocity_expiring ON velocity_records (expires, number)
+    WHERE expires > 0;
+CREATE TRIGGER IF NOT EXISTS velocity_inserted AFTER INSERT ON velocity_records
+    BEGIN UPDATE velocity_collections SET size = size + 1 WHERE number = new.number; END;
+CREATE TRIGGER IF NOT EXISTS velocity_deleted AFTER DELETE ON velocity_records
+    BEGIN UPDATE velocity_collections SET size = size - 1 WHERE number = old.number; END;
 """
-ENTRIES = "SELECT name, number, level, metadata, change_count FROM collections"
+ENTRIES = "SELECT name, number, level, metadata, change_count FROM velocity_collections"
 
 
 class SQLiteBackend(StorageBackend):
@@ -47,10 +49,7 @@ class SQLiteBackend(StorageBackend):
 
     def __init__(self, url: str, options: ConnectOptions) -> None:
         super().__init__(options)
-        path = url.partition("://")[2]
-        if not path or "@" in path.partition("/")[0] or "?" in path:
-            raise ConfigError("a sqlite URL must have only a path, such as sqlite:///data/app.db")
-        self.path = os.path.abspath(unquote(path))
+        self.path = _path_of(url)
         self.lock = threading.RLock()
         self.connection: sqlite3.Connection | None = None
         with _registry_lock:
@@ -68,18 +67,20 @@ class SQLiteBackend(StorageBackend):
         return CatalogEntry(*rows[0]) if rows else None
 
     def add_entry(self, name: str, level: int, metadata: bytes) -> bool:
-        insert = "INSERT OR IGNORE INTO collections (name, level, metadata) VALUES (?, ?, ?)"
+        insert = """INSERT OR IGNORE INTO velocity_collections (name, level, metadata)
+            VALUES (?, ?, ?)"""
         with self.write_lock() as sql:
             return sql.execute(insert, (name, level, metadata)).rowcount == 1
 
     def remove_entry(self, number: int) -> bool:
         with self.write_lock() as sql:
-            sql.execute("DELETE FROM records WHERE number = ?", (number,))
-            return sql.execute("DELETE FROM collections WHERE number = ?", (number,)).rowcount == 1
+            sql.execute("DELETE FROM velocity_records WHERE number = ?", (number,))
+            delete = "DELETE FROM velocity_collections WHERE number = ?"
+            return sql.execute(delete, (number,)).rowcount == 1
 
     def read_records(self, number: int, ids: Sequence[str]) -> list[Record]:
         marks = ",".join("?" * len(ids))
-        select = f"SELECT id, data FROM records WHERE number = ? AND id IN ({marks})"
+        select = f"SELECT id, data FROM velocity_records WHERE number = ? AND id IN ({marks})"
         rows = self.query(select, number, *(id.encode() for id in ids))
         return [Record.from_bytes(id.decode(), data) for id, data in rows]
 
@@ -104,7 +105,7 @@ class SQLiteBackend(StorageBackend):
             last = page[-1].id
 
     def page(self, where: str, *arguments: object) -> list[Record]:
-        select = f"SELECT id, data FROM records WHERE {where} LIMIT ?"
+        select = f"SELECT id, data FROM velocity_records WHERE {where} LIMIT ?"
         rows, size = [], 0
         with self.connected() as sql, closing(sql.execute(select, arguments)) as cursor:
             while size < PAGE_BYTES and (row := cursor.fetchone()):
@@ -113,9 +114,9 @@ class SQLiteBackend(StorageBackend):
         return [Record.from_bytes(id.decode(), data) for id, data in rows]
 
     def count_records(self, number: int, now: int) -> int:
-        select = """SELECT size - (SELECT count(*) FROM records INDEXED BY expiring
-            WHERE expires > 0 AND expires <= ? AND number = c.number)
-            FROM collections AS c WHERE number = ?"""
+        select = """SELECT size - (SELECT count(*) FROM velocity_records
+            INDEXED BY velocity_expiring WHERE expires > 0 AND expires <= ? AND number = c.number)
+            FROM velocity_collections AS c WHERE number = ?"""
         return sum(count for (count,) in self.query(select, now, number))
 
     def commit(self, changes: Sequence[Change]) -> bool:
@@ -128,7 +129,7 @@ class SQLiteBackend(StorageBackend):
             return True
 
     def purge(self, now: int) -> None:
-        self.query("DELETE FROM records WHERE expires > 0 AND expires <= ?", now)
+        self.query("DELETE FROM velocity_records WHERE expires > 0 AND expires <= ?", now)
 
     def disconnect(self) -> None:
         with self.lock:
@@ -166,13 +167,24 @@ class SQLiteBackend(StorageBackend):
                 raise StorageError(f"{self.path}: {error}") from error
 
 
+def _path_of(url: str) -> str:
+    """The path is absolute, so that a reconnect after chdir opens the same file."""
+    rest = url.partition("://")[2]
+    path = os.fsdecode(unquote_to_bytes(os.fsencode(rest)))
+    if not path or "\0" in path or "@" in rest.partition("/")[0] or "?" in rest:
+        raise ConfigError("a sqlite URL must have only a path, such as sqlite:///data/app.db")
+    if path.lstrip("/") == ":memory:":
+        raise ConfigError("a sqlite URL must specify a file. Use velocity.open() for memory")
+    return os.path.abspath(os.path.expanduser(path))
+
+
 def _entry(sql: sqlite3.Connection, number: int) -> CatalogEntry | None:
     row = sql.execute(f"{ENTRIES} WHERE number = ?", (number,)).fetchone()
     return None if row is None else CatalogEntry(*row)
 
 
 def _stamps(sql: sqlite3.Connection, change: Change) -> dict[str, int]:
-    select = "SELECT stamp FROM records WHERE number = ? AND id = ?"
+    select = "SELECT stamp FROM velocity_records WHERE number = ? AND id = ?"
     rows = {
         id: sql.execute(select, (change.number, id.encode())).fetchone() for id in change.stamps
     }
@@ -182,18 +194,19 @@ def _stamps(sql: sqlite3.Connection, change: Change) -> dict[str, int]:
 def _write(sql: sqlite3.Connection, change: Change, entry: CatalogEntry) -> None:
     number = change.number
     sql.executemany(
-        """INSERT INTO records VALUES (?, ?, ?, ?, ?) ON CONFLICT (number, id) DO UPDATE
+        """INSERT INTO velocity_records VALUES (?, ?, ?, ?, ?) ON CONFLICT (number, id) DO UPDATE
         SET stamp = excluded.stamp, expires = excluded.expires, data = excluded.data""",
         ((number, r.id.encode(), r.stamp, r.expires, r.to_bytes()) for r in change.puts),
     )
     deletes = ((number, id.encode()) for id in change.deletes)
-    sql.executemany("DELETE FROM records WHERE number = ? AND id = ?", deletes)
+    sql.executemany("DELETE FROM velocity_records WHERE number = ? AND id = ?", deletes)
     if (new := change.applied_to(entry)) != entry:
-        update = "UPDATE collections SET metadata = ?, change_count = ? WHERE number = ?"
+        update = "UPDATE velocity_collections SET metadata = ?, change_count = ? WHERE number = ?"
         sql.execute(update, (new.metadata, new.change_count, number))
 
 
 def _connect(path: str, timeout: float) -> sqlite3.Connection:
+    timeout = min(timeout, TIMEOUT_MAX)
     deadline = time.monotonic() + timeout
     while True:
         sql = sqlite3.connect(path, timeout, isolation_level=None, check_same_thread=False)

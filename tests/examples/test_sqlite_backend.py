@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import ast
+import math
+import os
 import re
 import sqlite3
 import subprocess
@@ -137,6 +139,23 @@ def test_a_locked_file_is_unavailable(db, url, tmp_path):
         assert impatient.put("items", "a", {}) == 1
 
 
+@pytest.mark.parametrize("timeout", [math.inf, 30 * 86400])
+def test_a_long_timeout_does_not_turn_waiting_off(url, timeout):
+    with velocity.connect(url, timeout=timeout) as db:
+        [(milliseconds,)] = db.create_collection("items").backend.query("PRAGMA busy_timeout")
+    assert milliseconds > 86400 * 1000
+
+
+def test_a_file_may_have_tables_of_the_application(url, tmp_path):
+    with closing(sqlite3.connect(tmp_path / "app.db")) as sql:
+        sql.executescript("CREATE TABLE collections (title); CREATE TABLE records (title)")
+        with velocity.connect(url) as db:
+            db.create_collection("items").put("a", {})
+            sql.executescript("INSERT INTO records VALUES ('theirs')")
+            assert list(db["items"]) == ["a"]
+        assert sql.execute("SELECT * FROM records").fetchall() == [("theirs",)]
+
+
 def test_an_unusable_file_raises_at_connect(tmp_path):
     (tmp_path / "text").write_text("not a database " * 100)
     for path in (tmp_path / "text", tmp_path / "absent" / "app.db"):
@@ -149,6 +168,36 @@ def test_a_url_has_only_a_path(rest):
     with pytest.raises(velocity.ConfigError, match="only a path") as caught:
         velocity.connect(f"sqlite://{rest}")
     assert "hunter2" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("rest", "file"),
+    [
+        ("app.db", b"app.db"),
+        ("~/app.db", b"home/app.db"),
+        ("a%20b%3F.db", b"a b?.db"),
+        ("caf%E9.db", b"caf\xe9.db"),
+    ],
+)
+def test_the_file_of_a_url(tmp_path, monkeypatch, rest, file):
+    if not file.isascii() and sys.platform == "darwin":
+        pytest.skip("macOS requires file names in UTF-8")
+    (tmp_path / "home").mkdir()
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    monkeypatch.chdir(tmp_path)
+    velocity.connect(f"sqlite://{rest}").close()
+    assert os.path.isfile(file)
+
+
+@pytest.mark.parametrize(
+    ("rest", "reason"),
+    [(":memory:", "velocity.open"), ("/:memory:", "velocity.open"), ("a%00", "only a path")],
+)
+def test_a_url_that_specifies_no_file_creates_none(tmp_path, monkeypatch, rest, reason):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(velocity.ConfigError, match=reason):
+        velocity.connect(f"sqlite://{rest}")
+    assert os.listdir() == []
 
 
 def test_it_uses_only_public_names():

@@ -88,7 +88,7 @@ def test_a_write_does_not_outlive_a_drop_before_its_commit(connect):
     for empty_batch in (items.put_many, items.delete_many):
         with pytest.raises(velocity.NotFoundError, match="was dropped"):
             empty_batch([])
-    assert other.backend.query("SELECT * FROM records") == []
+    assert other.backend.query("SELECT * FROM velocity_records") == []
 
 
 def test_endless_conflicts_time_out(connect):
