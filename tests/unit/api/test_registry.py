@@ -83,6 +83,34 @@ def test_a_factory_must_be_callable(scheme):
         register_backend(scheme, SQLITE)
 
 
+def test_a_factory_that_returns_nothing_does_not_open_a_database_in_memory(scheme):
+    register_backend(scheme, lambda url, options: None)
+    assert "must return a backend, got None" in rejection(f"{scheme}://ada:{PASSWORD}@localhost")
+
+
+def test_an_entry_point_must_be_callable(scheme, install):
+    install("first", SQLITE.partition(":")[0])
+    assert "must be callable, got module" in rejection(f"{scheme}://db")
+
+
+def test_open_does_not_create_a_directory_for_a_url(scheme, install, tmp_path, monkeypatch):
+    install("first", SQLITE)
+    monkeypatch.chdir(tmp_path)
+    for known in (scheme, "velocity"):
+        with pytest.raises(ConfigError, match=r"velocity\.connect") as caught:
+            velocity.open(f"{known}://ada:{PASSWORD}@localhost")
+        assert PASSWORD not in str(caught.value)
+        assert not (tmp_path / f"{known}:").exists()
+
+
+def test_open_accepts_other_directories_that_look_like_urls(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "velocity:" / "data").mkdir(parents=True)
+    for scheme in ("velocity", "missing"):
+        velocity.open(f"{scheme}://data").close()
+        assert (tmp_path / f"{scheme}:" / "data" / "MANIFEST").exists()
+
+
 def test_an_entry_point_provides_a_scheme(scheme, install, tmp_path):
     install("first", SQLITE)
     install("same", SQLITE)

@@ -10,13 +10,16 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from importlib import import_module
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
 from velocity.py.api.backend import Backend
 from velocity.py.config.settings import Config
 from velocity.py.config.tls import TLSConfig
+
+if TYPE_CHECKING:
+    from importlib.metadata import EntryPoints
 
 ENTRY_POINTS = "velocity.backends"  # the group in which other packages register URL schemes
 
@@ -44,6 +47,8 @@ Factory = Callable[[str, ConnectOptions], Backend]
 
 def backend_for_config(config: Config) -> Backend:
     """Open the database that the settings describe."""
+    if config.data_dir:
+        _reject_url(os.fspath(config.data_dir))
     if config.cluster is not None:
         name = _NODE
     elif config.data_dir and os.path.exists(os.path.join(config.data_dir, "replicated/MANIFEST")):
@@ -52,6 +57,16 @@ def backend_for_config(config: Config) -> Backend:
         name = _SHARED if config.share else _EMBEDDED
     backend: Backend = _load(name)(config)
     return backend
+
+
+def _reject_url(data_dir: str) -> None:
+    """A URL is also a valid relative path, which would silently create an empty database."""
+    scheme, separator, _ = data_dir.partition("://")
+    if separator and not os.path.exists(data_dir) and scheme.lower() in _schemes():
+        raise ConfigError(
+            f"data_dir must be a path, got a {scheme}:// URL. Pass it to velocity.connect, or to "
+            "--connect on the command line"
+        )
 
 
 def backend_for_addresses(addresses: list[str], options: ConnectOptions) -> Backend:
@@ -91,17 +106,27 @@ def register_backend(scheme: str, factory: Factory) -> None:
 def backend_for_url(url: str, options: ConnectOptions) -> Backend:
     """Open the backend that is registered for the URL's scheme."""
     scheme = url.partition("://")[0].lower()
-    return (_factories.get(scheme) or _installed(scheme))(url, options)
+    backend = (_factories.get(scheme) or _installed(scheme))(url, options)
+    if backend is None:  # VelocityDB would open a database in memory instead
+        raise ConfigError(f"the factory of the {scheme!r} backend must return a backend, got None")
+    return backend
+
+
+def _entry_points() -> EntryPoints:
+    from importlib.metadata import entry_points  # slow to import
+
+    return entry_points(group=ENTRY_POINTS)
+
+
+def _schemes() -> set[str]:
+    return {*_factories, *(name.lower() for name in _entry_points().names)}
 
 
 def _installed(scheme: str) -> Factory:
     """Errors name only the scheme: the rest of a URL may contain a password."""
-    from importlib.metadata import entry_points  # slow to import
-
-    points = entry_points(group=ENTRY_POINTS)
-    found = {point.value: point for point in points if point.name.lower() == scheme}
+    found = {point.value: point for point in _entry_points() if point.name.lower() == scheme}
     if not found:
-        known = ", ".join(sorted({*_factories, *points.names}))
+        known = ", ".join(sorted(_schemes()))
         raise ConfigError(
             f"unknown URL scheme {scheme!r}: expected one of {known}. Install the package that "
             "provides its backend"
@@ -116,6 +141,9 @@ def _installed(scheme: str) -> Factory:
         factory: Factory = point.load()
     except Exception as error:  # importing runs the provider's code
         raise ConfigError(f"cannot load the {scheme!r} backend {point.value}: {error}") from error
+    if not callable(factory):
+        kind = type(factory).__name__
+        raise ConfigError(f"the {scheme!r} backend {point.value} must be callable, got {kind}")
     return factory
 
 
