@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 import velocity
+from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
 from velocity.py.cli import main
 from velocity.py.cli.admin import top
 
@@ -20,6 +21,12 @@ def test_lines_in_a_pipe(tmp_path, capsys, monkeypatch):
     first, second = map(json.loads, capsys.readouterr().out.splitlines())
     assert first["rates"]["changes"]["jobs"] > 0 == first["rates"]["changes"]["quiet"]
     assert second["collections"]["jobs"]["documents"] == 100 and second["ok"]
+
+
+def test_a_storage_backend_has_no_rates(tmp_path, capsys):
+    velocity.backend.register_backend("sqlite", SQLiteBackend)
+    assert main(["top", "--connect", f"sqlite://{tmp_path}/db", "--count", "1"]) == 2
+    assert "does not support top" in capsys.readouterr().err
 
 
 def test_a_screen(tmp_path, capsys, monkeypatch):

@@ -9,7 +9,9 @@ from contextlib import suppress
 from typing import Any
 
 from velocity._core.errors import NotFoundError, UnavailableError
+from velocity.py.api.backend import unsupported
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.storage.backend import StorageBackend
 from velocity.py.cli.admin.maintenance import human_size
 from velocity.py.cli.common.database import open_database, through_owner
 from velocity.py.cli.common.json_text import dump_json
@@ -34,6 +36,8 @@ def add_commands(commands: Any) -> None:
 
 def run_top(options: argparse.Namespace) -> int:
     with _opened(options) as db, suppress(KeyboardInterrupt):
+        if isinstance(db._backend, StorageBackend):  # its change counts are timestamps
+            raise unsupported("top")
         before = _look(db)
         looks = 0
         while options.count is None or looks < options.count:

@@ -37,7 +37,7 @@ def add_database(parser: argparse.ArgumentParser) -> None:
 
 
 def add_served(parser: Any) -> None:
-    parser.add_argument("--connect", metavar="ADDRESS", help="HOST:PORT or unix:PATH")
+    parser.add_argument("--connect", metavar="ADDRESS", help="HOST:PORT, unix:PATH or a URL")
     add_tls(parser, "who signs", "our certificate", "its key")
 
 
