@@ -19,9 +19,9 @@ TABLE = re.compile(r"<!-- (\w+) -->\n.*?<!-- end -->", re.DOTALL)
 
 def _table(head: str, rows: Iterable[tuple[str, str, str]]) -> str:
     lines = [f"| {head} | takes | |", "|---|---|---|"]
-    for name, argument, about in rows:
-        about = about.replace("|", "\\|")
-        lines.append(f"| `{name}` | `{argument}` | {about} |")
+    for name, argument, description in rows:
+        description = description.replace("|", "\\|")
+        lines.append(f"| `{name}` | `{argument}` | {description} |")
     return "\n".join(lines)
 
 
@@ -32,7 +32,7 @@ def _expressions() -> str:
     for family in FAMILIES:
         title, _, rest = (family.__doc__ or "").partition(".")
         own = [each for each in OPERATORS.values() if each.family == family.__name__.split(".")[-1]]
-        rows = [(each.name, each.arguments, each.about) for each in own]
+        rows = [(each.name, each.arguments, each.description) for each in own]
         text = " ".join(rest.split())
         parts.append(f"**{title}.** {text}".rstrip() + f"\n\n{_table('operator', rows)}")
     return "\n\n".join(parts)
@@ -47,12 +47,12 @@ def tables() -> dict[str, str]:
     files = [each.__name__ for each in FILES]
     stages = sorted(STAGES.items(), key=lambda item: files.index(item[1].compile.__module__))
     return {
-        "stages": _table("stage", [(name, s.argument, s.about) for name, s in stages]),
+        "stages": _table("stage", [(name, s.argument, s.description) for name, s in stages]),
         "accumulators": _table(
-            "accumulator", [(name, a.arguments, a.about) for name, a in ACCUMULATORS.items()]
+            "accumulator", [(name, a.arguments, a.description) for name, a in ACCUMULATORS.items()]
         ),
         "windows": _table(
-            "operator", [(name, w.argument, w.about) for name, w in WINDOW_FUNCTIONS.items()]
+            "operator", [(name, w.argument, w.description) for name, w in WINDOW_FUNCTIONS.items()]
         ),
         "expressions": _expressions(),
     }

@@ -9,7 +9,7 @@ import pytest
 
 import velocity
 from velocity.py.cli import main
-from velocity.py.demo.jobs import TraceError, made_jobs, trace_jobs
+from velocity.py.demo.jobs import TraceError, synthetic_jobs, trace_jobs
 from velocity.py.demo.latency import Latencies
 from velocity.py.demo.proof import prove
 from velocity.py.demo.report import WorkerResult
@@ -26,9 +26,9 @@ TRACE = """\
 
 
 def test_made_jobs_are_always_the_same():
-    jobs = list(made_jobs(50))
-    assert jobs == list(made_jobs(50))
-    assert jobs == list(made_jobs(80))[:50]
+    jobs = list(synthetic_jobs(50))
+    assert jobs == list(synthetic_jobs(50))
+    assert jobs == list(synthetic_jobs(80))[:50]
     assert len({id for id, _ in jobs}) == 50
     assert all(fields["state"] == "waiting" for _, fields in jobs)
 

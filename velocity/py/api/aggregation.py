@@ -95,7 +95,7 @@ def _push_down(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fi
     """Push the leading stages down to the collection. Return their output and the other stages."""
     rest = list(stages)
     filter: Any = {}
-    if rest and isinstance(rest[0], Match) and rest[0].alone:
+    if rest and isinstance(rest[0], Match) and rest[0].self_contained:
         filter = rest.pop(0).spec  # type: ignore[attr-defined]  # a Match
     first = rest[0] if rest else None
     if isinstance(first, Group):

@@ -37,8 +37,8 @@ T = TypeVar("T")
 R = TypeVar("R", covariant=True)
 
 _RESULT = "result"  # the field that holds the result
-_OVER: Future[None] = Future()
-_OVER.set_result(None)
+_DONE: Future[None] = Future()
+_DONE.set_result(None)
 
 
 class CacheInfo(NamedTuple):
@@ -61,13 +61,13 @@ class Memoized(Protocol, Generic[P, R]):
     def cache_clear(self) -> None: ...
 
 
-class _Turn(NamedTuple):
+class _Computation(NamedTuple):
     owner: object  # the thread or task that computes the result
-    over: Future[None]
+    done: Future[None]
     pid: int
 
 
-class _Memory:
+class _ResultCache:
     """The cached results of one function."""
 
     def __init__(
@@ -87,7 +87,7 @@ class _Memory:
         self.hits = self.misses = 0
         self.ended = 0  # computations that have ended
         self.lock = native_lock()  # protects `pending` and the counters
-        self.turns: dict[str, _Turn] = {}
+        self.pending: dict[str, _Computation] = {}
 
     def ids_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
         if self.key is not None:
@@ -110,33 +110,33 @@ class _Memory:
                 return [document[_RESULT]]
         return []
 
-    def take_turn(self, id: str, ended: int, owner: object) -> Future[None] | None:
+    def begin_computation(self, id: str, ended: int, owner: object) -> Future[None] | None:
         """Start computing a result, or return a future to wait for before looking it up again.
 
         If this returns None, the caller must compute the result and call end_computation. `ended`
         is the value of self.ended before the lookup that missed.
         """
         with self.lock:
-            turn = self.turns.get(id)
-            if turn is not None and turn.pid != os.getpid():  # inherited across fork
-                turn = None
-            if turn is not None and turn.owner == owner:
+            computation = self.pending.get(id)
+            if computation is not None and computation.pid != os.getpid():  # inherited across fork
+                computation = None
+            if computation is not None and computation.owner == owner:
                 raise RecursionError(f"{self.name}: calls itself with the same arguments")
-            if turn is not None:
-                return turn.over
+            if computation is not None:
+                return computation.done
             if self.ended != ended:
-                return _OVER
-            self.turns[id] = _Turn(owner, Future(), os.getpid())
+                return _DONE
+            self.pending[id] = _Computation(owner, Future(), os.getpid())
             self.misses += 1
             return None
 
-    def end_turn(self, id: str) -> None:
+    def end_computation(self, id: str) -> None:
         with self.lock:
-            over = self.turns.pop(id).over
+            done = self.pending.pop(id).done
             self.ended += 1
-        over.set_result(None)
+        done.set_result(None)
 
-    def keep(self, id: str, result: Any) -> Any:
+    def store(self, id: str, result: Any) -> Any:
         """Store a result. Return it as later calls will see it, without a read in stats()."""
         fields = plain({_RESULT: result}, self.results._backend.default)
         try:
@@ -175,29 +175,29 @@ def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
             number += 1
 
 
-def _call(memory: _Memory, function: Callable[..., Any]) -> Callable[..., Any]:
+def _call(cache: _ResultCache, function: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
-        ids = memory.ids_of(args, kwargs)
+        ids = cache.ids_of(args, kwargs)
         id = ids[0]
         while True:
-            ended = memory.ended
-            if found := memory.found(ids):
+            ended = cache.ended
+            if found := cache.found(ids):
                 return found[0]
-            over = memory.take_turn(id, ended, threading.get_ident())
-            if over is None:
+            done = cache.begin_computation(id, ended, threading.get_ident())
+            if done is None:
                 break
-            over.result()
+            done.result()
         try:
-            return memory.keep(id, function(*args, **kwargs))
+            return cache.store(id, function(*args, **kwargs))
         finally:
-            memory.end_turn(id)
+            cache.end_computation(id)
 
     return call
 
 
 def _coroutine(
-    memory: _Memory, function: Callable[..., Any], may_wait: bool
+    cache: _ResultCache, function: Callable[..., Any], may_wait: bool
 ) -> Callable[..., Coroutine[Any, Any, Any]]:
     import asyncio  # deferred: slow to import, and already loaded if there are coroutines
 
@@ -206,21 +206,21 @@ def _coroutine(
 
     @functools.wraps(function)
     async def call(*args: Any, **kwargs: Any) -> Any:
-        ids = memory.ids_of(args, kwargs)
+        ids = cache.ids_of(args, kwargs)
         id = ids[0]
         while True:
-            ended = memory.ended
-            if found := await run(memory.found, ids):
+            ended = cache.ended
+            if found := await run(cache.found, ids):
                 return found[0]
-            over = memory.take_turn(id, ended, asyncio.current_task())
-            if over is None:
+            done = cache.begin_computation(id, ended, asyncio.current_task())
+            if done is None:
                 break
             # Shielded, so that cancelling one waiter does not cancel the shared future.
-            await asyncio.shield(asyncio.wrap_future(over))
+            await asyncio.shield(asyncio.wrap_future(done))
         try:
-            return await run(memory.keep, id, await function(*args, **kwargs))
+            return await run(cache.store, id, await function(*args, **kwargs))
         finally:
-            memory.end_turn(id)
+            cache.end_computation(id)
 
     return call
 
@@ -270,19 +270,19 @@ def _memoized(
         raise TypeError(f"memoize: wants a function, not {function!r}")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise TypeError(f"memoize: {function!r} is a generator, which is used up; return a list")
-    memory = _Memory(db, function, ttl, collection, key)
+    cache = _ResultCache(db, function, ttl, collection, key)
     call: Any
     if inspect.iscoroutinefunction(function):
-        call = _coroutine(memory, function, db.capabilities.writes_may_wait)
+        call = _coroutine(cache, function, db.capabilities.writes_may_wait)
     else:
-        call = _call(memory, function)
-    call.cache_info, call.cache_clear = memory.info, memory.clear
+        call = _call(cache, function)
+    call.cache_info, call.cache_clear = cache.info, cache.clear
     if collection is None:
-        weakref.finalize(call, _forget, db, memory.results.name).atexit = False
+        weakref.finalize(call, _drop_results, db, cache.results.name).atexit = False
     return call
 
 
-def _forget(db: VelocityDB, name: str) -> None:
+def _drop_results(db: VelocityDB, name: str) -> None:
     """Drop the private collection of a function that has been garbage collected."""
     with suppress(VelocityError):
         db.drop_collection(name)

@@ -44,7 +44,7 @@ class TypedCollection(MutableMapping[str, T]):
     def __init__(self, collection: Collection, type: type[T]) -> None:
         self.untyped = collection
         self.type = type
-        self._all: Any = collection  # untyped view for writes
+        self._writer: Any = collection  # untyped view for writes
         self._read = reader_of(type)
         self._default = collection._backend.default or written
 
@@ -55,13 +55,13 @@ class TypedCollection(MutableMapping[str, T]):
         """Convert an argument to values that documents support."""
         return plain(value, self._default)
 
-    def _made(self, document: Document) -> T:
+    def _convert(self, document: Document) -> T:
         return self._instance(document.fields, f"document {document.id!r}")
 
     def _instance(self, fields: Any, which: str) -> T:
         try:
-            made: T = self._read(fields)
-            return made
+            instance: T = self._read(fields)
+            return instance
         except (TypeError, ValueError, RecursionError) as error:
             raise SchemaError(
                 f"collection {self.untyped.name!r}, {which} is no {self.type.__name__}: {error}"
@@ -81,14 +81,14 @@ class TypedCollection(MutableMapping[str, T]):
     def _pairs(self, pairs: Iterable[tuple[str, T]]) -> Iterator[tuple[str, Any]]:
         return ((id, self._fields(value, id)) for id, value in pairs)
 
-    def _made_or_none(self, document: Document | None) -> T | None:
-        return None if document is None else self._made(document)
+    def _convert_optional(self, document: Document | None) -> T | None:
+        return None if document is None else self._convert(document)
 
     def __getitem__(self, id: str) -> T:
-        return self._made(self.untyped[id])
+        return self._convert(self.untyped[id])
 
     def __setitem__(self, id: str, value: T) -> None:
-        self._all[id] = self._fields(value, id)
+        self._writer[id] = self._fields(value, id)
 
     def __delitem__(self, id: str) -> None:
         del self.untyped[id]
@@ -103,28 +103,28 @@ class TypedCollection(MutableMapping[str, T]):
         return id in self.untyped
 
     def get(self, id: str) -> T | None:  # type: ignore[override]
-        return self._made_or_none(self.untyped.get(id))
+        return self._convert_optional(self.untyped.get(id))
 
     def get_many(self, ids: Iterable[str]) -> list[T | None]:
-        return [self._made_or_none(document) for document in self.untyped.get_many(ids)]
+        return [self._convert_optional(document) for document in self.untyped.get_many(ids)]
 
     def insert(self, id: str, value: T, *, ttl: TimeToLive | None = None) -> int:
-        return int(self._all.insert(id, self._fields(value, id), ttl=ttl))
+        return int(self._writer.insert(id, self._fields(value, id), ttl=ttl))
 
     def add(self, value: T, *, ttl: TimeToLive | None = None) -> str:
-        return str(self._all.add(self._fields(value), ttl=ttl))
+        return str(self._writer.add(self._fields(value), ttl=ttl))
 
     def put(self, id: str, value: T, *, ttl: TimeToLive | None = None) -> int:
-        return int(self._all.put(id, self._fields(value, id), ttl=ttl))
+        return int(self._writer.put(id, self._fields(value, id), ttl=ttl))
 
     def replace(self, id: str, value: T, *, ttl: TimeToLive | None = None) -> int:
-        return int(self._all.replace(id, self._fields(value, id), ttl=ttl))
+        return int(self._writer.replace(id, self._fields(value, id), ttl=ttl))
 
     def insert_many(self, pairs: Iterable[tuple[str, T]], *, ttl: TimeToLive | None = None) -> int:
-        return int(self._all.insert_many(self._pairs(pairs), ttl=ttl))
+        return int(self._writer.insert_many(self._pairs(pairs), ttl=ttl))
 
     def put_many(self, pairs: Iterable[tuple[str, T]], *, ttl: TimeToLive | None = None) -> int:
-        return int(self._all.put_many(self._pairs(pairs), ttl=ttl))
+        return int(self._writer.put_many(self._pairs(pairs), ttl=ttl))
 
     def update(  # type: ignore[override]
         self,
@@ -162,7 +162,7 @@ class TypedCollection(MutableMapping[str, T]):
         found = self.untyped.find(self._plain(filter), sort, limit, offset, fields)
         documents = found.documents
         ids = [each.id for each in documents]
-        return TypedResult([self._made(each) for each in documents], ids, found.has_more)
+        return TypedResult([self._convert(each) for each in documents], ids, found.has_more)
 
     def find_one(
         self,
@@ -171,7 +171,9 @@ class TypedCollection(MutableMapping[str, T]):
         *,
         fields: Iterable[str] | None = None,
     ) -> T | None:
-        return self._made_or_none(self.untyped.find_one(self._plain(filter), sort, fields=fields))
+        return self._convert_optional(
+            self.untyped.find_one(self._plain(filter), sort, fields=fields)
+        )
 
     def find_one_and_delete(
         self,
@@ -181,7 +183,7 @@ class TypedCollection(MutableMapping[str, T]):
         fields: Iterable[str] | None = None,
     ) -> T | None:
         found = self.untyped.find_one_and_delete(self._plain(filter), sort, fields=fields)
-        return self._made_or_none(found)
+        return self._convert_optional(found)
 
     def find_one_and_update(
         self,
@@ -205,7 +207,7 @@ class TypedCollection(MutableMapping[str, T]):
             ttl=ttl,
             array_filters=self._plain(array_filters),
         )
-        return self._made_or_none(found)
+        return self._convert_optional(found)
 
     def count(self, filter: Mapping[str, Any] | None = None) -> int:
         return self.untyped.count(self._plain(filter))
@@ -213,13 +215,13 @@ class TypedCollection(MutableMapping[str, T]):
 
 class _TypedScan(Iterator[T]):
     def __init__(self, collection: TypedCollection[T], documents: Any) -> None:
-        self._made = collection._made
+        self._convert = collection._convert
         self._documents = documents
 
     def __next__(self) -> T:
-        return self._made(next(self._documents))
+        return self._convert(next(self._documents))
 
     def next_nowait(self) -> T | None:
         """Like Scan.next_nowait."""
         document = self._documents.next_nowait()
-        return None if document is None else self._made(document)
+        return None if document is None else self._convert(document)

@@ -40,7 +40,7 @@ def _waiting(fields: dict[str, Any]) -> dict[str, Any]:
     return {**fields, "state": "waiting", "executor": None, "attempt": 0}
 
 
-def made_jobs(count: int) -> Iterator[Job]:
+def synthetic_jobs(count: int) -> Iterator[Job]:
     """Generate synthetic jobs, deterministically."""
     chance = random.Random(SEED).random
     submit_time = 0.0
@@ -84,8 +84,8 @@ def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Job]:
 
 def _open(path: str) -> io.BufferedIOBase:
     with open(path, "rb") as file:
-        packed = file.read(len(GZIP_MAGIC)) == GZIP_MAGIC
-    return gzip.open(path) if packed else open(path, "rb")
+        compressed = file.read(len(GZIP_MAGIC)) == GZIP_MAGIC
+    return gzip.open(path) if compressed else open(path, "rb")
 
 
 def _parse(line: bytes) -> dict[str, Any]:

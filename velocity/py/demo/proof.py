@@ -44,8 +44,8 @@ def prove(
     proof.check(f"each of the {total:,} jobs ran exactly once", list(_not_once(jobs, runs)))
     proof.check("each version is that of its history of claims", list(_versions(jobs)))
     _acknowledged(proof, mode, first, second)
-    unwell = [f"{check}: {text}" for check, text in health.checks.items() if text != "ok"]
-    proof.check("the database is well", unwell)
+    failed_checks = [f"{check}: {text}" for check, text in health.checks.items() if text != "ok"]
+    proof.check("the database is well", failed_checks)
     report = verify(directory)
     proof.check(f"all {report.records:,} records on disk are whole", report.errors)
     return proof

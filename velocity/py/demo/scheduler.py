@@ -17,7 +17,7 @@ from typing import Any
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
-from velocity.py.demo.jobs import Job, TraceError, made_jobs, trace_jobs
+from velocity.py.demo.jobs import Job, TraceError, synthetic_jobs, trace_jobs
 from velocity.py.demo.latency import Latencies
 from velocity.py.demo.proof import prove
 from velocity.py.demo.report import WorkerResult, facts_of, print_table
@@ -89,7 +89,7 @@ class Demo:
 
     def _make_jobs(self) -> list[Job]:
         if self._trace is None:
-            return list(made_jobs(self._jobs or 0))
+            return list(synthetic_jobs(self._jobs or 0))
         jobs = list(islice(trace_jobs(self._trace, self._bad_line), self._jobs))
         if self._bad_lines > BAD_LINES_SHOWN:
             print(f"skipped: {self._bad_lines:,} lines in all", file=sys.stderr)
@@ -117,8 +117,8 @@ class Demo:
         try:
             assert process.stdout is not None
             for line in process.stdout:
-                message = self._understood(line)
-                self._take(result, message, time.perf_counter() - start)
+                message = self._parse_report(line)
+                self._record_report(result, message, time.perf_counter() - start)
                 self._show(number, result.done_before + result.done, total)
                 if kill_at is not None and result.done >= kill_at:
                     break
@@ -153,12 +153,12 @@ class Demo:
         )
 
     @staticmethod
-    def _understood(line: str) -> dict[str, Any]:
+    def _parse_report(line: str) -> dict[str, Any]:
         message: dict[str, Any] = json.loads(line)
         return message
 
     @staticmethod
-    def _take(result: WorkerResult, message: dict[str, Any], seconds: float) -> None:
+    def _record_report(result: WorkerResult, message: dict[str, Any], seconds: float) -> None:
         if message["kind"] == "ready":
             result.open_seconds = seconds
             result.taken_back = message["taken_back"]

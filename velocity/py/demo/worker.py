@@ -133,7 +133,7 @@ class Worker:
         ]
 
     def run(self) -> None:
-        self._say("ready", taken_back=self._taken_back, done_before=self._done_before)
+        self._send("ready", taken_back=self._taken_back, done_before=self._done_before)
         self._start = time.perf_counter()
         for executor in self._executors:
             executor.start()
@@ -158,7 +158,7 @@ class Worker:
         for executor in self._executors:
             claims.merge(executor.claims)
             finishes.merge(executor.finishes)
-        self._say(
+        self._send(
             kind,
             done=sum(executor.done for executor in self._executors),
             lost=sum(executor.lost for executor in self._executors),
@@ -169,7 +169,7 @@ class Worker:
         )
 
     @staticmethod
-    def _say(kind: str, **more: Any) -> None:
+    def _send(kind: str, **more: Any) -> None:
         sys.stdout.write(json.dumps({"kind": kind, **more}) + "\n")
         sys.stdout.flush()
 

@@ -76,7 +76,7 @@ def sort_of(sort: Any) -> Sort:
     if not isinstance(sort, (list, tuple)):
         kind = type(sort).__name__
         raise QueryError(f"sort: wants a field, a list of fields or None, not {kind}")
-    fields = tuple(_sort_field(place, field) for place, field in enumerate(sort))
+    fields = tuple(_sort_field(index, field) for index, field in enumerate(sort))
     seen: set[str] = set()
     for path, _ in fields:
         if path in seen:
@@ -85,27 +85,27 @@ def sort_of(sort: Any) -> Sort:
     return fields
 
 
-def _sort_field(place: int, field: Any) -> tuple[str, int]:
+def _sort_field(index: int, field: Any) -> tuple[str, int]:
     direction: Any = 1
     if isinstance(field, str):
         path, direction = (field[1:], -1) if field.startswith("-") else (field, 1)
     elif isinstance(field, (list, tuple)) and len(field) == 2:
         path, direction = field
     else:
-        raise QueryError(f'sort: item {place}: wants "field", "-field" or (field, 1 or -1)')
+        raise QueryError(f'sort: item {index}: wants "field", "-field" or (field, 1 or -1)')
     if not isinstance(path, str) or direction not in (1, -1) or isinstance(direction, bool):
-        raise QueryError(f"sort: item {place}: wants a field's name and 1 or -1")
+        raise QueryError(f"sort: item {index}: wants a field's name and 1 or -1")
     check_path("sort", path)
     return path, direction
 
 
-def check_path(place: str, path: str) -> None:
+def check_path(location: str, path: str) -> None:
     """Raise QueryError for an invalid path."""
     if not path or any(not part for part in path.split(".")):
-        raise QueryError(f"{place}: {path!r} is no path: names are joined by single dots")
+        raise QueryError(f"{location}: {path!r} is no path: names are joined by single dots")
     try:
         path.encode()
     except UnicodeEncodeError:
-        raise QueryError(f"{place}: {path!r:.80} must be encodable in UTF-8") from None
+        raise QueryError(f"{location}: {path!r:.80} must be encodable in UTF-8") from None
     if path.startswith("$"):
-        raise QueryError(f"{place}: {path!r}: a field's name does not begin with $")
+        raise QueryError(f"{location}: {path!r}: a field's name does not begin with $")

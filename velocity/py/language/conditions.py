@@ -38,13 +38,13 @@ class Limits:
     low: Bound | None = None
     high: Bound | None = None
     exact: bool = True
-    whole: bool = False  # $expr bounds: they span types, and lists are not expanded
+    all_types: bool = False  # $expr bounds: they span types, and lists are not expanded
 
-    def meet(self, other: Limits) -> None:
+    def intersect(self, other: Limits) -> None:
         """Intersect with `other`, in place. Clears `exact` if the result is only approximate."""
-        if self.bounded and other.bounded and self.whole is not other.whole:
-            if self.whole:
-                self.low, self.high, self.whole = other.low, other.high, False
+        if self.bounded and other.bounded and self.all_types is not other.all_types:
+            if self.all_types:
+                self.low, self.high, self.all_types = other.low, other.high, False
             self.exact = False
             return
         if self.equal is None and other.equal is not None:
@@ -52,7 +52,7 @@ class Limits:
             self.exact = self.exact and other.exact and not self.bounded
             self.low = self.high = None
             return
-        self.whole |= other.whole
+        self.all_types |= other.all_types
         clash = other.equal is not None or (self.equal is not None and other.bounded)
         if self.equal is None:
             clash |= bool((self.low and other.low) or (self.high and other.high))
@@ -107,8 +107,8 @@ def has_document_operator(filter: Mapping[str, Any]) -> bool:
     return any(
         name in DOCUMENT_OPERATORS
         or name == "$comment"
-        or (name in BRANCHES and any(map(has_document_operator, wanted)))
-        for name, wanted in filter.items()
+        or (name in BRANCHES and any(map(has_document_operator, condition)))
+        for name, condition in filter.items()
     )
 
 
@@ -122,19 +122,19 @@ def has_position(path: str) -> bool:
 
 
 def _collect(filter: Mapping[str, Any], found: Conditions) -> None:
-    for name, wanted in filter.items():
+    for name, condition in filter.items():
         if name == "$and":
-            for each in wanted:
+            for each in condition:
                 _collect(each, found)
         elif name == "$or":
-            found.alternatives.append([conditions_of(each) for each in wanted])
+            found.alternatives.append([conditions_of(each) for each in condition])
         elif name == "$expr":
             found.exact = False
-            _collect_expression(wanted, found)
+            _collect_expression(condition, found)
         elif name.startswith("$"):
             found.exact = False
         else:
-            limits = _limits_of(wanted)
+            limits = _limits_of(condition)
             if limits.equal and None in limits.equal and has_position(name):
                 limits = Limits(exact=False)
             _add(found, name, limits)
@@ -142,12 +142,12 @@ def _collect(filter: Mapping[str, Any], found: Conditions) -> None:
 
 def _add(found: Conditions, path: str, limits: Limits) -> None:
     if path in found.paths:
-        found.paths[path].meet(limits)
+        found.paths[path].intersect(limits)
     else:
         found.paths[path] = limits
 
 
-_TURNED = {"$eq": "$eq", "$gt": "$lt", "$gte": "$lte", "$lt": "$gt", "$lte": "$gte"}
+_FLIPPED = {"$eq": "$eq", "$gt": "$lt", "$gte": "$lte", "$lt": "$gt", "$lte": "$gte"}
 
 
 def _collect_expression(spec: Any, found: Conditions) -> None:
@@ -160,11 +160,11 @@ def _collect_expression(spec: Any, found: Conditions) -> None:
     if operator == "$and":
         for each in sides:
             _collect_expression(each, found)
-    elif operator in _TURNED and len(sides) == 2:
+    elif operator in _FLIPPED and len(sides) == 2:
         left, right = map(operand_of, sides)
         if left is not None and right is not None and left[0] is not right[0]:
             if right[0]:
-                left, right, operator = right, left, _TURNED[operator]
+                left, right, operator = right, left, _FLIPPED[operator]
             _add_comparison(left[1], operator, right[1], found)
 
 
@@ -176,32 +176,32 @@ def _add_comparison(path: str, operator: str, value: Any, found: Conditions) -> 
     elif path != "_id":
         bound = Bound(value, operator.endswith("e"))
         low, high = (bound, None) if operator.startswith("$gt") else (None, bound)
-        _add(found, path, Limits(low=low, high=high, exact=False, whole=True))
+        _add(found, path, Limits(low=low, high=high, exact=False, all_types=True))
 
 
-def _limits_of(wanted: Any) -> Limits:
-    if not isinstance(wanted, Mapping) or not any(
-        isinstance(key, str) and key.startswith("$") for key in wanted
+def _limits_of(condition: Any) -> Limits:
+    if not isinstance(condition, Mapping) or not any(
+        isinstance(key, str) and key.startswith("$") for key in condition
     ):
-        return _one_of([wanted])
+        return _one_of([condition])
     limits: Limits | None = None
-    for operator, argument in wanted.items():
-        one = _limits_of_operator(operator, argument, wanted)
+    for operator, argument in condition.items():
+        one = _limits_of_operator(operator, argument, condition)
         if limits is None:
             limits = one
         else:
-            limits.meet(one)
+            limits.intersect(one)
     return limits if limits is not None else Limits(exact=False)
 
 
-def _limits_of_operator(operator: str, argument: Any, wanted: Mapping[str, Any]) -> Limits:
+def _limits_of_operator(operator: str, argument: Any, condition: Mapping[str, Any]) -> Limits:
     if operator == "$eq":
         return _one_of([argument])
     if operator == "$in":
         return _one_of(list(argument))
     if operator in ("$gt", "$gte", "$lt", "$lte"):
         return _range_of(operator, argument)
-    if operator == "$regex" and isinstance(argument, str) and "$options" not in wanted:
+    if operator == "$regex" and isinstance(argument, str) and "$options" not in condition:
         return _prefix_of(argument)
     return Limits(exact=False)
 

@@ -66,17 +66,17 @@ def _names(argument: Any, known: Any) -> set[str]:
 
 
 def _type(argument: Any, _spec: Any) -> Check:
-    wanted = set().union(*(_TYPES[name] for name in _names(argument, _TYPES)))
-    return lambda value: type_of(value) in wanted
+    allowed = set().union(*(_TYPES[name] for name in _names(argument, _TYPES)))
+    return lambda value: type_of(value) in allowed
 
 
 def _bson_type(argument: Any, _spec: Any) -> Check:
-    wanted = _names(argument, _BSON_TYPES)
-    if "number" in wanted:
-        wanted |= _TYPES["number"]
-    if "long" in wanted:  # ints are typed by magnitude, so a small long reads as "int"
-        wanted.add("int")
-    return lambda value: type_of(value) in wanted
+    allowed = _names(argument, _BSON_TYPES)
+    if "number" in allowed:
+        allowed |= _TYPES["number"]
+    if "long" in allowed:  # ints are typed by magnitude, so a small long reads as "int"
+        allowed.add("int")
+    return lambda value: type_of(value) in allowed
 
 
 def _enum(argument: Any, _spec: Any) -> Check:
@@ -95,17 +95,19 @@ def _bound(above: bool, argument: Any, spec: Mapping[str, Any]) -> Check:
     limit = _number(argument)
     exclusive = spec.get("exclusiveMinimum" if above else "exclusiveMaximum", False)
     if above:
-        fits: Check = (lambda value: value > limit) if exclusive else (lambda value: value >= limit)
+        is_valid: Check = (
+            (lambda value: value > limit) if exclusive else (lambda value: value >= limit)
+        )
     else:
-        fits = (lambda value: value < limit) if exclusive else (lambda value: value <= limit)
-    return lambda value: not is_number(value) or fits(value)
+        is_valid = (lambda value: value < limit) if exclusive else (lambda value: value <= limit)
+    return lambda value: not is_number(value) or is_valid(value)
 
 
-def _exclusive(beside: str, argument: Any, spec: Mapping[str, Any]) -> Check:
+def _exclusive(keyword: str, argument: Any, spec: Mapping[str, Any]) -> Check:
     if not isinstance(argument, bool):
         raise QueryError(f"wants true or false, not {kind_of(argument)}")
-    if beside not in spec:
-        raise QueryError(f"wants {beside} beside it")
+    if keyword not in spec:
+        raise QueryError(f"wants {keyword} beside it")
     return lambda _value: True
 
 
@@ -113,10 +115,10 @@ def _multiple(argument: Any, _spec: Any) -> Check:
     if _number(argument) <= 0:
         raise QueryError("wants a number above 0")
 
-    def fits(value: Any) -> bool:
+    def is_valid(value: Any) -> bool:
         return not is_number(value) or value % argument == 0
 
-    return fits
+    return is_valid
 
 
 def _count(kind: type[Sized], least: bool, argument: Any, _spec: Any) -> Check:
@@ -169,12 +171,12 @@ def _object(argument: Any) -> Mapping[str, Any]:
 def _properties(argument: Any, _spec: Any) -> Check:
     checks = {name: _inner(name, each) for name, each in _object(argument).items()}
 
-    def fits(value: Any) -> bool:
+    def is_valid(value: Any) -> bool:
         if not isinstance(value, dict):
             return True
         return all(check(value[name]) for name, check in checks.items() if name in value)
 
-    return fits
+    return is_valid
 
 
 def _inner(name: str, spec: Any) -> Check:
@@ -190,7 +192,7 @@ def _pattern_properties(argument: Any, _spec: Any) -> Check:
         for pattern, each in _object(argument).items()
     ]
 
-    def fits(value: Any) -> bool:
+    def is_valid(value: Any) -> bool:
         if not isinstance(value, dict):
             return True
         return all(
@@ -200,7 +202,7 @@ def _pattern_properties(argument: Any, _spec: Any) -> Check:
             if find(name) is not None
         )
 
-    return fits
+    return is_valid
 
 
 def _additional_properties(argument: Any, spec: Mapping[str, Any]) -> Check:
@@ -211,7 +213,7 @@ def _additional_properties(argument: Any, spec: Mapping[str, Any]) -> Check:
         compile_schema(argument) if not isinstance(argument, bool) else (lambda _value: argument)
     )
 
-    def fits(value: Any) -> bool:
+    def is_valid(value: Any) -> bool:
         if not isinstance(value, dict):
             return True
         return all(
@@ -220,7 +222,7 @@ def _additional_properties(argument: Any, spec: Mapping[str, Any]) -> Check:
             if name not in known and all(find(name) is None for find in finders)
         )
 
-    return fits
+    return is_valid
 
 
 def _strings(argument: Any) -> list[str]:
@@ -245,12 +247,12 @@ def _dependencies(argument: Any, _spec: Any) -> Check:
         for name, each in _object(argument).items()
     }
 
-    def fits(value: Any) -> bool:
+    def is_valid(value: Any) -> bool:
         if not isinstance(value, dict):
             return True
         return all(check(value) for name, check in checks.items() if name in value)
 
-    return fits
+    return is_valid
 
 
 def _items(argument: Any, spec: Mapping[str, Any]) -> Check:
@@ -261,14 +263,14 @@ def _items(argument: Any, spec: Mapping[str, Any]) -> Check:
     rest = spec.get("additionalItems", True)
     other: Check = compile_schema(rest) if not isinstance(rest, bool) else (lambda _value: rest)
 
-    def fits(value: Any) -> bool:
+    def is_valid(value: Any) -> bool:
         if not isinstance(value, list):
             return True
         return all(check(item) for check, item in zip(first, value)) and all(
             map(other, value[len(first) :])
         )
 
-    return fits
+    return is_valid
 
 
 def _additional_items(argument: Any, _spec: Any) -> Check:
@@ -281,12 +283,12 @@ def _unique_items(argument: Any, _spec: Any) -> Check:
     if not isinstance(argument, bool):
         raise QueryError(f"wants true or false, not {kind_of(argument)}")
 
-    def fits(value: Any) -> bool:
+    def is_valid(value: Any) -> bool:
         if not argument or not isinstance(value, list):
             return True
         return len({order_key(item) for item in value}) == len(value)
 
-    return fits
+    return is_valid
 
 
 _KEYWORDS: dict[str, Callable[[Any, Mapping[str, Any]], Check]] = {

@@ -37,11 +37,11 @@ def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
         paths.append(path)
     if any(path.endswith(".$") for path in paths):
         return _projected(dict.fromkeys(paths, 1), filter)
-    taken_out = [path[1:] for path in paths if path.startswith("-")]
-    if taken_out:
-        if len(taken_out) < len(paths):
+    excluded = [path[1:] for path in paths if path.startswith("-")]
+    if excluded:
+        if len(excluded) < len(paths):
             raise QueryError("fields: names either fields to keep or, with '-', to take out")
-        return _projected(dict.fromkeys(taken_out, 0), filter)
+        return _projected(dict.fromkeys(excluded, 0), filter)
     return _kept([path.split(".") for path in paths])
 
 
@@ -57,7 +57,7 @@ def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
 
     Projections that can fail on a document are rejected, because they would fail after the write.
     """
-    if not _only_chooses(fields):
+    if not _only_selects(fields):
         raise QueryError(
             "fields: a write returns paths, $slice and $elemMatch; expressions and $ are for find"
         )
@@ -65,8 +65,8 @@ def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
     return lambda document: None if document is None else part_of(document, project)
 
 
-def _only_chooses(fields: Any) -> bool:
-    from velocity.py.language.aggregate.projected_lists import is_slice  # deferred: rarely used
+def _only_selects(fields: Any) -> bool:
+    from velocity.py.language.aggregate.list_projections import is_slice  # deferred: rarely used
 
     if not isinstance(fields, Mapping):
         paths = fields if isinstance(fields, (list, tuple, set, frozenset)) else ()
@@ -75,7 +75,7 @@ def _only_chooses(fields: Any) -> bool:
         return True
     return all(
         not any(part.startswith("$") for part in str(path).split("."))
-        and (_only_chooses(each) if isinstance(each, Mapping) else isinstance(each, (int, float)))
+        and (_only_selects(each) if isinstance(each, Mapping) else isinstance(each, (int, float)))
         for path, each in fields.items()
     )
 

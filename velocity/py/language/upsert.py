@@ -31,13 +31,13 @@ def new_document(filter: Mapping[str, Any], change: Change) -> Document:
 def equalities(filter: Mapping[str, Any]) -> dict[str, Any]:
     """Return the paths that a validated filter constrains to one value, with those values."""
     found: dict[str, Any] = {}
-    for name, wanted in filter.items():
-        if name == "$and" or (name == "$or" and len(wanted) == 1):
-            for each in wanted:
+    for name, condition in filter.items():
+        if name == "$and" or (name == "$or" and len(condition) == 1):
+            for each in condition:
                 for path, value in equalities(each).items():
                     _add(found, path, value)
         elif not name.startswith("$"):
-            for value in _values_of(wanted):
+            for value in _values_of(condition):
                 _add(found, name, value)
     return found
 
@@ -51,13 +51,13 @@ def _add(found: dict[str, Any], path: str, value: Any) -> None:
     found[path] = value
 
 
-def _values_of(wanted: Any) -> list[Any]:
+def _values_of(condition: Any) -> list[Any]:
     """Return the values that a condition requires a field to equal, if any."""
-    if not has_operators(wanted):
-        return [] if _is_condition(wanted) else [wanted]
-    choices = wanted.get("$in", ())
-    listed = [*wanted.get("$all", ()), *(choices if len(choices) == 1 else ())]
-    equal = [wanted["$eq"]] if "$eq" in wanted else []
+    if not has_operators(condition):
+        return [] if _is_condition(condition) else [condition]
+    choices = condition.get("$in", ())
+    listed = [*condition.get("$all", ()), *(choices if len(choices) == 1 else ())]
+    equal = [condition["$eq"]] if "$eq" in condition else []
     return equal + [each for each in listed if not _is_condition(each)]
 
 

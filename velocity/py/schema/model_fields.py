@@ -124,9 +124,9 @@ def required_keys(model: Any) -> set[str]:
     annotations`.
     """
     hints = hints_of(model)
-    said = {name: getattr(get_origin(hint), "_name", "") for name, hint in hints.items()}
-    required = {name for name in model.__required_keys__ if said.get(name) != "NotRequired"}
-    return required | {name for name, word in said.items() if word == "Required"}
+    qualifiers = {name: getattr(get_origin(hint), "_name", "") for name, hint in hints.items()}
+    required = {name for name in model.__required_keys__ if qualifiers.get(name) != "NotRequired"}
+    return required | {name for name, word in qualifiers.items() if word == "Required"}
 
 
 def _default_of(field: _Declared) -> Any:

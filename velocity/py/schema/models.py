@@ -213,23 +213,23 @@ def _union(readers: list[Reader], optional: bool) -> Reader:
     def read(value: Any) -> Any:
         if value is None and optional:
             return None
-        fitting: list[tuple[Reader, Any]] = []
+        candidates: list[tuple[Reader, Any]] = []
         for each in readers:
             try:
-                fitting.append((each, each(value)))
+                candidates.append((each, each(value)))
             except (TypeError, ValueError) as error:
-                misfit = error
+                last_error = error
             else:
                 if not isinstance(value, Mapping):
                     break
-        if not fitting:
-            raise misfit
-        return fitting[0][1] if len(fitting) == 1 else _closest(fitting, value.keys())
+        if not candidates:
+            raise last_error
+        return candidates[0][1] if len(candidates) == 1 else _closest(candidates, value.keys())
 
     return read
 
 
-def _closest(fitting: list[tuple[Reader, Any]], stored: Any) -> Any:
+def _closest(candidates: list[tuple[Reader, Any]], stored: Any) -> Any:
     """Of several valid union members, return the one whose fields best match the stored keys."""
 
     def distance(reader: Reader) -> tuple[int, float]:
@@ -237,8 +237,8 @@ def _closest(fitting: list[tuple[Reader, Any]], stored: Any) -> Any:
             return 0, float("inf")
         return len(stored - reader.names), len(reader.names - stored)
 
-    least = min(distance(reader) for reader, _ in fitting)
-    closest = [each for each in fitting if distance(each[0]) == least]
+    least = min(distance(reader) for reader, _ in candidates)
+    closest = [each for each in candidates if distance(each[0]) == least]
     classes = [reader.model.__name__ for reader, _ in closest if isinstance(reader, _Instances)]
     if len(classes) > 1:
         raise ValueError(

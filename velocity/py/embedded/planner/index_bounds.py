@@ -23,17 +23,17 @@ def value_key(value: Any, direction: int) -> bytes:
 
 
 def range_of(
-    low: Bound | None, high: Bound | None, direction: int, whole: bool = False
+    low: Bound | None, high: Bound | None, direction: int, all_types: bool = False
 ) -> Range | None:
     """Return the key range between two bounds, or None if it is empty.
 
-    One bound may be missing. With `whole` the range spans all types, not only the type of the
+    One bound may be missing. With `all_types` the range spans all types, not only the type of the
     bounds.
     """
     first = order_key(low.value) if low else b""
     last = order_key(high.value) if high else b""
-    begin, end = (b"", AFTER) if whole else _class_of(first or last)
-    if low and high and not whole and not begin <= last[:1] < end:
+    begin, end = (b"", AFTER) if all_types else _class_of(first or last)
+    if low and high and not all_types and not begin <= last[:1] < end:
         return None  # bounds of different types match nothing
     if direction < 0:
         first, last, low, high = (
@@ -42,7 +42,7 @@ def range_of(
             high,
             low,
         )
-        if not whole:
+        if not all_types:
             begin, end = _before(end).translate(_INVERTED), _before(begin).translate(_INVERTED)
     start = first + (b"" if low and low.included else AFTER) if low else begin
     stop = last + (AFTER if high and high.included else b"") if high else end

@@ -99,7 +99,7 @@ def _ranges_of(
         limits = conditions.paths.get(path)
         if limits is None or not limits.usable:
             break
-        if limits.whole and limits.bounded and multikey >> at & 1:
+        if limits.all_types and limits.bounded and multikey >> at & 1:
             break  # the entries are array elements
         if limits.equal is not None:
             keys = sorted({value_key(value, direction) for value in limits.equal})
@@ -121,7 +121,7 @@ def _ranges_of(
         if multikey >> at & 1 and limits.low and limits.high:
             # Different elements may satisfy the lower and the upper bound.
             limits, use.exact = replace(limits, high=None), False
-        tail = range_of(limits.low, limits.high, direction, limits.whole)
+        tail = range_of(limits.low, limits.high, direction, limits.all_types)
         break
     if tail is None:
         return use, []

@@ -31,18 +31,18 @@ class _Steps:
         if not is_number(step) or step <= 0 or (unit is not None and step != int(step)):
             context.fail(f"step: wants a number above 0, whole with a unit, not {step!r:.80}")
         self._step = step
-        self._unit = None if unit is None else checked_unit(context.place, unit)
+        self._unit = None if unit is None else checked_unit(context.location, unit)
 
     def check(self, value: Any) -> None:
         if not (is_number(value) if self._unit is None else isinstance(value, datetime)):
-            wanted = "numbers, or times and a unit" if self._unit is None else "times"
-            self._context.fail(f"wants {wanted}, not {kind_of(value)}")
+            expected = "numbers, or times and a unit" if self._unit is None else "times"
+            self._context.fail(f"wants {expected}, not {kind_of(value)}")
 
     def at(self, start: Any, number: int) -> Any:
         if self._unit is None:
             return start + self._step * number
-        place = self._context.place
-        return shifted(place, start, self._unit, int(self._step) * number, timezone.utc)
+        location = self._context.location
+        return shifted(location, start, self._unit, int(self._step) * number, timezone.utc)
 
 
 @stage("$densify", "{field, partitionByFields?, range: {step, unit?, bounds}}")
@@ -52,15 +52,15 @@ def _densify(context: Context, spec: Any) -> Stage:
     list of two values.
     """
     spec = context.compiler.parts(spec, ("field", "range"), ("partitionByFields",))
-    path = checked_path(f"{context.place}: field", spec["field"])
+    path = checked_path(f"{context.location}: field", spec["field"])
     names = spec.get("partitionByFields", [])
     if not isinstance(names, (list, tuple)):
         context.fail(f"partitionByFields: wants a list of paths, not {kind_of(names)}")
-    by = [checked_path(f"{context.place}: partitionByFields", name) for name in names]
+    by = [checked_path(f"{context.location}: partitionByFields", name) for name in names]
     inner = context.at("range")
-    wanted = inner.compiler.parts(spec["range"], ("step", "bounds"), ("unit",))
-    steps = _Steps(inner, wanted["step"], wanted.get("unit"))
-    bounds = wanted["bounds"]
+    expected = inner.compiler.parts(spec["range"], ("step", "bounds"), ("unit",))
+    steps = _Steps(inner, expected["step"], expected.get("unit"))
+    bounds = expected["bounds"]
     if isinstance(bounds, (list, tuple)) and len(bounds) == 2:
         for bound in bounds:
             steps.check(bound)
@@ -99,13 +99,13 @@ class _Densify:
         made = 0
         for _, part in sorted(parts.items()):
             part.sort(key=lambda pair: pair[0])
-            for document, new in self._filled(part, values):
+            for document, new in self._fill_gaps(part, values):
                 made += new
                 if made > DOCUMENTS_MAX:
                     self._context.fail(f"makes at most {DOCUMENTS_MAX:,} documents")
                 yield document
 
-    def _filled(
+    def _fill_gaps(
         self, part: list[tuple[Any, Fields]], values: list[Any]
     ) -> Iterator[tuple[Fields, bool]]:
         """Yield (document, is generated) for a partition with its gaps filled."""
@@ -119,14 +119,14 @@ class _Densify:
                 common = with_value(common, path, value)
         number, at = 0, 0
         while True:
-            wanted = self._steps.at(start, number)
-            while at < len(part) and part[at][0] <= wanted:
+            expected = self._steps.at(start, number)
+            while at < len(part) and part[at][0] <= expected:
                 yield part[at][1], False
                 at += 1
-            if wanted > end or (explicit and wanted == end):
+            if expected > end or (explicit and expected == end):
                 break
-            if not at or part[at - 1][0] != wanted:
-                yield with_value(common, self._path, wanted), True
+            if not at or part[at - 1][0] != expected:
+                yield with_value(common, self._path, expected), True
             number += 1
         for _, document in part[at:]:
             yield document, False

@@ -35,12 +35,12 @@ def _fields_of(context: Context, spec: Mapping[str, Any]) -> list[Field]:
     fields = []
     for name, accumulator in spec.items():
         if name != "_id":
-            inner = context.at(checked_name(context.place, name)).compiler
+            inner = context.at(checked_name(context.location, name)).compiler
             fields.append(Field(name, accumulator, compile_accumulator(inner, accumulator)))
     return fields
 
 
-class Gathering:
+class GroupAccumulators:
     """Creates, updates and finalizes the accumulator states of each group."""
 
     def __init__(self, fields: list[Field], scope: Scope) -> None:
@@ -70,7 +70,7 @@ class Group:
     """
 
     def __init__(self, context: Context, spec: Any) -> None:
-        fields = checked_mapping(context.place, spec, "an object with _id and accumulators")
+        fields = checked_mapping(context.location, spec, "an object with _id and accumulators")
         if "_id" not in fields:
             context.fail("_id is missing: the expression to group by; None makes one group")
         self.key_spec = fields["_id"]
@@ -81,7 +81,7 @@ class Group:
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         key_of, scope = self._key, self._scope
         groups: dict[bytes, tuple[Any, list[State]]] = {}
-        gathering = Gathering(self.fields, scope)
+        accumulators = GroupAccumulators(self.fields, scope)
         for document in documents:
             id = key_of(document, scope)
             if id is MISSING:
@@ -89,10 +89,10 @@ class Group:
             key = value_key(id)
             group = groups.get(key)
             if group is None:
-                group = groups[key] = id, gathering.begin(id)
-            gathering.add(group[1], document)
+                group = groups[key] = id, accumulators.begin(id)
+            accumulators.add(group[1], document)
         for id, states in groups.values():
-            yield gathering.result(id, states)
+            yield accumulators.result(id, states)
 
 
 @stage("$sortByCount", "expression")
@@ -107,7 +107,7 @@ def _sort_by_count(context: Context, spec: Any) -> Stage:
 def _bucket_output(context: Context, spec: Mapping[str, Any]) -> list[Field]:
     output = spec.get("output", {"count": {"$sum": 1}})
     inner = context.at("output")
-    return _fields_of(inner, checked_mapping(inner.place, output, "an object of accumulators"))
+    return _fields_of(inner, checked_mapping(inner.location, output, "an object of accumulators"))
 
 
 @stage("$bucket", "{groupBy, boundaries, default?, output?}")
@@ -132,7 +132,7 @@ def _bucket(context: Context, spec: Any) -> Stage:
     by, fields = context.at("groupBy").expression(spec["groupBy"]), _bucket_output(context, spec)
 
     def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
-        gathering = Gathering(fields, context.scope)
+        accumulators = GroupAccumulators(fields, context.scope)
         groups: dict[bytes, tuple[Any, list[State]]] = {}
         for document in documents:
             value = by(document, context.scope)
@@ -141,10 +141,10 @@ def _bucket(context: Context, spec: Any) -> Stage:
             id = boundaries[at] if keys[0] <= key < keys[-1] else default
             if id is MISSING:
                 context.fail(f"{value!r:.80} is outside the boundaries, and there is no default")
-            states = groups.setdefault(value_key(id), (id, gathering.begin(id)))[1]
-            gathering.add(states, document)
+            states = groups.setdefault(value_key(id), (id, accumulators.begin(id)))[1]
+            accumulators.add(states, document)
         for _, (id, states) in sorted(groups.items()):
-            yield gathering.result(id, states)
+            yield accumulators.result(id, states)
 
     return bucket
 
@@ -163,20 +163,20 @@ def _bucket_auto(context: Context, spec: Any) -> Stage:
     series = spec.get("granularity")
     inner = context.at("granularity")
     if series is not None:
-        check_series(inner.place, series)
+        check_series(inner.location, series)
 
     def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
         found = [(_or_null(by(each, context.scope)), each) for each in documents]
         if series is not None and not all(is_number(value) and value >= 0 for value, _ in found):
             inner.fail("wants numbers from 0 to group by")
         found.sort(key=lambda pair: value_key(pair[0]))
-        gathering = Gathering(fields, context.scope)
-        for low, high, start, end in _parts([value for value, _ in found], count, series):
+        accumulators = GroupAccumulators(fields, context.scope)
+        for low, high, start, end in _split_buckets([value for value, _ in found], count, series):
             id = {"min": low, "max": high}
-            states = gathering.begin(id)
+            states = accumulators.begin(id)
             for _, document in found[start:end]:
-                gathering.add(states, document)
-            yield gathering.result(id, states)
+                accumulators.add(states, document)
+            yield accumulators.result(id, states)
 
     return bucket
 
@@ -185,7 +185,7 @@ def _or_null(value: Any) -> Any:
     return None if value is MISSING else value
 
 
-def _parts(
+def _split_buckets(
     values: list[Any], count: int, series: str | None
 ) -> Iterator[tuple[Any, Any, int, int]]:
     """Split sorted values into at most `count` buckets, and yield (min, max, start, end) for each.

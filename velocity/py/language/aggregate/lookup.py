@@ -7,7 +7,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity.py.language.aggregate.joined import Joined, offered
+from velocity.py.language.aggregate.equality_join import EqualityJoin, foreign_keys
 from velocity.py.language.aggregate.registry import (
     Context,
     Stage,
@@ -31,11 +31,11 @@ from velocity.py.values.ordering import order_key
 @stage("$facet", "{name: pipeline, ...}")
 def _facet(context: Context, spec: Any) -> Stage:
     """Runs several pipelines on the same input, and outputs one document with a field for each."""
-    fields = checked_mapping(context.place, spec, "an object of names and pipelines")
+    fields = checked_mapping(context.location, spec, "an object of names and pipelines")
     if not fields:
         context.fail("wants one pipeline or more")
     pipelines = {
-        checked_name(context.place, name): compile_stages(
+        checked_name(context.location, name): compile_stages(
             context.at(name)._replace(within="$facet"), stages
         )
         for name, stages in fields.items()
@@ -99,18 +99,18 @@ class Lookup:
         self._database, self._name = context.database, ""
         if "from" in fields:
             self._name = other_collection(context, fields["from"], "from")
-        self._as = checked_path(f"{context.place}: as", fields["as"])
+        self._as = checked_path(f"{context.location}: as", fields["as"])
         self._paths = None
         if "localField" in fields:
             self._paths = (
-                checked_path(f"{context.place}: localField", fields["localField"]),
-                checked_path(f"{context.place}: foreignField", fields["foreignField"]),
+                checked_path(f"{context.location}: localField", fields["localField"]),
+                checked_path(f"{context.location}: foreignField", fields["foreignField"]),
             )
         self._outer = context.scope
         self._let = self._variables(context, fields.get("let", {}))
         self._scope: dict[str, Any] = {}
         inner = context.at("pipeline")._replace(
-            compiler=context.at("pipeline").compiler.knowing(*self._let),
+            compiler=context.at("pipeline").compiler.with_variables(*self._let),
             scope=self._scope,
             within="$lookup",
         )
@@ -118,7 +118,7 @@ class Lookup:
 
     def _variables(self, context: Context, spec: Any) -> dict[str, Any]:
         inner = context.at("let").compiler
-        names = checked_mapping(inner.place, spec, "an object of names and expressions")
+        names = checked_mapping(inner.location, spec, "an object of names and expressions")
         return {inner.variable(name): inner.expression(value) for name, value in names.items()}
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
@@ -138,7 +138,7 @@ class Lookup:
             found = list(self._database.documents(self._name, []))
             matches: Callable[[Fields], Iterable[Fields]] = lambda _document: found  # noqa: E731
         else:
-            matches = Joined(self._database, self._name, *self._paths).matches
+            matches = EqualityJoin(self._database, self._name, *self._paths).matches
         if not self._stages:
             return matches
 
@@ -168,18 +168,18 @@ class GraphLookup:
         self._scope = context.scope
         self._start = context.at("startWith").expression(fields["startWith"])
         self._from, self._to, self._as = (
-            checked_path(f"{context.place}: {name}", fields[name]) for name in names[2:]
+            checked_path(f"{context.location}: {name}", fields[name]) for name in names[2:]
         )
-        self._most = None
+        self._max_depth = None
         if "maxDepth" in fields:
-            self._most = checked_count(context.at("maxDepth"), fields["maxDepth"], 0)
+            self._max_depth = checked_count(context.at("maxDepth"), fields["maxDepth"], 0)
         self._depth = None
         if "depthField" in fields:
-            self._depth = checked_path(f"{context.place}: depthField", fields["depthField"])
+            self._depth = checked_path(f"{context.location}: depthField", fields["depthField"])
         inner = context.at("restrictSearchWithMatch")
-        wanted = checked_mapping(inner.place, fields.get(more[2], {}), "a filter")
+        restriction = checked_mapping(inner.location, fields.get(more[2], {}), "a filter")
         try:
-            self._fits = Filter(wanted).matches
+            self._matches = Filter(restriction).matches
         except QueryError as error:
             inner.fail(str(error))
         assert context.database is not None  # this stage is not allowed in updates
@@ -191,10 +191,10 @@ class GraphLookup:
         by_value: dict[bytes, list[int]] | None = None
         for document in documents:
             if by_value is None:
-                found = list(filter(self._fits, self._database.documents(self._name, [])))
+                found = list(filter(self._matches, self._database.documents(self._name, [])))
                 by_value = {}
                 for at, each in enumerate(found):
-                    for key in offered(each, self._to, missing=False):
+                    for key in foreign_keys(each, self._to, missing=False):
                         by_value.setdefault(key, []).append(at)
             yield with_value(document, self._as, self._reached(document, found, by_value))
 
@@ -205,10 +205,10 @@ class GraphLookup:
         values = start if isinstance(start, list) else [start]
         keys = {order_key(value) for value in values if value is not MISSING}
         depths: dict[int, int] = {}
-        asked: set[bytes] = set()
+        visited: set[bytes] = set()
         depth = 0
-        while keys and (self._most is None or depth <= self._most):
-            asked |= keys
+        while keys and (self._max_depth is None or depth <= self._max_depth):
+            visited |= keys
             new = {at for key in keys for at in by_value.get(key, ()) if at not in depths}
             depths.update(dict.fromkeys(sorted(new), depth))
             keys = {
@@ -217,7 +217,7 @@ class GraphLookup:
                 for leaf in leaves(found[at], self._from)
                 if leaf is not MISSING
                 for value in (leaf if isinstance(leaf, list) else [leaf])
-            } - asked
+            } - visited
             depth += 1
         if self._depth is None:
             return [found[at] for at in depths]

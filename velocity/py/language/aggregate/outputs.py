@@ -70,18 +70,18 @@ def _out(context: Context, spec: Any) -> Stage:
     assert database is not None
 
     def out(documents: Iterable[Fields]) -> list[Fields]:
-        wanted: dict[str, Fields] = {}
+        contents: dict[str, Fields] = {}
         for id, fields in map(_split, documents):
-            if id in wanted:
+            if id in contents:
                 context.fail(f"two documents have the id {id!r}: $unset _id for new ids")
-            wanted[id] = fields
+            contents[id] = fields
         collection = database.existing(name)
         if collection is None:
-            collection = database.create(name, wanted)
-        gone = [id for id in collection if id not in wanted]
+            collection = database.create(name, contents)
+        obsolete = [id for id in collection if id not in contents]
         collection._backend.apply(
-            [("delete", collection, id, None, None, None) for id in gone]
-            + [("put", collection, id, fields, None, None) for id, fields in wanted.items()]
+            [("delete", collection, id, None, None, None) for id in obsolete]
+            + [("put", collection, id, fields, None, None) for id, fields in contents.items()]
         )
         return []
 
@@ -95,7 +95,7 @@ def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> 
     inner = context.at("whenMatched")
     if isinstance(spec, (list, tuple)):
         scope: dict[str, Any] = {}
-        known = inner.compiler.knowing("new", *variables)
+        known = inner.compiler.with_variables("new", *variables)
         within = inner._replace(compiler=known, scope=scope, database=None, within="$merge")
         stages = compile_stages(within, spec)
 
@@ -107,15 +107,15 @@ def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> 
             return made
 
         return change
-    ways: dict[str, Change] = {
+    actions: dict[str, Change] = {
         "replace": lambda _old, new: new,
         "merge": lambda old, new: {**old, **new},
         "keepExisting": lambda _old, _new: None,
         "fail": lambda old, _new: inner.fail(f"there is a document {old['_id']!r} already"),
     }
-    if spec not in tuple(ways):
-        inner.fail(f"wants a pipeline, or one of {' '.join(ways)}, not {spec!r:.80}")
-    return ways[spec]
+    if spec not in tuple(actions):
+        inner.fail(f"wants a pipeline, or one of {' '.join(actions)}, not {spec!r:.80}")
+    return actions[spec]
 
 
 def _operation(collection: Target, id: str, fields: Fields, old: Document | None) -> Operation:
@@ -150,14 +150,16 @@ class Merge:
         paths = [on] if isinstance(on, str) else on
         if not isinstance(paths, (list, tuple)) or not paths:
             context.fail(f"on: wants a path or a list of paths, not {on!r:.80}")
-        self._on = [(path, checked_path(f"{context.place}: on", path)) for path in paths]
+        self._on = [(path, checked_path(f"{context.location}: on", path)) for path in paths]
         inner = context.at("let").compiler
-        let = checked_mapping(inner.place, fields.get("let", {}), "an object of expressions")
+        let = checked_mapping(inner.location, fields.get("let", {}), "an object of expressions")
         variables = {inner.variable(name): inner.expression(value) for name, value in let.items()}
         self._change = _when_matched(context, fields.get("whenMatched", "merge"), variables)
-        self._other = fields.get("whenNotMatched", "insert")
-        if self._other not in ("insert", "discard", "fail"):
-            context.fail(f"whenNotMatched: {self._other!r:.80} is none of insert discard fail")
+        self._when_not_matched = fields.get("whenNotMatched", "insert")
+        if self._when_not_matched not in ("insert", "discard", "fail"):
+            context.fail(
+                f"whenNotMatched: {self._when_not_matched!r:.80} is none of insert discard fail"
+            )
 
     def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
         database, found = self._context.database, list(documents)
@@ -185,17 +187,17 @@ class Merge:
         written: dict[str, Fields] = {}
         for document in documents:
             id, new = _split(document)
-            key, wanted = self._wanted(document)
+            key, filter = self._target_filter(document)
             if key not in ids:
-                found = None if collection is None else collection.find_one(wanted)
+                found = None if collection is None else collection.find_one(filter)
                 ids[key] = id if found is None else found.id
                 if found is not None:
                     stored[found.id] = found
             id = ids[key]
             if id not in written and id not in stored:
-                if self._other == "fail":
+                if self._when_not_matched == "fail":
                     self._context.fail(f"whenNotMatched: there is no document for {id!r}")
-                if self._other == "insert":
+                if self._when_not_matched == "insert":
                     written[id] = new
                 continue
             old = written[id] if id in written else stored[id].to_dict()
@@ -204,14 +206,14 @@ class Merge:
                 written[id] = {name: value for name, value in changed.items() if name != "_id"}
         return written, stored
 
-    def _wanted(self, document: Fields) -> tuple[bytes, Fields]:
+    def _target_filter(self, document: Fields) -> tuple[bytes, Fields]:
         """Return the key of the `on` fields, and the filter that finds the target document."""
-        wanted: Fields = {}
+        filter: Fields = {}
         for path, parts in self._on:
             value = value_at(document, parts)
             if path == "_id":
                 value = id_text(value)
             if is_nullish(value) or isinstance(value, list):
                 self._context.fail(f"on: {path!r}: wants a value in each document that is no list")
-            wanted[path] = {"$eq": value}
-        return order_key(list(wanted.values())), wanted
+            filter[path] = {"$eq": value}
+        return order_key(list(filter.values())), filter

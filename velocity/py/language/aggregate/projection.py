@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from velocity.py.language.aggregate.projected_lists import changed_list, first_found, is_slice
+from velocity.py.language.aggregate.list_projections import changed_list, first_found, is_slice
 from velocity.py.language.aggregate.registry import Context
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.values import (
@@ -24,7 +24,7 @@ from velocity.py.values.ordering import is_number
 _MANY_FIELDS = "an object of one or more fields"
 
 
-Changed = Callable[[Any], Any]
+Transform = Callable[[Any], Any]
 
 
 class _Node:
@@ -33,33 +33,37 @@ class _Node:
     __slots__ = ("changed", "children", "computed", "computes", "kept")
 
     def __init__(self) -> None:
-        self.changed: dict[str, Changed] = {}  # kept, after $slice or $elemMatch
+        self.changed: dict[str, Transform] = {}  # kept, after $slice or $elemMatch
         self.kept: set[str] = set()  # in an exclusion: removed
         self.computed: dict[str, Expression] = {}
         self.children: dict[str, _Node] = {}
         self.computes = False  # this node or a descendant has computed fields
 
     def add(
-        self, place: str, path: str, meaning: Expression | None, changed: Changed | None = None
+        self,
+        location: str,
+        path: str,
+        definition: Expression | None,
+        changed: Transform | None = None,
     ) -> None:
         """Add a path. Without an expression or a transform, it is included or excluded."""
         node = self
-        *way, last = checked_path(place, path)
-        for part in way:
-            node.computes |= meaning is not None
+        *parents, last = checked_path(location, path)
+        for part in parents:
+            node.computes |= definition is not None
             if part in node.kept or part in node.computed or part in node.changed:
-                fail(place, f"{path!r}: named twice, as a whole and in part")
+                fail(location, f"{path!r}: named twice, as a whole and in part")
             node = node.children.setdefault(part, _Node())
-        node.computes |= meaning is not None
+        node.computes |= definition is not None
         named = (node.kept, node.computed, node.changed, node.children)
         if any(last in names for names in named):
-            fail(place, f"{path!r}: named twice, as a whole and in part")
+            fail(location, f"{path!r}: named twice, as a whole and in part")
         if changed is not None:
             node.changed[last] = changed
-        elif meaning is None:
+        elif definition is None:
             node.kept.add(last)
         else:
-            node.computed[last] = meaning
+            node.computed[last] = definition
 
     def include(self, fields: Fields) -> Fields:
         result = {}
@@ -123,56 +127,59 @@ class _Node:
         return self.compute(value if isinstance(value, dict) else {}, document, scope)
 
 
-def _flattened(place: str, spec: Mapping[str, Any], prefix: str = "") -> list[tuple[str, Any]]:
+def _flattened(location: str, spec: Mapping[str, Any], prefix: str = "") -> list[tuple[str, Any]]:
     """Return (dotted path, value) pairs. Nested objects without operators are flattened."""
     pairs: list[tuple[str, Any]] = []
-    for name, meaning in checked_mapping(place, spec, _MANY_FIELDS).items():
+    for name, definition in checked_mapping(location, spec, _MANY_FIELDS).items():
         path = prefix + name
-        if isinstance(meaning, Mapping) and meaning and not has_operators(meaning):
-            pairs += _flattened(place, meaning, f"{path}.")
+        if isinstance(definition, Mapping) and definition and not has_operators(definition):
+            pairs += _flattened(location, definition, f"{path}.")
         else:
-            pairs.append((path, meaning))
+            pairs.append((path, definition))
     return pairs
 
 
 def compile_add_fields(context: Context, spec: Any) -> Callable[[Fields], Fields]:
-    place, scope = context.place, context.scope
-    pairs = _flattened(place, spec)
+    location, scope = context.location, context.scope
+    pairs = _flattened(location, spec)
     root = _Node()
-    for path, meaning in pairs:
-        root.add(place, path, context.at(path).expression(meaning))
+    for path, definition in pairs:
+        root.add(location, path, context.at(path).expression(definition))
     return lambda document: root.compute(document, document, scope)
 
 
-def _is_switch(meaning: Any) -> bool:
+def _is_flag(definition: Any) -> bool:
     """Whether a projection value is an include or exclude flag rather than an expression."""
-    return isinstance(meaning, bool) or is_number(meaning)
+    return isinstance(definition, bool) or is_number(definition)
 
 
 def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
-    place, scope = context.place, context.scope
-    pairs = _flattened(place, spec)
+    location, scope = context.location, context.scope
+    pairs = _flattened(location, spec)
     if not pairs:
-        fail(place, f"wants {_MANY_FIELDS}")
-    for path, meaning in pairs:
-        if meaning == {}:
-            fail(place, f"{path!r}: an empty object is no expression")
+        fail(location, f"wants {_MANY_FIELDS}")
+    for path, definition in pairs:
+        if definition == {}:
+            fail(location, f"{path!r}: an empty object is no expression")
     before, pairs = first_found(context, pairs)
-    changes = {path: changed_list(context.at(path), meaning) for path, meaning in pairs}
-    others = [(path, meaning) for path, meaning in pairs if path != "_id"]
+    changes = {path: changed_list(context.at(path), definition) for path, definition in pairs}
+    others = [(path, definition) for path, definition in pairs if path != "_id"]
     excludes = _excludes(pairs, others)
     root = _Node()
     _add_id(context, root, pairs, excludes)
-    for path, meaning in others:
+    for path, definition in others:
         change = changes[path]
         if change is not None:
-            root.add(place, path, None, change)
-        elif not _is_switch(meaning):
-            root.add(place, path, context.at(path).expression(meaning))
-        elif bool(meaning) is excludes:
-            fail(place, f"{path!r}: fields are either kept or taken out, not both; only _id may be")
+            root.add(location, path, None, change)
+        elif not _is_flag(definition):
+            root.add(location, path, context.at(path).expression(definition))
+        elif bool(definition) is excludes:
+            fail(
+                location,
+                f"{path!r}: fields are either kept or taken out, not both; only _id may be",
+            )
         else:
-            root.add(place, path, None)
+            root.add(location, path, None)
     project = root.exclude if excludes else root.include
     if root.computes:
         found = before or dict
@@ -188,21 +195,21 @@ def _excludes(pairs: list[tuple[str, Any]], others: list[tuple[str, Any]]) -> bo
     "_id" may be excluded from an inclusion and included in an exclusion. $slice alone keeps all
     other fields. $elemMatch is allowed in both kinds.
     """
-    deciding = [meaning for _, meaning in others if not is_slice(meaning)]
+    deciding = [definition for _, definition in others if not is_slice(definition)]
     if others and not deciding:
         return True
     plain = [each for each in deciding if not (isinstance(each, Mapping) and "$elemMatch" in each)]
-    meanings = plain or deciding or [meaning for _, meaning in pairs]
-    return all(_is_switch(meaning) and not meaning for meaning in meanings)
+    definitions = plain or deciding or [definition for _, definition in pairs]
+    return all(_is_flag(definition) and not definition for definition in definitions)
 
 
 def _add_id(context: Context, root: _Node, pairs: list[tuple[str, Any]], excludes: bool) -> None:
     # _id is kept by default, unless an inclusion names paths inside it.
     inside = any(path.startswith("_id.") for path, _ in pairs)
-    meaning = dict(pairs).get("_id", excludes or not inside)
-    if not _is_switch(meaning):
-        root.add(context.place, "_id", context.at("_id").expression(meaning))
-    elif bool(meaning) is not excludes:
+    definition = dict(pairs).get("_id", excludes or not inside)
+    if not _is_flag(definition):
+        root.add(context.location, "_id", context.at("_id").expression(definition))
+    elif bool(definition) is not excludes:
         root.kept.add("_id")
 
 

@@ -68,37 +68,37 @@ class Context(NamedTuple):
     found_by: Mapping[str, Any] | None = None  # the filter that selected the input, for `$`
 
     @property
-    def place(self) -> str:
-        return self.compiler.place
+    def location(self) -> str:
+        return self.compiler.location
 
     def at(self, name: str) -> Context:
         return self._replace(compiler=self.compiler.at(name))
 
     def fail(self, reason: str) -> NoReturn:
-        fail(self.place, reason)
+        fail(self.location, reason)
 
     def expression(self, spec: Any) -> Expression:
         return self.compiler.expression(spec)
 
 
-class Declared(NamedTuple):
+class StageDefinition(NamedTuple):
     """A registered stage: its documentation and its compile function."""
 
     argument: str
-    about: str
+    description: str
     compile: Callable[[Context, Any], Stage]
     in_updates: bool
 
 
-STAGES: dict[str, Declared] = {}
+STAGES: dict[str, StageDefinition] = {}
 
 
 def stage(name: str, argument: str, *, in_updates: bool = False) -> Callable[[Any], Any]:
     """Register a stage: a function or class that is called with the context and the argument."""
 
     def declare(compile: Any) -> Any:
-        about = (inspect.getdoc(compile) or "").replace("\n", " ")
-        STAGES[name] = Declared(argument, about, compile, in_updates)
+        description = (inspect.getdoc(compile) or "").replace("\n", " ")
+        STAGES[name] = StageDefinition(argument, description, compile, in_updates)
         return compile
 
     return declare
@@ -107,7 +107,7 @@ def stage(name: str, argument: str, *, in_updates: bool = False) -> Callable[[An
 def compile_stages(context: Context, stages: Any) -> list[Stage]:
     """Compile a pipeline. A QueryError reports the zero-based position of an invalid stage."""
     from velocity.py.language.aggregate.declared import STAGES  # deferred: often unused
-    from velocity.py.language.aggregate.stages import joined
+    from velocity.py.language.aggregate.stages import fuse
 
     if not isinstance(stages, (list, tuple)):
         context.fail(f"a pipeline is a list of stages, not {type(stages).__name__}")
@@ -121,14 +121,14 @@ def compile_stages(context: Context, stages: Any) -> list[Stage]:
         [(name, argument)] = spec.items()
         if name not in known:
             inner.fail(f"{name}: unknown stage; known: {' '.join(known)}")
-        _check_place(inner.at(name), name, position, len(stages))
+        _check_position(inner.at(name), name, position, len(stages))
         made = STAGES[name].compile(inner.at(name), argument)
         filter = argument if name == "$match" else None
-        compiled[-1:] = joined(compiled[-1:], made)
+        compiled[-1:] = fuse(compiled[-1:], made)
     return compiled
 
 
-def _check_place(context: Context, name: str, position: int, count: int) -> None:
+def _check_position(context: Context, name: str, position: int, count: int) -> None:
     if name in ("$out", "$merge"):
         if context.within:
             context.fail(f"not inside {context.within}")

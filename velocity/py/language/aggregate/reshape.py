@@ -42,18 +42,18 @@ def _unset(context: Context, spec: Any) -> Stage:
     if not isinstance(paths, (list, tuple)) or not paths:
         context.fail(f"wants a path or a list of paths, not {kind_of(spec)}")
     for path in paths:
-        checked_path(context.place, path)
+        checked_path(context.location, path)
     return _each(compile_project(context, dict.fromkeys(paths, 0)))
 
 
 def _replacing(context: Context, expression: Expression) -> Stage:
-    place, scope = context, context.scope
+    scope = context.scope
 
     def replace(document: Fields) -> Fields:
         made = expression(document, scope)
         if not isinstance(made, dict):
             what = "nothing" if made is MISSING else kind_of(made)
-            place.fail(f"wants an object as the new document, not {what}")
+            context.fail(f"wants an object as the new document, not {what}")
         return made
 
     return _each(replace)
@@ -78,7 +78,7 @@ def _redact(context: Context, spec: Any) -> Stage:
     """
     names = ("KEEP", "PRUNE", "DESCEND")
     answers = {name: object() for name in names}
-    decide = context.compiler.knowing("ROOT", *names).expression(spec)
+    decide = context.compiler.with_variables("ROOT", *names).expression(spec)
 
     def redacted(value: Any, scope: dict[str, Any]) -> Any:
         if isinstance(value, list):
@@ -114,7 +114,9 @@ class Unwind:
         fields = (
             {"path": spec}
             if isinstance(spec, str)
-            else checked_mapping(context.place, spec, f"a path or an object with {' '.join(names)}")
+            else checked_mapping(
+                context.location, spec, f"a path or an object with {' '.join(names)}"
+            )
         )
         for name in fields:
             if name not in names:
@@ -122,14 +124,14 @@ class Unwind:
         path = fields.get("path")
         if not isinstance(path, str) or not path.startswith("$"):
             context.fail(f"path: wants a path that begins with '$', not {path!r}")
-        self._parts = checked_path(context.place, path[1:])
+        self._parts = checked_path(context.location, path[1:])
         self._preserve = fields.get("preserveNullAndEmptyArrays", False)
         if not isinstance(self._preserve, bool):
             context.fail(f"preserveNullAndEmptyArrays: wants true or false, not {self._preserve!r}")
         index = fields.get("includeArrayIndex")
         self._index = None
         if index is not None:
-            self._index = checked_path(f"{context.place}: includeArrayIndex", index)
+            self._index = checked_path(f"{context.location}: includeArrayIndex", index)
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         for document in documents:

@@ -11,7 +11,7 @@ from typing import Any
 
 from velocity.py.language.expressions.values import fail
 
-_WRITTEN = {
+_TABULATED = {
     "1-2-5": "10 20 50",
     "R5": "10 16 25 40 63",
     "R10": "100 125 160 200 250 315 400 500 630 800",
@@ -28,19 +28,19 @@ _COMPUTED = {"E48": 48, "E96": 96, "E192": 192}  # geometric series: values per 
 _POWERS = "POWERSOF2"
 
 
-@lru_cache(maxsize=len(_WRITTEN) + len(_COMPUTED))
+@lru_cache(maxsize=len(_TABULATED) + len(_COMPUTED))
 def _numbers(name: str) -> tuple[int, ...]:
-    if name in _WRITTEN:
-        return tuple(map(int, _WRITTEN[name].split()))
+    if name in _TABULATED:
+        return tuple(map(int, _TABULATED[name].split()))
     count = _COMPUTED[name]
     made = [round(100 * 10 ** (at / count)) for at in range(count)]
     return tuple(920 if number == 919 else number for number in made)  # E192 has 920
 
 
-def check_series(place: str, name: Any) -> None:
-    known = (*_WRITTEN, *_COMPUTED, _POWERS)
+def check_series(location: str, name: Any) -> None:
+    known = (*_TABULATED, *_COMPUTED, _POWERS)
     if name not in known:
-        fail(place, f"{name!r:.80} is no series; known: {' '.join(known)}")
+        fail(location, f"{name!r:.80} is no series; known: {' '.join(known)}")
 
 
 def rounded(name: str, value: float, up: bool) -> float:

@@ -27,11 +27,11 @@ class Match:
     """Keeps the documents that match a filter."""
 
     def __init__(self, context: Context, spec: Any) -> None:
-        self.spec = checked_mapping(context.place, spec, "a filter")  # for pushdown
-        self.alone = not context.compiler.variables  # independent of pipeline variables
+        self.spec = checked_mapping(context.location, spec, "a filter")  # for pushdown
+        self.self_contained = not context.compiler.variables  # independent of pipeline variables
         try:
-            wanted = self.spec if self.alone else _with_variables(context, self.spec)
-            self._matches = Filter(wanted).matches
+            bound = self.spec if self.self_contained else _with_variables(context, self.spec)
+            self._matches = Filter(bound).matches
         except QueryError as error:
             context.fail(str(error))
 
@@ -92,7 +92,7 @@ class SortStage(Sort):
     """
 
     def __init__(self, context: Context, spec: Any) -> None:
-        super().__init__(context.place, spec)
+        super().__init__(context.location, spec)
 
 
 class TopSort:
@@ -106,7 +106,7 @@ class TopSort:
         return self.sort(documents, self.count)
 
 
-def joined(before: list[Stage], made: Stage) -> list[Stage]:
+def fuse(before: list[Stage], made: Stage) -> list[Stage]:
     """Return the previous stage, if any, and the new one, fused if that is cheaper."""
     if before and isinstance(made, Limit) and isinstance(before[0], SortStage):
         return [TopSort(before[0], made)]
@@ -118,7 +118,7 @@ class Count:
     """Outputs one document with the count in the named field, or none if the input is empty."""
 
     def __init__(self, context: Context, name: Any) -> None:
-        self._name = checked_name(context.place, name)
+        self._name = checked_name(context.location, name)
 
     def result(self, count: int) -> list[Fields]:
         return [{self._name: count}] if count else []

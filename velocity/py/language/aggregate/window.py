@@ -31,7 +31,7 @@ class _Partitions:
     def __init__(self, context: Context, key: Expression | None, order: Any) -> None:
         self._scope = context.scope
         self._key = key
-        self._order = None if order is None else Sort(f"{context.place}: sortBy", order)
+        self._order = None if order is None else Sort(f"{context.location}: sortBy", order)
         self.sorted_by = 0 if order is None else len(order)
         self._path = next(iter(order)).split(".") if self.sorted_by == 1 else None
 
@@ -75,9 +75,9 @@ def _set_window_fields(context: Context, spec: Any) -> Stage:
         key = context.at("partitionBy").expression(spec["partitionBy"])
     partitions = _Partitions(context, key, spec.get("sortBy"))
     inner = context.at("output")
-    fields = checked_mapping(inner.place, spec["output"], "an object of paths and operators")
+    fields = checked_mapping(inner.location, spec["output"], "an object of paths and operators")
     outputs = [
-        (checked_path(inner.place, path), _output(inner.at(path), each, partitions.sorted_by))
+        (checked_path(inner.location, path), _output(inner.at(path), each, partitions.sorted_by))
         for path, each in fields.items()
     ]
     return _with_outputs(partitions, outputs)
@@ -150,9 +150,9 @@ def _fill(context: Context, spec: Any) -> Stage:
     key = None if by is None else context.at("partitionBy").expression(by)
     partitions = _Partitions(context, key, spec.get("sortBy"))
     inner = context.at("output")
-    fields = checked_mapping(inner.place, spec["output"], "an object of paths and values")
+    fields = checked_mapping(inner.location, spec["output"], "an object of paths and values")
     outputs = [
-        (checked_path(inner.place, path), _filling(inner.at(path), path, each, partitions))
+        (checked_path(inner.location, path), _filling(inner.at(path), path, each, partitions))
         for path, each in fields.items()
     ]
     return _with_outputs(partitions, outputs)

@@ -18,7 +18,7 @@ from velocity.py.values.ordering import as_integer, is_integer, is_number
 
 Bounds = Callable[[Sequence[Any]], Iterator[tuple[int, int]]]  # sort values -> (start, end) each
 
-_WORDS = ("unbounded", "current")
+_KEYWORDS = ("unbounded", "current")
 
 
 def everything(values: Sequence[Any]) -> Iterator[tuple[int, int]]:
@@ -50,17 +50,17 @@ def read_window(context: Context, spec: Any, sorted_by: int) -> Bounds:
         return lambda values: _by_count(len(values), low, high)
     if sorted_by != 1:
         context.fail("range wants a sortBy of one field")
-    unit = None if "unit" not in parts else checked_unit(context.place, parts["unit"])
+    unit = None if "unit" not in parts else checked_unit(context.location, parts["unit"])
     return lambda values: _by_value(inner, values, bounds, unit)
 
 
-def _checked(context: Context, bound: Any, whole: bool) -> Any:
+def _checked(context: Context, bound: Any, integer: bool) -> Any:
     """Return a bound as a number, or None if it is unbounded."""
-    if bound in _WORDS:
+    if bound in _KEYWORDS:
         return None if bound == "unbounded" else 0
     number = as_integer(bound)
-    if not (is_integer(number) if whole else is_number(number)):
-        what = "a whole number" if whole else "a number"
+    if not (is_integer(number) if integer else is_number(number)):
+        what = "a whole number" if integer else "a number"
         context.fail(f"wants {what}, 'current' or 'unbounded', not {bound!r:.80}")
     return number
 
@@ -77,23 +77,23 @@ def _by_value(
 ) -> Iterator[tuple[int, int]]:
     for value in values:
         if not (isinstance(value, datetime) if unit else is_number(value)):
-            wanted = "times to sort by" if unit else "numbers to sort by, or a unit and times"
-            context.fail(f"wants {wanted}, not {kind_of(value)}")
+            expected = "times to sort by" if unit else "numbers to sort by, or a unit and times"
+            context.fail(f"wants {expected}, not {kind_of(value)}")
     if values and values[0] > values[-1]:
         context.fail("wants a sortBy that ascends")
 
     def moved(value: Any, bound: Any) -> Any:
         if unit is None:
             return value + bound
-        return shifted(context.place, value, unit, int(bound), timezone.utc)
+        return shifted(context.location, value, unit, int(bound), timezone.utc)
 
     low, high = bounds
     for at, value in enumerate(values):
         start = 0 if low == "unbounded" else at
         end = len(values) if high == "unbounded" else at + 1
-        if low not in _WORDS:
+        if low not in _KEYWORDS:
             start = bisect_left(values, moved(value, low))
-        if high not in _WORDS:
+        if high not in _KEYWORDS:
             end = bisect_right(values, moved(value, high))
         yield start, max(start, end)
 

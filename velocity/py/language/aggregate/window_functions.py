@@ -31,7 +31,7 @@ class WindowFunction(NamedTuple):
     """A registered window operator: its documentation and its compile function."""
 
     argument: str
-    about: str
+    description: str
     compile: Callable[[Context, Any], Any]
     windowed: bool
 
@@ -41,8 +41,8 @@ WINDOW_FUNCTIONS: dict[str, WindowFunction] = {}
 
 def _declare(name: str, argument: str, windowed: bool = False) -> Callable[[Any], Any]:
     def declare(compile: Any) -> Any:
-        about = (inspect.getdoc(compile) or "").replace("\n", " ")
-        WINDOW_FUNCTIONS[name] = WindowFunction(argument, about, compile, windowed)
+        description = (inspect.getdoc(compile) or "").replace("\n", " ")
+        WINDOW_FUNCTIONS[name] = WindowFunction(argument, description, compile, windowed)
         return compile
 
     return declare
@@ -171,7 +171,7 @@ def _linear(context: Context, argument: Any) -> OfPartition:
 
     def fill(partition: Partition) -> list[Any]:
         values = [source(each, context.scope) for each in partition.documents]
-        places = _places(context, partition)
+        sort_values = _sort_values(context, partition)
         before: int | None = None
         for at, value in enumerate(values):
             if is_nullish(value):
@@ -180,20 +180,20 @@ def _linear(context: Context, argument: Any) -> OfPartition:
             if not is_number(value):
                 context.fail(f"wants numbers, not {kind_of(value)}")
             if before is not None and before < at - 1:
-                width = _distance(places[before], places[at])
+                width = _distance(sort_values[before], sort_values[at])
                 if not width:
                     context.fail("wants different values to sort by")
                 slope = (value - values[before]) / width
                 for gap in range(before + 1, at):
-                    way = _distance(places[before], places[gap])
-                    values[gap] = values[before] + slope * way
+                    offset = _distance(sort_values[before], sort_values[gap])
+                    values[gap] = values[before] + slope * offset
             before = at
         return values
 
     return fill
 
 
-def _places(context: Context, partition: Partition) -> Sequence[Any]:
+def _sort_values(context: Context, partition: Partition) -> Sequence[Any]:
     """Return the sort values, which must be all numbers or all datetimes."""
     if len(partition.values) != len(partition.documents):
         context.fail("wants a sortBy of one field")
@@ -221,16 +221,16 @@ def _curve(
     size = _unit_size(context, parts["unit"]) if "unit" in parts else None
 
     def points(partition: Partition, start: int, end: int) -> list[tuple[float, Any]]:
-        places = _places(context, partition)[start:end]
-        if places and isinstance(places[0], datetime) is (size is None):
+        sort_values = _sort_values(context, partition)[start:end]
+        if sort_values and isinstance(sort_values[0], datetime) is (size is None):
             context.fail("wants a unit with times to sort by, and none with numbers")
         found = []
-        for place, document in zip(places, partition.documents[start:end]):
+        for sort_value, document in zip(sort_values, partition.documents[start:end]):
             value = source(document, context.scope)
             if isinstance(value, datetime):
                 value = _distance(EPOCH, value)
             if is_number(value):
-                found.append((_distance(places[0], place) / (size or 1), value))
+                found.append((_distance(sort_values[0], sort_value) / (size or 1), value))
         return found
 
     return points
@@ -266,7 +266,7 @@ def _integral(context: Context, argument: Any) -> OfWindow:
     return integral
 
 
-def _covariance(name: str, about: str, taken_off: int) -> None:
+def _covariance(name: str, description: str, correction: int) -> None:
     def compile(context: Context, argument: Any) -> OfWindow:
         left, right = context.compiler.arguments(argument, 2, 2)
 
@@ -276,17 +276,17 @@ def _covariance(name: str, about: str, taken_off: int) -> None:
                 for each in partition.documents[start:end]
             ]
             known = [(a, b) for a, b in pairs if is_number(a) and is_number(b)]
-            if len(known) <= taken_off:
+            if len(known) <= correction:
                 return None
             means = [sum(side) / len(known) for side in zip(*known)]
             total = Sum()
             for a, b in known:
                 total.add((a - means[0]) * (b - means[1]))
-            return total.result() / (len(known) - taken_off)
+            return total.result() / (len(known) - correction)
 
         return covariance
 
-    compile.__doc__ = about
+    compile.__doc__ = description
     _declare(name, "number, number", True)(compile)
 
 

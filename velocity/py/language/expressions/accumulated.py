@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.language.expressions.accumulators import ACCUMULATORS, percentiles
-from velocity.py.language.expressions.lists import checked_list, whole
+from velocity.py.language.expressions.lists import checked_integer, checked_list
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
 from velocity.py.language.expressions.states import Largest, Smallest, State
 from velocity.py.language.expressions.totals import Average, Deviation, Sum
@@ -16,13 +16,13 @@ if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
 
-def _gathered(state: State, values: Any) -> Any:
+def _accumulate(state: State, values: Any) -> Any:
     for value in values:
         state.add(value)
     return state.result()
 
 
-def _declare(name: str, start: Callable[[], State], about: str) -> None:
+def _declare(name: str, start: Callable[[], State], description: str) -> None:
     def compile(compiler: Compiler, argument: Any) -> Expression:
         arguments = compiler.arguments(argument)
 
@@ -30,11 +30,11 @@ def _declare(name: str, start: Callable[[], State], about: str) -> None:
             values = [item(document, scope) for item in arguments]
             if len(values) == 1 and isinstance(values[0], list):
                 values = values[0]
-            return _gathered(start(), values)
+            return _accumulate(start(), values)
 
         return accumulate
 
-    compile.__doc__ = about
+    compile.__doc__ = description
     form(name, "...")(compile)
 
 
@@ -47,59 +47,59 @@ _declare("$stdDevSamp", lambda: Deviation(True), "The sample standard deviation.
 
 
 @operator("$first")
-def first(place: str, items: Any) -> Any:
+def first(location: str, items: Any) -> Any:
     """The first element of a list, or missing if it is empty."""
-    return checked_list(place, items)[0] if items != [] else MISSING
+    return checked_list(location, items)[0] if items != [] else MISSING
 
 
 @operator("$last")
-def last(place: str, items: Any) -> Any:
+def last(location: str, items: Any) -> Any:
     """The last element of a list, or missing if it is empty."""
-    return checked_list(place, items)[-1] if items != [] else MISSING
+    return checked_list(location, items)[-1] if items != [] else MISSING
 
 
 @operator("$firstN", named=True, nulls=False)
-def first_of(place: str, n: Any, input: Any) -> list[Any]:
+def first_of(location: str, n: Any, input: Any) -> list[Any]:
     """The first n elements of a list."""
-    return checked_list(place, input, "a list as input")[: whole(place, n, "n", 1)]
+    return checked_list(location, input, "a list as input")[: checked_integer(location, n, "n", 1)]
 
 
 @operator("$lastN", named=True, nulls=False)
-def last_of(place: str, n: Any, input: Any) -> list[Any]:
+def last_of(location: str, n: Any, input: Any) -> list[Any]:
     """The last n elements of a list."""
-    return checked_list(place, input, "a list as input")[-whole(place, n, "n", 1) :]
+    return checked_list(location, input, "a list as input")[-checked_integer(location, n, "n", 1) :]
 
 
-def _sorted(place: str, n: Any, input: Any, reverse: bool) -> list[Any]:
-    items = [item for item in checked_list(place, input, "a list as input") if item is not None]
-    return sorted(items, key=value_key, reverse=reverse)[: whole(place, n, "n", 1)]
+def _sorted(location: str, n: Any, input: Any, reverse: bool) -> list[Any]:
+    items = [item for item in checked_list(location, input, "a list as input") if item is not None]
+    return sorted(items, key=value_key, reverse=reverse)[: checked_integer(location, n, "n", 1)]
 
 
 @operator("$minN", named=True, nulls=False)
-def least_of(place: str, n: Any, input: Any) -> list[Any]:
+def least_of(location: str, n: Any, input: Any) -> list[Any]:
     """The n smallest elements of a list, ignoring null."""
-    return _sorted(place, n, input, False)
+    return _sorted(location, n, input, False)
 
 
 @operator("$maxN", named=True, nulls=False)
-def greatest_of(place: str, n: Any, input: Any) -> list[Any]:
+def greatest_of(location: str, n: Any, input: Any) -> list[Any]:
     """The n largest elements of a list, in descending order."""
-    return _sorted(place, n, input, True)
+    return _sorted(location, n, input, True)
 
 
-def _share(name: str, median: bool) -> None:
+def _declare_percentile(name: str, median: bool) -> None:
     def compile(compiler: Compiler, argument: Any) -> Expression:
         source, start = percentiles(compiler, argument, median)
 
         def accumulate(document: Fields, scope: Scope) -> Any:
             value = source(document, scope)
-            return _gathered(start({}, scope), value if isinstance(value, list) else [value])
+            return _accumulate(start({}, scope), value if isinstance(value, list) else [value])
 
         return accumulate
 
-    compile.__doc__ = ACCUMULATORS[name].about
+    compile.__doc__ = ACCUMULATORS[name].description
     form(name, ACCUMULATORS[name].arguments)(compile)
 
 
-_share("$median", True)
-_share("$percentile", False)
+_declare_percentile("$median", True)
+_declare_percentile("$percentile", False)

@@ -10,15 +10,14 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from velocity.py.language.expressions.lists import whole
+from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.sort import Sort
 from velocity.py.language.expressions.states import (
     AddToSet,
-    Best,
     Extremes,
     First,
-    Joined,
+    Flatten,
     Largest,
     Last,
     Merged,
@@ -26,6 +25,7 @@ from velocity.py.language.expressions.states import (
     Push,
     Smallest,
     State,
+    TopN,
 )
 from velocity.py.language.expressions.totals import Average, Deviation, Percentiles, Sum
 from velocity.py.language.expressions.values import MISSING, Fields, kind_of
@@ -52,7 +52,7 @@ class Accumulator(NamedTuple):
     """A registered accumulator: its documentation and its compile function."""
 
     arguments: str
-    about: str
+    description: str
     compile: Compile
 
 
@@ -63,14 +63,14 @@ def accumulator(name: str, arguments: str) -> Callable[[Compile], Compile]:
     """Register an accumulator that parses its own argument."""
 
     def declare(compile: Compile) -> Compile:
-        about = (inspect.getdoc(compile) or "").replace("\n", " ")
-        ACCUMULATORS[name] = Accumulator(arguments, about, compile)
+        description = (inspect.getdoc(compile) or "").replace("\n", " ")
+        ACCUMULATORS[name] = Accumulator(arguments, description, compile)
         return compile
 
     return declare
 
 
-def _of_one(name: str, make: Callable[[], State], about: str) -> None:
+def _of_one(name: str, make: Callable[[], State], description: str) -> None:
     """Register an accumulator whose argument is a single expression."""
 
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
@@ -80,7 +80,7 @@ def _of_one(name: str, make: Callable[[], State], about: str) -> None:
             [argument] = argument
         return Accumulated(compiler.expression(argument), lambda _id, _scope: make())
 
-    compile.__doc__ = about
+    compile.__doc__ = description
     accumulator(name, "value")(compile)
 
 
@@ -107,31 +107,33 @@ def _count(compiler: Compiler, argument: Any) -> Accumulated:
 @accumulator("$mergeObjects", "value")
 def _merge(compiler: Compiler, argument: Any) -> Accumulated:
     """Merges objects into one. The last value of a field wins."""
-    place = compiler.place
-    return Accumulated(compiler.expression(argument), lambda _id, _scope: Merged(place))
+    location = compiler.location
+    return Accumulated(compiler.expression(argument), lambda _id, _scope: Merged(location))
 
 
 @accumulator("$concatArrays", "value")
 def _concatenate(compiler: Compiler, argument: Any) -> Accumulated:
     """Concatenates lists."""
-    place = compiler.place
-    return Accumulated(compiler.expression(argument), lambda _id, _scope: Joined(place, Push()))
+    location = compiler.location
+    return Accumulated(compiler.expression(argument), lambda _id, _scope: Flatten(location, Push()))
 
 
 @accumulator("$setUnion", "value")
 def _unite(compiler: Compiler, argument: Any) -> Accumulated:
     """The distinct elements of all lists."""
-    place = compiler.place
-    return Accumulated(compiler.expression(argument), lambda _id, _scope: Joined(place, AddToSet()))
+    location = compiler.location
+    return Accumulated(
+        compiler.expression(argument), lambda _id, _scope: Flatten(location, AddToSet())
+    )
 
 
 def _number_of(compiler: Compiler, spec: Any) -> Callable[[Fields, Scope], int]:
     """Compile an accumulator's `n`, which may refer to the fields of the group's _id."""
-    expression, place = compiler.at("n").expression(spec), compiler.place
-    return lambda id, scope: whole(place, expression(id, scope), "n", 1)
+    expression, location = compiler.at("n").expression(spec), compiler.location
+    return lambda id, scope: checked_integer(location, expression(id, scope), "n", 1)
 
 
-def _several(name: str, about: str, reverse: bool) -> None:
+def _several(name: str, description: str, reverse: bool) -> None:
     """Register $firstN or $lastN."""
 
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
@@ -142,9 +144,9 @@ def _several(name: str, about: str, reverse: bool) -> None:
             value = source(document, scope)
             return 0, None if value is MISSING else value
 
-        return Accumulated(pair, lambda id, scope: Best(count(id, scope), reverse))
+        return Accumulated(pair, lambda id, scope: TopN(count(id, scope), reverse))
 
-    compile.__doc__ = about
+    compile.__doc__ = description
     accumulator(name, "{n, input}")(compile)
 
 
@@ -152,7 +154,7 @@ _several("$firstN", "The first n values; missing ones become null.", False)
 _several("$lastN", "The last n values.", True)
 
 
-def _extremes(name: str, about: str, descending: bool) -> None:
+def _extremes(name: str, description: str, descending: bool) -> None:
     """Register $minN or $maxN."""
 
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
@@ -163,7 +165,7 @@ def _extremes(name: str, about: str, descending: bool) -> None:
             lambda id, scope: Extremes(count(id, scope), descending),
         )
 
-    compile.__doc__ = about
+    compile.__doc__ = description
     accumulator(name, "{n, input}")(compile)
 
 
@@ -171,13 +173,13 @@ _extremes("$minN", "The n smallest values, ignoring null and missing.", False)
 _extremes("$maxN", "The n largest values, in descending order.", True)
 
 
-def _ranked(name: str, about: str, reverse: bool, one: bool) -> None:
+def _ranked(name: str, description: str, reverse: bool, one: bool) -> None:
     """Register $top, $bottom, $topN or $bottomN."""
 
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
         names = ("sortBy", "output") if one else ("n", "sortBy", "output")
         spec = compiler.parts(argument, names)
-        order = Sort(f"{compiler.place}: sortBy", spec["sortBy"])
+        order = Sort(f"{compiler.location}: sortBy", spec["sortBy"])
         output = compiler.at("output").expression(spec["output"])
 
         def pair(document: Fields, scope: Scope) -> tuple[bytes, Any]:
@@ -185,11 +187,11 @@ def _ranked(name: str, about: str, reverse: bool, one: bool) -> None:
             return order.key(document), None if value is MISSING else value
 
         if one:
-            return Accumulated(pair, lambda _id, _scope: Only(Best(1, reverse)))
+            return Accumulated(pair, lambda _id, _scope: Only(TopN(1, reverse)))
         count = _number_of(compiler, spec["n"])
-        return Accumulated(pair, lambda id, scope: Best(count(id, scope), reverse))
+        return Accumulated(pair, lambda id, scope: TopN(count(id, scope), reverse))
 
-    compile.__doc__ = about
+    compile.__doc__ = description
     accumulator(name, "{sortBy, output}" if one else "{n, sortBy, output}")(compile)
 
 
@@ -207,16 +209,16 @@ def percentiles(compiler: Compiler, argument: Any, median: bool) -> Accumulated:
     method = spec["method"]
     if method not in METHODS:
         compiler.fail(f"method: {method!r:.80} is none of {' '.join(METHODS)}")
-    shares_of = compiler.at("p").expression([0.5] if median else spec["p"])
+    quantiles_of = compiler.at("p").expression([0.5] if median else spec["p"])
 
     def start(_id: Fields, scope: Scope) -> State:
-        shares = shares_of({}, scope)
-        if not isinstance(shares, list) or not shares:
-            compiler.fail(f"p: wants a list of numbers from 0 to 1, not {shares!r:.80}")
-        for share in shares:
-            if not is_number(share) or not 0 <= share <= 1:
-                compiler.fail(f"p: wants numbers from 0 to 1, not {share!r:.80}")
-        state = Percentiles(shares, method == "continuous")
+        quantiles = quantiles_of({}, scope)
+        if not isinstance(quantiles, list) or not quantiles:
+            compiler.fail(f"p: wants a list of numbers from 0 to 1, not {quantiles!r:.80}")
+        for quantile in quantiles:
+            if not is_number(quantile) or not 0 <= quantile <= 1:
+                compiler.fail(f"p: wants numbers from 0 to 1, not {quantile!r:.80}")
+        state = Percentiles(quantiles, method == "continuous")
         return Only(state) if median else state
 
     if not compiler.variables:

@@ -19,127 +19,127 @@ ROUND_PLACES = range(-20, 101)
 _ALL_DIGITS = Context(prec=500)  # enough digits for any float at any of ROUND_PLACES
 
 
-def check_numbers(place: str, *values: Any) -> None:
+def check_numbers(location: str, *values: Any) -> None:
     for value in values:
         if not is_number(value):
-            fail(place, f"wants numbers, not {kind_of(value)}")
+            fail(location, f"wants numbers, not {kind_of(value)}")
 
 
-def fitted(result: Any) -> Any:
+def widen_on_overflow(result: Any) -> Any:
     """Convert an integer that overflows 64 bits to a float."""
     if isinstance(result, int) and not INT_MIN <= result <= INT_MAX:
         return float(result)
     return result
 
 
-def shifted(place: str, moment: datetime, milliseconds: float) -> datetime:
+def shifted(location: str, moment: datetime, milliseconds: float) -> datetime:
     try:
         return moment + timedelta(milliseconds=milliseconds)
     except (OverflowError, ValueError):
-        fail(place, "the result is no time that can be stored")
+        fail(location, "the result is no time that can be stored")
 
 
 @operator("$add")
-def add(place: str, *values: Any) -> Any:
+def add(location: str, *values: Any) -> Any:
     """The sum. If one argument is a datetime, the numbers are added to it as milliseconds."""
     moments = [value for value in values if isinstance(value, datetime)]
     if len(moments) > 1:
-        fail(place, "adds numbers to one time at most")
+        fail(location, "adds numbers to one time at most")
     numbers = [value for value in values if not isinstance(value, datetime)]
-    check_numbers(place, *numbers)
-    total = fitted(sum(numbers))
-    return shifted(place, moments[0], total) if moments else total
+    check_numbers(location, *numbers)
+    total = widen_on_overflow(sum(numbers))
+    return shifted(location, moments[0], total) if moments else total
 
 
 @operator("$subtract")
-def subtract(place: str, left: Any, right: Any) -> Any:
+def subtract(location: str, left: Any, right: Any) -> Any:
     """The difference: milliseconds for two datetimes, or a datetime minus milliseconds."""
     if isinstance(left, datetime):
         if isinstance(right, datetime):
             return (left - right) // timedelta(milliseconds=1)
-        check_numbers(place, right)
-        return shifted(place, left, -right)
-    check_numbers(place, left, right)
-    return fitted(left - right)
+        check_numbers(location, right)
+        return shifted(location, left, -right)
+    check_numbers(location, left, right)
+    return widen_on_overflow(left - right)
 
 
 @operator("$multiply")
-def multiply(place: str, *values: Any) -> Any:
+def multiply(location: str, *values: Any) -> Any:
     """The product."""
-    check_numbers(place, *values)
+    check_numbers(location, *values)
     try:
-        return fitted(math.prod(values))
+        return widen_on_overflow(math.prod(values))
     except OverflowError:  # an integer too large for a float
         return math.prod(map(float, values))
 
 
 @operator("$divide")
-def divide(place: str, left: Any, right: Any) -> Any:
+def divide(location: str, left: Any, right: Any) -> Any:
     """The quotient, as a float."""
-    check_numbers(place, left, right)
+    check_numbers(location, left, right)
     if right == 0:
-        fail(place, "cannot divide by zero")
+        fail(location, "cannot divide by zero")
     return left / right
 
 
 @operator("$mod")
-def modulo(place: str, left: Any, right: Any) -> Any:
+def modulo(location: str, left: Any, right: Any) -> Any:
     """The remainder, with the sign of the dividend."""
-    check_numbers(place, left, right)
+    check_numbers(location, left, right)
     if right == 0:
-        fail(place, "cannot divide by zero")
+        fail(location, "cannot divide by zero")
     if isinstance(left, int) and isinstance(right, int):
         return abs(left) % abs(right) * (-1 if left < 0 else 1)
     return math.nan if math.isinf(left) else math.fmod(left, right)
 
 
 @operator("$abs")
-def absolute(place: str, value: Any) -> Any:
+def absolute(location: str, value: Any) -> Any:
     """The absolute value."""
-    check_numbers(place, value)
-    return fitted(abs(value))
+    check_numbers(location, value)
+    return widen_on_overflow(abs(value))
 
 
-def _whole(place: str, value: Any, rounding: Callable[[Any], int]) -> Any:
-    check_numbers(place, value)
+def _round_with(location: str, value: Any, rounding: Callable[[Any], int]) -> Any:
+    check_numbers(location, value)
     if isinstance(value, int) or not math.isfinite(value):
         return value
     return float(rounding(value))
 
 
 @operator("$ceil")
-def ceiling(place: str, value: Any) -> Any:
+def ceiling(location: str, value: Any) -> Any:
     """The smallest integer greater than or equal to the number."""
-    return _whole(place, value, math.ceil)
+    return _round_with(location, value, math.ceil)
 
 
 @operator("$floor")
-def floor(place: str, value: Any) -> Any:
+def floor(location: str, value: Any) -> Any:
     """The largest integer less than or equal to the number."""
-    return _whole(place, value, math.floor)
+    return _round_with(location, value, math.floor)
 
 
-def _digits(place: str, value: Any, digits: Any) -> int:
-    check_numbers(place, value)
+def _digits(location: str, value: Any, digits: Any) -> int:
+    check_numbers(location, value)
     digits = as_integer(digits)
     if not is_integer(digits) or digits not in ROUND_PLACES:
-        fail(place, f"wants -20 to 100 digits, not {digits!r}")
+        fail(location, f"wants -20 to 100 digits, not {digits!r}")
     return int(digits)
 
 
 @operator("$round")
-def round_number(place: str, value: Any, digits: Any = 0) -> Any:
+def round_number(location: str, value: Any, digits: Any = 0) -> Any:
     """Rounds to `digits` decimal places, half to even. Negative digits round left of the point."""
-    digits = _digits(place, value, digits)
+    digits = _digits(location, value, digits)
     if isinstance(value, float) and not math.isfinite(value):
         return value
-    return fitted(round(value, digits))
+    return widen_on_overflow(round(value, digits))
 
 
 @operator("$trunc")
-def truncate(place: str, value: Any, digits: Any = 0) -> Any:
+def truncate(location: str, value: Any, digits: Any = 0) -> Any:
     """Truncates to `digits` decimal places, towards zero."""
-    digits = _digits(place, value, digits)
+    digits = _digits(location, value, digits)
     if not math.isfinite(value):
         return value
     exact = Decimal(value if isinstance(value, int) else repr(value))
@@ -148,11 +148,11 @@ def truncate(place: str, value: Any, digits: Any = 0) -> Any:
 
 
 @operator("$pow")
-def power(place: str, value: Any, exponent: Any) -> Any:
+def power(location: str, value: Any, exponent: Any) -> Any:
     """The number raised to the exponent. An int if both are ints and the result fits 64 bits."""
-    check_numbers(place, value, exponent)
+    check_numbers(location, value, exponent)
     if value == 0 and exponent < 0:
-        fail(place, "0 has no power with an exponent below 0")
+        fail(location, "0 has no power with an exponent below 0")
     if isinstance(value, int) and isinstance(exponent, int) and exponent >= 0:
         if abs(value) < 2 or exponent < 64:
             exact = value**exponent
@@ -167,103 +167,103 @@ def power(place: str, value: Any, exponent: Any) -> Any:
 
 
 @operator("$exp")
-def exponential(place: str, exponent: Any) -> float:
+def exponential(location: str, exponent: Any) -> float:
     """e raised to the exponent."""
-    check_numbers(place, exponent)
+    check_numbers(location, exponent)
     try:
         return math.exp(exponent)
     except OverflowError:
         return math.inf
 
 
-def _positive(place: str, value: Any) -> None:
-    check_numbers(place, value)
+def _positive(location: str, value: Any) -> None:
+    check_numbers(location, value)
     if value <= 0:
-        fail(place, f"wants a number above 0, not {value}")
+        fail(location, f"wants a number above 0, not {value}")
 
 
 @operator("$sqrt")
-def square_root(place: str, value: Any) -> float:
+def square_root(location: str, value: Any) -> float:
     """The square root."""
-    check_numbers(place, value)
+    check_numbers(location, value)
     if value < 0:
-        fail(place, f"wants a number from 0, not {value}")
+        fail(location, f"wants a number from 0, not {value}")
     return math.sqrt(value)
 
 
 @operator("$ln")
-def natural_logarithm(place: str, value: Any) -> float:
+def natural_logarithm(location: str, value: Any) -> float:
     """The natural logarithm."""
-    _positive(place, value)
+    _positive(location, value)
     return math.log(value)
 
 
 @operator("$log10")
-def common_logarithm(place: str, value: Any) -> float:
+def common_logarithm(location: str, value: Any) -> float:
     """The base-10 logarithm."""
-    _positive(place, value)
+    _positive(location, value)
     return math.log10(value)
 
 
 @operator("$log")
-def logarithm(place: str, value: Any, base: Any) -> float:
+def logarithm(location: str, value: Any, base: Any) -> float:
     """The logarithm to the given base."""
-    _positive(place, value)
-    _positive(place, base)
+    _positive(location, value)
+    _positive(location, base)
     if base == 1:
-        fail(place, "wants a base other than 1")
+        fail(location, "wants a base other than 1")
     return math.log(value) / math.log(base)
 
 
 @operator("$sigmoid")
-def sigmoid(place: str, value: Any) -> float:
+def sigmoid(location: str, value: Any) -> float:
     """The logistic function, 1 / (1 + exp(-value))."""
-    check_numbers(place, value)
-    return 1.0 / (1.0 + float(exponential(place, -value)))
+    check_numbers(location, value)
+    return 1.0 / (1.0 + float(exponential(location, -value)))
 
 
 @operator("$rand", nulls=False)
-def rand(_place: str, _nothing: Any) -> float:
+def rand(_location: str, _nothing: Any) -> float:
     """A random float in [0, 1). The argument is {}."""
     return random_fraction()
 
 
 @operator("$sampleRate")
-def sample(place: str, share: Any) -> bool:
+def sample(location: str, rate: Any) -> bool:
     """True with the given probability, from 0 to 1."""
-    check_numbers(place, share)
-    return random_fraction() < float(share)
+    check_numbers(location, rate)
+    return random_fraction() < float(rate)
 
 
-def _bits(place: str, values: tuple[Any, ...]) -> None:
+def _bits(location: str, values: tuple[Any, ...]) -> None:
     for value in values:
         if not is_integer(value):
-            fail(place, f"wants ints, not {kind_of(value)}")
+            fail(location, f"wants ints, not {kind_of(value)}")
 
 
 @operator("$bitAnd")
-def bit_and(place: str, *values: Any) -> int:
+def bit_and(location: str, *values: Any) -> int:
     """The bitwise AND of integers."""
-    _bits(place, values)
+    _bits(location, values)
     return reduce(and_, values, -1)
 
 
 @operator("$bitOr")
-def bit_or(place: str, *values: Any) -> int:
+def bit_or(location: str, *values: Any) -> int:
     """The bitwise OR of integers."""
-    _bits(place, values)
+    _bits(location, values)
     return reduce(or_, values, 0)
 
 
 @operator("$bitXor")
-def bit_xor(place: str, *values: Any) -> int:
+def bit_xor(location: str, *values: Any) -> int:
     """The bitwise XOR of integers."""
-    _bits(place, values)
+    _bits(location, values)
     return reduce(xor, values, 0)
 
 
 @operator("$bitNot")
-def bit_not(place: str, value: Any) -> int:
+def bit_not(location: str, value: Any) -> int:
     """The bitwise NOT of an integer."""
-    _bits(place, (value,))
+    _bits(location, (value,))
     return ~int(value)

@@ -19,42 +19,42 @@ def compare(left: Any, right: Any) -> int:
 
 
 @operator("$cmp", nulls=False)
-def order(_place: str, left: Any, right: Any) -> int:
+def order(_location: str, left: Any, right: Any) -> int:
     """-1, 0 or 1 if the first value is less than, equal to or greater than the second."""
     return compare(left, right)
 
 
 @operator("$eq", nulls=False)
-def equal(_place: str, left: Any, right: Any) -> bool:
+def equal(_location: str, left: Any, right: Any) -> bool:
     """Whether the values are equal."""
     return compare(left, right) == 0
 
 
 @operator("$ne", nulls=False)
-def not_equal(_place: str, left: Any, right: Any) -> bool:
+def not_equal(_location: str, left: Any, right: Any) -> bool:
     """Whether the values differ."""
     return compare(left, right) != 0
 
 
 @operator("$gt", nulls=False)
-def greater(_place: str, left: Any, right: Any) -> bool:
+def greater(_location: str, left: Any, right: Any) -> bool:
     """Whether the first value is greater than the second."""
     return compare(left, right) > 0
 
 
 @operator("$gte", nulls=False)
-def not_less(_place: str, left: Any, right: Any) -> bool:
+def not_less(_location: str, left: Any, right: Any) -> bool:
     """Whether the first value is greater than or equal to the second."""
     return compare(left, right) >= 0
 
 
 @operator("$lt", nulls=False)
-def less(_place: str, left: Any, right: Any) -> bool:
+def less(_location: str, left: Any, right: Any) -> bool:
     """Whether the first value is less than the second."""
     return compare(left, right) < 0
 
 
 @operator("$lte", nulls=False)
-def not_greater(_place: str, left: Any, right: Any) -> bool:
+def not_greater(_location: str, left: Any, right: Any) -> bool:
     """Whether the first value is less than or equal to the second."""
     return compare(left, right) <= 0

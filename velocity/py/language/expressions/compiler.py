@@ -22,7 +22,7 @@ from velocity.py.language.expressions.values import (
     fail,
     value_at,
 )
-from velocity.py.values import clock as dictated
+from velocity.py.values import clock
 from velocity.py.values.equality import copied
 from velocity.py.values.ordering import order_key
 
@@ -33,32 +33,34 @@ _VARIABLE = re.compile(r"(?:[a-z]|[^\x00-\x7f])(?:\w|[^\x00-\x7f])*")
 class Compiler:
     """Compiles expressions. Tracks the location for error messages and the variables in scope."""
 
-    __slots__ = ("now", "place", "variables")
+    __slots__ = ("location", "now", "variables")
 
     def __init__(
-        self, place: str, variables: Iterable[str] = (), now: datetime | None = None
+        self, location: str, variables: Iterable[str] = (), now: datetime | None = None
     ) -> None:
-        self.place = place
+        self.location = location
         self.variables = frozenset(variables)
-        self.now = dictated.now() if now is None else now
+        self.now = clock.now() if now is None else now
 
     def at(self, name: str) -> Compiler:
         """Return a compiler for a nested location."""
-        return Compiler(f"{self.place}: {name}" if self.place else name, self.variables, self.now)
+        return Compiler(
+            f"{self.location}: {name}" if self.location else name, self.variables, self.now
+        )
 
-    def knowing(self, *names: str) -> Compiler:
+    def with_variables(self, *names: str) -> Compiler:
         """Return a compiler with additional variables in scope."""
-        return Compiler(self.place, self.variables.union(names), self.now)
+        return Compiler(self.location, self.variables.union(names), self.now)
 
     def fail(self, reason: str) -> NoReturn:
-        fail(self.place, reason)
+        fail(self.location, reason)
 
     def expression(self, spec: Any) -> Expression:
         """Compile an expression. Raises QueryError if it is invalid."""
         if isinstance(spec, str):
             return self._text(spec)
         if isinstance(spec, Mapping):
-            checked_mapping(self.place, spec, "an expression")
+            checked_mapping(self.location, spec, "an expression")
             if any(name.startswith("$") for name in spec):
                 return self._operator(spec)
             return self._object(spec)
@@ -83,27 +85,27 @@ class Compiler:
         """Compile an operator's positional arguments, given as a list or as a single value."""
         items = list(argument) if isinstance(argument, (list, tuple)) else [argument]
         if len(items) < least or (most is not None and len(items) > most):
-            wanted = (
+            expected = (
                 f"{least}"
                 if most == least
                 else (f"{least} or more" if most is None else f"{least} to {most}")
             )
-            several = "" if wanted == "1" else "s"
-            self.fail(f"wants {wanted} argument{several}, not {len(items)}")
+            several = "" if expected == "1" else "s"
+            self.fail(f"wants {expected} argument{several}, not {len(items)}")
         return [self.expression(item) for item in items]
 
     def parts(
         self, argument: Any, required: Sequence[str], optional: Sequence[str] = ()
     ) -> Mapping[str, Any]:
         """Validate the keys of an object argument, and return it uncompiled."""
-        wanted = f"an object with {' '.join((*required, *optional))}"
-        spec = checked_mapping(self.place, argument, wanted)
+        expected = f"an object with {' '.join((*required, *optional))}"
+        spec = checked_mapping(self.location, argument, expected)
         for name in spec:
             if name not in required and name not in optional:
-                self.fail(f"{name}: wants {wanted}")
+                self.fail(f"{name}: wants {expected}")
         for name in required:
             if name not in spec:
-                self.fail(f"{name} is missing: wants {wanted}")
+                self.fail(f"{name} is missing: wants {expected}")
         return spec
 
     def named(
@@ -124,7 +126,7 @@ class Compiler:
 
     def _object(self, spec: Mapping[str, Any]) -> Expression:
         items = {
-            checked_name(self.place, name): self.at(name).expression(inner)
+            checked_name(self.location, name): self.at(name).expression(inner)
             for name, inner in spec.items()
         }
 
@@ -150,7 +152,7 @@ class Compiler:
                 return self._variable(text, "CURRENT", path.split("."))
         else:
             return lambda _document, _scope: text
-        parts = checked_path(self.place, path)
+        parts = checked_path(self.location, path)
         if len(parts) == 1:
             name = parts[0]
             return lambda document, _scope: document.get(name, MISSING)
@@ -158,7 +160,7 @@ class Compiler:
 
     def _variable(self, text: str, name: str, parts: list[str]) -> Expression:
         if parts:
-            checked_path(self.place, ".".join(parts))
+            checked_path(self.location, ".".join(parts))
         if name == "REMOVE" and not parts:
             return lambda _document, _scope: MISSING
         if name == "NOW" and not parts:

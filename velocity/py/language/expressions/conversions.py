@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _INT32 = range(-(1 << 31), 1 << 31)
 _INT64 = range(INT_MIN, INT_MAX + 1)
-_WHOLE = re.compile(r"[+-]?\d+", re.A)
+_INTEGER = re.compile(r"[+-]?\d+", re.A)
 _REAL = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?|[+-]?(inf|infinity|nan)", re.I | re.A)
 _OBJECT_ID = re.compile(r"[0-9a-fA-F]{24}")
 
@@ -43,47 +43,47 @@ def time_text(value: datetime) -> str:
     return f"{moment:%Y-%m-%dT%H:%M:%S}.{moment.microsecond // 1000:03}Z".rjust(24, "0")
 
 
-def _refuse(place: str, value: Any, what: str) -> Any:
-    fail(place, f"cannot make {what} of {kind_of(value)}")
+def _fail_conversion(location: str, value: Any, what: str) -> Any:
+    fail(location, f"cannot make {what} of {kind_of(value)}")
 
 
 def _milliseconds(value: datetime) -> int:
     return (value - EPOCH) // timedelta(milliseconds=1)
 
 
-def _as_whole(place: str, value: Any, bounds: range, what: str) -> int:
+def _to_integer(location: str, value: Any, bounds: range, what: str) -> int:
     if isinstance(value, str):
-        if not _WHOLE.fullmatch(value):
-            fail(place, f"cannot make {what} of {value!r:.80}: wants digits only")
+        if not _INTEGER.fullmatch(value):
+            fail(location, f"cannot make {what} of {value!r:.80}: wants digits only")
         number = int(value)
     elif isinstance(value, datetime) and bounds is _INT64:
         number = _milliseconds(value)
     elif isinstance(value, (bool, int, float)):
         if not math.isfinite(value):
-            fail(place, f"cannot make {what} of {value}")
+            fail(location, f"cannot make {what} of {value}")
         number = int(value)
     else:
-        return int(_refuse(place, value, what))
+        return int(_fail_conversion(location, value, what))
     if number not in bounds:
-        fail(place, f"{number} does not fit {what} of {32 if bounds is _INT32 else 64} bits")
+        fail(location, f"{number} does not fit {what} of {32 if bounds is _INT32 else 64} bits")
     return number
 
 
-def _to_float(place: str, value: Any) -> float:
+def _to_float(location: str, value: Any) -> float:
     if isinstance(value, str):
         if not _REAL.fullmatch(value):
-            fail(place, f"cannot make a number of {value!r:.80}")
+            fail(location, f"cannot make a number of {value!r:.80}")
         if math.isinf(float(value)) and "inf" not in value.lower():
-            fail(place, f"{value!r:.80} does not fit a float")
+            fail(location, f"{value!r:.80} does not fit a float")
         return float(value)
     if isinstance(value, datetime):
         return float(_milliseconds(value))
     if isinstance(value, (bool, int, float)):
         return float(value)
-    return float(_refuse(place, value, "a number"))
+    return float(_fail_conversion(location, value, "a number"))
 
 
-def _to_text(place: str, value: Any) -> str:
+def _to_text(location: str, value: Any) -> str:
     if isinstance(value, str):
         return value
     if isinstance(value, bool):
@@ -94,42 +94,42 @@ def _to_text(place: str, value: Any) -> str:
         return time_text(value)
     if isinstance(value, bytes):
         return _FORMATS["base64"][0](value)
-    return str(_refuse(place, value, "a string"))
+    return str(_fail_conversion(location, value, "a string"))
 
 
-def _to_bool(_place: str, value: Any) -> bool:
+def _to_bool(_location: str, value: Any) -> bool:
     return bool(value) if isinstance(value, (bool, int, float)) else True
 
 
-def _to_time(place: str, value: Any) -> datetime:
+def _to_time(location: str, value: Any) -> datetime:
     if isinstance(value, datetime):
         return value
     if isinstance(value, str):
-        return parse_time(place, value)
+        return parse_time(location, value)
     if not is_number(value):
-        _refuse(place, value, "a time")
+        _fail_conversion(location, value, "a time")
     try:
         return EPOCH + timedelta(milliseconds=int(value))
     except (OverflowError, ValueError):
-        fail(place, f"{value} milliseconds since 1970 are no time that can be stored")
+        fail(location, f"{value} milliseconds since 1970 are no time that can be stored")
 
 
-def _to_id(place: str, value: Any) -> str:
+def _to_id(location: str, value: Any) -> str:
     """Convert to an ObjectId, which is represented as a string."""
     if not isinstance(value, str) or not _OBJECT_ID.fullmatch(value):
-        fail(place, f"wants a string of 24 hexadecimal digits, not {value!r:.80}")
+        fail(location, f"wants a string of 24 hexadecimal digits, not {value!r:.80}")
     return value.lower()
 
 
-def _to_bytes(place: str, value: Any) -> bytes:
+def _to_bytes(location: str, value: Any) -> bytes:
     if isinstance(value, bytes):
         return value
     if not isinstance(value, str):
-        _refuse(place, value, "bytes")
+        _fail_conversion(location, value, "bytes")
     try:
         return base64.b64decode(value, validate=True)
     except ValueError:
-        fail(place, f"cannot make bytes of {value!r:.80}: wants base64")
+        fail(location, f"cannot make bytes of {value!r:.80}: wants base64")
 
 
 _TARGETS: dict[Any, Callable[[str, Any], Any]] = {
@@ -139,8 +139,8 @@ _TARGETS: dict[Any, Callable[[str, Any], Any]] = {
     "objectId": _to_id,
     "bool": _to_bool,
     "date": _to_time,
-    "int": lambda place, value: _as_whole(place, value, _INT32, "an int"),
-    "long": lambda place, value: _as_whole(place, value, _INT64, "an int"),
+    "int": lambda location, value: _to_integer(location, value, _INT32, "an int"),
+    "long": lambda location, value: _to_integer(location, value, _INT64, "an int"),
     "decimal": _to_float,
 }
 _TARGETS |= {
@@ -181,7 +181,7 @@ _FORMATS: dict[Any, tuple[Callable[[bytes], str], Callable[[str], bytes]]] = {
 _FORMATS["auto"] = _FORMATS["base64"]
 
 
-def _formatted(place: str, change: Callable[[str, Any], Any], value: Any, format: Any) -> Any:
+def _formatted(location: str, change: Callable[[str, Any], Any], value: Any, format: Any) -> Any:
     """Apply a conversion, using `format` between bytes and strings."""
     write, read = _FORMATS[format]
     try:
@@ -190,17 +190,17 @@ def _formatted(place: str, change: Callable[[str, Any], Any], value: Any, format
         if change is _to_bytes and isinstance(value, str):
             return read(value)
     except ValueError:
-        fail(place, f"{value!r:.80} is not in the format {format}")
-    return change(place, value)
+        fail(location, f"{value!r:.80} is not in the format {format}")
+    return change(location, value)
 
 
-def _target(place: str, to: Any) -> Callable[[str, Any], Any]:
+def _target(location: str, to: Any) -> Callable[[str, Any], Any]:
     name = to.get("type") if isinstance(to, dict) else to
     if name in _NO_TARGETS:
-        return lambda place, value: _refuse(place, value, f"the type {name}")
+        return lambda location, value: _fail_conversion(location, value, f"the type {name}")
     if isinstance(name, bool) or not isinstance(name, (str, int, float)) or name not in _TARGETS:
         known = " ".join(name for name in _TARGETS if isinstance(name, str))
-        fail(place, f"to: {name!r:.80} is no type; known: {known}")
+        fail(location, f"to: {name!r:.80} is no type; known: {known}")
     return _TARGETS[name]
 
 
@@ -213,21 +213,21 @@ def convert(compiler: Compiler, argument: Any) -> Expression:
     parts = compiler.named(argument, ("input", "to"), ("format", "onError", "onNull"))
     source, to, form_of = parts["input"], parts["to"], parts.get("format")
     on_error, on_null = parts.get("onError"), parts.get("onNull")
-    place = compiler.place
+    location = compiler.location
 
     def call(document: Fields, scope: Scope) -> Any:
-        value, wanted = source(document, scope), to(document, scope)
+        value, target = source(document, scope), to(document, scope)
         if is_nullish(value):
             return on_null(document, scope) if on_null else None
         format = form_of(document, scope) if form_of else None
         format = "base64" if is_nullish(format) else format
-        if is_nullish(wanted):
+        if is_nullish(target):
             return None
-        change = _target(place, wanted)
+        change = _target(location, target)
         if not isinstance(format, str) or format not in _FORMATS:
-            fail(place, f"format: {format!r:.80} is none; known: {' '.join(_FORMATS)}")
+            fail(location, f"format: {format!r:.80} is none; known: {' '.join(_FORMATS)}")
         try:
-            return _formatted(place, change, value, format)
+            return _formatted(location, change, value, format)
         except QueryError:
             if on_error is None:
                 raise
@@ -236,13 +236,13 @@ def convert(compiler: Compiler, argument: Any) -> Expression:
     return call
 
 
-def _declare(name: str, target: str, about: str) -> None:
+def _declare(name: str, target: str, description: str) -> None:
     change = _TARGETS[target]
 
-    def call(place: str, value: Any) -> Any:
-        return change(place, value)
+    def call(location: str, value: Any) -> Any:
+        return change(location, value)
 
-    call.__doc__ = about
+    call.__doc__ = description
     operator(name)(call)
 
 

@@ -93,7 +93,7 @@ def _zone_in(found: Mapping[str, str]) -> tzinfo | None:
     return zone
 
 
-def _clock(found: Mapping[str, str]) -> datetime:
+def _wall_clock(found: Mapping[str, str]) -> datetime:
     """Return the wall-clock time in a parsed string. Raises ValueError if it is invalid."""
     if found.get("G"):
         week, day = int(found.get("V") or 1), int(found.get("u") or 1)
@@ -121,7 +121,7 @@ def _month(name: str) -> int:
 
 
 def parse_time(
-    place: str, text: str, zone: tzinfo = timezone.utc, format: str | None = None
+    location: str, text: str, zone: tzinfo = timezone.utc, format: str | None = None
 ) -> datetime:
     """Parse a datetime. `zone` applies if the string has no time zone."""
     if format is None:
@@ -130,22 +130,22 @@ def parse_time(
         pattern = _pattern_of(format)
         if pattern is None:
             known = " ".join(f"%{letter}" for letter in _PARTS)
-            fail(place, f"format: {format!r:.80} has something unknown or twice; known: {known}")
+            fail(location, f"format: {format!r:.80} has something unknown or twice; known: {known}")
         match = pattern.fullmatch(text)
     if match is None:
         like = "2026-03-05T13:45:30Z" if format is None else format
-        fail(place, f"{text!r:.80} is no time such as {like}")
+        fail(location, f"{text!r:.80} is no time such as {like}")
     found = {name: part for name, part in match.groupdict().items() if part is not None}
     try:
         named = _zone_in(found)
-        clock = _clock(found)
+        clock = _wall_clock(found)
     except KeyError:
-        fail(place, f"{text!r:.80} lacks a year, a month or a day")
+        fail(location, f"{text!r:.80} lacks a year, a month or a day")
     except (ValueError, OverflowError) as error:
-        fail(place, f"{text!r:.80} is no time: {error}")
+        fail(location, f"{text!r:.80} is no time: {error}")
     if named is not None and zone is not timezone.utc:
-        fail(place, f"{text!r:.80} names a time zone, and there is a timezone beside it")
-    return instant_of(place, clock, named or zone)
+        fail(location, f"{text!r:.80} names a time zone, and there is a timezone beside it")
+    return instant_of(location, clock, named or zone)
 
 
 @form("$dateFromString", "{dateString, format?, timezone?, onError?, onNull?}")
@@ -155,7 +155,7 @@ def date_from_string(compiler: Compiler, argument: Any) -> Expression:
     """
     names = ("format", "timezone", "onError", "onNull")
     parts = compiler.named(argument, ("dateString",), names)
-    place = compiler.place
+    location = compiler.location
 
     def call(document: Fields, scope: Scope) -> Any:
         given = {
@@ -165,7 +165,7 @@ def date_from_string(compiler: Compiler, argument: Any) -> Expression:
         }
         text = given["dateString"]
         zone = zone_of(
-            place,
+            location,
             "UTC" if is_nullish(given.get("timezone", "UTC")) else given.get("timezone", "UTC"),
         )
         if is_nullish(text):
@@ -175,8 +175,8 @@ def date_from_string(compiler: Compiler, argument: Any) -> Expression:
         try:
             for name in ("dateString", "format"):
                 if not isinstance(given.get(name, ""), str):
-                    fail(place, f"{name}: wants a string, not {kind_of(given[name])}")
-            return parse_time(place, text, zone, given.get("format"))
+                    fail(location, f"{name}: wants a string, not {kind_of(given[name])}")
+            return parse_time(location, text, zone, given.get("format"))
         except QueryError:
             if "onError" not in parts:
                 raise

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.language.expressions.date_text import week_of
-from velocity.py.language.expressions.lists import whole
+from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
 from velocity.py.language.expressions.time_zones import UTC, instant_of, moment_in, zone_of
 from velocity.py.language.expressions.values import MISSING, Fields, fail, is_nullish
@@ -21,9 +21,9 @@ _UTC = zone_of("", UTC)
 _PART_MAX = 1 << 15  # $dateFromParts rejects parts of this magnitude
 
 
-def _part(name: str, about: str, of: Callable[[datetime], int]) -> None:
+def _part(name: str, description: str, of: Callable[[datetime], int]) -> None:
     def compile(compiler: Compiler, argument: Any) -> Expression:
-        place = compiler.place
+        location = compiler.location
         if isinstance(argument, Mapping) and not any(str(each)[:1] == "$" for each in argument):
             parts = compiler.named(argument, ("date",), ("timezone",))
             date, zone = parts["date"], parts.get("timezone")
@@ -35,13 +35,17 @@ def _part(name: str, about: str, of: Callable[[datetime], int]) -> None:
             if is_nullish(value):
                 return None
             if zone is None:
-                return of(moment_in(place, value, _UTC))
+                return of(moment_in(location, value, _UTC))
             where = zone(document, scope)
-            return None if is_nullish(where) else of(moment_in(place, value, zone_of(place, where)))
+            return (
+                None
+                if is_nullish(where)
+                else of(moment_in(location, value, zone_of(location, where)))
+            )
 
         return call
 
-    compile.__doc__ = about
+    compile.__doc__ = description
     form(name, "date")(compile)
 
 
@@ -61,13 +65,13 @@ _part("$millisecond", "The millisecond.", lambda moment: moment.microsecond // 1
 
 
 @operator("$dateToParts", named=True)
-def date_to_parts(place: str, date: Any, timezone: Any = UTC, iso8601: Any = False) -> Fields:
+def date_to_parts(location: str, date: Any, timezone: Any = UTC, iso8601: Any = False) -> Fields:
     """An object with year, month, day, hour, minute, second and millisecond. With `iso8601`,
     isoWeekYear, isoWeek and isoDayOfWeek replace the first three.
     """
-    moment = moment_in(place, date, zone_of(place, timezone))
+    moment = moment_in(location, date, zone_of(location, timezone))
     if not isinstance(iso8601, bool):
-        fail(place, f"iso8601: wants true or false, not {iso8601!r:.80}")
+        fail(location, f"iso8601: wants true or false, not {iso8601!r:.80}")
     day: Fields = {"year": moment.year, "month": moment.month, "day": moment.day}
     if iso8601:
         day = dict(zip(("isoWeekYear", "isoWeek", "isoDayOfWeek"), moment.isocalendar()))
@@ -82,7 +86,7 @@ def date_to_parts(place: str, date: Any, timezone: Any = UTC, iso8601: Any = Fal
 
 @operator("$dateFromParts", named=True)
 def date_from_parts(
-    place: str,
+    location: str,
     year: Any = MISSING,
     month: Any = 1,
     day: Any = 1,
@@ -99,11 +103,14 @@ def date_from_parts(
     range carries into the next larger part.
     """
     if (year is MISSING) is (isoWeekYear is MISSING):
-        fail(place, "wants either year or isoWeekYear")
+        fail(location, "wants either year or isoWeekYear")
     parts = (year, month, day) if isoWeekYear is MISSING else (isoWeekYear, isoWeek, isoDayOfWeek)
-    numbers = [whole(place, part, "part") for part in (*parts, hour, minute, second, millisecond)]
+    numbers = [
+        checked_integer(location, part, "part")
+        for part in (*parts, hour, minute, second, millisecond)
+    ]
     if any(abs(number) >= _PART_MAX for number in numbers[:-2]):
-        fail(place, f"wants parts between {1 - _PART_MAX} and {_PART_MAX - 1}")
+        fail(location, f"wants parts between {1 - _PART_MAX} and {_PART_MAX - 1}")
     try:
         if isoWeekYear is MISSING:
             years, months = divmod(numbers[1] - 1, 12)
@@ -114,5 +121,5 @@ def date_from_parts(
         hours, minutes, seconds, milliseconds = numbers[3:]
         start += timedelta(hours=hours, minutes=minutes, seconds=seconds, milliseconds=milliseconds)
     except (ValueError, OverflowError):
-        fail(place, "the result is no time that can be stored")
-    return instant_of(place, start, zone_of(place, timezone))
+        fail(location, "the result is no time that can be stored")
+    return instant_of(location, start, zone_of(location, timezone))

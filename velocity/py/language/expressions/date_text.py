@@ -56,7 +56,7 @@ DIRECTIVES: dict[str, Callable[[datetime], str]] = {
 
 @operator("$dateToString", named=True, nulls=False)
 def date_to_string(
-    place: str, date: Any, format: Any = ..., timezone: Any = UTC, onNull: Any = None
+    location: str, date: Any, format: Any = ..., timezone: Any = UTC, onNull: Any = None
 ) -> Any:
     """Formats a datetime. `format` supports MongoDB's %Y %m %b %B %d %H %M %S %L %j %w %u %U %G %V
     %z %Z and %%; the default is RFC 3339.
@@ -65,16 +65,16 @@ def date_to_string(
         return onNull
     if is_nullish(format) or is_nullish(timezone):
         return None
-    moment = moment_in(place, date, zone_of(place, timezone))
+    moment = moment_in(location, date, zone_of(location, timezone))
     if format is ...:
-        format = f"{FORMAT}Z" if moment.tzinfo == zone_of(place, UTC) else FORMAT
+        format = f"{FORMAT}Z" if moment.tzinfo == zone_of(location, UTC) else FORMAT
     if not isinstance(format, str):
-        fail(place, f"format: wants a string, not {kind_of(format)}")
+        fail(location, f"format: wants a string, not {kind_of(format)}")
 
     def directive(match: re.Match[str]) -> str:
         if match[1] not in DIRECTIVES:
             known = " ".join(f"%{letter}" for letter in DIRECTIVES)
-            fail(place, f"format: unknown {match[0]!r}; known: {known}")
+            fail(location, f"format: unknown {match[0]!r}; known: {known}")
         return DIRECTIVES[match[1]](moment)
 
     return re.sub(r"%(.?)", directive, format, flags=re.DOTALL)

@@ -6,38 +6,38 @@ from datetime import date as Date
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
 
-from velocity.py.language.expressions.lists import whole
+from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import operator
 from velocity.py.language.expressions.time_zones import UTC, instant_of, moment_in, zone_of
 from velocity.py.language.expressions.values import fail, is_nullish
 from velocity.py.values.ordering import as_integer, is_integer
 
-_SMALL = {  # fixed-length units
+_FIXED_UNITS = {  # fixed-length units
     "hour": timedelta(hours=1),
     "minute": timedelta(minutes=1),
     "second": timedelta(seconds=1),
     "millisecond": timedelta(milliseconds=1),
 }
-UNITS = ("year", "quarter", "month", "week", "day", *_SMALL)
+UNITS = ("year", "quarter", "month", "week", "day", *_FIXED_UNITS)
 _MONTHS = {"year": 12, "quarter": 3, "month": 1}
 _DAYS = {"week": 7, "day": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _REFERENCE = datetime(2000, 1, 1)  # origin of the bins of $dateTrunc
 
 
-def checked_unit(place: str, unit: Any) -> str:
+def checked_unit(location: str, unit: Any) -> str:
     if not isinstance(unit, str) or unit not in UNITS:
-        fail(place, f"unit: {unit!r} is none of {' '.join(UNITS)}")
+        fail(location, f"unit: {unit!r} is none of {' '.join(UNITS)}")
     return unit
 
 
-def _weekday(place: str, name: Any) -> int:
+def _weekday(location: str, name: Any) -> int:
     """Parse a weekday's name or its first three letters. Monday is 0."""
     if isinstance(name, str):
         for number, known in enumerate(_WEEKDAYS):
             if name.lower() in (known, known[:3]):
                 return number
-    fail(place, f"startOfWeek: {name!r:.80} is none of {' '.join(_WEEKDAYS)}")
+    fail(location, f"startOfWeek: {name!r:.80} is none of {' '.join(_WEEKDAYS)}")
 
 
 def _gives_null(unit: Any, start_of_week: Any, *others: Any) -> bool:
@@ -53,7 +53,7 @@ def _number(clock: datetime, unit: str, weekday: int) -> int:
     return days if unit == "day" else (days - 1 - weekday) // 7
 
 
-def _start(place: str, unit: str, number: int, weekday: int) -> datetime:
+def _start(location: str, unit: str, number: int, weekday: int) -> datetime:
     """Return the wall-clock time at which the unit with this ordinal starts."""
     try:
         if unit in _MONTHS:
@@ -62,12 +62,12 @@ def _start(place: str, unit: str, number: int, weekday: int) -> datetime:
         days = number if unit == "day" else number * 7 + 1 + weekday
         return datetime.combine(Date.fromordinal(days), datetime.min.time())
     except (ValueError, OverflowError):
-        fail(place, "the result is no time that can be stored")
+        fail(location, "the result is no time that can be stored")
 
 
 @operator("$dateTrunc", named=True, nulls=False)
 def date_trunc(
-    place: str,
+    location: str,
     date: Any,
     unit: Any,
     binSize: Any = 1,
@@ -79,22 +79,22 @@ def date_trunc(
     """
     if _gives_null(unit, startOfWeek, date, binSize, timezone):
         return None
-    unit, size = checked_unit(place, unit), whole(place, binSize, "binSize", 1)
-    zone = zone_of(place, timezone)
-    clock = moment_in(place, date, zone)
-    if unit in _SMALL:
-        reference = instant_of(place, _REFERENCE, zone)
+    unit, size = checked_unit(location, unit), checked_integer(location, binSize, "binSize", 1)
+    zone = zone_of(location, timezone)
+    clock = moment_in(location, date, zone)
+    if unit in _FIXED_UNITS:
+        reference = instant_of(location, _REFERENCE, zone)
         try:
-            return _utc(clock) - ((clock - reference) % (_SMALL[unit] * size))
+            return _utc(clock) - ((clock - reference) % (_FIXED_UNITS[unit] * size))
         except OverflowError:
-            fail(place, f"binSize: {size} is too large")
-    weekday = _weekday(place, startOfWeek) if unit == "week" else 0
+            fail(location, f"binSize: {size} is too large")
+    weekday = _weekday(location, startOfWeek) if unit == "week" else 0
     first = _REFERENCE
     if unit == "week":
         first += timedelta(days=(weekday - first.weekday()) % 7)
     number = _number(clock, unit, weekday)
     number -= (number - _number(first, unit, weekday)) % size
-    return instant_of(place, _start(place, unit, number, weekday), zone)
+    return instant_of(location, _start(location, unit, number, weekday), zone)
 
 
 def _utc(moment: datetime) -> datetime:
@@ -102,15 +102,15 @@ def _utc(moment: datetime) -> datetime:
 
 
 def difference(
-    place: str, first: datetime, second: datetime, unit: str, zone: tzinfo, weekday: int = 6
+    location: str, first: datetime, second: datetime, unit: str, zone: tzinfo, weekday: int = 6
 ) -> int:
     """Count the unit boundaries between two datetimes."""
     if unit == "millisecond":
-        return (second - first) // _SMALL[unit]
-    a, b = moment_in(place, first, zone), moment_in(place, second, zone)
-    if unit not in _SMALL:
+        return (second - first) // _FIXED_UNITS[unit]
+    a, b = moment_in(location, first, zone), moment_in(location, second, zone)
+    if unit not in _FIXED_UNITS:
         return _number(b, unit, weekday) - _number(a, unit, weekday)
-    origin, size = datetime.min, _SMALL[unit]
+    origin, size = datetime.min, _FIXED_UNITS[unit]
     shift = (b.utcoffset() or timedelta()) - (a.utcoffset() or timedelta())
     clocks = b.replace(tzinfo=None) - shift - origin, a.replace(tzinfo=None) - origin
     return clocks[0] // size - clocks[1] // size
@@ -118,7 +118,7 @@ def difference(
 
 @operator("$dateDiff", named=True, nulls=False)
 def date_diff(
-    place: str,
+    location: str,
     startDate: Any,
     endDate: Any,
     unit: Any,
@@ -128,47 +128,53 @@ def date_diff(
     """The number of unit boundaries between two datetimes; negative if `endDate` is earlier."""
     if _gives_null(unit, startOfWeek, startDate, endDate, timezone):
         return None
-    unit, zone = checked_unit(place, unit), zone_of(place, timezone)
-    weekday = _weekday(place, startOfWeek) if unit == "week" else 0
+    unit, zone = checked_unit(location, unit), zone_of(location, timezone)
+    weekday = _weekday(location, startOfWeek) if unit == "week" else 0
     for moment in (startDate, endDate):
-        moment_in(place, moment, zone)
-    return difference(place, startDate, endDate, unit, zone, weekday)
+        moment_in(location, moment, zone)
+    return difference(location, startDate, endDate, unit, zone, weekday)
 
 
-def shifted(place: str, moment: datetime, unit: str, amount: int, zone: tzinfo) -> datetime:
+def shifted(location: str, moment: datetime, unit: str, amount: int, zone: tzinfo) -> datetime:
     """Add `amount` units to a datetime. Days and longer units preserve the wall-clock time."""
     try:
-        if unit in _SMALL:
-            return _utc(moment + _SMALL[unit] * amount)
-        clock = moment_in(place, moment, zone).replace(tzinfo=None)
+        if unit in _FIXED_UNITS:
+            return _utc(moment + _FIXED_UNITS[unit] * amount)
+        clock = moment_in(location, moment, zone).replace(tzinfo=None)
         fold = int(amount < 0) if amount else clock.fold  # the nearer time, if ambiguous
         if unit in _DAYS:
-            return instant_of(place, clock + timedelta(days=_DAYS[unit] * amount), zone, fold)
+            return instant_of(location, clock + timedelta(days=_DAYS[unit] * amount), zone, fold)
         months = clock.year * 12 + clock.month - 1 + _MONTHS[unit] * amount
         last = datetime((months + 1) // 12, (months + 1) % 12 + 1, 1) - timedelta(days=1)
         day = min(clock.day, last.day)
-        return instant_of(place, clock.replace(months // 12, months % 12 + 1, day), zone, fold)
+        return instant_of(location, clock.replace(months // 12, months % 12 + 1, day), zone, fold)
     except (OverflowError, ValueError):
-        fail(place, "the result is no time that can be stored")
+        fail(location, "the result is no time that can be stored")
 
 
-def _moved(place: str, date: Any, unit: Any, amount: Any, zone_name: Any, sign: int) -> datetime:
-    unit, zone, amount = checked_unit(place, unit), zone_of(place, zone_name), as_integer(amount)
+def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sign: int) -> datetime:
+    unit, zone, amount = (
+        checked_unit(location, unit),
+        zone_of(location, zone_name),
+        as_integer(amount),
+    )
     if not is_integer(amount):
-        fail(place, f"amount: wants a whole number, not {amount!r:.80}")
-    moment_in(place, date, zone)
-    return shifted(place, date, unit, sign * amount, zone)
+        fail(location, f"amount: wants a whole number, not {amount!r:.80}")
+    moment_in(location, date, zone)
+    return shifted(location, date, unit, sign * amount, zone)
 
 
 @operator("$dateAdd", named=True)
-def date_add(place: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC) -> datetime:
+def date_add(
+    location: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
+) -> datetime:
     """Adds `amount` units. A day beyond the end of the month becomes its last day."""
-    return _moved(place, startDate, unit, amount, timezone, 1)
+    return _moved(location, startDate, unit, amount, timezone, 1)
 
 
 @operator("$dateSubtract", named=True)
 def date_subtract(
-    place: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
+    location: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
 ) -> datetime:
     """Subtracts `amount` units."""
-    return _moved(place, startDate, unit, amount, timezone, -1)
+    return _moved(location, startDate, unit, amount, timezone, -1)

@@ -23,84 +23,86 @@ if TYPE_CHECKING:
 RANGE_MAX = 10_000_000  # maximum length of the result of $range
 
 
-def checked_list(place: str, value: Any, what: str = "a list") -> list[Any]:
+def checked_list(location: str, value: Any, what: str = "a list") -> list[Any]:
     if not isinstance(value, list):
-        fail(place, f"wants {what}, not {kind_of(value)}")
+        fail(location, f"wants {what}, not {kind_of(value)}")
     return value
 
 
-def whole(place: str, value: Any, what: str, least: int | None = None) -> int:
+def checked_integer(location: str, value: Any, what: str, least: int | None = None) -> int:
     """Validate and return an integer. A float with an integral value is accepted."""
     number = as_integer(value)
     if not is_integer(number) or (least is not None and number < least):
-        wanted = "" if least is None else f" from {least}"
-        fail(place, f"wants a whole number{wanted} as {what}, not {value!r:.80}")
+        minimum = "" if least is None else f" from {least}"
+        fail(location, f"wants a whole number{minimum} as {what}, not {value!r:.80}")
     return int(number)
 
 
 @operator("$isArray", nulls=False)
-def is_array(_place: str, value: Any) -> bool:
+def is_array(_location: str, value: Any) -> bool:
     """Whether the value is a list."""
     return isinstance(value, list)
 
 
 @operator("$size", nulls=False)
-def size(place: str, value: Any) -> int:
+def size(location: str, value: Any) -> int:
     """The length of the list."""
-    return len(checked_list(place, value))
+    return len(checked_list(location, value))
 
 
 @operator("$in", nulls=False)
-def is_in(place: str, value: Any, items: Any) -> bool:
+def is_in(location: str, value: Any, items: Any) -> bool:
     """Whether the value is in the list."""
     key = value_key(value)
-    return any(value_key(item) == key for item in checked_list(place, items, "a list to look in"))
+    return any(
+        value_key(item) == key for item in checked_list(location, items, "a list to look in")
+    )
 
 
 @operator("$arrayElemAt")
-def element_at(place: str, items: Any, position: Any) -> Any:
+def element_at(location: str, items: Any, position: Any) -> Any:
     """The element at a position, or missing. Negative positions count from the end."""
-    checked_list(place, items)
+    checked_list(location, items)
     position = as_integer(position)
     if not is_integer(position):
-        fail(place, f"wants a whole number as position, not {kind_of(position)}")
+        fail(location, f"wants a whole number as position, not {kind_of(position)}")
     return items[position] if -len(items) <= position < len(items) else MISSING
 
 
 @operator("$concatArrays")
-def concatenate(place: str, *values: Any) -> Any:
+def concatenate(location: str, *values: Any) -> Any:
     """Concatenates lists."""
-    return [item for value in values for item in checked_list(place, value)]
+    return [item for value in values for item in checked_list(location, value)]
 
 
 @operator("$slice")
-def cut(place: str, items: Any, position: Any, count: Any = MISSING) -> Any:
+def cut(location: str, items: Any, position: Any, count: Any = MISSING) -> Any:
     """The first n elements, or the last if n is negative. With three arguments, `count` elements
     starting at `position`.
     """
-    checked_list(place, items)
-    position = whole(place, position, "position or count")
+    checked_list(location, items)
+    position = checked_integer(location, position, "position or count")
     if count is MISSING:
         return items[:position] if position >= 0 else items[position:]
-    count = whole(place, count, "count", 1)
+    count = checked_integer(location, count, "count", 1)
     start = position if position >= 0 else max(len(items) + position, 0)
     return items[start : start + count]
 
 
 @operator("$reverseArray")
-def reverse(place: str, items: Any) -> Any:
+def reverse(location: str, items: Any) -> Any:
     """The list in reverse order."""
-    return checked_list(place, items)[::-1]
+    return checked_list(location, items)[::-1]
 
 
 @operator("$indexOfArray", nulls=False)
-def index_of(place: str, items: Any, value: Any, start: Any = 0, end: Any = MISSING) -> Any:
+def index_of(location: str, items: Any, value: Any, start: Any = 0, end: Any = MISSING) -> Any:
     """The first index of the value in [`start`, `end`), or -1. Null if the list is null."""
     if is_nullish(items):
         return None
-    checked_list(place, items)
-    start = whole(place, start, "start", 0)
-    end = len(items) if end is MISSING else whole(place, end, "end", 0)
+    checked_list(location, items)
+    start = checked_integer(location, start, "start", 0)
+    end = len(items) if end is MISSING else checked_integer(location, end, "end", 0)
     key = value_key(value)
     for at in range(start, min(end, len(items))):
         if order_key(items[at]) == key:
@@ -109,37 +111,37 @@ def index_of(place: str, items: Any, value: Any, start: Any = 0, end: Any = MISS
 
 
 @operator("$range", nulls=False)
-def numbers(place: str, start: Any, end: Any, step: Any = 1) -> list[int]:
+def numbers(location: str, start: Any, end: Any, step: Any = 1) -> list[int]:
     """The integers from `start` up to but excluding `end`."""
-    start, end = whole(place, start, "start"), whole(place, end, "end")
-    step = whole(place, step, "step")
+    start, end = checked_integer(location, start, "start"), checked_integer(location, end, "end")
+    step = checked_integer(location, step, "step")
     if not step:
-        fail(place, "wants a step other than 0")
+        fail(location, "wants a step other than 0")
     made = range(start, end, step)
     if len(made) > RANGE_MAX:
-        fail(place, f"makes at most {RANGE_MAX:,} elements, not {len(made):,}")
+        fail(location, f"makes at most {RANGE_MAX:,} elements, not {len(made):,}")
     return list(made)
 
 
 @operator("$zip", nulls=False, named=True)
-def zipped(place: str, inputs: Any, useLongestLength: Any = False, defaults: Any = None) -> Any:
+def zipped(location: str, inputs: Any, useLongestLength: Any = False, defaults: Any = None) -> Any:
     """Transposes lists. The result is as long as the shortest input; with `useLongestLength`,
     shorter inputs are padded with `defaults`.
     """
-    checked_list(place, inputs, "a list of lists as inputs")
+    checked_list(location, inputs, "a list of lists as inputs")
     if not isinstance(useLongestLength, bool):
-        fail(place, f"useLongestLength: wants true or false, not {useLongestLength!r:.80}")
+        fail(location, f"useLongestLength: wants true or false, not {useLongestLength!r:.80}")
     if defaults == []:
         defaults = None
     if defaults is not None and not useLongestLength:
-        fail(place, "defaults: wants useLongestLength beside it")
-    if defaults is not None and len(checked_list(place, defaults)) != len(inputs):
-        fail(place, f"defaults: wants one for each of {len(inputs)} inputs, not {len(defaults)}")
+        fail(location, "defaults: wants useLongestLength beside it")
+    if defaults is not None and len(checked_list(location, defaults)) != len(inputs):
+        fail(location, f"defaults: wants one for each of {len(inputs)} inputs, not {len(defaults)}")
     if not inputs:
-        fail(place, "inputs: wants one list or more")
+        fail(location, "inputs: wants one list or more")
     if any(is_nullish(each) for each in inputs):
         return None
-    sizes = [len(checked_list(place, each, "lists as inputs")) for each in inputs]
+    sizes = [len(checked_list(location, each, "lists as inputs")) for each in inputs]
     count = max(sizes) if useLongestLength else min(sizes)
     fill = defaults or [None] * len(inputs)
     return [
@@ -153,11 +155,11 @@ def sort_array(compiler: Compiler, argument: Any) -> Expression:
     """Sorts a list. `sortBy` is 1 or -1 to sort by element, or {path: 1 or -1, ...}."""
     spec = compiler.parts(argument, ("input", "sortBy"))
     source = compiler.at("input").expression(spec["input"])
-    by, place = as_integer(spec["sortBy"]), compiler.place
+    by, location = as_integer(spec["sortBy"]), compiler.location
     key: Callable[[Any], bytes] = order_key
     descending = False
     if isinstance(by, Mapping):
-        key = Sort(f"{place}: sortBy", by).key
+        key = Sort(f"{location}: sortBy", by).key
     else:
         if not is_integer(by) or by not in (1, -1):
             compiler.fail(f"sortBy: wants 1, -1 or an object of paths with 1 or -1, not {by!r:.80}")
@@ -167,6 +169,6 @@ def sort_array(compiler: Compiler, argument: Any) -> Expression:
         items = source(document, scope)
         if is_nullish(items):
             return None
-        return sorted(checked_list(place, items), key=key, reverse=descending)
+        return sorted(checked_list(location, items), key=key, reverse=descending)
 
     return sort

@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 
 @operator("$not", nulls=False)
-def negation(_place: str, value: Any) -> bool:
+def negation(_location: str, value: Any) -> bool:
     """Whether the value is false."""
     return not is_true(value)
 
 
-def _deciding(stop_at: bool) -> Compile:
+def _short_circuit(stop_at: bool) -> Compile:
     """Compile $and or $or, which short-circuit at the first argument equal to `stop_at`."""
 
     def compile(compiler: Compiler, argument: Any) -> Expression:
@@ -37,13 +37,13 @@ def _deciding(stop_at: bool) -> Compile:
 @form("$and", "...")
 def conjunction(compiler: Compiler, argument: Any) -> Expression:
     """Whether all arguments are true. Short-circuits."""
-    return _deciding(False)(compiler, argument)
+    return _short_circuit(False)(compiler, argument)
 
 
 @form("$or", "...")
 def disjunction(compiler: Compiler, argument: Any) -> Expression:
     """Whether any argument is true. Short-circuits."""
-    return _deciding(True)(compiler, argument)
+    return _short_circuit(True)(compiler, argument)
 
 
 @form("$cond", "if, then, else")
@@ -72,14 +72,14 @@ def switch(compiler: Compiler, argument: Any) -> Expression:
     inner = compiler.at("branches")
     compiled = [inner.named(item, ("case", "then")) for item in branches]
     default = compiler.expression(spec["default"]) if "default" in spec else None
-    place = compiler.place
+    location = compiler.location
 
     def choose(document: Fields, scope: Scope) -> Any:
         for branch in compiled:
             if is_true(branch["case"](document, scope)):
                 return branch["then"](document, scope)
         if default is None:
-            fail(place, "no branch's case was true, and there is no default")
+            fail(location, "no branch's case was true, and there is no default")
         return default(document, scope)
 
     return choose

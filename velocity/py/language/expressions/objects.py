@@ -30,13 +30,13 @@ def type_of(value: Any) -> str:
 
 
 @operator("$type", nulls=False)
-def type_name(_place: str, value: Any) -> str:
+def type_name(_location: str, value: Any) -> str:
     """The type name: double string object array binData bool date null int long regex missing."""
     return type_of(value)
 
 
 @operator("$isNumber", nulls=False)
-def is_a_number(_place: str, value: Any) -> bool:
+def is_a_number(_location: str, value: Any) -> bool:
     """Whether the value is an int or a float."""
     return is_number(value)
 
@@ -48,7 +48,7 @@ def literal(compiler: Compiler, argument: Any) -> Expression:
 
 
 @operator("$mergeObjects", nulls=False)
-def merge_objects(place: str, *values: Any) -> Any:
+def merge_objects(location: str, *values: Any) -> Any:
     """Merges objects, or one list of objects. The last value of a field wins. Null and missing
     values are ignored.
     """
@@ -58,24 +58,24 @@ def merge_objects(place: str, *values: Any) -> Any:
     for value in values:
         if not is_nullish(value):
             if not isinstance(value, dict):
-                fail(place, f"wants objects, not {kind_of(value)}")
+                fail(location, f"wants objects, not {kind_of(value)}")
             merged.update(value)
     return merged
 
 
 @operator("$objectToArray")
-def object_to_array(place: str, value: Any) -> list[Any]:
+def object_to_array(location: str, value: Any) -> list[Any]:
     """Converts an object to a list of {k, v}."""
     if not isinstance(value, dict):
-        fail(place, f"wants an object, not {kind_of(value)}")
+        fail(location, f"wants an object, not {kind_of(value)}")
     return [{"k": name, "v": item} for name, item in value.items()]
 
 
 @operator("$arrayToObject")
-def array_to_object(place: str, value: Any) -> dict[str, Any]:
+def array_to_object(location: str, value: Any) -> dict[str, Any]:
     """Converts a list of {k, v} or of [name, value] to an object."""
     if not isinstance(value, list):
-        fail(place, f"wants a list, not {kind_of(value)}")
+        fail(location, f"wants a list, not {kind_of(value)}")
     made: dict[str, Any] = {}
     of_pairs = bool(value) and isinstance(value[0], list)
     for item in value:
@@ -84,9 +84,12 @@ def array_to_object(place: str, value: Any) -> dict[str, Any]:
         elif not of_pairs and isinstance(item, dict) and item.keys() == {"k", "v"}:
             name, inner = item["k"], item["v"]
         else:
-            fail(place, "wants a list of {k, v}, or a list of [name, value], and no other elements")
+            fail(
+                location,
+                "wants a list of {k, v}, or a list of [name, value], and no other elements",
+            )
         if not isinstance(name, str) or "\0" in name:
-            fail(place, f"{name!r:.80}: a field's name is a string without a null character")
+            fail(location, f"{name!r:.80}: a field's name is a string without a null character")
         made[name] = inner
     return made
 
@@ -102,9 +105,9 @@ def _field_name(compiler: Compiler, field: Any) -> Expression:
     return compiler.at("field").expression(field)
 
 
-def _checked_name(place: str, name: Any) -> str:
+def _checked_name(location: str, name: Any) -> str:
     if not isinstance(name, str):
-        fail(place, f"field: wants a name, not {kind_of(name)}")
+        fail(location, f"field: wants a name, not {kind_of(name)}")
     return name
 
 
@@ -118,14 +121,14 @@ def get_field(compiler: Compiler, argument: Any) -> Expression:
     spec = compiler.parts(argument, ("field",), ("input",))
     name = compiler.at("field").expression(spec["field"])
     source = compiler.at("input").expression(spec.get("input", "$$CURRENT"))
-    place = compiler.place
+    location = compiler.location
 
     def get(document: Fields, scope: Scope) -> Any:
-        wanted = _checked_name(place, name(document, scope))
+        key = _checked_name(location, name(document, scope))
         value = source(document, scope)
         if value is None:
             return None
-        return value.get(wanted, MISSING) if isinstance(value, dict) else MISSING
+        return value.get(key, MISSING) if isinstance(value, dict) else MISSING
 
     return get
 
@@ -133,19 +136,19 @@ def get_field(compiler: Compiler, argument: Any) -> Expression:
 def _changing(compiler: Compiler, spec: Mapping[str, Any], value: Expression) -> Expression:
     name = _field_name(compiler, spec["field"])
     source = compiler.at("input").expression(spec["input"])
-    place = compiler.place
+    location = compiler.location
 
     def change(document: Fields, scope: Scope) -> Any:
-        wanted = _checked_name(place, name(document, scope))
+        key = _checked_name(location, name(document, scope))
         old = source(document, scope)
         if is_nullish(old):
             return None
         if not isinstance(old, dict):
-            fail(place, f"input: wants an object, not {kind_of(old)}")
+            fail(location, f"input: wants an object, not {kind_of(old)}")
         new = value(document, scope)
         if new is not MISSING:
-            return {**old, wanted: new}
-        return {each: inner for each, inner in old.items() if each != wanted}
+            return {**old, key: new}
+        return {each: inner for each, inner in old.items() if each != key}
 
     return change
 
@@ -184,18 +187,18 @@ def _bson_size(value: Any) -> int:
 
 
 @operator("$bsonSize")
-def bson_size(place: str, value: Any) -> int:
+def bson_size(location: str, value: Any) -> int:
     """The size of the object as BSON, in bytes."""
     if not isinstance(value, dict):
-        fail(place, f"wants an object, not {kind_of(value)}")
+        fail(location, f"wants an object, not {kind_of(value)}")
     return _bson_size(value)
 
 
 @operator("$binarySize")
-def binary_size(place: str, value: Any) -> int:
+def binary_size(location: str, value: Any) -> int:
     """The size of a string (in UTF-8) or of bytes, in bytes."""
     if isinstance(value, bytes):
         return len(value)
     if not isinstance(value, str):
-        fail(place, f"wants a string or bytes, not {kind_of(value)}")
+        fail(location, f"wants a string or bytes, not {kind_of(value)}")
     return len(value.encode())

@@ -19,7 +19,7 @@ Scope = Mapping[str, Any]  # variables bound by $let, $map and similar operators
 Expression = Callable[[Fields, Scope], Any]
 Compile = Callable[["Compiler", Any], Expression]
 
-_TAKES_MANY = 4  # CO_VARARGS: a parameter such as *values
+_CO_VARARGS = 4  # code flag for a parameter such as *values
 
 
 class Operator(NamedTuple):
@@ -27,7 +27,7 @@ class Operator(NamedTuple):
 
     name: str
     arguments: str  # as in the docs: "a, b?" or "{input, chars?}"
-    about: str
+    description: str
     family: str  # the module that declares it
     compile: Compile
 
@@ -36,9 +36,9 @@ OPERATORS: dict[str, Operator] = {}
 
 
 def _declare(name: str, arguments: str, function: Callable[..., Any], compile: Compile) -> None:
-    about = (inspect.getdoc(function) or "").replace("\n", " ")
+    description = (inspect.getdoc(function) or "").replace("\n", " ")
     family = function.__module__.rpartition(".")[2]
-    OPERATORS[name] = Operator(name, arguments, about, family, compile)
+    OPERATORS[name] = Operator(name, arguments, description, family, compile)
 
 
 def operator(name: str, *, nulls: bool = True, named: bool = False) -> Callable[[Any], Any]:
@@ -53,7 +53,7 @@ def operator(name: str, *, nulls: bool = True, named: bool = False) -> Callable[
 
     def declare(function: Callable[..., Any]) -> Callable[..., Any]:
         code = function.__code__
-        _place, *names = code.co_varnames[: code.co_argcount]
+        _location, *names = code.co_varnames[: code.co_argcount]
         required = names[: len(names) - len(function.__defaults__ or ())]
         optional = names[len(required) :]
         shown = [*required, *(f"{each}?" for each in optional)]
@@ -62,7 +62,7 @@ def operator(name: str, *, nulls: bool = True, named: bool = False) -> Callable[
             _declare(name, f"{{{', '.join(shown)}}}", function, compile)
             return function
         most: int | None = len(names)
-        if code.co_flags & _TAKES_MANY:
+        if code.co_flags & _CO_VARARGS:
             shown.append("...")
             most = None
         _declare(name, ", ".join(shown), function, _in_order(function, len(required), most, nulls))
@@ -84,11 +84,11 @@ def form(name: str, arguments: str) -> Callable[[Compile], Compile]:
 def _in_order(function: Callable[..., Any], least: int, most: int | None, nulls: bool) -> Compile:
     def compile(compiler: Compiler, argument: Any) -> Expression:
         arguments = compiler.arguments(argument, least, most)
-        place = compiler.place
+        location = compiler.location
         if len(arguments) == 1:
-            return _of_one(function, place, arguments[0], nulls)
+            return _of_one(function, location, arguments[0], nulls)
         if len(arguments) == 2:
-            return _of_two(function, place, arguments[0], arguments[1], nulls)
+            return _of_two(function, location, arguments[0], arguments[1], nulls)
 
         def call(document: Fields, scope: Scope) -> Any:
             values = [item(document, scope) for item in arguments]
@@ -96,37 +96,39 @@ def _in_order(function: Callable[..., Any], least: int, most: int | None, nulls:
                 for value in values:
                     if value is None or value is MISSING:
                         return None
-            return function(place, *values)
+            return function(location, *values)
 
         return call
 
     return compile
 
 
-def _of_one(function: Callable[..., Any], place: str, only: Expression, nulls: bool) -> Expression:
+def _of_one(
+    function: Callable[..., Any], location: str, only: Expression, nulls: bool
+) -> Expression:
     if not nulls:
-        return lambda document, scope: function(place, only(document, scope))
+        return lambda document, scope: function(location, only(document, scope))
 
     def call(document: Fields, scope: Scope) -> Any:
         value = only(document, scope)
-        return None if value is None or value is MISSING else function(place, value)
+        return None if value is None or value is MISSING else function(location, value)
 
     return call
 
 
 def _of_two(
-    function: Callable[..., Any], place: str, left: Expression, right: Expression, nulls: bool
+    function: Callable[..., Any], location: str, left: Expression, right: Expression, nulls: bool
 ) -> Expression:
     if not nulls:
         return lambda document, scope: function(
-            place, left(document, scope), right(document, scope)
+            location, left(document, scope), right(document, scope)
         )
 
     def call(document: Fields, scope: Scope) -> Any:
         a, b = left(document, scope), right(document, scope)
         if a is None or a is MISSING or b is None or b is MISSING:
             return None
-        return function(place, a, b)
+        return function(location, a, b)
 
     return call
 
@@ -136,7 +138,7 @@ def _with_names(
 ) -> Compile:
     def compile(compiler: Compiler, argument: Any) -> Expression:
         parts = compiler.named(argument, required, optional)
-        place = compiler.place
+        location = compiler.location
 
         def call(document: Fields, scope: Scope) -> Any:
             values = {name: part(document, scope) for name, part in parts.items()}
@@ -144,7 +146,7 @@ def _with_names(
                 for value in values.values():
                     if value is None or value is MISSING:
                         return None
-            return function(place, **values)
+            return function(location, **values)
 
         return call
 

@@ -26,17 +26,17 @@ Order = tuple[tuple[str, int], ...]
 class Sort:
     """A compiled stable sort. A list sorts by its minimum, or by its maximum if descending."""
 
-    def __init__(self, place: str, spec: Any) -> None:
-        fields = checked_mapping(place, spec, "an object of paths with 1 or -1")
+    def __init__(self, location: str, spec: Any) -> None:
+        fields = checked_mapping(location, spec, "an object of paths with 1 or -1")
         if not fields:
-            fail(place, "wants one path or more")
+            fail(location, "wants one path or more")
         self._paths: list[tuple[list[str], int]] = []
         for path, direction in fields.items():
-            parts = checked_path(place, path)
-            whole = as_integer(direction)
-            if not is_integer(whole) or whole not in (1, -1):
-                fail(place, f"{path!r}: wants 1 or -1, not {direction!r}")
-            self._paths.append((parts, whole))
+            parts = checked_path(location, path)
+            sign = as_integer(direction)
+            if not is_integer(sign) or sign not in (1, -1):
+                fail(location, f"{path!r}: wants 1 or -1, not {direction!r}")
+            self._paths.append((parts, sign))
 
     @property
     def order(self) -> Order:

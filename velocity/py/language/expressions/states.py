@@ -88,55 +88,55 @@ class Push:
 class AddToSet(Push):
     """The distinct values, in order of first appearance."""
 
-    __slots__ = ("_known",)
+    __slots__ = ("_seen",)
 
     def __init__(self) -> None:
         super().__init__()
-        self._known: set[bytes] = set()
+        self._seen: set[bytes] = set()
 
     def add(self, value: Any) -> None:
         key = value_key(value)
-        if value is not MISSING and key not in self._known:
-            self._known.add(key)
+        if value is not MISSING and key not in self._seen:
+            self._seen.add(key)
             self._values.append(value)
 
 
 class Merged:
-    __slots__ = ("_fields", "_place")
+    __slots__ = ("_fields", "_location")
 
-    def __init__(self, place: str) -> None:
-        self._place = place
+    def __init__(self, location: str) -> None:
+        self._location = location
         self._fields: Fields = {}
 
     def add(self, value: Any) -> None:
         if not is_nullish(value):
             if not isinstance(value, dict):
-                fail(self._place, f"wants objects, not {kind_of(value)}")
+                fail(self._location, f"wants objects, not {kind_of(value)}")
             self._fields.update(value)
 
     def result(self) -> Fields:
         return self._fields
 
 
-class Joined:
+class Flatten:
     """Adds the elements of each list to another state."""
 
-    __slots__ = ("_place", "_state")
+    __slots__ = ("_location", "_state")
 
-    def __init__(self, place: str, state: Push) -> None:
-        self._place = place
+    def __init__(self, location: str, state: Push) -> None:
+        self._location = location
         self._state = state
 
     def add(self, value: Any) -> None:
         if value is not MISSING:
-            for item in checked_list(self._place, value, "lists"):
+            for item in checked_list(self._location, value, "lists"):
                 self._state.add(item)
 
     def result(self) -> list[Any]:
         return self._state.result()
 
 
-class Best:
+class TopN:
     """The first `count` values in key order, or the last with `reverse`. Ties keep input order.
 
     Values are added as (key, value) pairs.
@@ -178,7 +178,7 @@ class Only:
         return found[0] if found else None
 
 
-class Extremes(Best):
+class Extremes(TopN):
     __slots__ = ("_descending",)
 
     def __init__(self, count: int, descending: bool) -> None:

@@ -49,25 +49,25 @@ def _named(name: str) -> tzinfo | None:
         return None
 
 
-def zone_of(place: str, name: Any) -> tzinfo:
+def zone_of(location: str, name: Any) -> tzinfo:
     """Return the time zone for an offset (+02:00) or a name (Europe/Oslo)."""
     found = _named(name) if isinstance(name, str) else None
     if found is None:
-        fail(place, f"timezone: {name!r} is neither an offset such as '+02:00' nor a known name")
+        fail(location, f"timezone: {name!r} is neither an offset such as '+02:00' nor a known name")
     return found
 
 
-def moment_in(place: str, value: Any, zone: tzinfo) -> datetime:
+def moment_in(location: str, value: Any, zone: tzinfo) -> datetime:
     """Convert a datetime to a time zone."""
     if not isinstance(value, datetime):
-        fail(place, f"wants a time, not {kind_of(value)}")
+        fail(location, f"wants a time, not {kind_of(value)}")
     try:
         return value.astimezone(zone)
     except OverflowError:
-        fail(place, f"{value.isoformat()} is beyond the years 1 to 9999 in that time zone")
+        fail(location, f"{value.isoformat()} is beyond the years 1 to 9999 in that time zone")
 
 
-def instant_of(place: str, clock: datetime, zone: tzinfo, fold: int = 0) -> datetime:
+def instant_of(location: str, clock: datetime, zone: tzinfo, fold: int = 0) -> datetime:
     """Convert a wall-clock time in a zone to UTC. If it is ambiguous, fold=1 picks the later."""
     try:
         first = clock.replace(tzinfo=zone, fold=0).astimezone(timezone.utc)
@@ -75,4 +75,4 @@ def instant_of(place: str, clock: datetime, zone: tzinfo, fold: int = 0) -> date
             return first
         return max(first, clock.replace(tzinfo=zone, fold=1).astimezone(timezone.utc))
     except OverflowError:
-        fail(place, "the result is no time that can be stored")
+        fail(location, "the result is no time that can be stored")

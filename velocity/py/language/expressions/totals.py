@@ -47,12 +47,12 @@ class _Total:
         """Return the total of ints and floats."""
         if self.special != 0.0:  # also true for NaN
             return self.special
-        whole = _Total()
-        whole.high, whole.error = self.high, self.error
+        total = _Total()
+        total.high, total.error = self.high, self.error
         ints = float(self.ints)
-        whole._add_finite(ints)
-        whole._add_finite(float(self.ints - int(ints)))
-        return whole.high + whole.error if math.isfinite(whole.high) else whole.high
+        total._add_finite(ints)
+        total._add_finite(float(self.ints - int(ints)))
+        return total.high + total.error if math.isfinite(total.high) else total.high
 
 
 class Sum:
@@ -91,10 +91,10 @@ class Average:
 class Deviation:
     """The standard deviation (Welford's algorithm), or null if there are too few numbers."""
 
-    __slots__ = ("_count", "_least", "_mean", "_squares")
+    __slots__ = ("_correction", "_count", "_mean", "_squares")
 
     def __init__(self, sample: bool) -> None:
-        self._least = int(sample)  # Bessel's correction
+        self._correction = int(sample)  # Bessel's correction
         self._count = 0
         self._mean = self._squares = 0.0
 
@@ -107,18 +107,18 @@ class Deviation:
         self._squares += difference * (value - self._mean)
 
     def result(self) -> Any:
-        if self._count <= self._least:
+        if self._count <= self._correction:
             return None
-        return math.sqrt(self._squares / (self._count - self._least))
+        return math.sqrt(self._squares / (self._count - self._correction))
 
 
 class Percentiles:
     """The percentiles of the numbers; each is null if there were no numbers."""
 
-    __slots__ = ("_interpolated", "_numbers", "_shares")
+    __slots__ = ("_interpolated", "_numbers", "_quantiles")
 
-    def __init__(self, shares: list[float], interpolated: bool) -> None:
-        self._shares = shares
+    def __init__(self, quantiles: list[float], interpolated: bool) -> None:
+        self._quantiles = quantiles
         self._interpolated = interpolated
         self._numbers: list[float] = []
 
@@ -128,11 +128,11 @@ class Percentiles:
 
     def result(self) -> list[Any]:
         numbers = sorted(self._numbers)
-        return [self._at(numbers, share) if numbers else None for share in self._shares]
+        return [self._at(numbers, quantile) if numbers else None for quantile in self._quantiles]
 
-    def _at(self, numbers: list[float], share: float) -> float:
+    def _at(self, numbers: list[float], quantile: float) -> float:
         if not self._interpolated:
-            return float(numbers[max(math.ceil(len(numbers) * share) - 1, 0)])
-        place = share * (len(numbers) - 1)
-        low = numbers[int(place)]
-        return float(low + (numbers[math.ceil(place)] - low) * (place - int(place)))
+            return float(numbers[max(math.ceil(len(numbers) * quantile) - 1, 0)])
+        rank = quantile * (len(numbers) - 1)
+        low = numbers[int(rank)]
+        return float(low + (numbers[math.ceil(rank)] - low) * (rank - int(rank)))

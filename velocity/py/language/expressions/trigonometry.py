@@ -13,7 +13,7 @@ from velocity.py.language.expressions.values import fail
 
 def _declare(
     name: str,
-    about: str,
+    description: str,
     function: Callable[[float], float],
     low: float = -math.inf,
     high: float = math.inf,
@@ -21,18 +21,18 @@ def _declare(
 ) -> None:
     """Register a function on [low, high] that also accepts NaN. `finite` rejects infinities."""
 
-    def apply(place: str, value: Any) -> float:
-        check_numbers(place, value)
+    def apply(location: str, value: Any) -> float:
+        check_numbers(location, value)
         if finite and math.isinf(value):
-            fail(place, f"wants a finite number, not {value}")
+            fail(location, f"wants a finite number, not {value}")
         if value < low or value > high:
-            fail(place, f"wants a number from {low} to {high}, not {value}")
+            fail(location, f"wants a number from {low} to {high}, not {value}")
         try:
             return function(value)
         except OverflowError:  # only $sinh and $cosh overflow
             return function(math.copysign(math.inf, value))
 
-    apply.__doc__ = about
+    apply.__doc__ = description
     operator(name)(apply)
 
 
@@ -57,7 +57,7 @@ _declare("$radiansToDegrees", "Converts radians to degrees.", math.degrees)
 
 
 @operator("$atan2")
-def angle(place: str, y: Any, x: Any) -> float:
+def angle(location: str, y: Any, x: Any) -> float:
     """The angle of the point (x, y)."""
-    check_numbers(place, y, x)
+    check_numbers(location, y, x)
     return math.atan2(y, x)

@@ -28,9 +28,9 @@ class _Missing:
 MISSING: Any = _Missing()
 
 
-def fail(place: str, reason: str) -> NoReturn:
+def fail(location: str, reason: str) -> NoReturn:
     """Raise QueryError, prefixed with the location in the pipeline."""
-    raise QueryError(f"{place}: {reason}" if place else reason)
+    raise QueryError(f"{location}: {reason}" if location else reason)
 
 
 def kind_of(value: Any) -> str:
@@ -56,33 +56,33 @@ def value_key(value: Any) -> bytes:
     return b"" if value is MISSING else order_key(value)
 
 
-def checked_mapping(place: str, value: Any, what: str) -> Mapping[str, Any]:
+def checked_mapping(location: str, value: Any, what: str) -> Mapping[str, Any]:
     """Validate and return a mapping with string keys."""
     if not isinstance(value, Mapping):
-        fail(place, f"wants {what}, not {kind_of(value)}")
+        fail(location, f"wants {what}, not {kind_of(value)}")
     for name in value:
         if not isinstance(name, str):
-            fail(place, f"{name!r}: a name is a string, not {type(name).__name__}")
+            fail(location, f"{name!r}: a name is a string, not {type(name).__name__}")
     return value
 
 
-def checked_name(place: str, name: Any) -> str:
+def checked_name(location: str, name: Any) -> str:
     """Validate and return the name of a new field, which must not be a path."""
     if not isinstance(name, str) or not name or "." in name or name.startswith("$"):
-        fail(place, f"{name!r}: wants a field's name without '.' or a leading '$'")
+        fail(location, f"{name!r}: wants a field's name without '.' or a leading '$'")
     return name
 
 
-def checked_path(place: str, path: Any) -> list[str]:
+def checked_path(location: str, path: Any) -> list[str]:
     """Validate a dotted path and return its components, none of which may start with $."""
     if not isinstance(path, str):
-        fail(place, f"{path!r}: a path is a string, not {type(path).__name__}")
+        fail(location, f"{path!r}: a path is a string, not {type(path).__name__}")
     parts = path.split(".")
     for part in parts:
         if not part:
-            fail(place, f"{path!r}: a path has no empty part")
+            fail(location, f"{path!r}: a path has no empty part")
         if part.startswith("$"):
-            fail(place, f"{path!r}: no part of a path begins with '$' here")
+            fail(location, f"{path!r}: no part of a path begins with '$' here")
     return parts
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from velocity.py.language.expressions.lists import checked_list, whole
+from velocity.py.language.expressions.lists import checked_integer, checked_list
 from velocity.py.language.expressions.registry import Expression, Scope, form
 from velocity.py.language.expressions.values import (
     MISSING,
@@ -25,12 +25,12 @@ def let(compiler: Compiler, argument: Any) -> Expression:
     """
     spec = compiler.parts(argument, ("vars", "in"))
     inner = compiler.at("vars")
-    names = checked_mapping(inner.place, spec["vars"], "an object of names and expressions")
+    names = checked_mapping(inner.location, spec["vars"], "an object of names and expressions")
     values = {
         name if name == "CURRENT" else inner.variable(name): inner.expression(value)
         for name, value in names.items()
     }
-    body = compiler.knowing(*values).at("in").expression(spec["in"])
+    body = compiler.with_variables(*values).at("in").expression(spec["in"])
 
     def call(document: Fields, scope: Scope) -> Any:
         made = {name: value(document, scope) for name, value in values.items()}
@@ -45,15 +45,15 @@ def each(compiler: Compiler, argument: Any) -> Expression:
     spec = compiler.parts(argument, ("input", "in"), ("as",))
     source = compiler.at("input").expression(spec["input"])
     name = compiler.at("as").variable(spec.get("as", "this"))
-    body = compiler.knowing(name).at("in").expression(spec["in"])
-    place = compiler.place
+    body = compiler.with_variables(name).at("in").expression(spec["in"])
+    location = compiler.location
 
     def call(document: Fields, scope: Scope) -> Any:
         items = source(document, scope)
         if is_nullish(items):
             return None
         inside, made = dict(scope), []
-        for item in checked_list(place, items, "a list as input"):
+        for item in checked_list(location, items, "a list as input"):
             inside[name] = item
             value = body(document, inside)
             made.append(None if value is MISSING else value)
@@ -70,17 +70,17 @@ def choose(compiler: Compiler, argument: Any) -> Expression:
     spec = compiler.parts(argument, ("input", "cond"), ("as", "limit"))
     source = compiler.at("input").expression(spec["input"])
     name = compiler.at("as").variable(spec.get("as", "this"))
-    holds = compiler.knowing(name).at("cond").expression(spec["cond"])
+    holds = compiler.with_variables(name).at("cond").expression(spec["cond"])
     limit = compiler.at("limit").expression(spec.get("limit"))
-    place = compiler.place
+    location = compiler.location
 
     def call(document: Fields, scope: Scope) -> Any:
         items = source(document, scope)
         if is_nullish(items):
             return None
-        checked_list(place, items, "a list as input")
+        checked_list(location, items, "a list as input")
         most = limit(document, scope)
-        most = len(items) if is_nullish(most) else whole(place, most, "limit", 1)
+        most = len(items) if is_nullish(most) else checked_integer(location, most, "limit", 1)
         inside, found = dict(scope), []
         for item in items:
             inside[name] = item
@@ -99,15 +99,15 @@ def fold(compiler: Compiler, argument: Any) -> Expression:
     spec = compiler.parts(argument, ("input", "initialValue", "in"))
     source = compiler.at("input").expression(spec["input"])
     start = compiler.at("initialValue").expression(spec["initialValue"])
-    body = compiler.knowing("value", "this").at("in").expression(spec["in"])
-    place = compiler.place
+    body = compiler.with_variables("value", "this").at("in").expression(spec["in"])
+    location = compiler.location
 
     def call(document: Fields, scope: Scope) -> Any:
         items = source(document, scope)
         if is_nullish(items):
             return None
         inside = {**scope, "value": start(document, scope)}
-        for item in checked_list(place, items, "a list as input"):
+        for item in checked_list(location, items, "a list as input"):
             inside["this"] = item
             inside["value"] = body(document, inside)
         return inside["value"]

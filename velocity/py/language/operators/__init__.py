@@ -90,13 +90,13 @@ class Update:
         `id` is the document's id, the only value that _id may be set to. `inserting` is true when
         an upsert inserts the document, which enables $setOnInsert.
         """
-        for operator, wanted in self._ids:
-            if wanted != id and (inserting or operator != "$setOnInsert"):
+        for operator, value in self._ids:
+            if value != id and (inserting or operator != "$setOnInsert"):
                 raise QueryError(
-                    f"{operator} '_id': a document's id cannot be changed: {id!r} to {wanted!r:.80}"
+                    f"{operator} '_id': a document's id cannot be changed: {id!r} to {value!r:.80}"
                 )
         result: Fields = copied(fields)
-        changes = self._placed(result) if self._positional else self._changes
+        changes = self._resolve_positions(result) if self._positional else self._changes
         for operator, path, parts, argument in changes:
             known = _OPERATORS[operator]
             if known.on_insert and not inserting:
@@ -107,17 +107,17 @@ class Update:
                 raise QueryError(f"{operator} {path!r}: {error}") from None
         return result
 
-    def _placed(self, fields: Fields) -> list[_Change]:
+    def _resolve_positions(self, fields: Fields) -> list[_Change]:
         """Return the changes with $, $[] and $[name] resolved to positions in this document."""
-        placed: list[_Change] = []
+        resolved: list[_Change] = []
         for change in self._changes:
             try:
                 for parts in expanded(fields, change.parts, self._named, self._matched):
-                    placed.append(change._replace(path=".".join(parts), parts=parts))
+                    resolved.append(change._replace(path=".".join(parts), parts=parts))
             except QueryError as error:
                 raise QueryError(f"{change.operator} {change.path!r}: {error}") from None
-        check_conflicts([(change.operator, change.path) for change in placed])
-        return placed
+        check_conflicts([(change.operator, change.path) for change in resolved])
+        return resolved
 
 
 def _paths_of(operator: Any, paths: Any) -> list[tuple[str, Any]]:
@@ -144,10 +144,10 @@ def _read(operator: str, path: str, argument: Any) -> _Change:
 
 
 def _read_current_date(argument: tuple[Any, datetime]) -> datetime:
-    wanted, now = argument
-    if wanted is True or wanted in ({"$type": "date"}, {"$type": "timestamp"}):
+    value, now = argument
+    if value is True or value in ({"$type": "date"}, {"$type": "timestamp"}):
         return now
-    raise QueryError(f"wants true or {{'$type': 'date'}}, not {wanted!r}")
+    raise QueryError(f"wants true or {{'$type': 'date'}}, not {value!r}")
 
 
 _OPERATORS = {

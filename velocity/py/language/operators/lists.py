@@ -17,9 +17,9 @@ from velocity.py.language.operators.paths import (
     ABSENT,
     Fields,
     child,
-    find_holder,
+    find_parent,
     kind_of,
-    make_holder,
+    make_parent,
     store,
 )
 from velocity.py.values.equality import copied
@@ -35,9 +35,9 @@ def has_operators(value: Any) -> bool:
     return any(isinstance(name, str) and name.startswith("$") for name in value)
 
 
-def _list_at(holder: Any, part: str) -> list[Any] | None:
+def _list_at(container: Any, part: str) -> list[Any] | None:
     """Return the list in a field, or None if the field is absent."""
-    old = child(holder, part)
+    old = child(container, part)
     if old is ABSENT:
         return None
     if not isinstance(old, list):
@@ -108,8 +108,8 @@ def _value_inside(item: Any, parts: list[str]) -> Any:
 
 
 def push(root: Fields, parts: list[str], change: Push) -> None:
-    holder = make_holder(root, parts)
-    items = list(_list_at(holder, parts[-1]) or ())
+    container = make_parent(root, parts)
+    items = list(_list_at(container, parts[-1]) or ())
     # As with $position, a negative slice index counts from the end.
     at = len(items) if change.position is None else change.position
     items[at:at] = copied(change.items)
@@ -117,7 +117,7 @@ def push(root: Fields, parts: list[str], change: Push) -> None:
         items.sort(key=change.sort_key)
     if change.slice is not None:
         items = items[: change.slice] if change.slice >= 0 else items[change.slice :]
-    store(holder, parts[-1], items)
+    store(container, parts[-1], items)
 
 
 def read_add_to_set(argument: Any) -> list[Any]:
@@ -125,8 +125,8 @@ def read_add_to_set(argument: Any) -> list[Any]:
 
 
 def add_to_set(root: Fields, parts: list[str], items: list[Any]) -> None:
-    holder = make_holder(root, parts)
-    old = _list_at(holder, parts[-1]) or []
+    container = make_parent(root, parts)
+    old = _list_at(container, parts[-1]) or []
     known = {order_key(item) for item in old}
     added = []
     for item in items:
@@ -134,7 +134,7 @@ def add_to_set(root: Fields, parts: list[str], items: list[Any]) -> None:
         if key not in known:
             known.add(key)
             added.append(copied(item))
-    store(holder, parts[-1], [*old, *added])
+    store(container, parts[-1], [*old, *added])
 
 
 def read_pull(argument: Any) -> Callable[[Any], bool]:
@@ -158,11 +158,11 @@ def read_pull_all(argument: Any) -> Callable[[Any], bool]:
     return lambda item: order_key(item) in keys
 
 
-def pull(root: Fields, parts: list[str], goes: Callable[[Any], bool]) -> None:
-    holder = find_holder(root, parts)
-    old = _list_at(holder, parts[-1])
+def pull(root: Fields, parts: list[str], should_remove: Callable[[Any], bool]) -> None:
+    container = find_parent(root, parts)
+    old = _list_at(container, parts[-1])
     if old is not None:
-        store(holder, parts[-1], [item for item in old if not goes(item)])
+        store(container, parts[-1], [item for item in old if not should_remove(item)])
 
 
 def read_pop(argument: Any) -> int:
@@ -172,7 +172,7 @@ def read_pop(argument: Any) -> int:
 
 
 def pop(root: Fields, parts: list[str], end: int) -> None:
-    holder = find_holder(root, parts)
-    old = _list_at(holder, parts[-1])
+    container = find_parent(root, parts)
+    old = _list_at(container, parts[-1])
     if old is not None:
-        store(holder, parts[-1], old[:-1] if end == 1 else old[1:])
+        store(container, parts[-1], old[:-1] if end == 1 else old[1:])

@@ -27,68 +27,68 @@ class Matched:
         """
         found: int | None = None
         here = False
-        for parts, wanted in _conditions(self._filter, fields):
-            at = self._first(fields, parts, wanted)
+        for parts, condition in _conditions(self._filter, fields):
+            at = self._first(fields, parts, condition)
             about = parts[: len(path)] == path
             if at is not None and (about or not here):
                 found, here = at, about or here
         return found
 
-    def _first(self, fields: Fields, parts: list[str], wanted: Any) -> int | None:
+    def _first(self, fields: Fields, parts: list[str], condition: Any) -> int | None:
         value: Any = fields
-        for place, part in enumerate(parts):
+        for depth, part in enumerate(parts):
             if isinstance(value, list):
                 position = list_position(part)
                 if position is None or position >= len(value):
-                    return self._among(value, parts, place, wanted)
+                    return self._among(value, parts, depth, condition)
                 value = value[position]
             elif isinstance(value, dict) and part in value:
                 value = value[part]
             else:
                 return None
-        return self._among(value, parts, len(parts), wanted) if isinstance(value, list) else None
+        return self._among(value, parts, len(parts), condition) if isinstance(value, list) else None
 
-    def _among(self, items: list[Any], parts: list[str], place: int, wanted: Any) -> int | None:
-        path = ".".join(["item", *parts[place:]])
-        key = id(wanted), path
+    def _among(self, items: list[Any], parts: list[str], depth: int, condition: Any) -> int | None:
+        path = ".".join(["item", *parts[depth:]])
+        key = id(condition), path
         if key not in self._tests:
-            self._tests[key] = _finding(path, wanted)
+            self._tests[key] = _element_filter(path, condition)
         test = self._tests[key]
         if test is None:
             return None
         return next((at for at, item in enumerate(items) if test.matches({"item": [item]})), None)
 
 
-def _finding(path: str, wanted: Any) -> Filter | None:
+def _element_filter(path: str, condition: Any) -> Filter | None:
     """Return a filter for the part of a condition that selects an element, or None.
 
     Negations apply to all elements, and the size of the list itself selects none.
     """
-    if has_operators(wanted):
-        wanted = {
+    if has_operators(condition):
+        condition = {
             name: argument
-            for name, argument in wanted.items()
+            for name, argument in condition.items()
             if name not in ("$ne", "$nin", "$not")
             and (name != "$exists" or argument)
             and (name != "$size" or "." in path)
         }
-        if not wanted:
+        if not condition:
             return None
-    return Filter({path: wanted})
+    return Filter({path: condition})
 
 
 def _conditions(filter: Mapping[str, Any], fields: Fields) -> list[Condition]:
     """Return the field conditions that hold for a document. $or uses its first matching branch."""
     found: list[Condition] = []
-    for name, wanted in filter.items():
+    for name, condition in filter.items():
         if name == "$and":
-            for each in wanted:
+            for each in condition:
                 found += _conditions(each, fields)
         elif name == "$or":
-            matching = (each for each in wanted if Filter(each).matches(fields))
+            matching = (each for each in condition if Filter(each).matches(fields))
             found += _conditions(next(matching, {}), fields)
         elif not name.startswith("$"):
             parts = name.split(".")
-            every = wanted.get("$all", ()) if isinstance(wanted, Mapping) else ()
-            found += [(parts, each) for each in every or [wanted]]
+            every = condition.get("$all", ()) if isinstance(condition, Mapping) else ()
+            found += [(parts, each) for each in every or [condition]]
     return found

@@ -72,56 +72,58 @@ def child(parent: Any, part: str) -> Any:
     return ABSENT
 
 
-def find_holder(root: Fields, parts: list[str]) -> Any:
+def find_parent(root: Fields, parts: list[str]) -> Any:
     """Return the container of the last path component, or ABSENT if it does not exist.
 
     Raises QueryError if the path cannot exist, such as through a string or through a list without a
     position.
     """
-    holder: Any = root
+    container: Any = root
     inner: Any = root
     for part in parts:
-        holder = inner
-        if holder is ABSENT:
+        container = inner
+        if container is ABSENT:
             break
-        _check_room(holder, part)
-        inner = child(holder, part)
-    return holder
+        _check_container(container, part)
+        inner = child(container, part)
+    return container
 
 
-def make_holder(root: Fields, parts: list[str]) -> Any:
+def make_parent(root: Fields, parts: list[str]) -> Any:
     """Return the container of the last path component, creating missing objects."""
-    holder: Any = root
+    container: Any = root
     for part in parts[:-1]:
-        inner = child(holder, part)
+        inner = child(container, part)
         if inner is ABSENT:
             inner = {}
-            store(holder, part, inner)
-        holder = inner
-    return holder
+            store(container, part, inner)
+        container = inner
+    return container
 
 
-def _check_room(holder: Any, part: str) -> None:
+def _check_container(container: Any, part: str) -> None:
     """Raise QueryError if the value cannot contain this path component."""
-    if isinstance(holder, dict):
+    if isinstance(container, dict):
         return
-    if not isinstance(holder, list):
-        raise QueryError(f"{part!r} cannot be inside a value of type {kind_of(holder)}")
+    if not isinstance(container, list):
+        raise QueryError(f"{part!r} cannot be inside a value of type {kind_of(container)}")
     if list_position(part) is None:
         raise QueryError(f"{part!r} cannot be inside a list: a position is wanted")
 
 
-def store(holder: Any, part: str, value: Any) -> None:
+def store(container: Any, part: str, value: Any) -> None:
     """Store a value in an object or a list. A list is padded with nulls as needed."""
-    _check_room(holder, part)
-    if isinstance(holder, dict):
-        holder[part] = value
+    _check_container(container, part)
+    if isinstance(container, dict):
+        container[part] = value
         return
     position = list_position(part) or 0
-    if position - len(holder) > LIST_FILL_MAX:
-        raise QueryError(f"position {position} is too far past the end of a list of {len(holder)}")
-    holder.extend([None] * (position + 1 - len(holder)))
-    holder[position] = value
+    if position - len(container) > LIST_FILL_MAX:
+        raise QueryError(
+            f"position {position} is too far past the end of a list of {len(container)}"
+        )
+    container.extend([None] * (position + 1 - len(container)))
+    container[position] = value
 
 
 def kind_of(value: Any) -> str:

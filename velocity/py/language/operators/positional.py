@@ -14,7 +14,7 @@ from velocity._core.filter import Filter
 from velocity.py.language.operators.matched import Matched
 from velocity.py.language.operators.paths import ABSENT, POSITIONAL, Fields, child, kind_of
 
-FOUND = "$"
+MATCHED = "$"
 
 
 def is_positional(part: str) -> bool:
@@ -56,9 +56,9 @@ def _name_of(spec: Any) -> str:
 
 
 def _names(spec: Mapping[str, Any]) -> Iterator[str]:
-    for path, wanted in spec.items():
-        if path in ("$and", "$or", "$nor") and isinstance(wanted, (list, tuple)):
-            for each in wanted:
+    for path, condition in spec.items():
+        if path in ("$and", "$or", "$nor") and isinstance(condition, (list, tuple)):
+            for each in condition:
                 yield from _names(each) if isinstance(each, Mapping) else ()
         else:
             yield str(path).partition(".")[0]
@@ -81,14 +81,14 @@ def expanded(
     start: int = 0,
 ) -> Iterator[list[str]]:
     """Yield the concrete paths that a path with positional operators expands to in a document."""
-    holder: Any = root
+    container: Any = root
     for at, part in enumerate(parts):
         if at >= start and is_positional(part):
-            for position in _positions(holder, root, parts, at, known, matched):
+            for position in _positions(container, root, parts, at, known, matched):
                 concrete = [*parts[:at], str(position), *parts[at + 1 :]]
                 yield from expanded(root, concrete, known, matched, at + 1)
             return
-        holder = child(holder, part)
+        container = child(container, part)
     yield parts
 
 
@@ -101,10 +101,10 @@ def _positions(
     matched: Matched | None,
 ) -> Iterator[int]:
     part = parts[at]
-    if part != FOUND and not isinstance(items, list):
+    if part != MATCHED and not isinstance(items, list):
         what = "there is nothing" if items is ABSENT else f"there is {kind_of(items)}"
         raise QueryError(f"{part} wants a list in front of it, and {what}")
-    if part == FOUND:
+    if part == MATCHED:
         position = None if matched is None else matched.position(root, parts[:at])
         if position is None:
             raise QueryError("$: the filter says nothing about an element of a list")

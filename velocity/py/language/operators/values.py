@@ -14,9 +14,9 @@ from velocity.py.language.operators.paths import (
     ABSENT,
     Fields,
     child,
-    find_holder,
+    find_parent,
     kind_of,
-    make_holder,
+    make_parent,
     store,
 )
 from velocity.py.values.equality import copied
@@ -26,21 +26,21 @@ _BITS: dict[str, Callable[[int, int], int]] = {"and": and_, "or": or_, "xor": xo
 
 
 def set_value(root: Fields, parts: list[str], value: Any) -> None:
-    store(make_holder(root, parts), parts[-1], copied(value))
+    store(make_parent(root, parts), parts[-1], copied(value))
 
 
 def unset(root: Fields, parts: list[str], _value: Any) -> None:
     """Remove a field. Unlike other operators, $unset accepts a path that cannot exist."""
-    holder: Any = root
+    container: Any = root
     last = parts[-1]
     for part in parts[:-1]:
-        holder = child(holder, part)
-    if child(holder, last) is ABSENT:
+        container = child(container, part)
+    if child(container, last) is ABSENT:
         return
-    if isinstance(holder, list):
-        store(holder, last, None)  # a list keeps its length
+    if isinstance(container, list):
+        store(container, last, None)  # a list keeps its length
     else:
-        del holder[last]
+        del container[last]
 
 
 def read_number(argument: Any) -> Any:
@@ -51,10 +51,10 @@ def read_number(argument: Any) -> Any:
 
 def _calculate(root: Fields, parts: list[str], start: Any, compute: Callable[[Any], Any]) -> None:
     """Replace the value at the path by compute(value), or by `start` if there is none."""
-    holder = make_holder(root, parts)
-    old = child(holder, parts[-1])
+    container = make_parent(root, parts)
+    old = child(container, parts[-1])
     if old is ABSENT:
-        store(holder, parts[-1], start)
+        store(container, parts[-1], start)
         return
     if not is_number(old):
         raise QueryError(f"the value there is not a number but {kind_of(old)}")
@@ -64,7 +64,7 @@ def _calculate(root: Fields, parts: list[str], start: Any, compute: Callable[[An
         raise QueryError("the result does not fit a float") from None
     if isinstance(new, int) and not INT_MIN <= new <= INT_MAX:
         raise QueryError(f"the result {new} does not fit 64 bits")
-    store(holder, parts[-1], new)
+    store(container, parts[-1], new)
 
 
 def increment(root: Fields, parts: list[str], amount: Any) -> None:
@@ -103,10 +103,10 @@ def _set_if(
     root: Fields, parts: list[str], value: Any, better: Callable[[bytes, bytes], bool]
 ) -> None:
     """Set the value if the field is absent, or if better(new, old) holds for their order keys."""
-    holder = make_holder(root, parts)
-    old = child(holder, parts[-1])
+    container = make_parent(root, parts)
+    old = child(container, parts[-1])
     if old is ABSENT or better(order_key(value), order_key(old)):
-        store(holder, parts[-1], copied(value))
+        store(container, parts[-1], copied(value))
 
 
 def set_if_less(root: Fields, parts: list[str], value: Any) -> None:
@@ -120,21 +120,21 @@ def set_if_greater(root: Fields, parts: list[str], value: Any) -> None:
 def rename(root: Fields, parts: list[str], target: Any) -> None:
     new_parts = target.split(".")
     for path in (parts, new_parts):
-        _refuse_lists(root, path)
-    holder = find_holder(root, parts)
-    value = child(holder, parts[-1])
+        _reject_lists(root, path)
+    container = find_parent(root, parts)
+    value = child(container, parts[-1])
     if value is ABSENT:
         return
-    del holder[parts[-1]]
-    new_holder = make_holder(root, new_parts)
-    if isinstance(new_holder, dict):
-        new_holder.pop(new_parts[-1], None)  # the renamed field goes last, like a new one
-    store(new_holder, new_parts[-1], value)
+    del container[parts[-1]]
+    new_container = make_parent(root, new_parts)
+    if isinstance(new_container, dict):
+        new_container.pop(new_parts[-1], None)  # the renamed field goes last, like a new one
+    store(new_container, new_parts[-1], value)
 
 
-def _refuse_lists(root: Fields, parts: list[str]) -> None:
-    holder: Any = root
+def _reject_lists(root: Fields, parts: list[str]) -> None:
+    container: Any = root
     for part in parts:
-        if isinstance(holder, list):
+        if isinstance(container, list):
             raise QueryError("the way leads through a list, where nothing can be renamed")
-        holder = child(holder, part)
+        container = child(container, part)

@@ -9,10 +9,10 @@ from velocity.py.language.expressions.values import MISSING, Fields, leaves
 from velocity.py.language.operators.paths import list_position
 from velocity.py.values.ordering import order_key
 
-INDEX_SHARE = 20  # one index lookup costs as much as scanning this many documents
+INDEX_LOOKUP_COST = 20  # one index lookup costs as much as scanning this many documents
 
 
-class Joined:
+class EqualityJoin:
     """Finds the foreign documents that match a local one.
 
     Uses index lookups until they have cost as much as a full scan, then builds a hash table.
@@ -23,31 +23,33 @@ class Joined:
         self._name = name
         self._local = local
         self._foreign = foreign
-        self._left = database.indexed(name, ".".join(foreign)) // INDEX_SHARE  # remaining
+        self._lookups_left = (
+            database.indexed(name, ".".join(foreign)) // INDEX_LOOKUP_COST
+        )  # remaining
         self._found: list[Fields] | None = None
         self._positions: dict[bytes, list[int]] = {}
 
     def matches(self, document: Fields) -> list[Fields]:
-        wanted = _wanted(document, self._local)
-        plain = not any(isinstance(value, dict) for value in wanted.values())  # not operators
-        if self._found is None and self._left > 0 and plain:
-            self._left -= 1
-            filter = {".".join(self._foreign): {"$in": list(wanted.values())}}
+        by_key = _local_values(document, self._local)
+        plain = not any(isinstance(value, dict) for value in by_key.values())  # not operators
+        if self._found is None and self._lookups_left > 0 and plain:
+            self._lookups_left -= 1
+            filter = {".".join(self._foreign): {"$in": list(by_key.values())}}
             return list(self._database.matching(self._name, filter))
         if self._found is None:
             self._found = self._read()
-        positions = sorted({at for key in wanted for at in self._positions.get(key, ())})
+        positions = sorted({at for key in by_key for at in self._positions.get(key, ())})
         return [self._found[at] for at in positions]
 
     def _read(self) -> list[Fields]:
         found = list(self._database.documents(self._name, []))
         for at, document in enumerate(found):
-            for key in offered(document, self._foreign):
+            for key in foreign_keys(document, self._foreign):
                 self._positions.setdefault(key, []).append(at)
         return found
 
 
-def _wanted(document: Fields, parts: list[str]) -> dict[bytes, Any]:
+def _local_values(document: Fields, parts: list[str]) -> dict[bytes, Any]:
     """Return the join values of a local document by order key.
 
     A list contributes its elements. A document without a value joins on null.
@@ -60,18 +62,18 @@ def _wanted(document: Fields, parts: list[str]) -> dict[bytes, Any]:
     return found or {order_key(None): None}
 
 
-def offered(document: Fields, parts: list[str], missing: bool = True) -> set[bytes]:
+def foreign_keys(document: Fields, parts: list[str], missing: bool = True) -> set[bytes]:
     """Return the keys that an equality filter matches at a path: a list's elements and the list.
 
     With `missing`, a missing value counts as null.
     """
     keys: set[bytes] = set()
-    whole: set[int] = set()  # ids of lists selected by position, which are not expanded
+    by_position: set[int] = set()  # ids of lists selected by position, which are not expanded
     if list_position(parts[-1]) is not None:
-        holders = (each for each in leaves(document, parts[:-1]) if isinstance(each, list))
-        whole = {id(item) for holder in holders for item in holder}
+        lists = (each for each in leaves(document, parts[:-1]) if isinstance(each, list))
+        by_position = {id(item) for items in lists for item in items}
     for leaf in leaves(document, parts):
-        if isinstance(leaf, list) and id(leaf) not in whole:
+        if isinstance(leaf, list) and id(leaf) not in by_position:
             keys.update(map(order_key, leaf))
         if missing or leaf is not MISSING:
             keys.add(order_key(None if leaf is MISSING else leaf))

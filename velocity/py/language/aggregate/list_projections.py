@@ -16,48 +16,48 @@ from velocity.py.values.ordering import as_integer, is_integer
 Pairs = list[tuple[str, Any]]
 
 
-def is_slice(meaning: Any) -> bool:
+def is_slice(spec: Any) -> bool:
     """Whether this is the projection {"$slice": count} or {"$slice": [skip, count]}.
 
     The $slice expression differs in taking a list as its first argument.
     """
-    if not isinstance(meaning, Mapping) or list(meaning) != ["$slice"]:
+    if not isinstance(spec, Mapping) or list(spec) != ["$slice"]:
         return False
-    cut = meaning["$slice"]
+    cut = spec["$slice"]
     numbers = cut if isinstance(cut, (list, tuple)) and len(cut) == 2 else [cut]
     return all(is_integer(as_integer(each)) for each in numbers)
 
 
-def changed_list(context: Context, meaning: Any) -> Callable[[Any], Any] | None:
+def changed_list(context: Context, spec: Any) -> Callable[[Any], Any] | None:
     """Compile a $slice or $elemMatch projection. Return None for anything else."""
-    if is_slice(meaning):
-        return _cut(context.at("$slice"), meaning["$slice"])
-    if not isinstance(meaning, Mapping) or list(meaning) != ["$elemMatch"]:
+    if is_slice(spec):
+        return _compile_slice(context.at("$slice"), spec["$slice"])
+    if not isinstance(spec, Mapping) or list(spec) != ["$elemMatch"]:
         return None
     try:
-        fits = Filter({"item": meaning}).matches
+        matches = Filter({"item": spec}).matches
     except QueryError as error:
         context.fail(str(error))
 
     def first(value: Any) -> Any:
         items = value if isinstance(value, list) else []
-        return next(([item] for item in items if fits({"item": [item]})), MISSING)
+        return next(([item] for item in items if matches({"item": [item]})), MISSING)
 
     return first
 
 
-def _cut(context: Context, wanted: Any) -> Callable[[Any], Any]:
-    if isinstance(wanted, (list, tuple)):
-        skip, count = map(int, wanted)
+def _compile_slice(context: Context, argument: Any) -> Callable[[Any], Any]:
+    if isinstance(argument, (list, tuple)):
+        skip, count = map(int, argument)
         if count < 1:
             context.fail(f"wants a count from 1, not {count}")
     else:
-        skip, count = min(int(wanted), 0), abs(int(wanted))
+        skip, count = min(int(argument), 0), abs(int(argument))
 
     def cut(items: Any) -> Any:
         if items is None or (context.within == FIND and not isinstance(items, list)):
             return items
-        checked_list(context.place, items)
+        checked_list(context.location, items)
         start = skip if skip >= 0 else max(len(items) + skip, 0)
         return items[start : start + count]
 
@@ -87,7 +87,7 @@ def first_found(context: Context, pairs: Pairs) -> tuple[Callable[[Fields], Fiel
             context.fail(f"{path!r}: the filter says nothing about an element of a list")
         return _only(document, parts, position)
 
-    return cut, [(name.removesuffix(".$"), meaning) for name, meaning in pairs]
+    return cut, [(name.removesuffix(".$"), spec) for name, spec in pairs]
 
 
 def _only(fields: Fields, parts: list[str], position: int) -> Fields:
