@@ -56,7 +56,7 @@ def _by_name(
     name = method.__name__
 
     def call(self: VelocityDB, collection: str, *args: P.args, **kwargs: P.kwargs) -> T:
-        result: T = getattr(self[collection], name)(*args, **kwargs)
+        result: T = getattr(self.collection(collection), name)(*args, **kwargs)
         return result
 
     call.__name__, call.__qualname__ = name, f"VelocityDB.{name}"
@@ -94,8 +94,7 @@ class VelocityDB:
         self._tracer = Tracer() if tracing or config.tracing else None
         self._opened = backend_for_config(config) if backend is None else backend
         self._intercepts = self._tracer is not None or _may_intercept(type(self._opened))
-        self._handles: dict[str, Collection] = {}  # the backend's own
-        self._public = self._handles if self._tracer is None else {}  # what the program gets
+        self._handles: dict[str, Collection] = {}
         self._handles_lock = native_lock()  # held to change them; never across a call
 
     def __enter__(self) -> VelocityDB:
@@ -171,7 +170,7 @@ class VelocityDB:
         level = None if consistency is None else consistency_setting("consistency", consistency)
         if self._backend.create_collection(name, wanted, level):
             self._refresh_handle(name)
-            return self[name]
+            return self.collection(name)
         if not if_not_exists:
             raise DuplicateKeyError(f"there is a collection {name!r} already")
         collection = self._refresh_handle(name)
@@ -181,7 +180,7 @@ class VelocityDB:
             )
         if wanted is not None and collection.schema != wanted:
             raise SchemaError(f"collection {name!r} has another schema; evolve changes it")
-        return self[name]
+        return self.collection(name)
 
     @overload
     def collection(self, name: str, type: None = None) -> Collection: ...
@@ -193,39 +192,40 @@ class VelocityDB:
         type: a dataclass, pydantic model, msgspec Struct or TypedDict; documents are then instances
         of it.
         """
-        return self[name] if type is None else TypedCollection(self[name], type)
+        handle = self._handles.get(name) if isinstance(name, str) else None
+        if handle is None or handle._stale:
+            handle = self._refresh_handle(name)
+        return handle if type is None else TypedCollection(handle, type)
 
     def __getitem__(self, name: str) -> Collection:
-        known = self._public.get(name) if isinstance(name, str) else None
-        if known is not None and not known._stale:
-            return known
-        handle = self._refresh_handle(name)
-        return self._public.get(name, handle)  # another thread may have dropped it since
+        return self.collection(name)
 
     def _handle(self, name: str) -> Collection:
-        """The backend's own handle, which its primitives take. It is never traced."""
-        known = self._handles.get(name) if isinstance(name, str) else None
-        return self._refresh_handle(name) if known is None or known._stale else known
+        """The handle that the backend's primitives take, which is never a proxy."""
+        handle = self.collection(name)  # a subclass may override it
+        while type(handle) is ProxyCollection:
+            handle = handle._inner
+        return handle
 
     def _refresh_handle(self, name: str) -> Collection:
-        """Ask the backend. A cached handle stays if it belongs to the same collection, or if
-        another thread has cached it in the meantime."""
-        before = self._handles.get(name) if isinstance(name, str) else None
-        handle = self._backend.collection(name)
-        with self._handles_lock:
-            known = self._handles.get(name)
-            if known is not None and (known is not before or _identity(known) == _identity(handle)):
-                return known
-            self._handles[name] = handle
+        """Ask the backend. A cached handle stays if it belongs to the same collection."""
+        while True:
+            before = self._handles.get(name) if isinstance(name, str) else None
+            handle = self._backend.collection(name)
             if self._tracer is not None:
-                self._public[name] = ProxyCollection(handle, self._tracer.trace)
-        return handle
+                handle = ProxyCollection(handle, self._tracer.trace)
+            with self._handles_lock:
+                known = self._handles.get(name)
+                if known is not None and _identity(known) == _identity(handle):
+                    return known
+                if known is before:  # else another thread changed it, and either may be older
+                    self._handles[name] = handle
+                    return handle
 
     def _forget_handles(self, names: list[str]) -> None:
         with self._handles_lock:
             for name in names:
                 self._handles.pop(name, None)
-                self._public.pop(name, None)
 
     def __contains__(self, name: object) -> bool:
         return name in self.list_collections()
@@ -277,7 +277,7 @@ class VelocityDB:
         """Collection.find, with the arguments in one object."""
         if not isinstance(query, Query):
             raise QueryError(f"query: wants a Query, not {type(query).__name__}")
-        return self[query.collection].find(
+        return self.collection(query.collection).find(
             query.filter,
             query.sort,
             query.limit,
@@ -402,7 +402,7 @@ class VelocityDB:
 
     def indexes(self, collection: str) -> list[IndexInfo]:
         """Collection.indexes of the named collection."""
-        return self[collection].indexes
+        return self.collection(collection).indexes
 
 
 def _may_intercept(backend: type[Backend]) -> bool:

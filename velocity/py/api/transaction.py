@@ -263,7 +263,7 @@ class Transaction:
     ) -> QueryResult:
         """Like Collection.find, including the writes made so far. Conflicts as for `scan`."""
         self._record_count(collection)
-        handle = self._db[collection]
+        handle = self._db.collection(collection)
         written = self._written.get(collection)
         if not written:
             return handle.find(filter, sort, limit, offset, fields)
@@ -287,7 +287,7 @@ class Transaction:
     def count(self, collection: str, filter: Mapping[str, Any] | None = None) -> int:
         """Like Collection.count, including the writes made so far. Conflicts as for `scan`."""
         self._record_count(collection)
-        total = self._db[collection].count(filter)
+        total = self._db.collection(collection).count(filter)
         written = self._written.get(collection)
         if written:
             compiled = Filter({} if filter is None else filter)
@@ -323,7 +323,7 @@ class Transaction:
         state = self._read.get((collection, id))
         if state is None:
             self._handle(collection)
-            document = self._db[collection].get(id)
+            document = self._db.collection(collection).get(id)
             state = _State(document, 0 if document is None else document.version)
             self._read[collection, id] = state
         return state
