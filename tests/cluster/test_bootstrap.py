@@ -95,6 +95,23 @@ def test_whose_documents_would_get_lost(tmp_path, directory):
         db["jobs"].put("c", {"n": 9})
 
 
+def test_a_node_without_its_cluster_can_be_served(tmp_path, directory):
+    with Cluster(tmp_path, 1):
+        pass
+    with (
+        VelocityDB(Config(directory)) as db,
+        velocity.serve(db, "127.0.0.1:0") as server,
+        velocity.connect(*server.addresses) as client,
+    ):
+        for name, id in ("cache", "k"), ("jobs", "a"), ("logs", "l0"):
+            assert documents(client[name]) == documents(db[name])
+            assert client[name][id] == db[name][id]
+            with client[name].watch() as changes:
+                assert changes.next(0) is None
+            with pytest.raises(velocity.ReadOnlyError):
+                client[name].put(id, {})
+
+
 def test_a_node_without_its_cluster_is_read(tmp_path, directory):
     with Cluster(tmp_path, 1) as cluster:
         before = documents(cluster.nodes["n1"]["jobs"])

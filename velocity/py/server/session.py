@@ -108,7 +108,7 @@ def _validate(
 
 
 def _scan_bounds(collection: Collection, session: Session, *ends: str | None) -> Any:
-    """Sent only by clients of release 0.1.0."""
+    """Return the bounds of a scan. Only clients of earlier releases send this call."""
     return id_range(*ends)
 
 

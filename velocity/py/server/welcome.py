@@ -7,7 +7,7 @@ import weakref
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import engine_of
+from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.wire.frames import PROTOCOL
 from velocity.py.wire.handshake import WELCOME_HEAD
 from velocity.py.wire.values import encoded
@@ -25,7 +25,7 @@ def welcome(db: VelocityDB, **more: Any) -> bytes:
     about = {
         "instance": instance_of(db),
         "pid": os.getpid(),
-        "calls_only": db.config.cluster is not None,  # its core lacks replicated documents
+        "calls_only": len(embedded_backend(db).admin.engines()) > 1,  # the fast path serves one
         "storage_mode": db.config.storage_mode.value,
         "capabilities": vars(db.capabilities),
         "final_notice": True,  # an ERROR with id 0 follows the replies to all started requests
