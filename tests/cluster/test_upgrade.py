@@ -30,6 +30,19 @@ def log_of(nodes, name):
     return entries, [entry[1:].startswith(MARK) for entry in entries]
 
 
+def test_the_fields_to_return_are_not_in_the_log(tmp_path):
+    """A node of release 0.1.0 would reject the argument, even if it is None."""
+    with Cluster(tmp_path, 1) as nodes:
+        jobs = nodes.nodes["n1"].create_collection("jobs", consistency="strong")
+        jobs.put("a", {"n": 1})
+        assert jobs.find_one_and_update({}, {"n": 2}, fields=["n"])["n"] == 2
+        assert jobs.find_one_and_update({}, {"n": 3}, fields=None)["n"] == 3
+    with velocity.open(tmp_path / "n1" / "journal", read_only=True) as log:
+        entries = [each["data"] for each in log["log"].scan(start="e")]
+    claims = [each for each in entries if b"find_one_and_update" in each]
+    assert [b"fields" in each for each in claims] == [False, False]
+
+
 @pytest.mark.slow
 def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
     with counted(tmp_path) as (nodes, counting):

@@ -185,10 +185,11 @@ class ReplicatedBackend(RpcBackend):
             return self._read(method, collection, args, kwargs, session)
         limited = method.name in LIMITED and kwargs.get("limit") is not None
         if collection is not None and (method.name in CHOOSING or limited):
-            if method.name not in CHOOSING or kwargs.get("fields") is None:
-                return self._write_chosen(method, collection, args, kwargs)
             rest = dict(kwargs)
-            part = returned_part(rest.pop("fields"))  # applied here, so the log need not have it
+            fields = rest.pop("fields", None) if method.name in CHOOSING else None
+            if fields is None:
+                return self._write_chosen(method, collection, args, rest)
+            part = returned_part(fields)  # applied here, so the log need not have it
             return part(self._write_chosen(method, collection, args, rest))
         if method.name == "commit" and any(op[0] in ("unchanged", "unwritten") for op in args[0]):
             raise ConsistencyError(
