@@ -78,6 +78,7 @@ async def main() -> None:
         assert_type(list(await users.find({"age": 3})), list[User])
         assert_type([user async for user in users.scan("a")], list[User])
         assert_type(await (await db.collection("users")).get("a"), Optional[Document])
+        plain = await db.collection("users")
         """
 WRONG = 'await users.put("c", {"name": "Cy"})\n', '\n\nusers.put("c", {"name": "Cy"})\n'
 CHECKERS = {"mypy": ["--config-file=", "--strict"], "pyright": ["--pythonpath", sys.executable]}
@@ -100,3 +101,5 @@ def test_typed_handles(checker, tmp_path):
     for line in WRONG:
         done = check(PROGRAM + line)
         assert done.returncode == 1 and '"User"' in done.stdout
+    done = check(PROGRAM + "await plain.find_one_and_update({}, {}, upsret=True)\n")
+    assert done.returncode == 1 and '"upsret"' in done.stdout

@@ -90,7 +90,7 @@ def waits(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
 
 def claims(
     method: Callable[Concatenate[S, P], Document | None],
-    nowait: Callable[Concatenate[S, P], Document | None],
+    nowait: Callable[..., Document | None],
 ) -> Async[S, P, Document | None]:
     """`nowait` is the non-blocking variant: it does nothing and returns None if it would block."""
 
