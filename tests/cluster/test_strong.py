@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import threading
 
 import pytest
@@ -14,6 +15,7 @@ from support.cluster.replacing import check, counted  # noqa: E402
 from support.waiting import DEADLINE, eventually, join, wait_until_closed  # noqa: E402
 from velocity import ClusterConfig  # noqa: E402
 from velocity.py.cluster.node import node  # noqa: E402
+from velocity.py.cluster.replicated import ReplicatedCollection  # noqa: E402
 from velocity.py.server import threads  # noqa: E402
 
 
@@ -21,6 +23,17 @@ from velocity.py.server import threads  # noqa: E402
 def cluster(tmp_path):
     with Cluster(tmp_path) as cluster:
         yield cluster
+
+
+def test_a_node_keeps_a_bounded_number_of_handles_for_its_clients(tmp_path):
+    with Cluster(tmp_path, 1) as cluster, velocity.connect(cluster.addresses["n1"]) as client:
+        for number in range(300):
+            assert client.create_collection(f"c{number}", consistency="strong").count() == 0
+            client.drop_collection(f"c{number}")
+        gc.collect()
+        backend = cluster.nodes["n1"]._backend.replicated
+        handles = [each for each in gc.get_objects() if type(each) is ReplicatedCollection]
+        assert sum(each._backend is backend for each in handles) < 300
 
 
 def test_nodes_rest_while_they_are_led_and_have_applied_all(tmp_path):

@@ -46,6 +46,7 @@ if TYPE_CHECKING:
 CHOOSING, LIMITED = {"find_one_and_delete", "find_one_and_update"}, {"delete_where", "update_where"}
 UPDATE_ARGUMENT = {"find_one_and_update": "update", "update_where": "fields"}
 FEW, FEW_MAX = 4, 256  # candidates for a call that takes one document
+SERVED_MAX = 256  # cached handles for clients' calls, including those of dropped collections
 BY_ID = {"__contains__", "__getitem__", "get"}  # reads of one document
 WEAK = {"local", "eventual"}  # read levels that need no read barrier
 
@@ -135,7 +136,9 @@ class ReplicatedBackend(RpcBackend):
         super().__init__()
         self.node, self.default = node, config.default
         self._config, self._closed = config, False
-        self._served: dict[str, ReplicatedCollection] = {}  # the handles of clients' calls
+        self._served = functools.lru_cache(SERVED_MAX)(
+            functools.partial(ReplicatedCollection, self)
+        )
 
     @property
     def config(self) -> Config:
@@ -164,12 +167,7 @@ class ReplicatedBackend(RpcBackend):
     def serve(self, call: WireCall, session: Session) -> Any:
         """Run a client's call. Its collection may be newer than this node's replica, so its number
         is only checked when the call runs."""
-        handle = None
-        if call.collection is not None:
-            name, number = call.collection
-            handle = self._served.get(name)
-            if handle is None or handle._number != number:
-                handle = self._served[name] = ReplicatedCollection(self, name, number)
+        handle = None if call.collection is None else self._served(*call.collection)
         return self.send(call.method, handle, call.args, call.kwargs, session)
 
     def send(
