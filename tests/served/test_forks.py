@@ -18,7 +18,6 @@ import velocity
 from support.processes.children import run_in_fork
 from support.processes.owner import Owner
 from support.waiting import DEADLINE, eventually, join, repeat_until, run_async, wait_until_set
-from velocity.py.api import filtered_writes
 from velocity.py.embedded import metadata
 from velocity.py.values import ids
 from velocity.py.wire.frames import RESULT
@@ -215,7 +214,7 @@ def test_locks_that_another_thread_holds(db, in_fork, waiting_threads):
     users = db["users"]
 
     def hold(stay):
-        with ids._lock, metadata._metadata_lock, filtered_writes._upserting:
+        with ids._lock, metadata._metadata_lock, users._upsert_lock():
             stay()
 
     def child():

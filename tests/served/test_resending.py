@@ -18,7 +18,6 @@ from support.processes.owner import Owner
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually, join
 from velocity._core.engine import ConnectionState
-from velocity.py.api import filtered_writes
 from velocity.py.client.connection import Connection
 from velocity.py.server.backups import BackupStream
 from velocity.py.wire.frames import CALL, ERROR, RESULT, framed
@@ -132,7 +131,7 @@ def test_the_stop_notice_follows_the_replies_to_what_was_begun(tmp_path):
         with Raw(server.addresses[0]) as busy, Raw(server.addresses[0]) as idle:
             busy.greet()
             idle.greet()
-            with filtered_writes._upserting:  # holds the call inside the server
+            with c._upsert_lock():  # holds the call inside the server
                 busy.send(1, CALL, encoded(upsert))
                 eventually(lambda: is_in("update_where"))
                 closing.start()
