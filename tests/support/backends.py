@@ -13,7 +13,7 @@ import tempfile
 import uuid
 import weakref
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
@@ -48,6 +48,7 @@ TRAITS = {
     "same_process": "a handle that is not a client of a server",
     "sequence_numbers": "stats().sequence as the sequence number of the last write",
     "single_node": "a database that is not replicated",
+    "storage_primitives": "a subclass of StorageBackend",
 }
 NEEDS = CAPABILITIES | TRAITS
 
@@ -209,7 +210,7 @@ LEVEL_LACKS = {
     "eventual": NODE_LACKS | {"atomic", "no_outbox", "unique_indexes"},
 }
 BACKENDS = {
-    backend.name: backend
+    backend.name: replace(backend, lacks=backend.lacks | {"storage_primitives"})
     for backend in (
         Backend("embedded", embedded, MISSING),
         Backend("traced", traced, MISSING | {"internals"}),
@@ -234,18 +235,21 @@ EMBEDDED = BACKENDS["embedded"]
 
 
 def url_backend(url: str) -> Backend:
-    """Connects once, to read the capabilities. Of the traits it has only what any database has."""
+    """Connects once, to read the capabilities and the traits that can be observed."""
     with (
         tempfile.TemporaryDirectory() as directory,
         by_url(url, {"data_dir": f"{directory}/data"}) as endpoint,
         endpoint.open() as db,
     ):
         lacks = {name for name in CAPABILITIES if not getattr(db.capabilities, name)}
+        lacks |= TRAITS.keys() - {"large_writes"}
+        if isinstance(db._backend, velocity.backend.StorageBackend):
+            lacks.remove("storage_primitives")
     durable = "{path}" in url or "{name}" in url
     return Backend(
         url.partition("://")[0],
         partial(by_url, url),
-        MISSING | lacks | (TRAITS.keys() - {"large_writes"}),
+        MISSING | lacks,
         ("persistent" if durable else "memory-only",),
         has_engine=False,
     )
