@@ -74,15 +74,18 @@ class Metrics:
         numbers = {**vars(stats), **stats.extra}
         gauge, counter = self._families.GaugeMetricFamily, self._families.CounterMetricFamily
         for name, (of, help) in GAUGES.items():
-            yield gauge(f"velocity_{name}", help, value=numbers[of])
+            if of in numbers:  # a backend without an engine lacks some
+                yield gauge(f"velocity_{name}", help, value=numbers[of])
         for name, (of, help) in COUNTERS.items():
-            yield counter(f"velocity_{name}", help, value=numbers[of])
+            if of in numbers:
+                yield counter(f"velocity_{name}", help, value=numbers[of])
         if stats.segments:
             late = stats.sequence - stats.durable_sequence
             yield gauge("velocity_unsynced_batches", "Batches not yet on disk.", value=late)
         memory = gauge("velocity_memory_bytes", "Memory, by what it holds.", labels=["of"])
         for part in MEMORY:
-            memory.add_metric([part], numbers[f"{part}_memory"])
+            if f"{part}_memory" in numbers:
+                memory.add_metric([part], numbers[f"{part}_memory"])
         yield memory
         healthy = gauge("velocity_healthy", "0: the check of health() fails.", labels=["check"])
         warning = gauge("velocity_warning", "1: it will, unless somebody acts.", labels=["check"])
@@ -94,7 +97,8 @@ class Metrics:
         if node:
             yield gauge("velocity_term", "It rises with each election.", value=numbers["term"])
             yield from self._members(members, lags)
-        yield from self._calls(calls)
+        if calls:
+            yield from self._calls(calls)
 
     def _members(self, members: Sequence[Member], lags: Mapping[str, float]) -> Iterator[Any]:
         """Yield the metrics of the members, as seen by this node."""
