@@ -158,6 +158,14 @@ def test_a_crash_during_the_check_leaves_the_old_schema(connect):
     assert items.schema == NUMBERED
 
 
+def test_filling_in_defaults_keeps_a_concurrent_update(connect):
+    items, other = connect(), connect()
+    items.put_many([("a", {}), ("b", {})])
+    items.backend.before_commit += [nothing, nothing, lambda: other.update("a", {"theirs": 1})]
+    items.evolve(NUMBERED)
+    assert [each.fields for each in other.scan()] == [{"theirs": 1, "n": 0}, {"n": 0}]
+
+
 def test_the_next_connection_finishes_filling_in_defaults(connect):
     items = connect()
     items.put("a", {})
@@ -252,6 +260,26 @@ def test_a_missing_capability_is_reported_and_raises(connect, capability, call):
     with pytest.raises(ConfigError, match=f"does not support {capability.replace('_', ' ')}"):
         call(db)
     assert (db.list_collections(), db["items"].indexes, db["items"].schema) == (["items"], [], None)
+
+
+def test_metrics_report_what_the_backend_counts(connect):
+    pytest.importorskip("prometheus_client")
+    db = velocity.VelocityDB(backend=connect().backend)
+    db.put("items", "a", {})
+    values = {each.name: each.value for family in db.metrics().collect() for each in family.samples}
+    assert (values["velocity_documents"], values["velocity_healthy"]) == (1, 1)
+    assert "velocity_writes_total" not in values
+
+
+def test_memoize(connect):
+    calls = []
+
+    @velocity.VelocityDB(backend=connect().backend).memoize(collection="results")
+    def double(n):
+        calls.append(n)
+        return 2 * n
+
+    assert (double(2), double(2), calls) == (4, 4, [2])
 
 
 def test_the_encoding_of_a_record_is_stable():

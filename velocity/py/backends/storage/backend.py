@@ -24,7 +24,7 @@ from velocity.py.backends.storage import definitions, reads, writes
 from velocity.py.backends.storage.handle import StorageCollection
 from velocity.py.backends.storage.pending import definition_of, metadata_of
 from velocity.py.backends.storage.primitives import CatalogEntry, Storage
-from velocity.py.backends.storage.stage import Stage
+from velocity.py.backends.storage.stage import StagePool
 from velocity.py.config.settings import Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.dry_run import validate_ops
@@ -88,6 +88,7 @@ class StorageBackend(Storage, Backend):
         self._config = Config(default=options.default, timeout=options.timeout)
         self.default = options.default
         self.admin = StorageAdmin(self)
+        self._stages = StagePool(options.default)
         self._closed = False
         self._last_write = object()  # replaced by each write
         self._next_purge = 0.0
@@ -106,6 +107,7 @@ class StorageBackend(Storage, Backend):
     def close(self) -> None:
         self._closed = True
         self.invalidate_scans()
+        self._stages.clear()
         self.disconnect()
 
     # --- for subclasses ---
@@ -145,7 +147,7 @@ class StorageBackend(Storage, Backend):
         self.check_open()
         metadata = evolve.first_metadata(schema)
         definitions.check_supported(self, metadata)
-        with Stage() as stage:
+        with self._stages.stage() as stage:
             stage.collection(name, pack(metadata))  # validates both
         level = level or self._config.default_consistency
         return self.add_entry(name, level.level, pack(metadata))
@@ -159,7 +161,7 @@ class StorageBackend(Storage, Backend):
 
     def _named(self, name: str) -> CatalogEntry:
         self.check_open()
-        with Stage() as stage:
+        with self._stages.stage() as stage:
             stage.collection(name)  # validates the name
         entry = self.catalog_entry(name)
         if entry is None:
@@ -224,7 +226,7 @@ class StorageBackend(Storage, Backend):
 
     def validate(self, op: Op) -> Mapping[str, Any]:
         kind, collection, id, fields, ttl, _ = op
-        with Stage(self.default) as stage:
+        with self._stages.stage() as stage:
             staged = stage.collection(collection.name, definition_of(self.entry_of(collection)))
             stored = validated_fields(staged, id, fields, kind != "rewrite")
             validate_ops(stage.engine, (kind, staged, id, stored, ttl, None))

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import islice
+from itertools import islice, takewhile
 from typing import TYPE_CHECKING
 
 from velocity._core.engine import CollectionBase, validated_fields
@@ -80,6 +80,10 @@ def _install_checked(
         own = {"definition": new, "violation": None}
         return {**metadata, PENDING: {**dict(others), token: own}}
 
+    def undecided(_: object) -> bool:
+        own = metadata_of(backend.entry_of(collection)).get(PENDING, {}).get(token)
+        return own is not None and own["violation"] is None
+
     def install(metadata: Metadata) -> Metadata | None:
         own = metadata.get(PENDING, {}).get(token)
         if own is not None and own["violation"] is not None:
@@ -92,7 +96,7 @@ def _install_checked(
     if not _update(backend, collection, announce):
         return False
     try:
-        _check_documents(backend, collection, new)
+        _check_documents(collection.name, new, takewhile(undecided, pages(backend, collection)))
         return _update(backend, collection, install)
     except BaseException:
         with suppress(VelocityError):
@@ -100,10 +104,10 @@ def _install_checked(
         raise
 
 
-def _check_documents(backend: StorageBackend, collection: Collection, definition: bytes) -> None:
+def _check_documents(name: str, definition: bytes, scan: Iterable[Sequence[Record]]) -> None:
     """Raise a SchemaError that names the first documents which violate the definition."""
-    check = partial(violation, collection.name, definition)
-    suspects = (each for page in pages(backend, collection) if check(page) for each in page)
+    check = partial(violation, name, definition)
+    suspects = (each for page in scan if check(page) for each in page)
     wrong = list(islice((each for each in suspects if check([each])), REPORTED_MAX))
     if wrong:
         raise SchemaError(check(wrong))
@@ -115,8 +119,8 @@ def fill(backend: StorageBackend, collection: Collection) -> None:
     if not token:
         return
     try:
-        for records in pages(backend, collection):
-            _fill_records(backend, collection, records)
+        for page in pages(backend, collection):
+            _fill_page(backend, collection, page)
     except SchemaError:
         if metadata_of(backend.entry_of(collection)).get(FILLING) == token:
             raise
@@ -128,24 +132,32 @@ def fill(backend: StorageBackend, collection: Collection) -> None:
     _update(backend, collection, finish)
 
 
-def _fill_records(
-    backend: StorageBackend, collection: Collection, records: Sequence[Record]
-) -> None:
+def _fill_page(backend: StorageBackend, collection: Collection, page: Sequence[Record]) -> None:
     """After a conflict each document is retried alone, so that writers cannot starve a page."""
-    entry = backend.entry_of(collection)
-    ops: list[Op] = []
-    with Stage() as stage:
-        staged = stage.collection(entry.name, definition_of(entry))
-        for id, fields, *_, stamp, _ in records:
-            filled = dict(validated_fields(staged, id, fields, True))
-            if pack(filled) != pack(fields):
-                ops.append(("rewrite_if_present", collection, id, filled, None, stamp))
+    for id in _try_fill(backend, collection, page):
+        with backend.write_lock():
+            while _try_fill(
+                backend, collection, records_by_id(backend, collection._number, [id]).values()
+            ):
+                pass
+
+
+def _try_fill(
+    backend: StorageBackend, collection: Collection, records: Iterable[Record]
+) -> list[str]:
+    """Rewrite records in one batch. After a conflict, return the ids that remain."""
+    ops: dict[str, Op] = {}
+    with backend._stages.stage() as stage:
+        staged = stage.collection(collection.name, definition_of(backend.entry_of(collection)))
+        for record in records:
+            id, filled = record.id, dict(validated_fields(staged, record.id, record.fields, True))
+            if pack(filled) != pack(record.fields):
+                ops[id] = "rewrite_if_present", collection, id, filled, None, record.stamp
     try:
-        backend.apply(ops)
+        backend.apply(ops.values())
     except ConflictError:
-        for id in (id for _, _, id, *_ in ops if id is not None):
-            current = records_by_id(backend, entry.number, [id]).values()
-            _fill_records(backend, collection, list(current))
+        return list(ops)
+    return []
 
 
 def _replaced(metadata: Metadata, definition: bytes) -> Metadata:

@@ -35,7 +35,7 @@ _ON_COLLECTION = ("unchanged", "unwritten")  # conditions on the change count
 def apply(backend: StorageBackend, ops: Iterable[Op]) -> tuple[list[int], list[Change]]:
     """Return the result of each operation, and what was committed."""
     backend.check_open()
-    with Stage(backend.default, deterministic=True) as stage:
+    with backend._stages.stage() as stage:
         batch = _checked(backend, stage, ops)
         if not batch:
             return [], []
