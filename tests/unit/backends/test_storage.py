@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import sys
 import time
+import zlib
 from contextlib import ExitStack
 
 import pytest
@@ -283,10 +284,17 @@ def test_the_encoding_of_a_record_is_stable():
     record = Record("a", {"n": 1}, 2, 3, 4, 5)
     header = bytes([1]) + b"".join(n.to_bytes(8, "little") for n in (2, 3, 4, 5))
     data = header + bytes.fromhex("01 0a000000 01000000 01000000 016e 010191")
+    data += zlib.crc32(b"a" + data).to_bytes(4, "little")
     assert record.to_bytes() == data
     assert Record.from_bytes("a", data) == record
-    for size in set(range(len(data))) - {len(header)}:  # the header alone is an empty document
+    for size in range(len(data)):
         with pytest.raises(CorruptionError, match="'a'"):
             Record.from_bytes("a", data[:size])
+    for bit in range(8 * len(data)):
+        flipped = (int.from_bytes(data, "little") ^ 1 << bit).to_bytes(len(data), "little")
+        with pytest.raises(CorruptionError, match="'a'"):
+            Record.from_bytes("a", flipped)
+    with pytest.raises(CorruptionError, match="checksum"):
+        Record.from_bytes("b", data)
     with pytest.raises(CorruptionError, match="format version 2"):
         Record.from_bytes("a", b"\2" + data[1:])

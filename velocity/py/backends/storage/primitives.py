@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 import threading
+import zlib
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -16,6 +17,7 @@ from velocity.py.runtime.threads import released_on_fork
 
 FORMAT = 1
 _HEADER = struct.Struct("<BQqqq")  # FORMAT, version, created, stamp, expires
+_CHECKSUM = 4  # bytes at the end: the CRC-32 of the id and of everything before
 
 
 class Record(NamedTuple):
@@ -40,7 +42,8 @@ class Record(NamedTuple):
     def to_bytes(self) -> bytes:
         """Encode everything but the id, in the format of docs/formats.md."""
         header = _HEADER.pack(FORMAT, self.version, self.created, self.stamp, self.expires)
-        return header + pack(self.fields)
+        data = header + pack(self.fields)
+        return data + _checksum(self.id, data)
 
     @classmethod
     def from_bytes(cls, id: str, data: bytes) -> Record:
@@ -49,9 +52,15 @@ class Record(NamedTuple):
             format, *numbers = _HEADER.unpack_from(data)
             if format != FORMAT:
                 raise ValueError(f"format version {format} is unknown: written by a newer version")
-            return cls(id, unpack(data[_HEADER.size :]), *numbers)
+            if data[-_CHECKSUM:] != _checksum(id, data[:-_CHECKSUM]):
+                raise ValueError("checksum mismatch")
+            return cls(id, unpack(data[_HEADER.size : -_CHECKSUM]), *numbers)
         except (ValueError, struct.error) as error:
             raise CorruptionError(f"document {id!r} cannot be read: {error}") from None
+
+
+def _checksum(id: str, data: bytes) -> bytes:
+    return zlib.crc32(data, zlib.crc32(id.encode())).to_bytes(_CHECKSUM, "little")
 
 
 class CatalogEntry(NamedTuple):
