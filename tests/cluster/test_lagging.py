@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -11,8 +12,9 @@ pytest.importorskip("prometheus_client")
 
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import eventually  # noqa: E402
+from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity.py.cli.web.routes import respond  # noqa: E402
+from velocity.py.client.remote import RemoteCollection  # noqa: E402
 from velocity.py.cluster.node import peers  # noqa: E402
 from velocity.py.monitoring import alarms  # noqa: E402
 
@@ -101,3 +103,19 @@ def test_a_weaker_read_says_how_old_it_may_be(tmp_path):
                 ]
                 assert min(each.staleness for each in (one, many, *results, results[0][0])) >= lag
                 assert none is None and jobs.get("x", default, consistency="local") is default
+
+
+def test_a_client_watches_a_collection_that_its_node_has_not_applied_yet(tmp_path):
+    """As after a failover: the client's handle came from another node."""
+    with Cluster(tmp_path) as cluster, ThreadPoolExecutor(1) as pool:
+        leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
+        name = next(name for name in cluster.nodes if name != leader)
+        follower = cluster.nodes[name]._backend.node
+        with velocity.connect(cluster.addresses[name], timeout=DEADLINE) as client:
+            with follower._drive_lock:
+                jobs = cluster.nodes[leader].create_collection("jobs", consistency="strong")
+                opening = pool.submit(RemoteCollection(client._backend, "jobs", jobs._number).watch)
+                eventually(follower.reads.calls)
+            with opening.result(DEADLINE) as watch:
+                jobs.put("a", {})
+                assert watch.next(DEADLINE).id == "a"

@@ -12,7 +12,8 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Any
 
-from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError
+from velocity._core.engine import CollectionBase
+from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError, SchemaError
 from velocity.py.api.backend import Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -152,7 +153,7 @@ class NodeBackend(EmbeddedBackend):
 
     def _serve_call(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
         if call.collection is not None:
-            part = self.part_of(call.collection[0])
+            part = self._current_part_of(call.collection[0])
         elif call.method.name == "commit":
             part = self._common_part(op[1][0] for op in call.args[0])
         else:
@@ -187,8 +188,12 @@ class NodeBackend(EmbeddedBackend):
             return self.part_of(name)
         return part
 
-    def _is_local(self, name: object) -> bool:
-        return name in self.engine.list_collections()
+    def _is_local(self, name: str) -> bool:
+        try:
+            CollectionBase(self.engine, name)
+        except (NotFoundError, SchemaError):
+            return False
+        return True
 
     def _common_part(self, names: Iterable[Any]) -> VelocityDB | None:
         """The one part that has these collections. A missing one is reported by that part."""
