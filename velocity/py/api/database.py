@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
 from typing import Any, Concatenate, NoReturn, ParamSpec, TypeVar, overload
 
-from velocity._core.engine import QueryResult
+from velocity._core.engine import CASResult, QueryResult
 from velocity._core.errors import (
     ConfigError,
     ConsistencyError,
@@ -21,6 +21,7 @@ from velocity._core.errors import (
     QueryError,
     SchemaError,
 )
+from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.batch import apply_batch
 from velocity.py.api.cluster import Cluster
@@ -41,7 +42,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.query import Query
-from velocity.py.records.results import Compare, Health, Stats, TransactResult
+from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
 from velocity.py.runtime.threads import native_lock
 from velocity.py.schema.definition import Schema, schema_of
 
@@ -75,6 +76,8 @@ class VelocityDB:
     backend: an open Backend to use instead of a config; closing the database closes it. tracing:
     as in Config.
     """
+
+    _assigned_config: Config | None = None
 
     def __init__(
         self,
@@ -132,7 +135,11 @@ class VelocityDB:
     @property
     def config(self) -> Config:
         """The settings of the database. For a client, those of the server."""
-        return self._backend.config
+        return self._assigned_config or self._backend.config
+
+    @config.setter
+    def config(self, config: Config) -> None:
+        self._assigned_config = config  # a subclass may assign it; that changes no setting
 
     @property
     def capabilities(self) -> Capabilities:
@@ -370,7 +377,6 @@ class VelocityDB:
     replace = _by_name(Collection.replace)
     delete = _by_name(Collection.delete)
     delete_many = _by_name(Collection.delete_many)
-    compare_and_swap = _by_name(Collection.compare_and_swap)
     scan = _by_name(Collection.scan)
     count = _by_name(Collection.count)
     find = _by_name(Collection.find)
@@ -399,6 +405,22 @@ class VelocityDB:
     to_pandas = _by_name(Collection.to_pandas)
     put_arrow = _by_name(Collection.put_arrow)
     _claim_nowait = _by_name(Collection._claim_nowait)
+
+    def compare_and_swap(
+        self,
+        collection: str,
+        id: str | CASRequest,
+        expected: Fields | None = None,
+        value: Fields | None = None,
+        expected_version: int | None = None,
+        replace: bool = False,
+        ttl: TimeToLive | None = None,
+        consistency: Consistency | str | None = None,
+    ) -> CASResult:
+        """Collection.compare_and_swap of the named collection."""
+        return self.collection(collection).compare_and_swap(
+            id, expected, value, expected_version, replace, ttl, consistency
+        )
 
     def indexes(self, collection: str) -> list[IndexInfo]:
         """Collection.indexes of the named collection."""
