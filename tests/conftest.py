@@ -213,8 +213,12 @@ def pytest_unconfigure():
 
 @pytest.fixture
 def backend(request):
-    """The backend that --backend selects. A module can override this fixture."""
-    return chosen_backend(request.config)
+    """The backend that --backend selects, unless the test is parametrized with backend names."""
+    return (
+        backend_named(request.param)
+        if hasattr(request, "param")
+        else chosen_backend(request.config)
+    )
 
 
 @pytest.fixture(autouse=True)

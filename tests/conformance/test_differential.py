@@ -1,6 +1,6 @@
 """The same random calls on a backend and on the embedded engine have the same outcomes.
 
-Without --backend this runs on every built-in backend.
+Without --backend this runs on every built-in backend and on the SQLite example.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ ROUNDS = 15
 
 def pytest_generate_tests(metafunc):
     if "backend" in metafunc.fixturenames and metafunc.config.option.backend is None:
-        metafunc.parametrize("backend", BACKENDS.values(), ids=list(BACKENDS))
+        metafunc.parametrize("backend", [*BACKENDS, "sqlite"], indirect=True)
 
 
 def state(db):
