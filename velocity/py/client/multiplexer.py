@@ -56,7 +56,7 @@ class _MultiplexedConnection:
         self._sender_wakeup = Wait()
         self.awake = WakeQueue(self._sender_wakeup.end)
         self._stop_notice = b""  # the server's reply to every request once it is shutting down
-        self.stopping = self.ended = False
+        self.stopping = self._draining = self.ended = False
         for work in (self._send, self._receive):
             threading.Thread(target=work, name="velocity-client", daemon=True).start()
 
@@ -68,6 +68,11 @@ class _MultiplexedConnection:
     def begin(self, payload: bytes, waiter: Any) -> _Request:
         number = next(self._numbers) % (REQUEST_IDS - MULTIPLEX) + MULTIPLEX
         self._in_flight[number] = request = _Request(framed(number, CALL, payload), waiter)
+        if self._draining:  # read after the request is listed: drain() does it the other way round
+            if self._in_flight.pop(number, None) is not None:
+                self._wake([request])
+            self.drain()
+            return request
         self._unsent.append(request)
         if self.ended:
             self._fail_all()
@@ -87,6 +92,12 @@ class _MultiplexedConnection:
         except UnavailableError as error:
             self.unresponsive = str(error)
             raise
+
+    def drain(self) -> None:
+        """Send no new requests, and close once those in flight are answered."""
+        self.stopping = self._draining = True
+        if not self._in_flight:
+            self.close()
 
     def close(self) -> None:
         """Shut the connection down. The receiving thread then wakes all callers."""
@@ -257,4 +268,4 @@ class Multiplexer:
     def close(self) -> None:
         detect_fork()  # a child must not shut down its parent's connection
         if self._shared is not None:
-            self._shared.close()
+            self._shared.drain()
