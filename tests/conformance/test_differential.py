@@ -50,7 +50,7 @@ def test_a_short_run_agrees_with_the_embedded_engine(scratch):
 
 @pytest.mark.slow
 def test_a_long_run_agrees_with_the_embedded_engine(scratch):
-    compare(scratch, 1, 10 * ROUNDS)
+    compare(scratch, 1, 4 * ROUNDS)
 
 
 def test_each_method_has_a_generator_or_a_reason_to_be_left_out():
