@@ -24,6 +24,7 @@ import velocity
 import velocity.aio
 from support.cluster.clusters import free_ports
 from support.waiting import eventually
+from velocity._core.engine import CollectionBase
 from velocity.py.aio.database import _opens
 from velocity.py.server.session import handle_of
 from velocity.py.shared.guest import SharedBackend, SharedPool, anchored
@@ -48,6 +49,7 @@ TRAITS = {
     "same_process": "a handle that is not a client of a server",
     "sequence_numbers": "stats().sequence as the sequence number of the last write",
     "single_node": "a database that is not replicated",
+    "unshared": "a data directory without the files that share=True adds",
     "storage_primitives": "a subclass of StorageBackend",
 }
 NEEDS = CAPABILITIES | TRAITS
@@ -215,7 +217,7 @@ BACKENDS = {
         Backend("embedded", embedded, MISSING),
         Backend("traced", traced, MISSING | {"internals"}),
         Backend("served", served, CLIENT_LACKS),
-        Backend("shared", shared, CLIENT_LACKS, DURABLE),
+        Backend("shared", shared, CLIENT_LACKS | {"unshared"}, DURABLE),
         *(
             Backend(level, partial(node, level), lacks, ("persistent",))
             for level, lacks in LEVEL_LACKS.items()
@@ -290,12 +292,13 @@ OWNERS = weakref.WeakKeyDictionary()
 
 def engine_collection(collection):
     """The embedded collection that stores this one's documents, for the engine's private interface."""
+    if isinstance(collection, CollectionBase):
+        return collection
     name = collection.name
     for db, owner in OWNERS.items():
         if name in db and db[name] is collection:
-            owner = db if owner is None else owner
-            if owner.config.cluster is None:
-                return owner[name]
-            owner._backend.node.read_barrier(60)
-            return handle_of(owner._backend.node.replica.db, name, collection._number)
-    return collection
+            if owner is not None:
+                return engine_collection(owner[name])
+            db._backend.node.read_barrier(60)
+            return handle_of(db._backend.node.replica.db, name, collection._number)
+    return collection._backend.collection(name)  # behind a tracing proxy

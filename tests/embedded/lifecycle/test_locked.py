@@ -101,7 +101,7 @@ def test_impossible_timeouts(tmp_path, value):
 def test_pickling_says_what_to_send(db):
     users = db.create_collection("users")
     for made in (pickle.dumps, copy.deepcopy):
-        with pytest.raises(TypeError, match="send (its path|the address)"):
+        with pytest.raises(TypeError, match="[Ss]end (its path|the address)"):
             made(db)
         with pytest.raises(TypeError, match=r"'users'.*(path|address) and the name"):
             made(users)

@@ -11,6 +11,7 @@ from support.store import contents
 from support.waiting import eventually
 
 
+@pytest.mark.needs("large_writes")
 def test_memory_is_accounted_for(db):
     users = db.create_collection("users")
     start = db.stats().memory_usage
@@ -136,7 +137,7 @@ def test_deleted_documents_stay_deleted_after_compactions(durable):
         assert contents(users) == expected
 
 
-@pytest.mark.needs("no_outbox")
+@pytest.mark.needs("large_writes", "no_outbox")
 def test_space_comes_back_by_itself(durable):
     db = durable.open()
     users = db.create_collection("users")

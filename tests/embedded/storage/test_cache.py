@@ -188,6 +188,7 @@ def test_documents_of_one_hash_leave_one_by_one(one_hash, bounded):
     assert len(contents(bounded.reopen()["users"])) == len(model)
 
 
+@pytest.mark.needs("large_writes")
 def test_a_collection_that_fills_the_cache_is_dropped(bounded):
     db = bounded.open(cache_size=4)
     users = db.create_collection("users")

@@ -9,6 +9,7 @@ import threading
 import pytest
 
 import velocity
+from support.backends import cases
 from support.waiting import eventually, join
 
 SIZES = (70_000, 300_000, 530_000, 1_000_000, 9_000_000)
@@ -19,7 +20,7 @@ def large(seed: int, size: int) -> dict[str, object]:
 
 
 @pytest.mark.needs("atomic")
-@pytest.mark.parametrize("size", SIZES)
+@pytest.mark.parametrize("size", cases(SIZES, large_writes=[9_000_000]))
 def test_a_document_stays_as_it_was_read(db, users, size):
     users.put("a", large(1, size))
     read = [users["a"], users.get("a"), users.get_many(["a"])[0], next(users.scan())]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from support.store import contents
 from support.waiting import eventually
 
@@ -26,6 +28,7 @@ def test_many_small_collections(durable):
     assert memory < 300 * 40_000 + 10_000_000
 
 
+@pytest.mark.needs("large_writes")
 def test_memory_and_counts_come_back(db):
     users = db.create_collection("users")
     users.insert("kept", {"n": 1})

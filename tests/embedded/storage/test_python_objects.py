@@ -12,7 +12,7 @@ from support.waiting import eventually
 COUNT = 200_000
 
 
-@pytest.mark.needs("no_outbox")
+@pytest.mark.needs("large_writes", "no_outbox")
 def test_documents_are_no_python_objects(store):
     db = store.open()
     users = db.create_collection("users")

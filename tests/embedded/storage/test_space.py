@@ -8,7 +8,7 @@ import pytest
 
 from support.waiting import eventually
 
-pytestmark = pytest.mark.needs("directory")
+pytestmark = pytest.mark.needs("directory", "unshared")
 
 COUNT = 40_000
 
