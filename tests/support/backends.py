@@ -297,8 +297,9 @@ def engine_collection(collection):
     name = collection.name
     for db, owner in OWNERS.items():
         if name in db and db[name] is collection:
-            if owner is not None:
-                return engine_collection(owner[name])
-            db._backend.node.read_barrier(60)
-            return handle_of(db._backend.node.replica.db, name, collection._number)
+            owner = db if owner is None else owner
+            if isinstance(owner[name], CollectionBase):
+                return owner[name]
+            owner._backend.node.read_barrier(60)
+            return handle_of(owner._backend.node.replica.db, name, collection._number)
     return collection._backend.collection(name)  # behind a tracing proxy

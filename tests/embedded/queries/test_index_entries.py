@@ -58,6 +58,7 @@ def test_indexes_that_are_not_there(jobs):
     assert find_index(engine_collection(jobs), "absent") is None
 
 
+@pytest.mark.needs("atomic")
 def test_every_way_to_write_is_kept(db, jobs):
     jobs.create_index(["state", "-priority"])
     documents = fill(jobs, 20)
@@ -224,6 +225,7 @@ def test_an_expired_document_holds_nothing(jobs):
     assert held(jobs, "v_1") == expected({"new": {"v": 1}}, ("v",))
 
 
+@pytest.mark.needs("unique_indexes")
 def test_what_has_expired_is_not_found_and_no_duplicate_before_it_is_removed(jobs):
     jobs.put("new", {"v": 1})
     for _ in range(30):  # until it is asked for before it has been removed
