@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import signal
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -12,17 +13,17 @@ import pytest
 
 import velocity
 from support.processes.children import run_in_fork
-from support.waiting import waitpid
+from support.waiting import DEADLINE, eventually, waitpid
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
 
 
-def files_held(directory):
-    """Names of the files in a directory that this process has open or mapped."""
-    paths = [
-        line.split(maxsplit=5)[-1] for line in Path("/proc/self/maps").read_text().splitlines()
-    ]
-    for descriptor in Path("/proc/self/fd").iterdir():
+def files_held(directory, pid="self"):
+    """Names of the files in a directory that a process has open or mapped."""
+    maps = Path(f"/proc/{pid}/maps").read_text().splitlines()
+    assert maps, "the process has exited"
+    paths = [line.split(maxsplit=5)[-1] for line in maps]
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(FileNotFoundError):
             paths.append(os.readlink(descriptor))
     return {os.path.relpath(path, directory) for path in paths if path.startswith(str(directory))}
@@ -39,13 +40,19 @@ def test_a_fork_without_python_hooks_releases_all_files(read_only, tmp_path, sma
             db["users"].put("new", {})
         assert db["users"]["0"] == {"data": bytes(1000)}
         assert {".seg", ".run"} <= {Path(name).suffix for name in files_held(tmp_path)}
-        pid = ctypes.PyDLL(None).fork()
+        # The parent inspects the child, in which Python can block on the parent's other threads.
+        libc = ctypes.PyDLL(None)
+        pid = libc.fork()
         if pid == 0:
             try:
-                os._exit(len(files_held(tmp_path)))
+                libc.sleep(int(DEADLINE) + 1)
             finally:
-                os._exit(255)
-        assert waitpid(pid)[1] == 0
+                os._exit(0)
+        try:
+            eventually(lambda: not files_held(tmp_path, pid))
+        finally:
+            os.kill(pid, signal.SIGKILL)
+        assert os.waitstatus_to_exitcode(waitpid(pid)[1]) == -signal.SIGKILL
         assert len(db["users"].get_many(str(n) for n in range(100))) == 100
 
 
