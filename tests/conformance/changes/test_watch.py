@@ -329,7 +329,12 @@ def test_async_for(store):
     places(events)
 
 
-def test_a_cancelled_wait_loses_nothing(store):
+@pytest.mark.parametrize(
+    "timeout", [pytest.param(0, marks=pytest.mark.needs("same_process")), DEADLINE]
+)
+def test_a_cancelled_wait_loses_nothing(store, timeout):
+    """A client's change may still be on its way to the thread of the cancelled wait."""
+
     async def main():
         async with store.open_async() as db:
             users = await db.create_collection("users")
@@ -344,8 +349,9 @@ def test_a_cancelled_wait_loses_nothing(store):
                     heard.append(await waiting)
                 except asyncio.CancelledError:
                     pass
-                while event := await watch.next(timeout=0):
-                    heard.append(event)
+                while len(heard) <= n:
+                    heard.append(await watch.next(timeout=timeout))
+            assert await watch.next(timeout=0) is None
             return [event.document["n"] for event in heard]
 
     assert run_async(main()) == list(range(50))

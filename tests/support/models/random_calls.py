@@ -60,7 +60,8 @@ VALUES = (None, True, 0, 1, 2.5, "", "x", b"x", [], [1, "x"], {"k": 1})
 VALUES += (datetime(2026, 1, 2, tzinfo=timezone.utc),)
 WORDS = ("red fox", "red", "blue fox", "green")
 # Invalid for nearly every parameter. None is missing because it is a valid sort, an open order.
-INVALID = (-1, 1.5, b"x", "\ud800", {"$nope": 1}, [[-1]], {1}, -(2**70))
+# The float is a valid ttl, so it must outlast the test.
+INVALID = (-1, 100_000.5, b"x", "\ud800", {"$nope": 1}, [[-1]], {1}, -(2**70))
 
 
 def schema(unique=False) -> Schema:
