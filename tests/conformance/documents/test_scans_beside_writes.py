@@ -113,7 +113,7 @@ def test_threads_share_a_scan(db):
     assert sorted(id for ids in found for id in ids) == list(jobs)
 
 
-@pytest.mark.needs("same_process")
+@pytest.mark.needs("direct_writes", "same_process")  # other scans read pages ahead
 def test_nothing_older_than_the_call_beside_a_writer(db):
     jobs = filled(db)
     finished = [0]  # turns in which the writer has written every document
