@@ -51,10 +51,15 @@ def unpack(data: bytes) -> Metadata:
 
 def read_metadata(collection: CollectionBase) -> Metadata:
     """Return a new copy of a collection's metadata. Raises CorruptionError."""
+    return unpack_stored(collection.name, collection._engine.metadata(collection))
+
+
+def unpack_stored(collection: str, data: bytes) -> Metadata:
+    """Decode the metadata of the collection with this name. Raises CorruptionError."""
     try:
-        return unpack(collection._engine.metadata(collection))
+        return unpack(data)
     except ValueError as error:
-        text = f"the schema and indexes of collection {collection.name!r} cannot be read: {error}"
+        text = f"the schema and indexes of collection {collection!r} cannot be read: {error}"
         raise CorruptionError(text) from None
 
 

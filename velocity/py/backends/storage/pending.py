@@ -12,22 +12,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from velocity._core.errors import CorruptionError, SchemaError
+from velocity._core.errors import SchemaError
 from velocity.py.backends.storage.primitives import CatalogEntry, Record
 from velocity.py.backends.storage.stage import Stage
 from velocity.py.embedded import evolve, indexes
-from velocity.py.embedded.metadata import Metadata, pack, unpack
+from velocity.py.embedded.metadata import Metadata, pack, unpack, unpack_stored
 
 PENDING = "pending"
 FILLING = "filling"  # a token for each new schema, while documents may still lack its defaults
 
 
 def metadata_of(entry: CatalogEntry) -> Metadata:
-    try:
-        return unpack(entry.metadata)
-    except ValueError as error:
-        text = f"the schema and indexes of collection {entry.name!r} cannot be read: {error}"
-        raise CorruptionError(text) from None
+    return unpack_stored(entry.name, entry.metadata)
 
 
 def packed_definition(metadata: Metadata) -> bytes:
