@@ -87,12 +87,12 @@ conformance: build $(VENV)/.test
 
 handles: conformance
 
-# Many crash states under the log, and each call on files failing in turn: see docs/durability.md.
+# Many crash states under the log, and each call on files failing in turn: see docs/operations/durability.md.
 crash: build $(VENV)/.test
 	$(PYTEST) tests/crash/test_power_loss.py tests/crash/test_each_call.py -q \
 		--crash-states=100000 --crash-calls=all $(ARGS)
 
-# The suite on another build of the core, in a copy of the tree: docs/testing.md.
+# The suite on another build of the core, in a copy of the tree: docs/internals/testing.md.
 debug asan freethreaded: $(VENV)/.test
 	tools/test-build.sh $@ $(ARGS)
 
@@ -103,15 +103,15 @@ tsan: $(VENV)/.test
 fuzz: build
 	tools/fuzz.sh $(ARGS)
 
-# An hour of mixed load in each storage mode, or as ARGS say: docs/testing.md.
+# An hour of mixed load in each storage mode, or as ARGS say: docs/internals/testing.md.
 soak: build $(VENV)/.test
 	MALLOC_ARENA_MAX=1 PYTHONPATH=tests $(PY) -m support.soak $(ARGS)
 
-# Ten minutes in which nodes of a cluster are killed and replaced: docs/testing.md. Needs Go.
+# Ten minutes in which nodes of a cluster are killed and replaced: docs/internals/testing.md. Needs Go.
 replacing: build $(VENV)/.test build/porcupine
 	PYTHONPATH=tests $(PY) -m support.cluster.replacing $(ARGS)
 
-# Schedules of a cluster in the simulation, shared among the processors: docs/testing.md.
+# Schedules of a cluster in the simulation, shared among the processors: docs/internals/testing.md.
 SCHEDULES ?= 100000
 simulate: build $(VENV)/.test
 	seq 1 500 $(SCHEDULES) | xargs -P $(JOBS) -I SEED \
@@ -129,7 +129,7 @@ lint: build $(VENV)/.dev
 	$(VENV)/bin/mypy
 	$(VENV)/bin/lint-imports --no-cache
 
-# The C sources must compile for macOS and for Linux with musl: docs/testing.md.
+# The C sources must compile for macOS and for Linux with musl: docs/internals/testing.md.
 portability: $(VENV)/.zig
 	$(PY) tools/check_portability.py
 

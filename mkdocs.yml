@@ -1,8 +1,8 @@
-# `make docs` builds the pages of docs/ as a site, in build/site. Nothing in it comes from elsewhere.
+# `make docs` builds docs/ as a site in build/site. The site loads nothing from other hosts.
 site_name: VelocityDB
 site_description: An embeddable document database for Python with a core in C
 site_dir: build/site
-use_directory_urls: false  # so that it can be read from a directory, too
+use_directory_urls: false  # so that it can be read without a web server
 hooks: [tools/site/pages.py]
 watch: [velocity, README.md, CHANGELOG.md, CONTRIBUTING.md]
 
@@ -71,62 +71,74 @@ validation:
   nav: { omitted_files: warn }
 
 nav:
-  - Start:
+  - Getting started:
       - index.md
-      - tutorial.md
-      - modes.md
-      - glossary.md
+      - getting-started/installation.md
+      - getting-started/tutorial.md
+      - getting-started/storage-modes.md
+      - Migration:
+          - getting-started/from-sqlite3.md
+          - getting-started/from-diskcache.md
+          - getting-started/from-tinydb.md
+          - getting-started/from-redis.md
+          - getting-started/from-pymongo.md
   - Guides:
-      - Store and ask:
-          - documents.md
-          - queries.md
-          - indexes.md
-          - schemas.md
-          - search.md
-          - columns.md
-      - Write together:
-          - transactions.md
-          - concurrency.md
-          - processes.md
-          - watch.md
-      - Build on it:
-          - queue.md
-          - embedding.md
-          - colonyos.md
-          - cache.md
-          - backends.md
-      - Come from elsewhere:
-          - from-sqlite3.md
-          - from-diskcache.md
-          - from-tinydb.md
-          - from-redis.md
-          - from-pymongo.md
+      - Data and queries:
+          - guides/documents.md
+          - guides/queries.md
+          - guides/aggregation.md
+          - guides/indexes.md
+          - guides/schemas.md
+          - guides/typed-collections.md
+          - guides/full-text-search.md
+          - guides/dataframes.md
+          - guides/import-export.md
+      - Concurrent access:
+          - guides/transactions.md
+          - guides/concurrency.md
+          - guides/asyncio.md
+          - guides/multiple-processes.md
+          - guides/change-streams.md
+      - Applications:
+          - guides/job-queue.md
+          - guides/caching.md
+          - guides/colonyos.md
+          - guides/colonyos-scheduler.md
+          - guides/storage-backends.md
+  - Operations:
+      - operations/durability.md
+      - operations/backup.md
+      - operations/monitoring.md
+      - operations/server.md
+      - operations/clustering.md
+      - operations/security.md
+      - operations/upgrading.md
+      - operations/performance.md
+      - operations/benchmarks.md
   - Reference:
-      - settings.md
-      - errors.md
-      - aggregation.md
-      - cli.md
-      - Python:
-          - reference/database.md
-          - reference/collection.md
-          - reference/documents.md
-          - reference/schema.md
-          - reference/operations.md
-          - reference/backend.md
+      - reference/configuration.md
+      - reference/query-operators.md
+      - reference/aggregation-operators.md
+      - reference/errors.md
+      - reference/cli.md
+      - Python API:
+          - reference/api/database.md
+          - reference/api/collection.md
+          - reference/api/documents.md
+          - reference/api/schema.md
+          - reference/api/typed-collections.md
+          - reference/api/asyncio.md
+          - reference/api/exceptions.md
+          - reference/api/operations.md
+          - reference/api/colonyos.md
+          - reference/api/backend.md
+      - reference/glossary.md
       - changelog.md
-  - Operate:
-      - backup.md
-      - upgrade.md
-      - monitoring.md
-      - serving.md
-      - cluster.md
-      - durability.md
-      - security.md
-      - performance.md
-      - benchmarks.md
-  - Inside:
-      - architecture.md
-      - formats.md
-      - wire.md
-      - testing.md
+  - Internals:
+      - internals/architecture.md
+      - internals/replication.md
+      - internals/design-decisions.md
+      - internals/formats.md
+      - internals/wire-protocol.md
+      - internals/testing.md
       - contributing.md

@@ -126,7 +126,7 @@ def metadata():
         readme = re.sub(r"\]\((?!https?:|#)", f"]({files}/", readme)
         urls = {
             "Repository": repository,
-            "Documentation": f"{files}/docs/tutorial.md",
+            "Documentation": f"{files}/docs/getting-started/tutorial.md",
             "Changelog": f"{files}/CHANGELOG.md",
             "Issues": f"{repository}/issues",
         }

@@ -1,7 +1,7 @@
 """Measures everything and prints the tables as markdown.
 
     python -m bench.report [--quick] [--documents N] [--only ratios,peers,...]
-                           [--write docs/benchmarks.md] [--summary README.md]
+                           [--write docs/operations/benchmarks.md] [--summary README.md]
     python -m bench.report --against COMMIT [--rounds N] [--rows put,claim]
 
 Progress goes to standard error, the tables to standard output. With --write they replace what

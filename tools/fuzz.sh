@@ -9,7 +9,7 @@
 # Environment: CLANG (clang), PYTHON (.venv/bin/python; `decode` has it inside), JOBS: targets at a
 # time (1). First the canary must be found. Starts from tests/fuzz/corpus, laid out in
 # build/fuzz/kept; what is new goes to build/fuzz/corpus, inputs that fail to build/fuzz/found.
-# docs/testing.md says what to do with one.
+# docs/internals/testing.md says what to do with one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

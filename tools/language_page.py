@@ -1,4 +1,4 @@
-"""Writes the tables of docs/aggregation.md from the declarations of stages and operators.
+"""Writes the tables of docs/reference/aggregation-operators.md from the declarations of stages and operators.
 
     python tools/language_page.py
 
@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
-PAGE = ROOT / "docs/aggregation.md"
+PAGE = ROOT / "docs/reference/aggregation-operators.md"
 TABLE = re.compile(r"<!-- (\w+) -->\n.*?<!-- end -->", re.DOTALL)
 
 

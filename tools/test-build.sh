@@ -8,7 +8,7 @@
 #               tsan          ThreadSanitizer
 #               freethreaded  a CPython without a GIL, made by build-freethreaded.sh if need be
 #
-# The copy is build/KIND and is brought up to date; docs/testing.md says more. debug, asan and tsan
+# The copy is build/KIND and is brought up to date; docs/internals/testing.md says more. debug, asan and tsan
 # use the virtual environment of the tree.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -99,7 +99,7 @@ if TYPE_CHECKING:
     from velocity import backend as backend
     from velocity import colonyos as colonyos
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 __all__ = [
     "BackupError",

@@ -370,7 +370,7 @@ def test_bench_with_settings_of_the_user(run, tmp_path):
 def test_every_command_has_help_and_is_in_the_docs(command, run):
     code, out, _ = run(command, "--help")
     assert code == 0
-    page = (DOCS / "cli.md").read_text(encoding="utf-8")
+    page = (DOCS / "reference" / "cli.md").read_text(encoding="utf-8")
     assert f"| `{command}" in page
     row = next(line for line in page.splitlines() if line.startswith(f"| `{command}"))
     for option in re.findall(r"^  (?:-\w[\w ]*, )?(--[\w-]+)", out, re.MULTILINE):

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
-import os
-import pty
-import struct
 import sys
-import termios
 
 import pytest
 
 import velocity
-from support.processes.programs import Program
-from support.waiting import DEADLINE, read_some
+from support.processes.terminal import run_on_terminal
 from velocity.py.cli import main
 from velocity.py.cli.common.table import one_line, print_table, width_of
 
@@ -35,23 +29,8 @@ def lines(capsys, *arguments):
     return [json.loads(line) for line in capsys.readouterr().out.splitlines()]
 
 
-def on_terminal(*arguments, columns=80, answer=b""):
-    """(exit code, text) of a command on a terminal of its own."""
-    ours, theirs = pty.openpty()
-    fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
-    os.write(ours, answer)
-    process = Program(
-        [sys.executable, "-m", "velocity", *arguments], stdin=theirs, stdout=theirs, stderr=theirs
-    )
-    os.close(theirs)
-    text = b""
-    try:
-        while piece := read_some(ours):
-            text += piece
-    except OSError:  # the terminal's end, on Linux
-        pass
-    os.close(ours)
-    return process.wait(DEADLINE), text.decode().replace("\r\n", "\n")
+def on_terminal(*arguments, **options):
+    return run_on_terminal([sys.executable, "-m", "velocity", *arguments], **options)
 
 
 def test_a_backup_shows_its_progress(data, tmp_path):

@@ -90,7 +90,7 @@ def old_release_is_refused(nodes, monkeypatch):
     with start("n3", nodes.directory / "before") as late, nodes.connect() as db:
         eventually(lambda: says in late.health().checks["cluster"])
         eventually(
-            lambda: says in {each.node_id: each.trouble for each in db.cluster.members()}["n3"]
+            lambda: says in {each.node_id: each.error for each in db.cluster.members()}["n3"]
         )
         assert not late.health().ok and db.health().ok
 

@@ -259,7 +259,7 @@ def test_many_threads_open_one_database():
 
 
 def test_the_docs_have_each_collection_with_its_level():
-    page = (Path(__file__).parents[2] / "docs" / "colonyos.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs/guides/colonyos.md").read_text(encoding="utf-8")
     rows = [f"| `{name}` | {each.purpose} | {each.level.value} |" for name, each in LAYOUTS.items()]
     assert "\n".join(rows) in page
 

@@ -58,7 +58,7 @@ def test_what_was_written_leaves(bounded):
         leave(db)
         assert len(users) == MANY
         assert contents(users) == {f"u{n}": (1, document(n)) for n in range(MANY)}
-        assert db.stats().extra["memory_beside_cache"] > size(db)
+        assert db.stats().extra["memory_overhead"] > size(db)
 
 
 def test_what_was_read_leaves(filled):

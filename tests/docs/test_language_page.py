@@ -1,4 +1,4 @@
-"""The tables of docs/aggregation.md are those of the declarations."""
+"""The tables of docs/reference/aggregation-operators.md are those of the declarations."""
 
 from __future__ import annotations
 

@@ -9,13 +9,10 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
-PAGES = [
-    "README.md",
-    "CONTRIBUTING.md",
-    "bench/README.md",
-    *sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md")),
-]
+from support import manual
+from support.manual import ROOT, read_page
+
+PAGES = [*manual.PAGES, "CONTRIBUTING.md", "bench/README.md"]
 FOLDERS = ("bench", "docs", "examples", "tests", "tools", "velocity")
 
 # A path may be abbreviated to its last components, as in `log/segment.h`.
@@ -62,12 +59,12 @@ def missing_names(text: str) -> list[str]:
 
 @pytest.mark.parametrize("page", PAGES)
 def test_source_paths_exist(page):
-    assert missing_paths((ROOT / page).read_text(encoding="utf-8")) == []
+    assert missing_paths(read_page(page)) == []
 
 
 @pytest.mark.parametrize("page", PAGES)
 def test_dotted_names_exist(page):
-    assert missing_names((ROOT / page).read_text(encoding="utf-8")) == []
+    assert missing_names(read_page(page)) == []
 
 
 def test_wrong_paths_are_found():

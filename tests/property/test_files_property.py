@@ -1,6 +1,6 @@
 """Random documents through every format of export and import: equal, or refused with the cause.
 
-What a format does not have comes back as docs/cli.md says: `as_read` is that, written down.
+What a format does not have comes back as docs/reference/cli.md says: `as_read` is that, written down.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ def test_a_restore_tells_equal_ids_of_two_collections_apart(tmp_path):
         db.backup(tmp_path / "full")
         db["users"].delete_many(ids)
         db.compact()
-        assert not db.backup(tmp_path / "later", since=tmp_path / "full").whole
+        assert not db.backup(tmp_path / "later", since=tmp_path / "full").full
     velocity.restore([tmp_path / "full", tmp_path / "later"], tmp_path / "new")
     with velocity.open(tmp_path / "new") as db:
         assert (len(db["users"]), len(db["orders"])) == (0, 1000)

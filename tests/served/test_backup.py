@@ -29,7 +29,7 @@ def test_a_backup_is_written_where_the_client_is(users, tmp_path):
     here, remote = users
     told = []
     report = remote.backup(tmp_path / "mon", progress=told.append)
-    assert (report.whole, report.changes) == (True, 20_000)
+    assert (report.full, report.changes) == (True, 20_000)
     assert told == sorted(told) and told
     remote["users"].update("u7", {"more": 1})
     assert remote.backup(tmp_path / "tue", since=tmp_path / "mon").changes == 1

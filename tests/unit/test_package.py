@@ -19,7 +19,7 @@ ROOT = Path(velocity.__file__).parent
 
 def test_every_error_is_exported_and_in_the_docs():
     classes = [kind for kind in vars(errors).values() if isinstance(kind, type)]
-    text = (Path(__file__).parents[2] / "docs" / "errors.md").read_text(encoding="utf-8")
+    text = (Path(__file__).parents[2] / "docs/reference/errors.md").read_text(encoding="utf-8")
     for kind in classes:
         assert getattr(velocity, kind.__name__) is kind
         assert f"`{kind.__name__}`" in text

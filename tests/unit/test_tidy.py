@@ -112,6 +112,7 @@ def test_the_python_layer_uses_a_few_doors_of_the_core():
         "filter_arguments",
         "foreign",
         "interrupts",
+        "suggestions",
         "waiting",
     )
 

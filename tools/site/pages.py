@@ -1,9 +1,10 @@
-"""Hooks of mkdocs.yml: what the pages of docs/ need to be a site."""
+"""MkDocs hooks that turn the repository's Markdown files into a self-contained site."""
 
 from __future__ import annotations
 
 import logging
 import os
+import posixpath
 import re
 from pathlib import Path
 from typing import Any
@@ -11,43 +12,45 @@ from typing import Any
 from mkdocs.structure.files import File, Files
 
 ROOT = Path(__file__).parents[2]
-BESIDE = {
+# Top-level files, and their paths in the site.
+TOP_LEVEL = {
     "README.md": "index.md",
     "CHANGELOG.md": "changelog.md",
     "CONTRIBUTING.md": "contributing.md",
 }
-OUTSIDE = re.compile(r"<(?:script|link|img|iframe)\b[^>]*\b(?:src|href)=\"?(?:https?:)?//[^>]*")
+EXTERNAL = re.compile(r"<(?:script|link|img|iframe)\b[^>]*\b(?:src|href)=\"?(?:https?:)?//[^>]*")
 LINK = re.compile(r"\[([^\]]*)\]\((?!https?:|#)([^)]+)\)")
 
 
 def on_files(files: Files, config: Any, **_: Any) -> Files:
-    """Pages that stand beside docs/ belong to the site."""
-    for name, page in BESIDE.items():
+    """Add the top-level pages, with their links made relative to docs/."""
+    for name, page in TOP_LEVEL.items():
         text = (ROOT / name).read_text(encoding="utf-8")
-        # As a page of docs/ would say it.
-        text = LINK.sub(lambda m: f"[{m[1]}]({os.path.relpath(m[2], 'docs')})", text)
+        text = LINK.sub(lambda m: f"[{m[1]}]({posixpath.relpath(m[2], 'docs')})", text)
         files.append(File.generated(config, page, content=text))
     return files
 
 
-def on_page_markdown(markdown: str, **_: Any) -> str:
-    """Links to files that are no pages lead to the repository, where it is known."""
+def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
+    """Point links that leave docs/ to a top-level page, or to the repository if its URL is set."""
+    folder = posixpath.dirname(page.file.src_uri) or "."
 
-    def led(link: re.Match[str]) -> str:
+    def rewrite(link: re.Match[str]) -> str:
         text, target = link.groups()
-        if not target.startswith("../"):
+        path = posixpath.normpath(posixpath.join("docs", folder, target))
+        if path.startswith("docs/"):
             return link[0]
-        name = target.removeprefix("../")
-        if name in BESIDE:
-            return f"[{text}]({BESIDE[name]})"
+        name, separator, anchor = path.partition("#")
+        if name in TOP_LEVEL:
+            return f"[{text}]({posixpath.relpath(TOP_LEVEL[name], folder)}{separator}{anchor})"
         repository = os.environ.get("VELOCITY_REPOSITORY")
-        return f"[{text}]({repository}/blob/main/{name})" if repository else text
+        return f"[{text}]({repository}/blob/main/{path})" if repository else text
 
-    return LINK.sub(led, markdown)
+    return LINK.sub(rewrite, markdown)
 
 
 def on_post_page(output: str, page: Any, **_: Any) -> str:
-    """Who reads the documentation is seen by nobody else."""
-    for asset in OUTSIDE.findall(output):
-        logging.getLogger("mkdocs").warning("%s loads from elsewhere: %s", page.file.src_uri, asset)
+    """Warn about assets from other hosts, which could track the reader."""
+    for asset in EXTERNAL.findall(output):
+        logging.getLogger("mkdocs").warning("%s loads an external %s", page.file.src_uri, asset)
     return output

@@ -113,7 +113,7 @@ def test_typed_dicts(db):
     db["c"]["b"] = {"tries": 1}
     with pytest.raises(velocity.SchemaError, match="'state'"):
         jobs["b"]
-    schema = velocity.Schema.from_dataclass(Job)
+    schema = velocity.Schema.from_model(Job)
     assert [(name, each.required) for name, each in schema.fields.items()] == [
         ("state", True),
         ("tries", False),
@@ -130,7 +130,7 @@ def test_pydantic_models(db):
     users["a"] = value
     assert db["c"]["a"].fields == {"name": "Anna", "n": 3, "at": AT}
     assert users["a"] == value
-    schema = velocity.Schema.from_dataclass(model)
+    schema = velocity.Schema.from_model(model)
     assert (schema.fields["name"].required, schema.fields["n"].default) == (True, 3)
     db["c"]["b"] = {"name": 5}
     with pytest.raises(velocity.SchemaError, match="document 'b' is no Model"):
@@ -147,7 +147,7 @@ def test_msgspec_structs(db):
     users = db.collection("c", type=model)
     users["a"] = value
     assert users["a"] == value
-    schema = velocity.Schema.from_dataclass(model)
+    schema = velocity.Schema.from_model(model)
     assert (schema.fields["name"].required, schema.fields["tags"].default) == (True, [])
 
 
@@ -174,7 +174,7 @@ def test_types_that_documents_hold_as_texts(db):
     assert orders["a"].due == date(2024, 3, 1) and orders.count({"due": date(2024, 3, 1)}) == 1
     db["c"].update("a", {"price": 1.5})  # a number, as import stores it
     assert orders["a"].price == Decimal("1.5")
-    schema = velocity.Schema.from_dataclass(Order)
+    schema = velocity.Schema.from_model(Order)
     assert [each.type.name for each in schema.fields.values()] == [
         "STRING",
         "STRING",
@@ -217,5 +217,5 @@ def test_a_class_given_as_a_schema_names_the_call_that_makes_one():
     class Point(TypedDict):
         x: int
 
-    with pytest.raises(velocity.SchemaError, match=r"Schema.from_dataclass\(Point\)"):
+    with pytest.raises(velocity.SchemaError, match=r"Schema.from_model\(Point\)"):
         velocity.Schema.from_dict(Point)

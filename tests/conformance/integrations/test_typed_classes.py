@@ -138,9 +138,9 @@ def test_structs_are_stored_by_the_names_that_msgspec_encodes(db):
         == msgspec.to_builtins(Renamed("Anna", key="k"))
     )
     assert db["c"]["b"].fields == {"shape": {"type": "Square", "size": 2}}
-    assert list(velocity.Schema.from_dataclass(Renamed).fields) == ["firstName", "lastName", "id"]
-    db.create_collection("circles", velocity.Schema.from_dataclass(Circle, strict=True))["a"] = (
-        Circle(1)
+    assert list(velocity.Schema.from_model(Renamed).fields) == ["firstName", "lastName", "id"]
+    db.create_collection("circles", velocity.Schema.from_model(Circle, strict=True))["a"] = Circle(
+        1
     )
     db["c"]["a"] = {
         "first_name": "Anna",

@@ -60,7 +60,7 @@ def fill(db):
 def test_everything_comes_back(db, tmp_path):
     fill(db)
     report = db.backup(tmp_path / "a.vdb")
-    assert (report.documents, report.changes, report.whole) == (3001, 3001, True)
+    assert (report.documents, report.changes, report.full) == (3001, 3001, True)
     assert report.size == os.path.getsize(tmp_path / "a.vdb")
     assert velocity.verify(tmp_path / "a.vdb") == velocity.VerifyReport(True, 3001, [])
     assert restored(tmp_path / "a.vdb", tmp_path / "new") == everything(db)
@@ -106,7 +106,7 @@ def test_a_later_backup_holds_what_changed(tmp_path):
         users.delete_many(["u0010", "u0011"])
         db.create_collection("new").put("first", {"n": 1})
         tuesday = db.backup(tmp_path / "tue", since=tmp_path / "mon")
-        assert (tuesday.whole, tuesday.changes) == (False, 4)
+        assert (tuesday.full, tuesday.changes) == (False, 4)
         assert tuesday.size < whole.size / 100
         on_tuesday = everything(db)
         users.delete("u0005")
@@ -135,7 +135,7 @@ def test_what_was_compacted_away_is_found_by_looking_at_all(tmp_path, mode):
             db.create_collection("große").put("again", {"n": 1})
             db.compact()
             report = db.backup(tmp_path / "tue", since=tmp_path / "mon")
-            assert not report.whole and 400 <= report.changes <= 500
+            assert not report.full and 400 <= report.changes <= 500
             assert report.size < whole.size / 10
             assert velocity.verify(tmp_path / "tue").ok
             assert restored([tmp_path / "mon", tmp_path / "tue"], tmp_path / "1") == everything(db)
@@ -154,7 +154,7 @@ def test_a_later_backup_of_memory_is_whole(tmp_path):
         fill(db)
         db.backup(tmp_path / "mon")
         db["users"].delete("u0001")
-        assert db.backup(tmp_path / "tue", since=tmp_path / "mon").whole
+        assert db.backup(tmp_path / "tue", since=tmp_path / "mon").full
         for files in (["mon", "tue"], ["tue"]):
             new = tmp_path / f"new{len(files)}"
             assert restored([tmp_path / file for file in files], new) == everything(db)

@@ -130,7 +130,7 @@ class History:
         file = self.directory / f"{len(self.backups)}.vdb"
         since = self.backups[-1][0] if self.backups else None
         report = self.db.backup(file, since=since)
-        assert not report.whole or since is None or self.diverged
+        assert not report.full or since is None or self.diverged
         self.backups.append((file, self.snapshot()))
         self.diverged = False
 

@@ -64,7 +64,7 @@ def test_a_copy_that_was_put_back_gets_a_full_backup(data, tmp_path, copied, the
         if then == "compacted":
             db.compact()
     with velocity.open(data) as db:
-        assert back_up_again(db, tmp_path).whole
+        assert back_up_again(db, tmp_path).full
         assert "not in the recorded history" in caplog.text
         write(db, [1], 8)
         assert db.backup(tmp_path / "wednesday", since=tmp_path / "tuesday").changes == 1
@@ -92,7 +92,7 @@ def test_writes_that_a_reader_backed_up_and_a_power_failure_took(data, tmp_path)
     put_back(tmp_path / "on disk", data)
     with velocity.open(data) as db:
         write(db, range(5), 7)
-        assert back_up_again(db, tmp_path).whole
+        assert back_up_again(db, tmp_path).full
 
 
 @pytest.mark.parametrize("compacted", [False, True])
@@ -133,7 +133,7 @@ def test_other_handles_check_the_history(data, tmp_path, handle, diverged):
     if diverged:
         put_back(tmp_path / "copy", data)
     code = "for id in '123': db['accounts'].put(id, {'value': 2})"
-    assert run(code, lambda db: back_up_again(db, tmp_path)).whole == diverged
+    assert run(code, lambda db: back_up_again(db, tmp_path)).full == diverged
 
 
 def test_a_chain_continues_after_a_failover(data, tmp_path):
@@ -144,7 +144,7 @@ def test_a_chain_continues_after_a_failover(data, tmp_path):
         owner.do("db.close()")
         write(db, range(10, 15), 1)
         report = back_up_again(db, tmp_path)
-    assert (report.whole, report.changes) == (False, 10)
+    assert (report.full, report.changes) == (False, 10)
 
 
 def test_a_copy_made_after_the_backup_continues_the_chain(data, tmp_path):
@@ -157,7 +157,7 @@ def test_a_copy_made_after_the_backup_continues_the_chain(data, tmp_path):
     with velocity.open(data) as db:
         write(db, range(3), 2)
         report = back_up_again(db, tmp_path)
-    assert (report.whole, report.changes) == (False, 3)
+    assert (report.full, report.changes) == (False, 3)
 
 
 def test_field_names_that_a_crash_took_do_not_break_the_chain(data, tmp_path):
@@ -168,7 +168,7 @@ def test_field_names_that_a_crash_took_do_not_break_the_chain(data, tmp_path):
         image(data, tmp_path / "crashed")
     with velocity.open(tmp_path / "crashed") as db:
         db["accounts"].put("1", {"another name": 1})
-        assert not back_up_again(db, tmp_path).whole
+        assert not back_up_again(db, tmp_path).full
 
 
 def test_corrupt_sessions_cost_one_full_backup(data, tmp_path):
@@ -176,9 +176,9 @@ def test_corrupt_sessions_cost_one_full_backup(data, tmp_path):
         db.backup(tmp_path / "monday")
     flip(data / "SESSIONS", 20)
     with velocity.open(data) as db:
-        assert back_up_again(db, tmp_path).whole
+        assert back_up_again(db, tmp_path).full
     with velocity.open(data) as db:
-        assert not db.backup(tmp_path / "wednesday", since=tmp_path / "tuesday").whole
+        assert not db.backup(tmp_path / "wednesday", since=tmp_path / "tuesday").full
 
 
 def test_the_error_for_another_database_includes_the_file(data, tmp_path):

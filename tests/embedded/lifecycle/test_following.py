@@ -57,7 +57,7 @@ def test_every_write_is_seen(owner, reader):
     ]
     assert len(contents(users)) == 2000
     assert reader.stats().lag < 60
-    assert reader.health().checks["following"] == "ok"
+    assert reader.health().checks["replica_lag"] == "ok"
 
 
 def test_a_write_is_seen_without_a_call(owner, reader):

@@ -1,4 +1,4 @@
-"""What docs/processes.md says of web servers, reloaders, task queues, notebooks and the like, with the real programs."""
+"""What docs/guides/multiple-processes.md says of web servers, reloaders, task queues, notebooks and the like, with the real programs."""
 
 from __future__ import annotations
 

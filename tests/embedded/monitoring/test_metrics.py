@@ -13,7 +13,7 @@ import velocity
 from velocity import ConfigError
 from velocity.py.monitoring.metrics import COUNTERS, GAUGES
 
-DOCS = Path(__file__).parents[3] / "docs" / "monitoring"
+DOCS = Path(__file__).parents[3] / "docs" / "operations" / "monitoring"
 prometheus_client = pytest.importorskip("prometheus_client")
 
 

@@ -28,7 +28,7 @@ def packages(index, tmp_path_factory):
 
 
 def words(text):
-    """As docs/search.md has them: runs of letters and digits, without case and accents."""
+    """As docs/guides/full-text-search.md has them: runs of letters and digits, without case and accents."""
     plain = unicodedata.normalize("NFKD", text.casefold())
     plain = "".join(sign for sign in plain if not unicodedata.combining(sign))
     return re.findall(r"[^\W_]+", plain)

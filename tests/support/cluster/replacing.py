@@ -1,6 +1,6 @@
 """Nodes of a cluster are killed and replaced, stand still and are cut off while clients count.
 
-`make replacing`, see docs/testing.md. Each acknowledged step must count once, in the order in which
+`make replacing`, see docs/internals/testing.md. Each acknowledged step must count once, in the order in which
 they were made, and at the end all nodes must have the same count. Porcupine judges what other clients
 have seen (registers.py).
 """

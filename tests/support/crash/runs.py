@@ -1,4 +1,4 @@
-"""What the file RUNS says of the runs (docs/formats.md)."""
+"""What the file RUNS says of the runs (docs/internals/formats.md)."""
 
 from __future__ import annotations
 

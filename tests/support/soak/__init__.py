@@ -1,1 +1,1 @@
-"""A long mixed load on one database, checked against plain dicts: `make soak`, docs/testing.md."""
+"""A long mixed load on one database, checked against plain dicts: `make soak`, docs/internals/testing.md."""

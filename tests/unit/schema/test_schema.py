@@ -139,7 +139,7 @@ def test_equal_means_the_same_in_the_same_order():
             lambda: Schema.from_dict({"fields": {"a": {"type": "int", "name": "b"}}}),
             "field 'a': unknown setting 'name'",
         ),
-        (lambda: Schema.from_dataclass(int), "wants a dataclass, not <class 'int'>"),
+        (lambda: Schema.from_model(int), "wants a dataclass, not <class 'int'>"),
     ],
 )
 def test_what_cannot_be_is_refused(make, why):
@@ -204,7 +204,7 @@ class User:
 
 
 def test_from_a_dataclass():
-    schema = Schema.from_dataclass(User)
+    schema = Schema.from_model(User)
     assert schema.name == "User" and not schema.strict
     assert list(schema.fields) == [name for name in User.__dataclass_fields__ if name != "shared"]
     assert [f.name for f in schema if f.required] == ["id", "name", "text"]
@@ -235,7 +235,7 @@ def test_from_a_dataclass():
         "word": ("STRING", "a"),
         "anything": ("OBJECT", None),
     }
-    assert Schema.from_dataclass(User, "people", strict=True).name == "people"
+    assert Schema.from_model(User, "people", strict=True).name == "people"
     assert Schema.from_dict(schema.to_dict()) == schema
 
 
@@ -253,4 +253,4 @@ def test_from_a_dataclass():
 def test_dataclasses_that_cannot_be_schemas(hint, default, why):
     model = dataclass(type("Model", (), {"__annotations__": {"x": hint}, "x": default}))
     with pytest.raises(SchemaError, match=why):
-        Schema.from_dataclass(model)
+        Schema.from_model(model)

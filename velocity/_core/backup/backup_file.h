@@ -2,7 +2,7 @@
  *
  * A backup is written sequentially, so it can go through a pipe or a socket. It is independent of
  * the database's disk layout: it contains field names, records (record.h) and collections.
- * docs/formats.md specifies the bytes.
+ * docs/internals/formats.md specifies the bytes.
  *
  *   header    BACKUP_HEADER_SIZE bytes, backup_header
  *   blocks    BACKUP_BLOCK_HEADER bytes, a payload padded to 8 bytes, XXH3-64 of both (8 bytes)

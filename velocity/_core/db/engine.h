@@ -1,7 +1,7 @@
 /* engine.h: the database engine: collections of records built on the slab, hash tables and the
  * write-ahead log, with a single path for all writes.
  *
- * Threads and locks (see also docs/concurrency.md):
+ * Threads and locks (see also docs/guides/concurrency.md):
  *   - Readers take no lock. They pin an epoch (epoch.h), probe, copy the record out and unpin.
  *   - Writers hold `commit_lock` for the short part of engine_apply that checks conditions, appends
  *     to the log and publishes. Documents are published in log order. A thread that holds the GIL

@@ -49,7 +49,7 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     out->cache_memory = cache_memory(&e->cache);
     out->column_memory = e->column_memory;
     if (engine_evicts_tables(e))
-        out->memory_beside_cache = e->cache.budget / EVICT_SHARE + CHECKPOINT_MEMORY;
+        out->memory_overhead = e->cache.budget / EVICT_SHARE + CHECKPOINT_MEMORY;
     out->cache_hits = counter_sum(&e->cache_hits);
     out->cache_misses = counter_sum(&e->cache_misses);
     out->sequence = e->log.seq;

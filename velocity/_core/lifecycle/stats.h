@@ -16,7 +16,7 @@ typedef struct {
     uint64_t memory_usage, record_memory, table_memory, index_memory;  /* bytes */
     uint64_t name_memory, cache_memory, column_memory;                 /* bytes */
     /* Limit on memory for data that the runs also hold; 0: unbounded. */
-    uint64_t memory_beside_cache;
+    uint64_t memory_overhead;
     uint64_t disk_usage, live_bytes, garbage_bytes, segments;
     uint64_t cache_hits, cache_misses, sequence, durable_sequence;
     uint64_t writes, expired, compactions, compacted_bytes;

@@ -1,5 +1,5 @@
 /* fast_path.h: the payloads of FRAME_READ and FRAME_APPLY: reads and writes of documents of one
- * collection, in the core's own encoding. docs/wire.md specifies the bytes.
+ * collection, in the core's own encoding. docs/internals/wire-protocol.md specifies the bytes.
  *
  * Bodies refer to field names by number. A client has its own name dictionary, whose names 1..known
  * match the server's. A request carries the additional names that it needs, and a reply carries the

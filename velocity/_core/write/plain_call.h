@@ -1,5 +1,5 @@
 /* plain_call.h: parses the most common calls in a replicated log: put, insert, replace and update
- * with only an id and fields. docs/wire.md specifies the encoding of calls.
+ * with only an id and fields. docs/internals/wire-protocol.md specifies the encoding of calls.
  *
  * Thread-safe: no state.
  */

@@ -1,6 +1,6 @@
 /* request_mark.h: records the progress of a client's request, in case the server is killed.
  *
- * A request mark is in a mapped file that the client can read (docs/formats.md, "SHARED"). A write
+ * A request mark is in a mapped file that the client can read (docs/internals/formats.md, "SHARED"). A write
  * stores the sequence number of its frame there before the frame is complete. After a kill,
  * recovery finds the log's last sequence number: the write was applied if its own is not greater.
  *

@@ -1,7 +1,7 @@
 """Backend: the interface between the public handles and whatever stores the documents.
 
 VelocityDB, Collection and Transaction check arguments and implement the query and update languages
-on these primitives. docs/backends.md explains how to write a backend.
+on these primitives. docs/guides/storage-backends.md explains how to write a backend.
 """
 
 from __future__ import annotations

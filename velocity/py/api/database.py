@@ -6,6 +6,7 @@ name as the first argument. Any thread may use it.
 
 from __future__ import annotations
 
+import dataclasses
 import functools
 import inspect
 import os
@@ -43,6 +44,7 @@ from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.query import Query
 from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
+from velocity.py.runtime.aliases import with_aliases
 from velocity.py.runtime.threads import native_lock
 from velocity.py.schema.definition import Schema, schema_of
 
@@ -341,11 +343,13 @@ class VelocityDB:
 
     def stats(self) -> Stats:
         """Return the counters of documents, memory, disk, cache and log."""
-        return self._backend.admin.stats()
+        stats = self._backend.admin.stats()
+        return dataclasses.replace(stats, extra=with_aliases(stats.extra))
 
     def health(self) -> Health:
         """Run the health checks and return their results. New warnings are logged."""
-        return self._backend.admin.health()
+        health = self._backend.admin.health()
+        return dataclasses.replace(health, checks=with_aliases(health.checks))
 
     def calls(self) -> dict[str, dict[str, Any]]:
         """Return the number and the latency of calls, by kind.

@@ -1,6 +1,6 @@
 """Full and incremental backups of a database to one file.
 
-The core writes and reads the stream (docs/formats.md). This module creates the file atomically.
+The core writes and reads the stream (docs/internals/formats.md). This module creates the file atomically.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from velocity._core.engine import BackupReader, Engine, write_backup
 from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.settings import path_setting
+from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 
 ATTEMPTS_MAX = 5  # a backup restarts when writers outpace it
@@ -34,7 +35,6 @@ class BackupReport:
     Attributes:
         documents: The number of documents in the database.
         changes: The number of documents and deletions in the file.
-        whole: Whether it is a full backup, which requires no earlier one.
         size: The size of the file in bytes.
     """
 
@@ -42,6 +42,13 @@ class BackupReport:
     changes: int
     whole: bool
     size: int
+
+    __repr__ = repr_without_aliases
+
+    @property
+    def full(self) -> bool:
+        """Whether this is a full backup, which can be restored without an earlier one."""
+        return self.whole
 
 
 def backup(

@@ -1,7 +1,7 @@
 """One connection of a client, with one request in flight at a time.
 
 Every request has an id, and only a reply with that id is accepted. A write is resent only with
-proof that it had no effect: docs/wire.md lists the proofs.
+proof that it had no effect: docs/internals/wire-protocol.md lists the proofs.
 """
 
 from __future__ import annotations

@@ -61,5 +61,5 @@ class NodeAdmin(EmbeddedAdmin):
         alarms = super()._alarms(checks)
         alarms["clock"] = alarms["clock"] or clocks_alarm(self._node.peers.clock_offsets())
         members = self.cluster().members()
-        dead = {each.node_id: each.trouble for each in members if each.state == "dead"}
+        dead = {each.node_id: each.error for each in members if each.state == "dead"}
         return {**alarms, "cluster": members_alarm(self._node.lags(), dead)}

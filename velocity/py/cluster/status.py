@@ -12,7 +12,7 @@ from velocity.py.records.results import Level, level_of
 SUMMED = (
     "cache_hits", "cache_memory", "cache_misses", "column_memory", "compacted_bytes",
     "compactions", "disk_usage", "documents", "expired", "garbage_bytes", "index_memory",
-    "indexes_building", "live_bytes", "memory_beside_cache", "memory_usage", "name_memory",
+    "indexes_building", "live_bytes", "memory_overhead", "memory_usage", "name_memory",
     "record_memory", "segments", "table_memory",
 )  # fmt: skip
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from velocity._core.errors import ConfigError
 from velocity.py.config.tls import TLSConfig, tls_setting
+from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.values import encoded
@@ -106,7 +107,6 @@ class Member:
         state: "alive", "suspect", "dead" or "left".
         role: "leader", "voter" or "learner".
         metadata: The metadata from its ClusterConfig.
-        trouble: Why the queried node cannot reach it, or an empty string.
     """
 
     node_id: str
@@ -115,3 +115,10 @@ class Member:
     role: str
     metadata: dict[str, Any]
     trouble: str = field(default="", compare=False)
+
+    __repr__ = repr_without_aliases
+
+    @property
+    def error(self) -> str:
+        """Why the queried node cannot reach this one, or an empty string."""
+        return self.trouble

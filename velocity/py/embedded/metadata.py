@@ -1,7 +1,7 @@
 """A collection's schema and index definitions, as the manifest stores them for the Python layer.
 
 The encoding is a format version (1), the size of the name dictionary (u32, little-endian), the
-dictionary, and a document body (docs/formats.md), so it can hold any storable value:
+dictionary, and a document body (docs/internals/formats.md), so it can hold any storable value:
 
     {"schema": {...}, "indexes": [{"name", "fields": [[path, 1 or -1], ...], "unique", "where"}]}
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import TIME_BOUNDS
 from velocity._core.errors import ConfigError, VelocityError
 from velocity.py.records.results import Level, level_of
+from velocity.py.runtime.aliases import spellings
 from velocity.py.runtime.extras import missing_extra
 
 if TYPE_CHECKING:
@@ -23,8 +24,8 @@ GAUGES = {
     "disk_bytes": ("disk_usage", "Bytes of the files."),
     "garbage_ratio": ("garbage_ratio", "Part of the log that no document needs."),
     "log_files": ("segments", "Files of the log."),
-    "memory_beside_cache_bytes": (
-        "memory_beside_cache",
+    "memory_overhead_bytes": (
+        "memory_overhead",
         "Bytes that may be in memory beside the cache; 0: no limit.",
     ),
     "indexes_building": ("indexes_building", "Indexes that are not ready yet."),
@@ -75,7 +76,8 @@ class Metrics:
         gauge, counter = self._families.GaugeMetricFamily, self._families.CounterMetricFamily
         for name, (of, help) in GAUGES.items():
             if of in numbers:  # a backend without an engine lacks some
-                yield gauge(f"velocity_{name}", help, value=numbers[of])
+                for spelling in spellings(f"velocity_{name}"):
+                    yield gauge(spelling, help, value=numbers[of])
         for name, (of, help) in COUNTERS.items():
             if of in numbers:
                 yield counter(f"velocity_{name}", help, value=numbers[of])
@@ -103,16 +105,20 @@ class Metrics:
     def _members(self, members: Sequence[Member], lags: Mapping[str, float]) -> Iterator[Any]:
         """Yield the metrics of the members, as seen by this node."""
         gauge = self._families.GaugeMetricFamily
-        alive = gauge("velocity_member_alive", "1: the node is there.", labels=["node"])
-        leads = gauge("velocity_member_leads", "1: the node leads.", labels=["node"])
-        lag = gauge("velocity_member_lag_seconds", "Seconds behind the leader.", labels=["node"])
+        members = [member for member in members if member.state != "left"]
+        alive = gauge("velocity_member_alive", "1 if the node is reachable.", labels=["node"])
         for member in members:
-            if member.state != "left":
-                alive.add_metric([member.node_id], member.state == "alive")
-                leads.add_metric([member.node_id], member.role == "leader")
+            alive.add_metric([member.node_id], member.state == "alive")
+        yield alive
+        for spelling in spellings("velocity_member_is_leader"):
+            leader = gauge(spelling, "1 if the node is the leader.", labels=["node"])
+            for member in members:
+                leader.add_metric([member.node_id], member.role == "leader")
+            yield leader
+        lag = gauge("velocity_member_lag_seconds", "Seconds behind the leader.", labels=["node"])
         for name, seconds in lags.items():
             lag.add_metric([name], seconds)
-        yield from (alive, leads, lag)
+        yield lag
 
     def _calls(self, calls: dict[str, dict[str, Any]]) -> Iterator[Any]:
         histogram = self._families.HistogramMetricFamily

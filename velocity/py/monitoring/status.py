@@ -69,8 +69,8 @@ class Monitoring:
         directory = getattr(self._engine.root, "data_dir", None) or self._config.data_dir
         if directory is not None:
             alarms["disk"] = disk_alarm(os.fspath(directory))
-        if "following" in checks:
-            alarms["following"] = lag_alarm(self.stats().lag)
+        if "replica_lag" in checks:
+            alarms["replica_lag"] = lag_alarm(self.stats().lag)
         if self._certificates:
             alarms["certificate"] = certificate_alarm(self._certificates, now)
         return alarms

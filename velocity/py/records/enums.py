@@ -6,7 +6,7 @@ from enum import Enum
 
 
 class StorageMode(str, Enum):
-    """Where documents are stored and when a write returns; see docs/durability.md."""
+    """Where documents are stored and when a write returns; see docs/operations/durability.md."""
 
     MEMORY_ONLY = "memory-only"
     MEMORY_FIRST = "memory-first"

@@ -1,6 +1,6 @@
 """Schema, Field and FieldType: constraints on the documents of a collection.
 
-A schema is built with add_field, from_dataclass or from_dict. create_collection and evolve store a
+A schema is built with add_field, from_model or from_dict. create_collection and evolve store a
 copy of it. Validation runs in the core (value/schema.h).
 """
 
@@ -10,12 +10,16 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from enum import Enum
 from types import MappingProxyType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import plain
+from velocity.py.runtime.aliases import SchemaAliases
 from velocity.py.values.equality import copied, values_equal
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
 
 FIELDS_MAX = 1000
 
@@ -96,7 +100,7 @@ class Field:
         return out
 
 
-class Schema:
+class Schema(SchemaAliases):
     """Fields by name, in order. With `strict`, documents may have no other fields.
 
     >>> Schema("users").add_field("name", FieldType.STRING, required=True).add_field(
@@ -185,7 +189,7 @@ class Schema:
         Raises SchemaError for an unknown or missing key.
         """
         if isinstance(d, type):
-            raise SchemaError(f"the schema of a class is Schema.from_dataclass({d.__name__})")
+            raise SchemaError(f"the schema of a class is Schema.from_model({d.__name__})")
         if not isinstance(d, Mapping):
             raise SchemaError(f"a schema is made of a dict, not {type(d).__name__}")
         _check_keys(d, ("name", "strict", "fields"), "a schema")
@@ -204,7 +208,7 @@ class Schema:
         return schema
 
     @classmethod
-    def from_dataclass(cls, model: type, name: str | None = None, strict: bool = False) -> Schema:
+    def from_model(cls, model: type, name: str | None = None, strict: bool = False) -> Self:
         """Build a schema from the field types and defaults of a dataclass, pydantic model, msgspec
         Struct or TypedDict.
 

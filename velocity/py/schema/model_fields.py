@@ -103,7 +103,7 @@ def _declared(model: Any) -> list[_Declared]:
             for name, each in model.model_fields.items()
         ]
     raise SchemaError(
-        f"from_dataclass wants a dataclass, not {model!r}; a pydantic model, a msgspec Struct or a "
+        f"from_model wants a dataclass, not {model!r}; a pydantic model, a msgspec Struct or a "
         "TypedDict will do, too"
     )
 

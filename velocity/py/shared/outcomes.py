@@ -3,7 +3,7 @@
 For each connection the owner's core records the latest request and the sequence of its first write
 (write/request_mark.h). The next owner replaces the file, and records the last sequence that it
 recovered.
-Clients keep the old file open. docs/formats.md has the layout.
+Clients keep the old file open. docs/internals/formats.md has the layout.
 """
 
 from __future__ import annotations

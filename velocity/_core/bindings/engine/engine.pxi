@@ -336,7 +336,7 @@ cdef class Engine:
             "memory_usage": s.memory_usage, "record_memory": s.record_memory,
             "table_memory": s.table_memory, "index_memory": s.index_memory,
             "name_memory": s.name_memory, "cache_memory": s.cache_memory,
-            "column_memory": s.column_memory, "memory_beside_cache": s.memory_beside_cache,
+            "column_memory": s.column_memory, "memory_overhead": s.memory_overhead,
             "disk_usage": s.disk_usage, "live_bytes": s.live_bytes,
             "garbage_bytes": s.garbage_bytes,
             "garbage_ratio": s.garbage_bytes / stored if stored else 0.0, "segments": s.segments,

@@ -52,7 +52,7 @@ cdef dict follower_health(Engine root):
         return {}
     with nogil:
         follow_failure(root.follower, text, sizeof(text))
-    return {"following": text_of(text) or "ok"}
+    return {"replica_lag": text_of(text) or "ok"}
 
 
 cdef void wait_for_catalog(Engine root) noexcept:

@@ -6,7 +6,7 @@ cdef extern from "serve/exchange.h" nogil:
     bint socket_has_input(int fd)
 
 DEF WAIT_MS = 1000
-DEF FIRST_REQUEST = 3  # lower ids are reserved; see docs/wire.md
+DEF FIRST_REQUEST = 3  # lower ids are reserved; see docs/internals/wire-protocol.md
 
 
 @cython.final

@@ -40,7 +40,7 @@ class Record(NamedTuple):
         return not self.expires or self.expires > now
 
     def to_bytes(self) -> bytes:
-        """Encode everything but the id, in the format of docs/formats.md."""
+        """Encode everything but the id, in the format of docs/internals/formats.md."""
         header = _HEADER.pack(FORMAT, self.version, self.created, self.stamp, self.expires)
         data = header + pack(self.fields)
         return data + _checksum(self.id, data)

@@ -36,7 +36,7 @@ def run_backup(options: argparse.Namespace) -> int:
         progress = Progress("backup", None if options.since else db.stats().documents)
         report = db.backup(options.file, options.since, progress=progress.show)
         progress.end(report.changes)
-    what = "documents" if report.whole else "changes"
+    what = "documents" if report.full else "changes"
     print_result(
         options,
         {"file": options.file, what: report.changes, "size": report.size},

@@ -52,7 +52,7 @@ def run_members(options: argparse.Namespace) -> int:
         for member in members:
             print(dump_json({**vars(member), "lag": lags.get(member.node_id)}))
         return 0
-    rows = [[each.node_id, each.address, each.state, each.role, each.trouble] for each in members]
+    rows = [[each.node_id, each.address, each.state, each.role, each.error] for each in members]
     if on_terminal():
         for row, member in zip(rows, members):
             lag = lags.get(member.node_id)

@@ -1,6 +1,6 @@
 """The registry of pipeline stages, and the pipeline compiler.
 
-The docstring of a stage's compile function describes the stage in docs/aggregation.md.
+The docstring of a stage's compile function describes the stage in docs/reference/aggregation-operators.md.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The registry of expression operators, with their arguments, functions and null handling.
 
 A function's parameters are the operator's arguments. Its docstring describes the operator in
-docs/aggregation.md, whose tables tools/language_page.py generates.
+docs/reference/aggregation-operators.md, whose tables tools/language_page.py generates.
 """
 
 from __future__ import annotations
