@@ -83,6 +83,7 @@ nav:
           - getting-started/from-redis.md
           - getting-started/from-pymongo.md
   - Guides:
+      - guides/index.md
       - Data and queries:
           - guides/documents.md
           - guides/queries.md
