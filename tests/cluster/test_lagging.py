@@ -16,7 +16,7 @@ from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity.py.cli.web.routes import respond  # noqa: E402
 from velocity.py.client.remote import RemoteCollection  # noqa: E402
 from velocity.py.cluster.node import peers  # noqa: E402
-from velocity.py.monitoring import alarms  # noqa: E402
+from velocity.py.monitoring import alerts as alarms  # noqa: E402
 
 
 def test_a_member_that_is_gone(tmp_path, monkeypatch):

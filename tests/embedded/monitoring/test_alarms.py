@@ -16,7 +16,7 @@ import velocity
 from support.waiting import DEADLINE
 from velocity import TLSConfig
 from velocity._core import engine
-from velocity.py.monitoring import alarms
+from velocity.py.monitoring import alerts as alarms
 from velocity.py.monitoring.certificate import certificate_end
 
 CERTIFICATES = os.path.join(os.path.dirname(__file__), "..", "..", "served", "certificates")

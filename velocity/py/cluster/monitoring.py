@@ -15,7 +15,7 @@ from velocity.py.cluster.backup import backup_node, merged_engine, reject_increm
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
-from velocity.py.monitoring.alarms import clocks_alarm, members_alarm
+from velocity.py.monitoring.alerts import clocks_alert, members_alert
 from velocity.py.records.results import Stats
 
 
@@ -57,9 +57,9 @@ class NodeAdmin(EmbeddedAdmin):
             found = str(self._node.unavailable("not-applied"))
         return merged_checks(self._engine, self._node.state.engines, {"cluster": found})
 
-    def _alarms(self, checks: Mapping[str, str]) -> dict[str, str | None]:
-        alarms = super()._alarms(checks)
-        alarms["clock"] = alarms["clock"] or clocks_alarm(self._node.peers.clock_offsets())
+    def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:
+        alerts = super()._alerts(checks)
+        alerts["clock"] = alerts["clock"] or clocks_alert(self._node.peers.clock_offsets())
         members = self.cluster().members()
         dead = {each.node_id: each.error for each in members if each.state == "dead"}
-        return {**alarms, "cluster": members_alarm(self._node.lags(), dead)}
+        return {**alerts, "cluster": members_alert(self._node.lags(), dead)}

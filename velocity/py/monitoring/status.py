@@ -12,12 +12,12 @@ from typing import Any
 from velocity._core.engine import Engine, follower_lag
 from velocity.py.config.settings import Config
 from velocity.py.embedded.call_stats import SLOW_KEPT, calls_of
-from velocity.py.monitoring.alarms import (
+from velocity.py.monitoring.alerts import (
     ClockWatch,
-    certificate_alarm,
-    clock_alarm,
-    disk_alarm,
-    lag_alarm,
+    certificate_alert,
+    clock_alert,
+    disk_alert,
+    lag_alert,
     log_changes,
 )
 from velocity.py.records.results import Health, Level, Stats, level_of
@@ -51,29 +51,29 @@ class Monitoring:
 
     def health(self) -> Health:
         checks = self._checks()
-        alarms = self._alarms(checks)
-        for check, alarm in alarms.items():
+        alerts = self._alerts(checks)
+        for check, alert in alerts.items():
             before = checks.setdefault(check, "ok")
-            if alarm is not None and level_of(before) is Level.OK:
-                checks[check] = alarm
-        log_changes(self._logged, {check: checks[check] for check in alarms})
+            if alert is not None and level_of(before) is Level.OK:
+                checks[check] = alert
+        log_changes(self._logged, {check: checks[check] for check in alerts})
         return Health.of(checks)
 
     def _checks(self) -> dict[str, str]:
         """The results of the core's checks."""
         return self._engine.health()
 
-    def _alarms(self, checks: Mapping[str, str]) -> dict[str, str | None]:
+    def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:
         now = datetime.now(timezone.utc)
-        alarms = {"clock": clock_alarm(checks["clock"], now) or self._clock.alarm()}
+        alerts = {"clock": clock_alert(checks["clock"], now) or self._clock.alert()}
         directory = getattr(self._engine.root, "data_dir", None) or self._config.data_dir
         if directory is not None:
-            alarms["disk"] = disk_alarm(os.fspath(directory))
+            alerts["disk"] = disk_alert(os.fspath(directory))
         if "replica_lag" in checks:
-            alarms["replica_lag"] = lag_alarm(self.stats().lag)
+            alerts["replica_lag"] = lag_alert(self.stats().lag)
         if self._certificates:
-            alarms["certificate"] = certificate_alarm(self._certificates, now)
-        return alarms
+            alerts["certificate"] = certificate_alert(self._certificates, now)
+        return alerts
 
     def calls(self) -> dict[str, dict[str, Any]]:
         return calls_of(self.engines())

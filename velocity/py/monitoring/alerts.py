@@ -31,7 +31,7 @@ CERTIFICATE = timedelta(days=21)
 _STAMPED = re.compile(r"written up to (\S+Z),")  # the newest timestamp, in the core's check
 
 
-def disk_alarm(directory: str) -> str | None:
+def disk_alert(directory: str) -> str | None:
     """Return an alert if the disk is nearly full."""
     try:
         disk = shutil.disk_usage(directory)
@@ -46,7 +46,7 @@ def disk_alarm(directory: str) -> str | None:
     )
 
 
-def clock_alarm(remark: str, now: datetime) -> str | None:
+def clock_alert(remark: str, now: datetime) -> str | None:
     """Return an alert if documents have timestamps well in the future."""
     stamped = _STAMPED.search(remark)
     if stamped is None:
@@ -64,7 +64,7 @@ class ClockWatch:
         self._ahead = time.time() - steady_clock()
         self._change, self._seen = 0.0, float("-inf")
 
-    def alarm(self) -> str | None:
+    def alert(self) -> str | None:
         """Return an alert if the wall clock was changed recently."""
         now = steady_clock()
         change = time.time() - now - self._ahead
@@ -79,7 +79,7 @@ class ClockWatch:
         )
 
 
-def clocks_alarm(ahead: Mapping[str, float]) -> str | None:
+def clocks_alert(ahead: Mapping[str, float]) -> str | None:
     """Return an alert if the clocks of a cluster differ.
 
     `ahead` has each peer's offset in seconds.
@@ -97,7 +97,7 @@ def clocks_alarm(ahead: Mapping[str, float]) -> str | None:
     )
 
 
-def lag_alarm(seconds: float) -> str | None:
+def lag_alert(seconds: float) -> str | None:
     """Return an alert if a read-only process lags behind the owner."""
     if seconds < LAG:
         return None
@@ -107,7 +107,7 @@ def lag_alarm(seconds: float) -> str | None:
     )
 
 
-def members_alarm(lags: Mapping[str, float], dead: Mapping[str, str]) -> str | None:
+def members_alert(lags: Mapping[str, float], dead: Mapping[str, str]) -> str | None:
     """Return an alert for dead or lagging members. `dead` maps names to connection errors."""
     found = {name: [f"is dead ({why or 'it says nothing'})"] for name, why in dead.items()}
     for name, lag in lags.items():
@@ -121,7 +121,7 @@ def members_alarm(lags: Mapping[str, float], dead: Mapping[str, str]) -> str | N
     return f"warning: {details}: it is cut off or too slow"
 
 
-def certificate_alarm(paths: Iterable[str | os.PathLike[str]], now: datetime) -> str | None:
+def certificate_alert(paths: Iterable[str | os.PathLike[str]], now: datetime) -> str | None:
     """Return an alert if a certificate has expired or expires soon."""
     ends = {path: end for path in paths if (end := certificate_end(path)) is not None}
     if not ends:
