@@ -64,8 +64,11 @@ class EmbeddedAdmin(Monitoring, Admin):
 
 
 class EmbeddedBackend(Backend):
-    """One handle of an engine. It does not refer to its collections, so the engine closes as soon
-    as the program has dropped the database and all of them."""
+    """One handle of an engine.
+
+    It holds no reference to its collections, so the engine closes as soon as the program has
+    released the database and all of them.
+    """
 
     admin: EmbeddedAdmin
 
@@ -197,7 +200,7 @@ class EmbeddedBackend(Backend):
 
 
 def embedded_backend(db: VelocityDB) -> EmbeddedBackend:
-    """Raises ConfigError unless the database is open in this process."""
+    """Return the backend of a database. Raises ConfigError unless it is open in this process."""
     backend = db._backend if isinstance(db, VelocityDB) else None
     if not isinstance(backend, EmbeddedBackend):
         raise ConfigError("this call requires a database that is open in this process")

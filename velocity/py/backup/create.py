@@ -1,6 +1,7 @@
 """Full and incremental backups of a database to one file.
 
-The core writes and reads the stream (docs/internals/formats.md). This module creates the file atomically.
+The core writes and reads the stream (docs/internals/formats.md). This module creates the file
+atomically.
 """
 
 from __future__ import annotations
@@ -30,11 +31,12 @@ Progress = Callable[[int], object]  # called with the number of documents so far
 
 @dataclass(frozen=True)
 class BackupReport:
-    """The result of a backup.
+    """The result of `VelocityDB.backup`.
 
     Attributes:
         documents: The number of documents in the database.
         changes: The number of documents and deletions in the file.
+        full: `True` for a full backup, `False` for an incremental one.
         size: The size of the file in bytes.
     """
 
@@ -79,7 +81,10 @@ def make_backup(
     before = None if since is None else read_summary(path_setting("since", since))
     with new_file(path) as out:
         if before is not None and _is_backup(path, before["id"]):
-            raise BackupError(f"{path}: a backup cannot take the place of the one it goes on from")
+            raise BackupError(
+                f"{path}: an incremental backup cannot overwrite its base backup. Choose another "
+                "file name"
+            )
         for _ in range(ATTEMPTS_MAX):
             try:
                 summary = write(out, path, before)
@@ -95,7 +100,9 @@ def make_backup(
             out.seek(0)
             os.ftruncate(out.fileno(), 0)
         raise UnavailableError(
-            f"{path}: the database changes faster than it can be written there", "not-applied"
+            f"{path}: the database changes faster than the backup can be written. Retry when "
+            "there are fewer writes, or use a faster disk",
+            "not-applied",
         )
 
 
@@ -107,18 +114,18 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
     """
     target = os.path.realpath(path)  # preserves a symbolic link
     if os.path.isdir(target):
-        raise BackupError(f"{path}: is a directory; name a file")
+        raise BackupError(f"{path} is a directory. Specify a file")
     if os.path.exists(target) and not os.path.isfile(target):
-        raise BackupError(f"{path}: is a device or a pipe; name a file")
+        raise BackupError(f"{path} is a device, pipe or socket. Specify a regular file")
     directory, name = os.path.split(target)
     if DATABASE_FILE.fullmatch(name) and os.path.exists(os.path.join(directory, "MANIFEST")):
-        raise BackupError(f"{path}: is a file of a database. Choose another name")
+        raise BackupError(f"{path}: this name is reserved in a data directory. Choose another name")
     partial = f"{target}.partial"
     with reporting_write_errors(path), open(partial, "ab", buffering=0) as out:
         try:
             fcntl.flock(out, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise BackupError(f"{path}: is being written by another process") from None
+            raise BackupError(f"{path} is being written by another process") from None
         try:
             os.ftruncate(out.fileno(), 0)
             yield out
@@ -141,7 +148,7 @@ def reporting_write_errors(path: str) -> Iterator[None]:
         reraise_interrupt(error)
         if isinstance(error, StorageError):
             raise
-        raise StorageError(error.errno, f"{path}: cannot be written: {error.strerror}") from None
+        raise StorageError(error.errno, f"cannot write {path}: {error.strerror}") from None
 
 
 @contextmanager
@@ -151,7 +158,7 @@ def open_backup(path: str) -> Iterator[BackupReader]:
         file = open(path, "rb")
     except OSError as error:
         reraise_interrupt(error)
-        raise StorageError(error.errno, f"{path}: cannot be read: {error.strerror}") from None
+        raise StorageError(error.errno, f"cannot read {path}: {error.strerror}") from None
     with file:
         yield BackupReader(file, path)
 
@@ -168,7 +175,7 @@ def collection_ids(reader: BackupReader) -> list[int]:
 
 
 def _is_backup(path: str, id: bytes) -> bool:
-    """Whether the file contains the backup with this ID."""
+    """Whether the file contains the backup with this id."""
     try:
         return bool(read_summary(path)["id"] == id)
     except (CorruptionError, StorageError):

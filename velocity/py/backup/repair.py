@@ -31,18 +31,34 @@ def repair(
     *,
     progress: Progress | None = None,
 ) -> RepairReport:
-    """Recover the readable data of a corrupt directory into a new database.
+    """Recover the readable data of a corrupt database into a new one.
 
-    The corrupt directory is not modified. `data_dir` must be empty or absent. If the latest version
-    of a document is corrupt, an earlier version may be recovered. Raises BackupError if `data_dir`
-    is not empty.
+    If the latest version of a document is corrupt, an earlier version may be recovered. A deleted
+    document may reappear if the record of its deletion is lost.
+
+    Args:
+        damaged: The corrupt data directory. It is not modified, and must not be in use.
+        data_dir: The new data directory, outside `damaged`. It must be empty or not exist.
+        progress: Called periodically with the number of documents processed so far. The count
+            restarts when reading ends and writing begins.
+
+    Returns:
+        The number of recovered documents, and a description of each loss.
+
+    Raises:
+        BackupError: `data_dir` is not empty, or is inside `damaged`.
+        ConfigError: `damaged` is not a data directory.
+        DatabaseLockedError: One of the directories is in use.
+        StorageError: A directory cannot be read or written.
     """
     source = os.path.abspath(path_setting("damaged", damaged))
     target = os.path.abspath(path_setting("data_dir", data_dir))
     with _not_in_use(source):
         within = os.path.realpath(source)
         if os.path.commonpath([within, os.path.realpath(target)]) == within:
-            raise BackupError(f"{target}: a database is not repaired in its place; name another")
+            raise BackupError(
+                f"{target}: cannot repair a database in place. Specify a directory outside {source}"
+            )
         return _repaired(source, target, progress)
 
 
@@ -61,7 +77,7 @@ def _not_in_use(path: str) -> Iterator[None]:
     try:
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     except (FileNotFoundError, NotADirectoryError):
-        raise ConfigError(f"{path}: there is no database") from None
+        raise ConfigError(f"{path}: no database found") from None
     except OSError as error:
         reraise_interrupt(error)
         raise StorageError(error.errno, f"{path}: {error.strerror}") from None
@@ -69,7 +85,9 @@ def _not_in_use(path: str) -> Iterator[None]:
         fcntl.flock(directory, fcntl.LOCK_SH | fcntl.LOCK_NB)
         yield
     except BlockingIOError:
-        raise DatabaseLockedError(f"{path}: is open in a process; close it there first") from None
+        raise DatabaseLockedError(
+            f"{path}: the database is in use. Close it before repairing it"
+        ) from None
     finally:
         os.close(directory)
 

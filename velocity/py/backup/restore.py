@@ -28,7 +28,7 @@ from velocity.py.config.settings import path_setting
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 
 WORK = "restore.tmp"  # the subdirectory in which the database is built
-STATE = "restore.state"  # exists until the end: the backup's ID and the files to move
+STATE = "restore.state"  # exists until the end: the backup's id and the files to move
 CACHE = 128 << 20  # bytes
 
 Path = str | os.PathLike[str]
@@ -38,17 +38,30 @@ Chain = list[tuple[str, BackupReader]]  # with their paths, for error messages
 def restore(
     backups: Path | Iterable[Path], data_dir: Path, *, progress: Progress | None = None
 ) -> int:
-    """Create a database from a backup, or from a chain of backups in order.
+    """Create a database from a backup, and verify it.
 
-    `data_dir` must be empty or absent. A restore that was killed can be run again. The result is
-    verified, and the number of documents is returned. Raises BackupError if the backups do not form
-    a chain or the directory is not empty, and CorruptionError if a backup is corrupt.
+    A restore that was killed can be run again.
+
+    Args:
+        backups: A full backup, or a list of a full backup followed by its incremental backups in
+            order.
+        data_dir: The new data directory. It must be empty or not exist.
+        progress: Called periodically with the number of documents processed so far.
+
+    Returns:
+        The number of documents in the restored database.
+
+    Raises:
+        BackupError: The backups do not form a chain, or `data_dir` is not empty.
+        CorruptionError: A file is corrupt, truncated or not a backup.
+        DatabaseLockedError: `data_dir` is in use.
+        StorageError: A file cannot be read or written.
     """
     named = [backups] if isinstance(backups, (str, bytes, os.PathLike)) else list(backups)
     paths = [path_setting("backups", path) for path in named]
     target = os.path.abspath(path_setting("data_dir", data_dir))
     if not paths:
-        raise BackupError("backups: names no file")
+        raise BackupError("backups must contain at least one file")
     with ExitStack() as stack:
         chain = [(path, stack.enter_context(open_backup(path))) for path in paths]
         _check_chain(chain)
@@ -74,16 +87,15 @@ def fill(target: str, chain: Chain, progress: Progress | None) -> int:
 
 
 def _check_chain(chain: Chain) -> None:
-    """Raise BackupError unless the first backup is full and each other is based on its
-    predecessor."""
+    """Raise BackupError unless the first backup is full and each is based on the previous one."""
     first, reader = chain[0]
     if not reader.summary["whole"]:
         raise BackupError(
-            f"{first}: holds only what changed since an earlier backup; name that one before it"
+            f"{first} is an incremental backup. List the backups in order, starting with a full one"
         )
     for (earlier, before), (path, after) in zip(chain, chain[1:], strict=False):
         if after.summary["before"] != before.summary["id"]:
-            raise BackupError(f"{path}: does not go on from {earlier}")
+            raise BackupError(f"{path} is not an incremental backup of {earlier}")
 
 
 @contextmanager
@@ -100,7 +112,7 @@ def new_directory(target: str) -> Iterator[None]:
         with reporting_write_errors(target):
             yield
     except BlockingIOError:
-        raise DatabaseLockedError(f"{target}: is in use by another process") from None
+        raise DatabaseLockedError(f"{target} is in use by another process") from None
     except BaseException:
         _remove(target, WORK)
         if not existed and not retry_interrupted(os.listdir, target):
@@ -131,7 +143,7 @@ def is_done(target: str, id: bytes) -> bool:
     if "MANIFEST" in existing and state["id"] == id.hex():
         return True
     if "MANIFEST" in existing or existing - set(state["files"]):
-        raise BackupError(f"{target}: is not empty; name an empty or a new directory")
+        raise BackupError(f"{target} is not empty. Specify an empty or new directory")
     for name in (*existing, WORK, STATE):
         _remove(target, name)
     return False
@@ -155,8 +167,8 @@ def _build(chain: Chain, path: str, progress: Progress | None) -> int:
     report = verify(path)
     if report.errors or found < expected:
         raise CorruptionError(
-            f"{chain[-1][0]}: what was restored is not whole: "
-            + (report.errors or [f"{found} documents instead of {expected}"])[0]
+            f"{chain[-1][0]}: the restored database failed verification: "
+            + (report.errors or [f"expected {expected} documents, found {found}"])[0]
         )
     return int(counters["documents"])
 
@@ -167,7 +179,7 @@ def _load(
     collections: dict[int, CollectionBase],
     progress: Progress | None,
 ) -> None:
-    """Apply the backups in order. `collections` is keyed by the IDs in the last backup."""
+    """Apply the backups in order. `collections` is keyed by the ids in the last backup."""
     steps = []
     for reader in reversed(readers):
         # A collection that one backup lacks is written in full by the next one that has it.

@@ -17,10 +17,20 @@ ATTEMPTS_MAX = 20  # for a database that is being written
 
 
 def verify(path: str | os.PathLike[str]) -> VerifyReport:
-    """Read and check everything in a data directory or backup file, without modifying it.
+    """Check a data directory or a backup for corruption, without modifying it.
 
-    The database may be open. Raises ConfigError if there is no database, and DatabaseLockedError if
-    its files change faster than they can be read.
+    Corruption is reported in the result and does not raise an exception.
+
+    Args:
+        path: A data directory or a backup file. The database may be open.
+
+    Returns:
+        The number of records read, and the errors found.
+
+    Raises:
+        ConfigError: The directory contains no database.
+        StorageError: `path` does not exist or cannot be read.
+        DatabaseLockedError: The files change faster than they can be read.
     """
     directory = path_setting("path", path)
     if os.path.isfile(directory):
@@ -42,7 +52,10 @@ def _verify_directory(directory: str) -> VerifyReport:
         if not errors or before == now:
             return VerifyReport(not errors, records, errors)
         before = now
-    raise DatabaseLockedError(f"{directory}: is written to faster than it can be read")
+    raise DatabaseLockedError(
+        f"{directory}: the files change faster than they can be verified. Retry when there are "
+        "fewer writes"
+    )
 
 
 def _verify_backup(path: str) -> VerifyReport:

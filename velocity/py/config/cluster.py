@@ -5,15 +5,18 @@ from __future__ import annotations
 import importlib.util
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import MISSING, dataclass, field, fields
+from typing import Any, TypeVar
 
 from velocity._core.errors import ConfigError
+from velocity._core.suggestions import did_you_mean
 from velocity.py.config.tls import TLSConfig, tls_setting
 from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.values import encoded
+
+_Settings = TypeVar("_Settings", "ClusterConfig", TLSConfig)
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}", re.ASCII)
 METADATA_MAX = 16 << 10  # bytes
@@ -21,17 +24,26 @@ METADATA_MAX = 16 << 10  # bytes
 
 @dataclass(frozen=True)
 class ClusterConfig:
-    """Settings that make a process one node of a cluster.
+    """Settings that make a process one node of a cluster. Requires the `cluster` extra.
 
-    Attributes:
-        node_id: The name of the node. No other node may ever have used it.
-        listen: The address on which it serves peers and clients.
-        peers: The addresses of the other initial members, by name. All initial members must list
-            the same nodes.
-        join: The address of any member, for a node that joins an existing cluster.
-        metadata: Values that are published to the other nodes.
-        tls: The certificates. The common name of a node's certificate must be its node_id.
-        insecure: Allows unencrypted connections on non-loopback addresses.
+    Each setting is also a read-only attribute.
+
+    Args:
+        node_id: The id of this node: 1 to 63 ASCII letters, digits, `.`, `_` or `-`, starting with
+            a letter or digit. No other node may ever have used it.
+        listen: The address, `HOST:PORT`, on which this node serves peers and clients.
+        peers: The addresses of the other initial members, by node id. All initial members must list
+            the same nodes. Default: no peers.
+        join: The address of any member, for a node that joins an existing cluster. Default: `None`.
+        metadata: Values that the other nodes see as `Member.metadata`, at most 16 KiB when encoded.
+            Default: empty.
+        tls: Certificates for mutual TLS, required on non-loopback addresses. The common name of a
+            node's certificate must be its `node_id`. Default: `None`.
+        insecure: Allow non-loopback addresses without encryption and authentication. Default:
+            `False`.
+
+    Raises:
+        ConfigError: A setting is invalid, or the `cluster` extra is not installed.
     """
 
     node_id: str
@@ -46,39 +58,47 @@ class ClusterConfig:
         if importlib.util.find_spec("pysyncobj") is None:
             raise ConfigError(missing_extra("a cluster", "pysyncobj", "cluster"))
         if not isinstance(self.peers, Mapping):
-            raise ConfigError(f"cluster: peers: names and addresses are wanted, not {self.peers!r}")
+            raise ConfigError(
+                f"cluster: peers must be a dict of node ids to addresses, got {self.peers!r:.80}"
+            )
         for name in (self.node_id, *self.peers):
             checked_name(name)
         if self.node_id in self.peers:
-            raise ConfigError(f"cluster: {self.node_id!r} is this node, and among its peers")
+            raise ConfigError(f"cluster: peers must not include this node ({self.node_id!r})")
         addresses = [self.listen, *self.peers.values()]
         for address in [*addresses, *([] if self.join is None else [self.join])]:
             address_of(address).require_tls(tls_setting(self.tls), self.insecure)
             if addresses.count(address) > 1:
-                raise ConfigError(f"cluster: two nodes have the address {address!r}")
+                raise ConfigError(f"cluster: two nodes have the same address {address!r}")
         if self.join == self.listen:
-            raise ConfigError(f"cluster: join: {self.join} is this node: name another one, or none")
+            raise ConfigError(
+                f"cluster: join must be the address of another node, got this node's own "
+                f"({self.join}). Omit join to start a new cluster"
+            )
         self._check_metadata()
 
     def _check_metadata(self) -> None:
         try:
             size = len(encoded({"metadata": dict(self.metadata)}))
         except (TypeError, ValueError) as error:
-            raise ConfigError(f"cluster: metadata: {error}") from None
+            raise ConfigError(f"cluster: invalid metadata: {error}") from None
         if size > METADATA_MAX:
-            raise ConfigError(f"cluster: metadata: takes {size:,} bytes, at most {METADATA_MAX:,}")
+            raise ConfigError(
+                f"cluster: metadata must be at most {METADATA_MAX:,} bytes encoded, got {size:,}"
+            )
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The sorted names of the initial members, including this node."""
+        """The sorted node ids of the initial members, including this node."""
         return tuple(sorted((self.node_id, *self.peers)))
 
 
 def checked_name(name: object) -> str:
-    """Return `name`, or raise ConfigError if it is not a valid node name."""
+    """Return `name`, or raise ConfigError if it is not a valid node id."""
     if not isinstance(name, str) or not _NAME.fullmatch(name):
         raise ConfigError(
-            f"cluster: {name!r} is no name of a node: letters, digits, '.', '_' and '-', at most 63"
+            "cluster: a node id must be 1 to 63 ASCII letters, digits, '.', '_' or '-', and start "
+            f"with a letter or digit, got {name!r:.80}"
         )
     return name
 
@@ -88,25 +108,36 @@ def cluster_setting(cluster: Any) -> ClusterConfig:
     if isinstance(cluster, ClusterConfig):
         return cluster
     if not isinstance(cluster, Mapping):
-        raise ConfigError(f"cluster: {cluster!r} is not possible; allowed: a ClusterConfig")
+        raise ConfigError(f"cluster must be a ClusterConfig or a dict, got {cluster!r:.80}")
     tls = cluster.get("tls")
-    try:
-        made = {**cluster, "tls": TLSConfig(**tls)} if isinstance(tls, Mapping) else cluster
-        return ClusterConfig(**made)
-    except TypeError as error:  # the message names the missing or unknown argument
-        raise ConfigError(f"cluster: {str(error).partition('() ')[2]}") from None
+    if isinstance(tls, Mapping):
+        cluster = {**cluster, "tls": _from_mapping(TLSConfig, tls, "TLS setting")}
+    return _from_mapping(ClusterConfig, cluster, "setting")
+
+
+def _from_mapping(kind: type[_Settings], settings: Mapping[str, Any], noun: str) -> _Settings:
+    """Return `kind(**settings)`. Raises ConfigError if a setting is unknown or missing."""
+    known = {each.name: each for each in fields(kind)}
+    for name in settings:
+        if name not in known:
+            raise ConfigError(f"cluster: unknown {noun} {name!r:.80}{did_you_mean(name, known)}")
+    for name, each in known.items():
+        if name not in settings and each.default is MISSING and each.default_factory is MISSING:
+            raise ConfigError(f"cluster: missing required {noun} {name!r}")
+    return kind(**settings)
 
 
 @dataclass(frozen=True)
 class Member:
-    """The status of one cluster node.
+    """The status of one cluster node, as returned by `db.cluster.members()`.
 
     Attributes:
-        node_id: The name of the node.
+        node_id: The id of the node.
         address: The address on which it listens.
-        state: "alive", "suspect", "dead" or "left".
-        role: "leader", "voter" or "learner".
-        metadata: The metadata from its ClusterConfig.
+        state: `"alive"`, `"suspect"`, `"dead"` or `"left"`.
+        role: `"leader"`, `"voter"` or `"learner"`.
+        metadata: The metadata from its `ClusterConfig`.
+        error: The reason why the queried node cannot reach it, or an empty string.
     """
 
     node_id: str
@@ -120,5 +151,5 @@ class Member:
 
     @property
     def error(self) -> str:
-        """Why the queried node cannot reach this one, or an empty string."""
+        """The reason why the queried node cannot reach this one, or an empty string."""
         return self.trouble

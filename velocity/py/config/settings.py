@@ -1,13 +1,12 @@
 """Config: all settings of a database, validated on construction.
 
-A ConfigError reports the setting, its value and what is allowed. A Config is immutable, so a
-database can keep a reference to it.
+A ConfigError names the setting at fault. A Config is immutable, so a database can keep a reference
+to it.
 """
 
 from __future__ import annotations
 
 import codecs
-import difflib
 import math
 import os
 import sys
@@ -18,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
+from velocity._core.suggestions import did_you_mean
 from velocity.py.config.sizes import size_of
 from velocity.py.records.enums import Consistency, StorageMode, choices
 
@@ -40,11 +40,11 @@ MEGABYTES_MAX = 1 << 43  # more would overflow the core's byte counts
 CACHE_SIZE = 100  # the default, in megabytes
 CACHE_SIZE_MAX = 1 << 50  # bytes; larger sizes are clamped
 IN_MEMORY = ":memory:"  # the conventional name of an in-memory database
-_PATH_OR_NONE = "a path, or None for memory-only"
+_PATH_OR_NONE = "a path, or None for an in-memory database"
 
 
 def _reject(name: str, value: object, allowed: str) -> NoReturn:
-    raise ConfigError(f"{name}: {value!r} is not possible; allowed: {allowed}")
+    raise ConfigError(f"{name} must be {allowed}, got {value!r:.80}")
 
 
 def _cluster(cluster: Any) -> ClusterConfig:
@@ -57,7 +57,10 @@ def _enum(kind: type[_E], name: str, value: object) -> _E:
     try:
         return kind(value)
     except ValueError:
-        _reject(name, value, choices(kind))
+        hint = did_you_mean(value, (member.value for member in kind))
+        raise ConfigError(
+            f"invalid {name} {value!r:.80}: expected one of {choices(kind)}{hint}"
+        ) from None
 
 
 def _number(name: str, value: object, maximum: float, allowed: str) -> float:
@@ -82,7 +85,7 @@ def path_setting(name: str, value: object, allowed: str = "a path") -> str:
         _reject(name, value, allowed)
     path = os.fsdecode(value)
     if not path or "\0" in path:
-        _reject(name, value, "a path that is not empty and holds no zero byte")
+        _reject(name, value, "a non-empty path without null bytes")
     if path[0] == "~" and not os.path.lexists(path.split(os.sep)[0]):
         return os.path.expanduser(path)
     return path
@@ -90,7 +93,7 @@ def path_setting(name: str, value: object, allowed: str = "a path") -> str:
 
 def _cache_size(value: object) -> float:
     """Return the cache size in megabytes."""
-    allowed = "a number of megabytes above 0, or text such as '64MB'"
+    allowed = "a positive number of megabytes (at most 2**43) or a string such as '64MB'"
     size = size_of(value) if isinstance(value, str) else None
     if size is not None:
         value = size // MEGABYTE if size % MEGABYTE == 0 else size / MEGABYTE
@@ -100,7 +103,7 @@ def _cache_size(value: object) -> float:
 def _max_memory(value: object) -> int:
     """Return the memory limit in bytes."""
     size = size_of(value) if isinstance(value, str) else None
-    allowed = "a number of bytes, text such as '2GiB', or None"
+    allowed = "a positive 64-bit integer (bytes), a string such as '2GiB', or None"
     return _integer("max_memory", value if size is None else size, sys.maxsize, allowed)
 
 
@@ -115,7 +118,7 @@ def seconds_setting(name: str, value: object) -> float:
     """Return a timeout in seconds. Raises ConfigError for the setting `name`."""
     value = plain(value)
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not value >= 0:
-        _reject(name, value, "seconds, 0 or more")
+        _reject(name, value, "a non-negative number of seconds")
     return value
 
 
@@ -127,13 +130,6 @@ def _is_memory(directory: str | None, mode: object) -> bool:
     """Return whether a path means an in-memory database rather than a directory."""
     mode_allows = mode is _BY_DIRECTORY or mode == StorageMode.MEMORY_ONLY
     return directory == IN_MEMORY and mode_allows and not os.path.lexists(directory)
-
-
-def _unknown(names: Mapping[str, object], known: list[str]) -> NoReturn:
-    name, value = next(iter(names.items()))
-    close = difflib.get_close_matches(str(name), known, n=1)
-    hint = f" (did you mean {close[0]!r}?)" if close else ""
-    raise ConfigError(f"{name}: unknown setting, got {value!r}{hint}; allowed: {', '.join(known)}")
 
 
 def consistency_setting(name: str, value: object) -> Consistency:
@@ -149,9 +145,11 @@ def read_settings(path: str) -> dict[str, Any]:
         is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         return dict(tomllib.loads(data.decode("utf-16" if is_utf16 else "utf-8-sig")))
     except OSError as error:
-        raise ConfigError(f"{path}: cannot be read: {error.strerror}") from error
+        raise ConfigError(
+            f"{path}: cannot read the configuration file: {error.strerror}"
+        ) from error
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise ConfigError(f"{path}: is not TOML: {error}") from error
+        raise ConfigError(f"{path}: invalid TOML: {error}") from error
 
 
 class _ByDirectory:
@@ -166,34 +164,59 @@ _BY_DIRECTORY: Any = _ByDirectory()
 
 @dataclass(frozen=True, init=False)
 class Config:
-    """The settings of a database.
+    """The settings of a database, validated on construction.
 
-    Attributes:
-        data_dir: The data directory, created if absent. None keeps everything in memory. ":memory:"
-            does too, and "~" is the home directory, unless a directory of that name exists.
-        storage_mode: A StorageMode or its string. The default is memory-first with a data_dir, and
-            memory-only without.
-        default_consistency: The level of collections that specify none.
-        cache_size: The cache for hybrid, persistent and read_only, in megabytes or as a string such
-            as "64MB" or "2GiB".
-        max_memory: The limit for memory-only and memory-first, in bytes or as a string. A write
-            that would exceed it raises MemoryLimitError.
-        evict: Act as a cache, and evict the least used documents at the limit instead. Requires
-            max_memory and no data_dir.
-        sync_writes: Return from a write only after fsync. Concurrent writers share one.
-        flush_interval: The most seconds of writes that memory-first and hybrid lose in a crash.
-        replication_factor: The number of replicas in a cluster.
-        quorum_size: The size of a quorum in a cluster. None means a majority.
-        cluster: A ClusterConfig, which makes this process a node of a cluster.
-        create: If False, raise NotFoundError instead of creating a missing database.
-        lock_timeout: Seconds to wait for another process to release the directory.
-        read_only: Writes raise ReadOnlyError, and no file is written or created.
-        share: Allow concurrent access by other processes that also pass share=True.
-        timeout: Seconds that a call waits for another process, with share=True.
-        default: Converts an unsupported value to a supported one, as in json.dumps.
-        tracing: Emit an OpenTelemetry span for each call.
-        slow_query: Queries that take at least this many seconds are logged and kept for
-            slow_queries().
+    Each setting is also a read-only attribute. In a size string such as `"64MB"` or `"2GiB"`, units
+    are powers of 1,024, so `MB` and `MiB` are the same.
+
+    Args:
+        data_dir: Path of the data directory, which is created if it does not exist. `":memory:"` is
+            the same as `None`, and a leading `~` is the home directory, unless a directory of that
+            name exists. Default: `None`, an in-memory database.
+        storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`, or a
+            `StorageMode`. Default: `"memory-first"` with a `data_dir`, otherwise `"memory-only"`.
+        default_consistency: Consistency level of collections that are created without one:
+            `"local"`, `"eventual"`, `"quorum"` or `"strong"`, or a `Consistency`. Default:
+            `"local"`.
+        cache_size: Size of the document cache in `hybrid` and `persistent` mode, in megabytes or as
+            a size string. Default: 100. Any other value also limits the cache of a read-only
+            process in `memory-first` mode.
+        max_memory: Memory limit in `memory-only` and `memory-first` mode, in bytes or as a size
+            string. A write that would exceed it raises `MemoryLimitError`. Default: `None`, no
+            limit.
+        evict: Act as a cache: at `max_memory`, evict the least used documents instead of rejecting
+            writes. Requires `max_memory` and an in-memory database. Default: `False`.
+        sync_writes: Return from a write only after it is synced to disk (fsync). Concurrent writers
+            share one sync. Requires a `data_dir`. Default: `False`.
+        flush_interval: Seconds between syncs of the write-ahead log, at most 86,400. A power
+            failure loses at most the writes of this interval. In `memory-first` and `hybrid` mode,
+            that is also the guarantee for a process crash. Default: 0.05.
+        replication_factor: Number of voting nodes in a cluster, from 1 to 99. Further nodes
+            replicate all data but do not vote. Default: 3.
+        quorum_size: Number of nodes that must acknowledge a write to a `quorum` collection, at most
+            `replication_factor`. A write always waits for at least a majority. Default: `None`, a
+            majority.
+        cluster: A `ClusterConfig`, or a dict of its arguments, which makes this process a cluster
+            node. Requires a `data_dir`, and excludes `share` and `read_only`. Default: `None`.
+        create: Create the database if it does not exist. If `False`, opening a missing database
+            raises `NotFoundError`. Default: `True`.
+        lock_timeout: Seconds to wait for another process to release the data directory before
+            raising `DatabaseLockedError`. Default: 0.
+        read_only: Read without the lock, concurrently with the owner. Writes raise `ReadOnlyError`,
+            and the data directory is not modified. Default: `False`.
+        share: Allow concurrent access by other processes that also pass `share=True`. Requires a
+            `data_dir`. Default: `False`.
+        timeout: Seconds that a call waits for the owner with `share=True`, or for the other nodes
+            of a cluster. Default: 5.
+        default: Function that converts a value of an unsupported type to a supported one, as in
+            `json.dumps`. Default: `None`, so such a value raises `SchemaError`.
+        tracing: Emit OpenTelemetry spans for calls. Requires the `tracing` extra. Default: `False`.
+        slow_query: Threshold in seconds. Queries that take at least this long are logged and
+            returned by `VelocityDB.slow_queries`. Default: `None`, disabled.
+        **unknown: Any other keyword raises `ConfigError`.
+
+    Raises:
+        ConfigError: A setting is unknown or invalid, or conflicts with another.
     """
 
     # Add new fields at the end: programs match a Config by position.
@@ -243,9 +266,11 @@ class Config:
         **unknown: NoReturn,
     ) -> None:
         if unknown:
-            _unknown(unknown, [field.name for field in fields(self)])
+            name = next(iter(unknown))
+            hint = did_you_mean(name, (field.name for field in fields(self)))
+            raise ConfigError(f"unknown setting {name!r:.80}{hint}")
         if default is not None and not callable(default):
-            _reject("default", default, "a function of a value, or None")
+            _reject("default", default, "a callable or None")
         directory = _directory(data_dir)
         on_disk = sync_writes or read_only or not create  # these imply a directory
         if _is_memory(directory, storage_mode) and not on_disk:
@@ -253,12 +278,12 @@ class Config:
         if storage_mode is _BY_DIRECTORY:
             storage_mode = StorageMode.MEMORY_FIRST if directory else StorageMode.MEMORY_ONLY
         mode = _enum(StorageMode, "storage_mode", storage_mode)
-        replicas = f"a whole number from 1 to {REPLICAS_MAX}"
+        replicas = f"an integer from 1 to {REPLICAS_MAX}"
         replication_factor = _integer(
             "replication_factor", replication_factor, REPLICAS_MAX, replicas
         )
         if quorum_size is not None:
-            allowed = f"None, or 1 to the replication_factor, {replication_factor}"
+            allowed = f"None or an integer from 1 to replication_factor ({replication_factor})"
             quorum_size = _integer("quorum_size", quorum_size, replication_factor, allowed)
         settings = {
             "data_dir": directory,
@@ -272,7 +297,7 @@ class Config:
                 "flush_interval",
                 flush_interval,
                 FLUSH_INTERVAL_MAX,
-                f"seconds above 0, at most {FLUSH_INTERVAL_MAX:.0f}",
+                f"a positive number of seconds (at most {FLUSH_INTERVAL_MAX:.0f})",
             ),
             "replication_factor": replication_factor,
             "quorum_size": quorum_size,
@@ -294,48 +319,65 @@ class Config:
         """Check the combinations of settings that each mode requires or excludes."""
         mode = self.storage_mode
         if mode.durable and self.data_dir is None:
-            _reject("data_dir", None, f"a path, since storage_mode is {mode.value!r}")
+            raise ConfigError(f"data_dir is required for storage_mode {mode.value!r}")
         if not mode.durable and self.data_dir is not None:
-            _reject("data_dir", self.data_dir, "None, since storage_mode is 'memory-only'")
-        if self.sync_writes and not mode.durable:
-            _reject("sync_writes", True, "False, since storage_mode is 'memory-only'")
-        if self.read_only and not mode.durable:
-            _reject("read_only", True, "False, since storage_mode is 'memory-only'")
-        if self.share and not mode.durable:
-            _reject("share", True, "False, since storage_mode is 'memory-only'")
+            raise ConfigError(
+                f"data_dir must be None for storage_mode 'memory-only', got {self.data_dir!r}"
+            )
+        for name in ("sync_writes", "read_only", "share"):
+            if getattr(self, name) and not mode.durable:
+                raise ConfigError(f"{name}=True requires a data directory")
         if self.share and self.read_only:
-            _reject("share", True, "False, since read_only reads beside the owner by itself")
+            raise ConfigError(
+                "share=True cannot be combined with read_only=True. A read-only process does not "
+                "need share=True to read concurrently with the owner"
+            )
         if self.cluster is not None and (not mode.durable or self.share or self.read_only):
-            _reject("cluster", self.cluster, "None, unless one process has a data_dir for itself")
+            raise ConfigError(
+                "cluster requires a data directory, and cannot be combined with share=True or "
+                "read_only=True"
+            )
         if self.max_memory is not None and mode.bounded:
-            allowed = f"None, since storage_mode is {mode.value!r}: cache_size bounds its memory"
-            _reject("max_memory", self.max_memory, allowed)
-
+            raise ConfigError(
+                f"max_memory must be None for storage_mode {mode.value!r}, got {self.max_memory}. "
+                "Use cache_size to limit memory in this mode"
+            )
         if self.evict and mode.durable:
-            _reject(
-                "evict",
-                True,
-                f"False, since documents in {self.data_dir} must not get lost: "
-                "cache_size bounds the memory of hybrid and persistent",
+            raise ConfigError(
+                f"evict=True requires an in-memory database, got data_dir {self.data_dir!r}. To "
+                "limit the memory of a database on disk, use cache_size with storage_mode 'hybrid' "
+                "or 'persistent'"
             )
         if self.evict and self.max_memory is None:
-            _reject("evict", True, "False, unless max_memory is given, as in max_memory='64MB'")
+            raise ConfigError("evict=True requires max_memory, such as max_memory='64MB'")
 
     @classmethod
     def from_dict(cls, settings: Mapping[str, Any]) -> Config:
-        """Build a Config from settings by name, all of which are optional."""
+        """Create a `Config` from a dict.
+
+        Args:
+            settings: Values by setting name. All settings are optional.
+
+        Raises:
+            ConfigError: A setting is unknown or invalid, or conflicts with another.
+        """
         if not isinstance(settings, Mapping):
-            raise ConfigError(f"settings: a mapping is wanted, not {type(settings).__name__}")
+            raise ConfigError(f"settings must be a dict, got {type(settings).__name__}")
         invalid = [name for name in settings if not isinstance(name, str)]
         if invalid:
-            raise ConfigError(f"{invalid[0]!r}: names of settings are strings")
+            raise ConfigError(f"setting names must be strings, got {invalid[0]!r:.80}")
         return cls(**settings)
 
     @classmethod
     def from_file(cls, path: str | os.PathLike[str], **overrides: Any) -> Config:
-        """Read a TOML file. A relative data_dir is relative to the working directory.
+        """Create a `Config` from a TOML file.
 
-        Keyword arguments override the file's settings.
+        Args:
+            path: The file. A relative `data_dir` in it is relative to the working directory.
+            **overrides: Settings that take precedence over those in the file.
+
+        Raises:
+            ConfigError: The file cannot be read or parsed, or a setting is unknown or invalid.
         """
         path = path_setting("path", path)
         settings = read_settings(path)
@@ -345,7 +387,7 @@ class Config:
             raise ConfigError(f"{path}: {error}") from None
 
     def engine_settings(self) -> dict[str, Any]:
-        """Return the settings as keyword arguments of Engine."""
+        """Return the settings as keyword arguments for the storage engine. For internal use."""
         bounded = self.storage_mode.bounded or self.read_only  # read_only caches what it reads
         limited = self.storage_mode.bounded or self.cache_size != CACHE_SIZE
         return {

@@ -13,7 +13,8 @@ _SIZE = re.compile(r"\s*(\d+(?:\.\d+)?)\s*(?:([KMGT])I?B?|B)\s*", re.IGNORECASE)
 
 
 def size_of(text: str) -> int | None:
-    """Parse a size such as "64MB", "1.5 GiB" or "100k" into bytes, or return None if it is invalid.
+    """Parse a size such as "64MB", "1.5 GiB" or "100k" into bytes. Return None if it is invalid.
+
     Units are powers of 1,024.
     """
     match = _SIZE.fullmatch(text)
@@ -39,8 +40,8 @@ def warn_of_unit(name: str, value: float, unit: str, size: float) -> None:
         return
     if size > memory > 0:
         logger.warning(
-            "%s=%r was taken for %s: %s, where this machine has %s of memory; "
-            'text names the unit, as in %s="64MB"',
+            "%s=%r is in %s, so it means %s, but this machine has only %s of memory. "
+            'To specify the unit, pass a string such as %s="64MB"',
             name,
             value,
             unit,

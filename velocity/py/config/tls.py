@@ -16,13 +16,20 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class TLSConfig:
-    """PEM files for mutual TLS. Each side presents `cert` and verifies the peer's against `ca`.
+    """PEM files for mutual TLS 1.3.
 
-    Attributes:
-        ca: The certificates of the trusted authorities.
-        cert: This side's certificate, with its chain up to `ca`.
-        key: Its private key, unencrypted.
-        check_hostname: A client rejects a server whose certificate does not match the host.
+    Each side presents `cert` and verifies the peer's certificate against `ca`. Each setting is also
+    a read-only attribute.
+
+    Args:
+        ca: Path of the trusted CA certificates.
+        cert: Path of this side's certificate, with its chain up to `ca`.
+        key: Path of the certificate's private key, which must not be encrypted.
+        check_hostname: As a client, reject a server whose certificate does not match its host name.
+            Default: `True`.
+
+    Raises:
+        ConfigError: `ca`, `cert` or `key` is not a path.
     """
 
     ca: str | os.PathLike[str]
@@ -32,14 +39,24 @@ class TLSConfig:
 
     def __post_init__(self) -> None:
         for name in ("ca", "cert", "key"):
-            path_setting(f"tls: {name}", getattr(self, name))
+            path_setting(f"tls.{name}", getattr(self, name))
 
     def for_server(self) -> ssl.SSLContext:
-        """Return a server's context. Raises ConfigError if a file is unusable."""
+        """Load the files and return an SSL context for a server.
+
+        Raises:
+            ConfigError: A file is unreadable or invalid, or the key is encrypted or does not match
+                the certificate.
+        """
         return self._context(server=True)
 
     def for_client(self) -> ssl.SSLContext:
-        """Return a client's context. Raises ConfigError if a file is unusable."""
+        """Load the files and return an SSL context for a client.
+
+        Raises:
+            ConfigError: A file is unreadable or invalid, or the key is encrypted or does not match
+                the certificate.
+        """
         return self._context(server=False)
 
     def _context(self, server: bool) -> ssl.SSLContext:
@@ -63,7 +80,7 @@ class TLSConfig:
 def tls_setting(tls: Any) -> TLSConfig | None:
     """Return `tls`, or raise ConfigError if it is neither a TLSConfig nor None."""
     if tls is not None and not isinstance(tls, TLSConfig):
-        raise ConfigError(f"tls: wants a TLSConfig or None, not {type(tls).__name__}")
+        raise ConfigError(f"tls must be a TLSConfig or None, got {type(tls).__name__}")
     return tls
 
 
@@ -72,14 +89,19 @@ def _use(name: str, path: Any, load: Callable[..., object], *args: Any) -> None:
         load(*args)
     except _Encrypted:
         raise ConfigError(
-            f"tls: {name}: {path} is encrypted: store it without a password, for its "
-            "owner alone to read"
+            f"tls.{name}: {path} is encrypted, which is not supported. Store the key without a "
+            "password, in a file that only its owner can read"
         ) from None
     except OSError as error:  # also ssl.SSLError
-        reason = error.strerror if error.filename else "holds no such thing in PEM format"
         if getattr(error, "reason", None) == "KEY_VALUES_MISMATCH":
-            reason = "is not the key of the certificate"
-        raise ConfigError(f"tls: {name}: {path}: {reason}") from None
+            problem = f"{path} is not the private key of tls.cert"
+        elif error.filename:
+            problem = f"cannot read {path}: {error.strerror}"
+        elif name == "key":  # OpenSSL loads the key and the certificate in one call
+            problem = f"{path} is not a PEM private key, or tls.cert is not a PEM certificate"
+        else:
+            problem = f"{path} contains no valid PEM certificate"
+        raise ConfigError(f"tls.{name}: {problem}") from None
 
 
 def _read(path: Any) -> None:

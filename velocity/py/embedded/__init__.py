@@ -1,1 +1,1 @@
-"""The database in this process: the Python half of the engine."""
+"""The Python layer of the embedded engine."""

@@ -55,7 +55,7 @@ def log_slow_query(collection: Queries, call: str, seconds: float, what: Any, so
         text = f"{text[:TEXT_MAX]}…"
     ordered = f" sorted by {sort!r}" if sort else ""
     logger.warning(
-        "slow query: %s.%s(%s)%s took %.3f seconds, %s",
+        "slow query: %s.%s(%s)%s took %.3f seconds, plan: %s",
         collection.name,
         call,
         text,
@@ -81,11 +81,14 @@ def _plan(collection: Queries, what: Any, sort: Any) -> str:
     if isinstance(what, list) and what and isinstance(what[0], Mapping):
         what = what[0].get("$match", {})  # the first stage of a pipeline
     if isinstance(what, str):
-        return "by the words' index"
+        return "full-text index"
     try:
         plan = collection._plan_of(what, sort)
     except VelocityError as error:  # the query is invalid, or the collection was dropped
-        return f"no plan: {error}"
+        return f"unavailable ({error})"
     names = " and ".join(source.index.name for source in plan.sources)
-    by = f"by the index {names}" if names else "by id" if plan.kind == "id" else "by all documents"
-    return f"{by} ({plan.why})" if plan.why else by
+    if names:
+        access = f"{'indexes' if len(plan.sources) > 1 else 'index'} {names}"
+    else:
+        access = "id lookup" if plan.kind == "id" else "full collection scan"
+    return f"{access} ({plan.why})" if plan.why else access

@@ -37,7 +37,9 @@ def column(path: str, source: ColumnsBase, filter: Mapping[str, Any] | None) -> 
     numpy = import_extra("numpy", "numpy")
     [data] = source._columns(checked_paths("path", [path]), filter)
     if path.startswith("-") and data.met == NULL:  # otherwise a field has this name
-        raise QueryError(f"path: {path!r}: a column is of one path; to_arrow leaves fields out")
+        raise QueryError(
+            f"column() cannot exclude a field, got {path!r:.80}. Use to_arrow() to exclude fields"
+        )
     return numpy_array(numpy, data)
 
 
@@ -61,12 +63,12 @@ def to_arrow(
 def put_arrow(target: ColumnsBase, data: Any, id_field: str, timezone: str | None) -> int:
     """Implement Collection.put_arrow."""
     if not isinstance(id_field, str):
-        raise SchemaError(f"id_field: a str is wanted, not {type(id_field).__name__}")
+        raise SchemaError(f"id_field must be a string, got {type(id_field).__name__}")
     stream = getattr(_with_index(data), "__arrow_c_stream__", None)
     if stream is None:
         raise SchemaError(
-            f"{type(data).__name__} gives no Arrow stream: make it a pyarrow.Table first "
-            "(pandas gives one from version 2.2 on)"
+            f"data must support the Arrow stream interface, got {type(data).__name__}. Pass a "
+            "pyarrow.Table, or a DataFrame of pandas 2.2 or later"
         )
     return put_rows(target, stream(), id_field, id_field != ID, _east_us(timezone))
 
@@ -78,11 +80,14 @@ def _selected_columns(
     if fields is None:
         return None, []
     if isinstance(fields, str) or not isinstance(fields, Iterable):
-        raise QueryError(f"fields: wants a list of paths, not {type(fields).__name__}")
+        raise QueryError(f"fields must be a list of field paths, got {type(fields).__name__}")
     named = [ID if path is None else path for path in checked_paths("fields", fields)]
     if isinstance(fields, Mapping):
         if not all(isinstance(meaning, (int, float)) for meaning in fields.values()):
-            raise QueryError("fields: a table keeps (1) or leaves out (0); aggregate computes")
+            raise QueryError(
+                "fields must map each path to 1 (include) or 0 (exclude). Use aggregate() for "
+                "computed fields"
+            )
         excluded = [path for path in named if not fields[path]]
         kept = [path for path in named if fields[path] and path != ID]
     else:
@@ -90,10 +95,10 @@ def _selected_columns(
         excluded = [path[1:] for path in signed]
         kept = [path for path in named if path not in signed and path != ID]
     if kept and excluded not in ([], [ID]):
-        raise QueryError("fields: names either fields to keep or, with '-', to take out")
+        raise QueryError("fields cannot mix included and excluded fields, except to exclude '_id'")
     for path in excluded:
         if "." in path:
-            raise QueryError(f"fields: a table leaves out whole columns, not {path!r}")
+            raise QueryError(f"fields can exclude only top-level fields, got {path!r:.80}")
     return None if excluded and not kept else [None, *kept], excluded
 
 
@@ -114,8 +119,8 @@ def _east_us(timezone: str | None) -> int | None:
     offset = offset_of(timezone) if isinstance(timezone, str) else None
     if offset is None:
         raise SchemaError(
-            f"timezone: {timezone!r} is neither 'UTC' nor an offset such as '+02:00': "
-            "give the column its zone first, where clocks change"
+            f"timezone must be 'UTC' or an offset such as '+02:00', got {timezone!r:.80}. For a "
+            "zone with daylight saving time, make the column timezone-aware first"
         )
     return offset.utcoffset(None) // timedelta(microseconds=1)
 
@@ -124,7 +129,7 @@ def import_extra(module: str, extra: str) -> Any:
     try:
         return importlib.import_module(module)
     except ImportError as error:
-        raise ImportError(f"{error}: {missing_extra('this call', module, extra)}") from error
+        raise ImportError(f"{missing_extra('this call', module, extra)} ({error})") from error
 
 
 def checked_paths(what: str, paths: Iterable[str]) -> list[str | None]:
@@ -132,10 +137,10 @@ def checked_paths(what: str, paths: Iterable[str]) -> list[str | None]:
     checked: list[str | None] = []
     for path in paths:
         if not isinstance(path, str):
-            raise QueryError(f"{what}: a path is a string, not {type(path).__name__}")
+            raise QueryError(f"{what}: a field path must be a string, got {type(path).__name__}")
         converted = None if path == ID else path
         if converted in checked:
-            raise QueryError(f"{what}: {path!r} is named twice")
+            raise QueryError(f"{what}: duplicate field path {path!r:.80}")
         checked.append(converted)
     return checked
 
@@ -200,7 +205,9 @@ def array_of(pyarrow: Any, name: str, values: list[Any]) -> Any:
         if "timestamp" in str(made.type) or "binary" in str(made.type):
             _check_same_type(values)
     except (pyarrow.ArrowException, TypeError, ValueError, OverflowError) as error:
-        raise QueryError(f"{name!r}: its values do not go together in Arrow: {error}") from error
+        raise QueryError(
+            f"cannot convert the values of field {name!r} to one Arrow type: {error}"
+        ) from error
     return made
 
 
@@ -210,7 +217,7 @@ def _check_same_type(values: list[Any]) -> None:
     """
     kinds = {type(value) for value in values if value is not None}
     if len(kinds) > 1 and kinds & {datetime, bytes}:
-        raise TypeError("there are " + " and ".join(sorted(kind.__name__ for kind in kinds)))
+        raise TypeError("it mixes " + " and ".join(sorted(kind.__name__ for kind in kinds)))
     if kinds == {list}:
         _check_same_type([item for value in values if value for item in value])
     if kinds == {dict}:

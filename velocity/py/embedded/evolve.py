@@ -105,8 +105,8 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
                 _fill(collection)
             except (SchemaError, UniqueError) as error:
                 raise type(error)(
-                    f"{error}; the new schema holds, but not all documents are stored as it wants "
-                    "them: change this one and evolve again"
+                    f"{error}. The new schema is in effect, but its defaults and conversions have "
+                    "not been applied to all documents. Fix this document and call evolve() again"
                 ) from error
 
 
@@ -122,7 +122,7 @@ def _switch_schema(collection: CollectionBase, schema: Schema | None, indexes: l
     )
     if invalid:
         raise SchemaError(
-            f"collection {collection.name!r} has documents that do not fit the new schema; "
+            f"collection {collection.name!r} has documents that violate the new schema, so "
             "nothing was changed: " + "; ".join(f"{id!r}: {reason}" for id, reason in invalid)
         )
 
@@ -177,8 +177,8 @@ def check_not_of_schema(collection: str, schema: Schema | None, index: str) -> N
     """Raise SchemaError if the schema requires the index, which then must not be dropped."""
     if index in _indexes(schema):
         raise SchemaError(
-            f"index {index!r} belongs to the schema of collection {collection!r}: evolve to one "
-            "whose field is not indexed"
+            f"cannot drop index {index!r}: the schema of collection {collection!r} requires it. "
+            "Use evolve() to remove indexed=True or unique=True from the field"
         )
 
 

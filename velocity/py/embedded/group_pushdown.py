@@ -55,7 +55,7 @@ def _is_constant(argument: Any) -> bool:
 
 
 def _path(expression: Any) -> str | None:
-    """Return the path of "$a.b", or None for a path into the ID, which is not an encoded field."""
+    """Return the path of "$a.b", or None for a path into the id, which is not an encoded field."""
     if not isinstance(expression, str) or not expression.startswith("$"):
         return None
     path = expression[1:]

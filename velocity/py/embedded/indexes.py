@@ -31,6 +31,7 @@ from velocity._core.errors import (
     UniqueError,
 )
 from velocity._core.foreign import plain
+from velocity._core.suggestions import did_you_mean
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
 from velocity.py.language.id_field import names_id
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
@@ -56,24 +57,28 @@ def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:
         named = list(fields)
     except TypeError:
         kind = type(fields).__name__
-        raise SchemaError(f"fields must be a str or a list of str, not {kind}") from None
+        raise SchemaError(f"fields must be a string or a list of strings, got {kind}") from None
     parsed = []
     for field in named:
         if isinstance(field, (tuple, list)) and len(field) == 2 and isinstance(field[0], str):
             path, direction = field
             field = {1: path, -1: f"-{path}"}.get(direction, field)
         if not isinstance(field, str):
-            raise SchemaError(f"fields: {field!r:.80} must be a str, not {type(field).__name__}")
+            raise SchemaError(
+                f"an index field must be a string or a (path, 1 or -1) pair, got {field!r:.80}"
+            )
         path = field.removeprefix("-")
         try:
             path.encode()
         except UnicodeEncodeError:
-            raise SchemaError(f"fields: {field!r:.80} must be encodable in UTF-8") from None
+            raise SchemaError(
+                f"an index field must be encodable in UTF-8, got {field!r:.80}"
+            ) from None
         if path.partition(".")[0] == "_id":
-            raise SchemaError(f"fields: {field!r:.80}: ids are in order without an index")
+            raise SchemaError(f"cannot index {field!r:.80}: lookups and sorts by id need no index")
         parsed.append((path, -1 if field.startswith("-") else 1))
     if not 1 <= len(parsed) <= FIELDS_MAX:
-        raise SchemaError(f"fields: an index has 1 to {FIELDS_MAX} fields, not {len(parsed)}")
+        raise SchemaError(f"an index must have 1 to {FIELDS_MAX} fields, got {len(parsed)}")
     return parsed
 
 
@@ -107,12 +112,12 @@ def index_definition(
     """Check the arguments of Collection.create_index."""
     parsed = parse_fields(fields)
     if not isinstance(unique, bool):
-        raise SchemaError(f"unique must be a bool, not {type(unique).__name__}")
+        raise SchemaError(f"unique must be a boolean, got {type(unique).__name__}")
     where = plain(where)
     if where is not None and not isinstance(where, Mapping):
-        raise QueryError(f"where must be a filter, a dict, not {type(where).__name__}")
+        raise QueryError(f"where must be a filter (a dict), got {type(where).__name__}")
     if where is not None and names_id(where):
-        raise QueryError("where: _id: what documents an index has cannot depend on their ids")
+        raise QueryError("where: the filter of a partial index cannot refer to '_id'")
     name = default_name(parsed) if name is None else name
     return IndexDefinition(name, parsed, unique, where or None)
 
@@ -131,8 +136,8 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
         if values_equal(stored, unpack(pack(definition))):  # compare the stored forms
             return
         raise SchemaError(
-            f"collection {collection.name!r} has an index {name!r} with another definition; drop "
-            "it first or choose another name"
+            f"index {name!r} already exists in collection {collection.name!r} with a different "
+            "definition. Drop it first, or choose another name"
         )
     try:
         change_metadata(
@@ -151,7 +156,8 @@ def drop(collection: CollectionBase, name: str) -> None:
     def remove(metadata: Metadata) -> None:
         kept = [stored for stored in _definitions(metadata) if stored["name"] != name]
         if len(kept) == len(_definitions(metadata)):
-            raise NotFoundError(f"collection {collection.name!r} has no index {name!r}")
+            hint = did_you_mean(name, (stored["name"] for stored in kept))
+            raise NotFoundError(f"collection {collection.name!r} has no index {name!r}{hint}")
         if kept:
             metadata["indexes"] = kept
         else:
@@ -249,7 +255,7 @@ def follow_indexes(collection: CollectionBase) -> bool:
 
 
 def build_all(engine: Engine) -> None:
-    """Build the indexes of all collections. Requires: the engine is not yet in use."""
+    """Build the indexes of all collections. The engine must not be in use yet."""
     for name in engine.list_collections():
         collection = CollectionBase(engine, name)
         create_indexes(collection, stored_indexes(collection))

@@ -41,7 +41,9 @@ def unpack(data: bytes) -> Metadata:
     if not data:
         return {}
     if data[0] != FORMAT:
-        raise ValueError(f"format version {data[0]} is unknown: written by a newer version")
+        raise ValueError(
+            f"unknown format version {data[0]}, written by a newer version of VelocityDB"
+        )
     names_end = _HEAD + int.from_bytes(data[1:_HEAD], "little")
     codec = Codec()
     codec.import_names(data[_HEAD:names_end])
@@ -59,7 +61,7 @@ def unpack_stored(collection: str, data: bytes) -> Metadata:
     try:
         return unpack(data)
     except ValueError as error:
-        text = f"the schema and indexes of collection {collection!r} cannot be read: {error}"
+        text = f"cannot read the schema and indexes of collection {collection!r}: {error}"
         raise CorruptionError(text) from None
 
 

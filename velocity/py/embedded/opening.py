@@ -167,8 +167,8 @@ def _check_not_opening(config: Config, entry: _Directory) -> None:
     """
     if entry.opening:
         raise DatabaseLockedError(
-            f"{config.data_dir}: a signal handler cannot open it, for the code that it interrupted "
-            "is just opening it: use that handle, after the handler has returned",
+            f"{config.data_dir}: a signal handler cannot open the database while the interrupted "
+            "code is opening it. Use that code's handle after the handler returns",
             os.getpid(),
         )
 
@@ -194,10 +194,10 @@ def _directory_of(config: Config) -> _Directory:
     try:
         found = os.stat(path)
     except FileNotFoundError:
-        raise NotFoundError(f"{path}: there is no database") from None
+        raise NotFoundError(f"{path}: no database found") from None
     except OSError as error:
         reraise_interrupt(error)
-        raise StorageError(error.errno, f"{path}: cannot be opened: {error.strerror}") from None
+        raise StorageError(error.errno, f"cannot open {path}: {error.strerror}") from None
     with _directories_lock:
         return _directories.setdefault((found.st_dev, found.st_ino), _Directory())
 
@@ -209,7 +209,8 @@ def _check_dangling_link(path: str) -> None:
     if os.path.islink(path) and not os.path.exists(path):
         raise StorageError(
             errno.ENOENT,
-            f"{path}: is a link to {os.readlink(path)}, which is not there; is its volume mounted?",
+            f"{path} is a symbolic link to {os.readlink(path)}, which does not exist. Check that "
+            "its volume is mounted",
         )
 
 
@@ -237,7 +238,7 @@ def _check_same_settings(current: Config, requested: Config) -> None:
     """
     defaults = Config(requested.data_dir) if requested.read_only else None
     other = [
-        f"{name}={getattr(current, name)!r}, not {getattr(requested, name)!r}"
+        f"{name}={getattr(current, name)!r} (requested {getattr(requested, name)!r})"
         for name in (field.name for field in fields(Config))
         if name not in PER_HANDLE
         and getattr(current, name) != getattr(requested, name)
@@ -245,8 +246,8 @@ def _check_same_settings(current: Config, requested: Config) -> None:
     ]
     if other:
         raise OtherSettingsError(
-            f"{requested.data_dir}: is open in this process with {'; '.join(other)}: use the same "
-            "settings, or close it first",
+            f"{requested.data_dir} is already open in this process with {', '.join(other)}. Use "
+            "the same settings, or close it first",
             os.getpid(),
         )
 
@@ -289,7 +290,7 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     if seconds >= SLOW_OPEN:
         counters = engine.stats()
         logger.warning(
-            "%s: took %.1f seconds to open: %d documents, %s in %d files",
+            "%s: opening took %.1f seconds (%d documents, %s in %d log segments)",
             config.data_dir or "memory",
             seconds,
             counters["documents"],

@@ -31,9 +31,11 @@ SEQUENCE_MAX = 2**63 - 1
 
 
 class Watch(Iterator[ChangeEvent]):
-    """A blocking iterator over the changes of a collection; see Collection.watch.
+    """A change stream: a blocking iterator over the changes of a collection, in commit order.
 
-    Close it, or use it in a `with` block.
+    `Collection.watch` returns it. Close it when you are done, or use it in a `with` block. Threads
+    may share it, and each event is then delivered to one of them. Iteration ends when the stream is
+    closed, and raises the same errors as `next`.
     """
 
     _ends_with_main_thread = True  # if that thread fails; otherwise the process would hang
@@ -78,12 +80,23 @@ class Watch(Iterator[ChangeEvent]):
 
     @property
     def closed(self) -> bool:
+        """Whether `close` has been called."""
         return self._closed
 
     def next(self, timeout: float | None = None) -> ChangeEvent | None:
-        """Return the next change, or None after `timeout` seconds or if the watch is closed.
+        """Wait for the next change.
 
-        Raises HistoryLostError if the watch has fallen too far behind.
+        Args:
+            timeout: The maximum wait in seconds. 0 returns immediately, and `None` waits
+                indefinitely.
+
+        Returns:
+            The change, or `None` if the timeout expires or the stream is closed.
+
+        Raises:
+            HistoryLostError: The stream has fallen so far behind that its next change is no longer
+                retained.
+            DatabaseClosedError: The database is closed.
         """
         deadline = None if timeout is None else time.monotonic() + timeout
         while not self._closed:
@@ -120,7 +133,7 @@ class Watch(Iterator[ChangeEvent]):
             return sequence
 
     def close(self) -> None:
-        """End the watch, even while another thread waits in it. Idempotent."""
+        """Close the stream and wake any waiting thread. Closing it again has no effect."""
         self._closed = True
         self._reader.stop()
 
@@ -153,8 +166,8 @@ def _start_position(since: Any) -> tuple[int | None, int | None]:
     since = plain(since)
     if isinstance(since, bool) or not isinstance(since, int):
         raise QueryError(
-            f"since: wants a sequence, a ChangeEvent or None, not {type(since).__name__}"
+            f"since must be a sequence number, a ChangeEvent or None, got {type(since).__name__}"
         )
     if not 0 <= since <= SEQUENCE_MAX:
-        raise QueryError(f"since: {since} is no sequence")
+        raise QueryError(f"since must be a sequence number from 0 to 2**63 - 1, got {since}")
     return since, None

@@ -28,7 +28,7 @@ CLOCK_SET = 3600.0  # seconds for which a clock change is reported
 CLOCK_SKEW = 1.0  # seconds by which the clocks of cluster nodes may differ
 CERTIFICATE = timedelta(days=21)
 
-_STAMPED = re.compile(r"written up to (\S+Z),")  # the newest timestamp, in the core's check
+_STAMPED = re.compile(r"\d+-\d+-\d+T[\d:]+Z")  # the newest timestamp, in the core's check
 
 
 def disk_alert(directory: str) -> str | None:
@@ -42,19 +42,22 @@ def disk_alert(directory: str) -> str | None:
         return None
     return (
         f"warning: only {shown(disk.free)} of {shown(disk.total)} are free on the disk of "
-        f"{directory}: make room, for writes are refused when it is full"
+        f"{directory}. Free some space: writes fail when the disk is full"
     )
 
 
-def clock_alert(remark: str, now: datetime) -> str | None:
+def clock_alert(check: str, now: datetime) -> str | None:
     """Return an alert if documents have timestamps well in the future."""
-    stamped = _STAMPED.search(remark)
+    stamped = _STAMPED.search(check)
     if stamped is None:
         return None
-    newest = datetime.strptime(stamped[1], "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=timezone.utc)
+    newest = datetime.strptime(stamped[0], "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=timezone.utc)
     if newest - now < CLOCK:
         return None
-    return f"warning: {remark.removeprefix('ok: ')}, or is behind now: set it right"
+    return (
+        f"warning: documents have timestamps in the future, up to {stamped[0]}. The system clock "
+        "was ahead or is now behind. Check that it is correct"
+    )
 
 
 class ClockWatch:
@@ -74,8 +77,8 @@ class ClockWatch:
             return None
         way, end = ("forward", "earlier") if self._change > 0 else ("back", "later")
         return (
-            f"warning: the clock was set {way} by {abs(self._change):.0f} seconds, so documents "
-            f"with a ttl end so much {end}: look whether it is right now"
+            f"warning: the system clock was set {way} by {abs(self._change):.0f} seconds, so "
+            f"documents with a TTL expire that much {end}. Check that the clock is correct"
         )
 
 
@@ -85,15 +88,15 @@ def clocks_alert(ahead: Mapping[str, float]) -> str | None:
     `ahead` has each peer's offset in seconds.
     """
     off = [
-        f"that of {name} is {abs(by):.1f} seconds {'ahead' if by > 0 else 'behind'}"
+        f"{name} is {abs(by):.1f} seconds {'ahead' if by > 0 else 'behind'}"
         for name, by in sorted(ahead.items())
         if abs(by) >= CLOCK_SKEW
     ]
     if not off:
         return None
     return (
-        f"warning: clocks differ from the one here: {', '.join(off)}: set the wrong one right, for "
-        "of two writes to an eventual document the one with the later time stays"
+        f"warning: clock skew relative to this node: {', '.join(off)}. Synchronize the clocks: in "
+        "an eventual collection, the write with the later timestamp wins"
     )
 
 
@@ -102,23 +105,23 @@ def lag_alert(seconds: float) -> str | None:
     if seconds < LAG:
         return None
     return (
-        f"warning: what is read here is {seconds:.0f} seconds old: the owner stands still, or this "
-        "process gets no time"
+        f"warning: this read-only process is {seconds:.0f} seconds behind the owner. The owner is "
+        "unresponsive, or this process is not getting enough CPU time"
     )
 
 
 def members_alert(lags: Mapping[str, float], dead: Mapping[str, str]) -> str | None:
     """Return an alert for dead or lagging members. `dead` maps names to connection errors."""
-    found = {name: [f"is dead ({why or 'it says nothing'})"] for name, why in dead.items()}
+    found = {name: [f"is dead ({why or 'no response'})"] for name, why in dead.items()}
     for name, lag in lags.items():
         if lag >= LAG:
-            found.setdefault(name, []).append(f"lacks the last {lag:.0f} seconds")
+            found.setdefault(name, []).append(f"is {lag:.0f} seconds behind")
     if not found:
         return None
     details = ", ".join(f"{name} {' and '.join(each)}" for name, each in found.items())
     if dead:
-        return f"warning: {details}: start what is dead, or remove it if it does not come back"
-    return f"warning: {details}: it is cut off or too slow"
+        return f"warning: {details}. Restart each dead node, or remove it from the cluster"
+    return f"warning: {details}. A lagging node is disconnected or too slow"
 
 
 def certificate_alert(paths: Iterable[str | os.PathLike[str]], now: datetime) -> str | None:
@@ -131,11 +134,10 @@ def certificate_alert(paths: Iterable[str | os.PathLike[str]], now: datetime) ->
     if left >= CERTIFICATE:
         return None
     day = f"{ends[path]:%Y-%m-%d %H:%M} UTC"
+    remedy = "Replace the certificate and restart the server"
     if left < timedelta(0):
-        return f"{path} ended on {day}: nobody can connect; put a new one there and start again"
-    return (
-        f"warning: {path} ends on {day}: put a new one there and start again, or nobody can connect"
-    )
+        return f"{path} expired on {day}, so TLS connections fail. {remedy}"
+    return f"warning: {path} expires on {day}, after which TLS connections will fail. {remedy}"
 
 
 def log_changes(logged: dict[str, Level], checks: Mapping[str, str]) -> None:
@@ -146,6 +148,6 @@ def log_changes(logged: dict[str, Level], checks: Mapping[str, str]) -> None:
         if level is before:
             continue
         if level is Level.OK:
-            logger.warning("%s: is well again", check)
+            logger.warning("%s: healthy again", check)
         else:
             logger.log(level.value, "%s: %s", check, text.removeprefix("warning: "))

@@ -19,40 +19,49 @@ if TYPE_CHECKING:
 
 # Metric name -> (key in stats(), help). Memory has one sample per component.
 GAUGES = {
-    "collections": ("collections", "Collections."),
-    "documents": ("documents", "Documents."),
-    "disk_bytes": ("disk_usage", "Bytes of the files."),
-    "garbage_ratio": ("garbage_ratio", "Part of the log that no document needs."),
-    "log_files": ("segments", "Files of the log."),
+    "collections": ("collections", "Number of collections."),
+    "documents": ("documents", "Number of documents."),
+    "disk_bytes": ("disk_usage", "Size of the database files in bytes."),
+    "garbage_ratio": ("garbage_ratio", "Fraction of the log that compaction can reclaim."),
+    "log_files": ("segments", "Number of write-ahead log segments."),
     "memory_overhead_bytes": (
         "memory_overhead",
-        "Bytes that may be in memory beside the cache; 0: no limit.",
+        "Limit on memory use in addition to cache_size, in bytes. 0 if there is no limit.",
     ),
-    "indexes_building": ("indexes_building", "Indexes that are not ready yet."),
-    "index_progress_ratio": ("index_progress", "Part of the documents in the one that has least."),
-    "lag_seconds": ("lag", "Seconds behind the owner, or in a cluster the leader."),
-    "clients": ("clients", "Connections of clients."),
+    "indexes_building": ("indexes_building", "Number of indexes being built."),
+    "index_progress_ratio": (
+        "index_progress",
+        "Progress of the least advanced index build, 0 to 1.",
+    ),
+    "lag_seconds": ("lag", "Replication lag behind the owner or the cluster leader, in seconds."),
+    "clients": ("clients", "Number of client connections."),
     "uptime_seconds": ("uptime", "Seconds since the database was opened."),
 }
 COUNTERS = {
     "writes": ("writes", "Documents written or deleted."),
-    "cache_hits": ("cache_hits", "Reads of documents that were in memory."),
-    "cache_misses": ("cache_misses", "Reads of documents that were on disk."),
-    "expired": ("expired", "Documents that have expired."),
-    "compactions": ("compactions", "Compactions."),
-    "compacted_bytes": ("compacted_bytes", "Bytes that compaction gave back."),
+    "cache_hits": ("cache_hits", "Document reads served from memory."),
+    "cache_misses": ("cache_misses", "Document reads served from disk."),
+    "expired": ("expired", "Documents removed because their TTL expired."),
+    "compactions": ("compactions", "Completed compactions."),
+    "compacted_bytes": ("compacted_bytes", "Bytes reclaimed by compaction."),
 }
 MEMORY = ("record", "table", "index", "name", "cache", "column")
 
 
 class Metrics:
-    """A collector: `prometheus_client.REGISTRY.register(db.metrics())`.
+    """A Prometheus collector for one database, returned by `VelocityDB.metrics`.
 
-    It does not keep the database open, and yields nothing once the database is closed.
+    Register it with `prometheus_client.REGISTRY.register(db.metrics())`. It does not keep the
+    database open.
+
+    Args:
+        db: The `VelocityDB` to monitor.
+
+    Raises:
+        ConfigError: The `metrics` extra is not installed.
     """
 
     def __init__(self, db: Any) -> None:
-        """db: a VelocityDB, which is defined in a higher layer."""
         try:
             from prometheus_client import core
         except ImportError:
@@ -63,6 +72,12 @@ class Metrics:
             db.calls()  # starts call counting
 
     def collect(self) -> Iterator[Any]:
+        """Collect the current metrics. The registry calls this on each scrape.
+
+        Yields:
+            One metric family at a time. Nothing is yielded if the database is closed or its server
+            is unreachable.
+        """
         db = self._db()
         if db is None or db.closed:
             return
@@ -83,21 +98,25 @@ class Metrics:
                 yield counter(f"velocity_{name}", help, value=numbers[of])
         if stats.segments:
             late = stats.sequence - stats.durable_sequence
-            yield gauge("velocity_unsynced_batches", "Batches not yet on disk.", value=late)
-        memory = gauge("velocity_memory_bytes", "Memory, by what it holds.", labels=["of"])
+            yield gauge("velocity_unsynced_batches", "Batches not yet synced to disk.", value=late)
+        memory = gauge("velocity_memory_bytes", "Memory use in bytes, by component.", labels=["of"])
         for part in MEMORY:
             if f"{part}_memory" in numbers:
                 memory.add_metric([part], numbers[f"{part}_memory"])
         yield memory
-        healthy = gauge("velocity_healthy", "0: the check of health() fails.", labels=["check"])
-        warning = gauge("velocity_warning", "1: it will, unless somebody acts.", labels=["check"])
+        healthy = gauge(
+            "velocity_healthy", "0 if the health check fails, else 1.", labels=["check"]
+        )
+        warning = gauge(
+            "velocity_warning", "1 if the health check reports a warning, else 0.", labels=["check"]
+        )
         for check, text in checks.items():
             healthy.add_metric([check], level_of(text) is not Level.ERROR)
             warning.add_metric([check], level_of(text) is Level.WARNING)
         yield healthy
         yield warning
         if node:
-            yield gauge("velocity_term", "It rises with each election.", value=numbers["term"])
+            yield gauge("velocity_term", "Current Raft term.", value=numbers["term"])
             yield from self._members(members, lags)
         if calls:
             yield from self._calls(calls)
@@ -106,16 +125,22 @@ class Metrics:
         """Yield the metrics of the members, as seen by this node."""
         gauge = self._families.GaugeMetricFamily
         members = [member for member in members if member.state != "left"]
-        alive = gauge("velocity_member_alive", "1 if the node is reachable.", labels=["node"])
+        alive = gauge(
+            "velocity_member_alive", "1 if the node is reachable, else 0.", labels=["node"]
+        )
         for member in members:
             alive.add_metric([member.node_id], member.state == "alive")
         yield alive
         for spelling in spellings("velocity_member_is_leader"):
-            leader = gauge(spelling, "1 if the node is the leader.", labels=["node"])
+            leader = gauge(spelling, "1 if the node is the leader, else 0.", labels=["node"])
             for member in members:
                 leader.add_metric([member.node_id], member.role == "leader")
             yield leader
-        lag = gauge("velocity_member_lag_seconds", "Seconds behind the leader.", labels=["node"])
+        lag = gauge(
+            "velocity_member_lag_seconds",
+            "Replication lag behind the leader, in seconds.",
+            labels=["node"],
+        )
         for name, seconds in lags.items():
             lag.add_metric([name], seconds)
         yield lag
@@ -123,12 +148,14 @@ class Metrics:
     def _calls(self, calls: dict[str, dict[str, Any]]) -> Iterator[Any]:
         histogram = self._families.HistogramMetricFamily
         syncs = calls.pop("sync")
-        help = "Syncs of the log: how long they took."
+        help = "Latency of write-ahead log syncs in seconds."
         yield histogram("velocity_sync_seconds", help, _cumulated(syncs["times"]), syncs["seconds"])
-        counted = self._families.CounterMetricFamily("velocity_calls", "Calls.", labels=["call"])
+        counted = self._families.CounterMetricFamily(
+            "velocity_calls", "Number of calls, by kind.", labels=["call"]
+        )
         timed = histogram(
             "velocity_call_seconds",
-            "Calls that were timed, each for those it stands for.",
+            "Call latency in seconds, by kind. Non-blocking calls are sampled and weighted.",
             labels=["call"],
         )
         for name, call in calls.items():

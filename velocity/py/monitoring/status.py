@@ -29,13 +29,13 @@ class Monitoring:
     def __init__(self, engine: Engine, config: Config) -> None:
         self._engine, self._config = engine, config
         self._opened = time.monotonic()
-        self.servers: list[Any] = []  # that serve the database
-        self._certificates: set[str] = set()  # the files that they use
+        self.servers: list[Any] = []  # the servers of this database
+        self._certificates: set[str] = set()  # the paths of their certificates
         self._logged: dict[str, Level] = {}  # the state of each alert in the log output
         self._clock = ClockWatch()
 
     def engines(self) -> Sequence[Engine]:
-        """A cluster node has several."""
+        """Return the engines of the database. A cluster node has several."""
         return (self._engine,)
 
     def monitor_certificate(self, path: str | os.PathLike[str]) -> None:

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 
 def missing_extra(feature: str, package: str, extra: str) -> str:
-    """Name the package and how to install it. VelocityDB is not on PyPI, so never by its name."""
+    """Return a message that names the missing package and the command that installs it.
+
+    The command installs from a clone, because VelocityDB is not on PyPI.
+    """
     return (
         f"{feature} requires {package}, which is part of the extra velocitydb[{extra}]. "
         f'Run pip install ".[{extra}]" in a clone of VelocityDB'

@@ -58,7 +58,7 @@ def check_main_thread() -> None:
     """
     if getattr(sys, "last_value", None) is not None and _is_shutting_down():
         end_daemons_quietly()
-        raise _MainThreadFailed("the main thread has failed and the process ends")
+        raise _MainThreadFailed("the process is exiting after an exception in the main thread")
 
 
 def _is_shutting_down() -> bool:
@@ -85,6 +85,6 @@ def end_daemons_quietly() -> None:
         if not issubclass(args.exc_type, quiet):
             previous(args)
         elif thread is not None:
-            logger.info("thread %s has ended: %s", thread.name, args.exc_value)
+            logger.info("thread %s exited: %s", thread.name, args.exc_value)
 
     threading.excepthook = excepthook

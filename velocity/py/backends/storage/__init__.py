@@ -1,1 +1,1 @@
-"""StorageBackend: the whole Backend interface on a few storage primitives."""
+"""StorageBackend: the complete Backend interface, built on a few storage primitives."""

@@ -39,19 +39,27 @@ PURGE_INTERVAL = 1.0  # seconds; writes remove expired records at most this ofte
 
 
 class StorageAdmin(Admin):
-    """The monitoring and maintenance calls of a StorageBackend."""
+    """The monitoring and maintenance calls of a `StorageBackend`.
+
+    To report more, assign an instance of a subclass to the backend's `admin`.
+
+    Args:
+        backend: The backend. Only a weak reference to it is kept.
+    """
 
     def __init__(self, backend: StorageBackend) -> None:
         self._backend: StorageBackend = weakref.proxy(backend)  # a cycle would delay its release
         self._opened = time.monotonic()
 
     def stats(self) -> Stats:
+        """Return the number of collections and documents, and the uptime."""
         self._backend.check_open()
         now, entries = time.time_ns(), list(self._backend.catalog())
         documents = sum(self._backend.count_records(entry.number, now) for entry in entries)
         return Stats(len(entries), documents, uptime=time.monotonic() - self._opened)
 
     def health(self) -> Health:
+        """Run the health check `storage`, which fails if the catalog cannot be read."""
         self._backend.check_open()
         try:
             list(self._backend.catalog())
@@ -60,21 +68,34 @@ class StorageAdmin(Admin):
         return Health.of({"storage": "ok"})
 
     def flush(self) -> None:
+        """Return immediately, because every commit is already durable."""
         self._backend.check_open()  # commits are durable
 
     def compact(self) -> int:
+        """Purge expired records. Return 0, because the reclaimed space is unknown."""
         self._backend.check_open()
         self._backend.purge(time.time_ns())
         return 0
 
 
 class StorageBackend(Storage, Backend):
-    """Implements Backend with the embedded engine's results and errors. A subclass implements the
-    abstract methods of Storage.
+    """The base class of a backend that only stores records.
 
-    It caches nothing, so any number of processes can use the same storage.
+    It implements `Backend` with the same results and errors as the embedded engine. A subclass
+    implements the storage primitives: `catalog`, `add_entry`, `remove_entry`, `read_records`,
+    `scan_records`, `count_records`, `commit`, `purge` and `disconnect`. Nothing is cached, so any
+    number of processes can use the same storage.
+
+    Any thread, and a forked child, may call a primitive, always with validated arguments. A
+    primitive returns expired records like any other, treats a missing collection as empty, and
+    raises `StorageError` or `UnavailableError` on failure.
+
+    Args:
+        options: The options that were passed to `velocity.connect`.
 
     Attributes:
+        capabilities: The optional features. By default, unique indexes, `explain`, `watch`,
+            `search` and `backup` are not supported.
         collection_type: The class of the collection handles.
     """
 
@@ -98,13 +119,16 @@ class StorageBackend(Storage, Backend):
 
     @property
     def config(self) -> Config:
+        """The settings. Only `default` and `timeout` apply to this backend."""
         return self._config
 
     @property
     def closed(self) -> bool:
+        """Whether `close` has been called."""
         return self._closed
 
     def close(self) -> None:
+        """Close the backend and call `disconnect`. May be called more than once."""
         self._closed = True
         self.invalidate_scans()
         self._stages.clear()
@@ -113,12 +137,23 @@ class StorageBackend(Storage, Backend):
     # --- for subclasses ---
 
     def check_open(self) -> None:
-        """Raise DatabaseClosedError after `close`."""
+        """Check that the backend is open.
+
+        Raises:
+            DatabaseClosedError: `close` has been called.
+        """
         if self._closed:
-            raise DatabaseClosedError("the database is closed: open it again")
+            raise DatabaseClosedError("the database is closed")
 
     def entry_of(self, collection: Collection) -> CatalogEntry:
-        """Read a handle's catalog entry. Raises NotFoundError if the collection was dropped."""
+        """Read the current catalog entry of a collection.
+
+        Args:
+            collection: The collection's handle.
+
+        Raises:
+            NotFoundError: The collection was dropped.
+        """
         self.check_open()
         entry = self.catalog_entry(collection.name)
         if entry is None or entry.number != collection._number:
@@ -132,10 +167,19 @@ class StorageBackend(Storage, Backend):
     # --- the catalog ---
 
     def list_collections(self) -> list[str]:
+        """Return the names of all collections, sorted."""
         self.check_open()
         return sorted(entry.name for entry in self.catalog())
 
     def collection(self, name: str) -> Collection:
+        """Return a new handle of a collection.
+
+        Args:
+            name: The collection's name.
+
+        Raises:
+            NotFoundError: The collection does not exist.
+        """
         handle = self.collection_type(self, self._named(name))
         with suppress(SchemaError):  # the next evolve reports it
             definitions.fill(self, handle)  # finishes an evolve that was interrupted
@@ -144,6 +188,20 @@ class StorageBackend(Storage, Backend):
     def create_collection(
         self, name: str, schema: Schema | None, level: Consistency | None
     ) -> bool:
+        """Create a collection.
+
+        Args:
+            name: The collection's name.
+            schema: Its schema, or `None`.
+            level: Its consistency level, or `None` for the default.
+
+        Returns:
+            `False` if a collection of this name already exists, otherwise `True`.
+
+        Raises:
+            ConfigError: The schema has a unique field, and the backend does not support unique
+                indexes.
+        """
         self.check_open()
         metadata = evolve.first_metadata(schema)
         definitions.check_supported(self, metadata)
@@ -153,6 +211,14 @@ class StorageBackend(Storage, Backend):
         return self.add_entry(name, level.level, pack(metadata))
 
     def drop_collection(self, name: str) -> None:
+        """Drop a collection and its documents.
+
+        Args:
+            name: The collection's name.
+
+        Raises:
+            NotFoundError: The collection does not exist.
+        """
         try:
             while not self.remove_entry(self._named(name).number):
                 pass  # a concurrent call dropped it first
@@ -166,14 +232,29 @@ class StorageBackend(Storage, Backend):
         entry = self.catalog_entry(name)
         if entry is None:
             raise NotFoundError(
-                f"there is no collection {name!r}; create it with create_collection({name!r})"
+                f"collection {name!r} does not exist. Create it with create_collection({name!r})"
             )
         return entry
 
     def schema(self, collection: Collection) -> Schema | None:
+        """Return a collection's schema, or `None` if it has none.
+
+        Args:
+            collection: The collection's handle.
+        """
         return evolve.stored_schema(metadata_of(self.entry_of(collection)))
 
     def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        """Change a collection's schema, and apply its defaults to the existing documents.
+
+        Args:
+            collection: The collection's handle.
+            schema: The new schema, or `None` to remove it.
+
+        Raises:
+            SchemaError: A document violates the new schema.
+        """
+
         def change(staged: CollectionBase) -> None:
             evolve.evolve(staged, schema)
 
@@ -181,6 +262,11 @@ class StorageBackend(Storage, Backend):
         definitions.fill(self, collection)
 
     def indexes(self, collection: Collection) -> list[IndexInfo]:
+        """Return a collection's index definitions. Their `entries` and `memory` are 0.
+
+        Args:
+            collection: The collection's handle.
+        """
         stored = metadata_of(self.entry_of(collection)).get("indexes", ())
         return [
             IndexInfo(name, signed_fields(fields), unique, where, False, 0, 0)
@@ -188,9 +274,30 @@ class StorageBackend(Storage, Backend):
         ]
 
     def create_index(self, collection: Collection, index: IndexDefinition) -> None:
+        """Check the documents against an index definition and store it. No index is built.
+
+        Args:
+            collection: The collection's handle.
+            index: The definition.
+
+        Raises:
+            SchemaError: A document cannot be indexed, or a different index has this name.
+            ConfigError: The index is unique, and the backend does not support unique indexes.
+        """
         definitions.alter(self, collection, lambda staged: indexes.create(staged, index))
 
     def drop_index(self, collection: Collection, name: str) -> None:
+        """Remove an index definition.
+
+        Args:
+            collection: The collection's handle.
+            name: The name of the index.
+
+        Raises:
+            NotFoundError: The index does not exist.
+            SchemaError: The collection's schema requires the index.
+        """
+
         def change(staged: CollectionBase) -> None:
             evolve.check_not_of_schema(collection.name, self.schema(collection), name)
             indexes.drop(staged, name)
@@ -200,6 +307,15 @@ class StorageBackend(Storage, Backend):
     # --- documents ---
 
     def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
+        """Return the document for each id, or `None` where there is none.
+
+        Args:
+            collection: The collection's handle.
+            ids: The ids to read.
+
+        Raises:
+            SchemaError: An id is invalid.
+        """
         return reads.read(self, collection, ids)
 
     def scan(
@@ -211,6 +327,16 @@ class StorageBackend(Storage, Backend):
         limit: int | None = None,
         ids: bool = False,
     ) -> DocumentScan:
+        """Return an iterator over an id range, which fetches one page at a time.
+
+        Args:
+            collection: The collection's handle.
+            low: The inclusive lower bound, in UTF-8.
+            high: The exclusive upper bound, or `None` for no bound.
+            reverse: Iterate in descending order.
+            limit: The maximum number of items, or `None` for all.
+            ids: Yield ids instead of documents.
+        """
         self.check_open()
         return reads.StorageScan(self, collection, low, high, reverse, limit, ids)
 
@@ -222,9 +348,29 @@ class StorageBackend(Storage, Backend):
         skip: int = 0,
         limit: int | None = None,
     ) -> list[Document]:
+        """Return the documents that match a filter.
+
+        Args:
+            collection: The collection's handle.
+            filter: The filter.
+            sort: The sort order, as for `Collection.find`.
+            skip: The number of matches to skip.
+            limit: The maximum number of documents, or `None` for all.
+
+        Raises:
+            QueryError: The filter or the sort is invalid.
+        """
         return reads.find(self, collection, filter, sort_of(sort), skip, limit)
 
     def validate(self, op: Op) -> Mapping[str, Any]:
+        """Return the fields that a write would store, without writing them.
+
+        Args:
+            op: A write of a complete document.
+
+        Raises:
+            SchemaError: The document cannot be stored or violates the schema.
+        """
         kind, collection, id, fields, ttl, _ = op
         with self._stages.stage() as stage:
             staged = stage.collection(collection.name, definition_of(self.entry_of(collection)))
@@ -233,9 +379,25 @@ class StorageBackend(Storage, Backend):
         return stored
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
+        """Check conditions and apply writes atomically, as `Backend.apply` specifies.
+
+        Args:
+            ops: The conditions and writes.
+
+        Returns:
+            The result of each operation.
+
+        Raises:
+            UnavailableError: The commit kept conflicting with concurrent writes until the timeout.
+        """
         return writes.apply(self, ops)[0]
 
     def change_count(self, collection: Collection) -> int:
+        """Return a number that increases with every write to a collection.
+
+        Args:
+            collection: The collection's handle.
+        """
         return self.entry_of(collection).change_count
 
     def _purge_if_due(self) -> None:

@@ -48,7 +48,7 @@ def alter(
 ) -> None:
     """Store the definition that `change` gives an empty copy of the collection.
 
-    check: whether existing documents could violate it.
+    `check` is whether existing documents could violate it.
     """
     while True:
         entry = backend.entry_of(collection)
@@ -70,7 +70,10 @@ def alter(
 def _install_checked(
     backend: StorageBackend, collection: Collection, old: bytes, new: bytes
 ) -> bool:
-    """See pending.py. Return False if a concurrent change of the definition came first."""
+    """Check the documents against a new definition and store it, as pending.py describes.
+
+    Return False if a concurrent change of the definition came first.
+    """
     token = secrets.token_hex(8)
 
     def announce(metadata: Metadata) -> Metadata | None:

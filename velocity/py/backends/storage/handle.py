@@ -21,8 +21,15 @@ if TYPE_CHECKING:
 
 
 class StorageCollection(CollectionHandle):
-    """To push a method down, override it in a subclass and make that the backend's
-    `collection_type`."""
+    """The handle of a collection in a `StorageBackend`.
+
+    To push a method down to the storage, override it in a subclass and set the backend's
+    `collection_type` to that subclass.
+
+    Args:
+        backend: The backend that stores the collection.
+        entry: The collection's catalog entry.
+    """
 
     _backend: StorageBackend
 
@@ -37,7 +44,7 @@ class StorageCollection(CollectionHandle):
 
     @property
     def number(self) -> int:
-        """The collection's number, as the storage primitives take it."""
+        """The number that identifies the collection in the storage primitives."""
         return self._number
 
     @property
@@ -57,8 +64,11 @@ class StorageCollection(CollectionHandle):
         return make_documents(change.puts)[0]
 
     def _claim(self, *args: Any, **kwargs: Any) -> Document | None:
-        """Threads take turns: concurrent searches would find the same document, and all but one
-        would have to search again."""
+        """Claim a document, in one thread at a time.
+
+        Concurrent searches would find the same document, and all but one would have to search
+        again.
+        """
         detect_fork()
         with self._claiming:
             return super()._claim(*args, **kwargs)

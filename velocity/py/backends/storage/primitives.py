@@ -21,11 +21,16 @@ _CHECKSUM = 4  # bytes at the end: the CRC-32 of the id and of everything before
 
 
 class Record(NamedTuple):
-    """A stored document. Times are in nanoseconds since 1970.
+    """A stored document. Times are in nanoseconds since the Unix epoch.
 
     Attributes:
-        stamp: The time of the last write. It rises with every write, also across a delete.
-        expires: 0 if the document never expires.
+        id: The document's id.
+        fields: The document's fields.
+        version: The number of times the document has been written.
+        created: The time at which it was created.
+        stamp: The commit timestamp of the last write. It increases with every write, even if the
+            document is deleted and created again.
+        expires: The time at which it expires, or 0 if it never does.
     """
 
     id: str
@@ -36,27 +41,42 @@ class Record(NamedTuple):
     expires: int
 
     def is_live(self, now: int) -> bool:
-        """Whether the document has not expired at that time."""
+        """Return whether the document has not expired yet.
+
+        Args:
+            now: The current time, in nanoseconds since the Unix epoch.
+        """
         return not self.expires or self.expires > now
 
     def to_bytes(self) -> bytes:
-        """Encode everything but the id, in the format of docs/internals/formats.md."""
+        """Encode everything except the id, in the format of docs/internals/formats.md."""
         header = _HEADER.pack(FORMAT, self.version, self.created, self.stamp, self.expires)
         data = header + pack(self.fields)
         return data + _checksum(self.id, data)
 
     @classmethod
     def from_bytes(cls, id: str, data: bytes) -> Record:
-        """Decode the result of `to_bytes`. Raises CorruptionError."""
+        """Decode a record.
+
+        Args:
+            id: The document's id, which the checksum covers.
+            data: The result of `to_bytes`.
+
+        Raises:
+            CorruptionError: The data is corrupt, belongs to another id, or has an unknown format
+                version.
+        """
         try:
             format, *numbers = _HEADER.unpack_from(data)
             if format != FORMAT:
-                raise ValueError(f"format version {format} is unknown: written by a newer version")
+                raise ValueError(
+                    f"unknown format version {format}, written by a newer version of VelocityDB"
+                )
             if data[-_CHECKSUM:] != _checksum(id, data[:-_CHECKSUM]):
                 raise ValueError("checksum mismatch")
             return cls(id, unpack(data[_HEADER.size : -_CHECKSUM]), *numbers)
         except (ValueError, struct.error) as error:
-            raise CorruptionError(f"document {id!r} cannot be read: {error}") from None
+            raise CorruptionError(f"cannot read document {id!r}: {error}") from None
 
 
 def _checksum(id: str, data: bytes) -> bytes:
@@ -67,10 +87,11 @@ class CatalogEntry(NamedTuple):
     """A stored collection.
 
     Attributes:
-        number: Identifies the collection. It is never reused, even after a drop.
-        level: The consistency level, 0 to 3.
-        metadata: The schema and the index definitions. The storage does not interpret them.
-        change_count: 0 at first; see `Change.stamp`.
+        name: The collection's name.
+        number: The number that identifies the collection. It is never reused, even after a drop.
+        level: The consistency level, from 0 (`local`) to 3 (`strong`).
+        metadata: The encoded schema and index definitions. The storage does not interpret them.
+        change_count: A number that starts at 0 and increases with every write. See `Change.stamp`.
     """
 
     name: str
@@ -84,16 +105,19 @@ class CatalogEntry(NamedTuple):
 class Change:
     """The conditions and writes of a commit in one collection.
 
+    `number`, `metadata`, `max_change_count` and `stamps` are conditions. The rest are writes.
+
     Attributes:
-        number: Condition: the collection with this number exists.
-        metadata: Condition: the collection has this metadata.
-        max_change_count: Condition, unless None: its change count is at most this.
-        stamps: Condition: each id has a record with this stamp, expired or not; 0 means that it has
-            none. Includes the ids of `puts` and `deletes`.
+        number: The number of the collection, which must exist.
+        metadata: The metadata that the collection must have.
+        max_change_count: The highest change count that the collection may have, or `None` for no
+            limit.
+        stamps: For each id, the stamp that its record must have, even if it has expired. 0 means
+            that there must be no record. Includes the ids of `puts` and `deletes`.
         puts: The records to insert or replace.
         deletes: The ids of the records to delete.
-        stamp: Unless 0, the change count becomes max(change_count + 1, stamp).
-        new_metadata: Unless None, it replaces the metadata.
+        stamp: If not 0, the change count becomes `max(change_count + 1, stamp)`.
+        new_metadata: If not `None`, the collection's new metadata.
     """
 
     number: int
@@ -106,7 +130,13 @@ class Change:
     new_metadata: bytes | None = None
 
     def holds(self, entry: CatalogEntry | None, stamps: Mapping[str, int]) -> bool:
-        """Evaluate the conditions, given the collection's entry and the stamps of its records."""
+        """Return whether all conditions hold.
+
+        Args:
+            entry: The collection's current entry, or `None` if it does not exist.
+            stamps: The current stamps of the records in `self.stamps`, by id. Ids without a record
+                may be omitted.
+        """
         return (
             entry is not None
             and entry.metadata == self.metadata
@@ -115,17 +145,22 @@ class Change:
         )
 
     def applied_to(self, entry: CatalogEntry) -> CatalogEntry:
-        """Return the collection's entry as it is after the commit."""
+        """Return the collection's entry as it is after the commit.
+
+        Args:
+            entry: The entry before the commit.
+        """
         if self.stamp:
             entry = entry._replace(change_count=max(entry.change_count + 1, self.stamp))
         return entry if self.new_metadata is None else entry._replace(metadata=self.new_metadata)
 
 
 class Storage(ABC):
-    """Records by collection number and id. Any thread, and a forked child, may call any method.
+    """The storage primitives: records by collection number and id.
 
-    Arguments have been validated. A collection that does not exist has no records. Expired records
-    are returned like others. Failures raise StorageError or UnavailableError.
+    Any thread, and a forked child, may call any method. Arguments have been validated. A collection
+    that does not exist has no records. Expired records are returned like any other. Failures raise
+    `StorageError` or `UnavailableError`.
     """
 
     def __init__(self) -> None:
@@ -133,39 +168,86 @@ class Storage(ABC):
 
     @abstractmethod
     def catalog(self) -> Iterable[CatalogEntry]:
-        """Return all collections, in any order."""
+        """Return the entries of all collections, in any order."""
 
     @abstractmethod
     def add_entry(self, name: str, level: int, metadata: bytes) -> bool:
-        """Create a collection. Return False if the name is taken."""
+        """Create a collection with a new number and a change count of 0.
+
+        Args:
+            name: The collection's name.
+            level: Its consistency level, from 0 to 3.
+            metadata: Its encoded schema and index definitions.
+
+        Returns:
+            `False` if a collection of this name already exists, otherwise `True`.
+        """
 
     @abstractmethod
     def remove_entry(self, number: int) -> bool:
-        """Drop a collection and its records atomically. Return False if it does not exist."""
+        """Drop a collection and its records atomically.
+
+        Args:
+            number: The collection's number.
+
+        Returns:
+            `False` if the collection does not exist, otherwise `True`.
+        """
 
     @abstractmethod
     def read_records(self, number: int, ids: Sequence[str]) -> Iterable[Record]:
-        """Return the records that have one of these ids, at most 500, in any order."""
+        """Return the existing records with the given ids, in any order.
+
+        Args:
+            number: The collection's number.
+            ids: At most 500 ids.
+        """
 
     @abstractmethod
     def scan_records(
         self, number: int, low: bytes, high: bytes | None, reverse: bool, limit: int
     ) -> Sequence[Record]:
-        """Return the first records with low <= id < high, in the order of the ids' UTF-8 bytes or
-        its reverse. Fewer than `limit` may be returned, but none only if the range is empty."""
+        """Return the first records of an id range, ordered by the UTF-8 bytes of their ids.
+
+        Args:
+            number: The collection's number.
+            low: The inclusive lower bound.
+            high: The exclusive upper bound, or `None` for no bound.
+            reverse: Return the records in descending order, starting at the upper bound.
+            limit: The maximum number of records. Fewer may be returned, but at least one unless the
+                range is empty.
+        """
 
     @abstractmethod
     def count_records(self, number: int, now: int) -> int:
-        """Return the number of records, excluding those with 0 < expires <= now."""
+        """Return the number of records, excluding those with `0 < expires <= now`.
+
+        Args:
+            number: The collection's number.
+            now: The current time, in nanoseconds since the Unix epoch.
+        """
 
     @abstractmethod
     def commit(self, changes: Sequence[Change]) -> bool:
-        """If all conditions hold, apply all writes durably and return True. Otherwise change
-        nothing and return False. Commits must be serializable, across processes too."""
+        """Apply all writes atomically and durably, if all conditions hold.
+
+        Commits must be serializable, including those of other processes.
+
+        Args:
+            changes: The conditions and writes, one `Change` per collection.
+
+        Returns:
+            `True` if the writes were applied. `False` if a condition failed and nothing was
+            changed.
+        """
 
     @abstractmethod
     def purge(self, now: int) -> None:
-        """Delete some or all records with 0 < expires <= now. Change counts are not affected."""
+        """Delete some or all records with `0 < expires <= now`, leaving change counts as they are.
+
+        Args:
+            now: The current time, in nanoseconds since the Unix epoch.
+        """
 
     @abstractmethod
     def disconnect(self) -> None:
@@ -174,15 +256,32 @@ class Storage(ABC):
     # --- optional ---
 
     def catalog_entry(self, name: str) -> CatalogEntry | None:
-        """Return the collection of this name, if there is one. Every write calls this."""
+        """Return a collection's entry, or `None` if it does not exist.
+
+        Every write calls this method. The default implementation searches `catalog`.
+
+        Args:
+            name: The collection's name.
+        """
         return next((entry for entry in self.catalog() if entry.name == name), None)
 
     def candidates(self, number: int, filter: Mapping[str, Any]) -> Iterable[Record] | None:
-        """Return a superset of the records that match a valid filter, each once and in a repeatable
-        order, or None to have the collection scanned."""
+        """Preselect the records for a query. Overriding this method is optional.
+
+        Args:
+            number: The collection's number.
+            filter: A valid filter.
+
+        Returns:
+            A superset of the matching records, each once and in a repeatable order, or `None` for a
+            full collection scan.
+        """
         return None
 
     def write_lock(self) -> AbstractContextManager[object]:
-        """Return a reentrant lock that is held for an upsert, and to retry a write after a
-        conflict. If it blocks the commits of all other threads and processes, no write starves."""
+        """Return the reentrant lock that is held for an upsert, and to retry a conflicting write.
+
+        The default lock is local to this backend. If an override blocks the commits of all other
+        threads and processes, no write can starve.
+        """
         return self._write_lock

@@ -29,7 +29,7 @@ READ_MAX = 500  # ids in one call of read_records
 
 
 def records_by_id(storage: Storage, number: int, ids: Sequence[str]) -> dict[str, Record]:
-    """Includes expired records."""
+    """Return the records with these ids, including expired ones."""
     chunks = (ids[at : at + READ_MAX] for at in range(0, len(ids), READ_MAX))
     return {record.id: record for chunk in chunks for record in storage.read_records(number, chunk)}
 

@@ -33,10 +33,10 @@ MEMORY_MAX = 8 << 20  # bytes; a stage that has grown larger is closed
 
 
 class Stage:
-    """Use it in a `with` block.
+    """A temporary in-memory engine. Use it in a `with` block.
 
-    deterministic: writes require `fixed_time` and get that time as their stamp, and nothing expires
-    in the background.
+    If it is `deterministic`, writes require `fixed_time` and get that time as their stamp, and
+    nothing expires in the background.
     """
 
     def __init__(self, default: Default | None = None, deterministic: bool = False) -> None:

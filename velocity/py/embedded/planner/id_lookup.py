@@ -1,7 +1,7 @@
-"""Queries on "_id", the document ID, which is not among the encoded fields.
+"""Queries on "_id", the document id, which is not among the encoded fields.
 
-Equality and $in read the documents directly, and comparisons scan a range of IDs. Any other
-condition on the ID is evaluated per document, with the ID added to its fields, after the rest of
+Equality and $in read the documents directly, and comparisons scan a range of ids. Any other
+condition on the id is evaluated per document, with the id added to its fields, after the rest of
 the filter has been planned and run as usual.
 """
 
@@ -25,26 +25,26 @@ CHUNK = 256  # documents read at a time
 
 @dataclass(frozen=True)
 class IdPlan:
-    """The plan for a filter that refers to the ID."""
+    """The plan for a filter that refers to the id."""
 
-    ids: list[str] | None  # exactly these IDs, sorted
-    low: bytes  # otherwise the range from this ID
+    ids: list[str] | None  # exactly these ids, sorted
+    low: bytes  # otherwise the range from this id
     high: bytes | None  # up to this one, exclusive; None for no bound
-    limited: bool  # whether the IDs or bounds restrict anything
+    limited: bool  # whether the ids or bounds restrict anything
     rest: Mapping[str, Any]  # the remaining conditions, on the encoded fields
-    exact: bool  # IDs, bounds and rest are equivalent to the filter
+    exact: bool  # ids, bounds and rest are equivalent to the filter
 
     @property
     def why(self) -> str:
         if self.ids is not None:
-            return f"the filter names ids: {len(self.ids)} documents are read directly"
+            return f"the filter selects documents by id ({len(self.ids)} read directly)"
         if self.limited:
-            return "the filter limits ids: they are walked in their order"
-        return "ids are looked at one by one"
+            return "the filter restricts ids to a range, which is scanned in order"
+        return "the id of each document is examined"
 
 
 def plan_by_id(filter: Mapping[str, Any]) -> IdPlan:
-    """Extract the conditions on the ID from a validated filter."""
+    """Extract the conditions on the id from a validated filter."""
     limits = conditions_of(filter).paths.get(ID, Limits(exact=False))
     rest = {
         name: condition
@@ -58,7 +58,7 @@ def plan_by_id(filter: Mapping[str, Any]) -> IdPlan:
         wanted_ids = {id for id in limits.equal if isinstance(id, str)}
         ids = sorted(wanted_ids, key=_bytes)
     elif not all(isinstance(bound.value, str) for bound in bounds):
-        ids = []  # comparisons match only one type, and IDs are strings
+        ids = []  # comparisons match only one type, and ids are strings
     else:
         if limits.low is not None:
             low = _end(limits.low, not limits.low.included)
@@ -83,12 +83,12 @@ def query_by_id(
     Returns the documents, the number examined, the plan, and whether they were read in the
     requested order.
     """
-    whole = Filter(filter)
+    full_filter = Filter(filter)
     plan = plan_by_id(filter)
     by_id = not order or order[0][0] == ID
     reverse = bool(order) and order[0] == (ID, -1)
     examined = _Counted(_candidates(collection, plan, reverse, order))
-    found = _matching(collection, plan, whole, examined)
+    found = _matching(collection, plan, full_filter, examined)
     walked = plan.ids is not None or plan.limited or not plan.rest
     skip = min(skip, sys.maxsize)  # the limit of islice
     stop = None if limit is None else min(skip + limit, sys.maxsize)
@@ -111,11 +111,11 @@ def _candidates(collection: Any, plan: IdPlan, reverse: bool, order: Sort) -> It
 
 
 def _matching(
-    collection: Any, plan: IdPlan, whole: Filter, documents: Iterable[Document]
+    collection: Any, plan: IdPlan, full_filter: Filter, documents: Iterable[Document]
 ) -> Iterator[Document]:
     if not plan.exact:
         for document in documents:
-            if whole.matches({**document.fields, ID: document.id}):
+            if full_filter.matches({**document.fields, ID: document.id}):
                 yield document
     elif plan.rest:
         compiled = collection._filter(plan.rest)

@@ -53,7 +53,7 @@ def _class_of(key: bytes) -> Range:
     for begin, end in KEY_CLASSES:
         if begin <= key[:1] < end:
             return begin, end
-    raise AssertionError(f"{key!r} is no key that is compared")
+    raise AssertionError(f"{key!r} is not the key of a comparable type")
 
 
 def _before(byte: bytes) -> bytes:

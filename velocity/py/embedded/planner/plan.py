@@ -106,7 +106,7 @@ class Plan:
             self.fallback,
             constants=self.fallback.constants | own,
             temporary=True,
-            why=f"the walk of {self.sources[0].index.name} found too few matches",
+            why=f"an ordered scan of index {self.sources[0].index.name} found too few matches",
             candidates=self.candidates,
         )
 
@@ -167,7 +167,7 @@ class Planner:
             }
             for plan in plans
         ]
-        best.why = _reason(best, len(plans))
+        best.why = _reason(best, len(plans), sort)
         return best
 
     def covering_plan(self, filter: Mapping[str, Any], conditions: Conditions) -> Plan | None:
@@ -394,12 +394,16 @@ def _only(conditions: Conditions, path: str, value: Any) -> bool:
     return limits is not None and limits.equal == [value] and type(limits.equal[0]) is type(value)
 
 
-def _reason(plan: Plan, considered: int) -> str:
+def _reason(plan: Plan, considered: int, sort: Sort) -> str:
+    """Return the explanation of a plan that `explain` and the slow query log show."""
     if plan.kind == "scan":
         if considered == 1:
-            return "no index fits the filter or the order"
-        return f"reading the whole collection is the cheapest of {considered} plans"
-    parts = ["the ranges say all the filter says" if plan.covered else "the filter is checked, too"]
-    merged = f", {len(plan.sources[0].ranges)} ranges merged" if plan.merged else ""
-    parts.append(f"in the order asked for{merged}" if plan.ordered else "sorted afterwards")
-    return f"least cost of {considered} plans; {', '.join(parts)}"
+            return "no index matches the filter or the sort"
+        return f"scanning is the cheapest of {considered} plans"
+    how = "the index covers the filter" if plan.covered else "the filter is checked per document"
+    if sort and not plan.ordered:
+        how += ", and the results are sorted in memory"
+    elif sort:
+        how += " and the sort" if plan.covered else ", and the index covers the sort"
+    merged = f" ({len(plan.sources[0].ranges)} ranges merged)" if plan.merged else ""
+    return f"cheapest of {considered} plans; {how}{merged}"

@@ -145,15 +145,15 @@ def checked_state(path: Path, fields: list[str]) -> tuple[int, Sums]:
         definition, sequence = (state["format"], state["fields"]), state["sequence"]
         sums = {name: (size, sum) for name, (size, sum) in state["files"].items()}
     except (KeyError, TypeError, AttributeError, RecursionError):
-        raise ValueError("it does not say what the index is") from None
+        raise ValueError("the STATE file is malformed") from None
     if definition != (FORMAT, fields) or not isinstance(sequence, int):
-        raise ValueError("it is of other fields, or another version")
+        raise ValueError("the index has different fields or a different format version")
     if not (path / SEGMENT_LIST).exists():
-        raise ValueError("it has no list of segments")
+        raise ValueError("the list of segments is missing")
     for name, expected in sums.items():
         # A missing file was merged into another. If it is still needed, opening the index fails.
         if name != SEGMENT_LIST and (path / name).exists() and _checksum(path / name) != expected:
-            raise ValueError(f"{name} is damaged")
+            raise ValueError(f"{name} is corrupt")
     return sequence, sums
 
 

@@ -122,7 +122,8 @@ class SearchIndex:
             self._index = self._writer = self._reader = None
             if not _is_index_error(error):
                 raise
-            text = f"the search index of collection {self._collection.name!r}: {error}"
+            name = self._collection.name
+            text = f"cannot rebuild the full-text index of collection {name!r}: {error}"
             raise StorageError(errno.EIO, text) from error
 
     def _find(self, query: Any, limit: int) -> list[tuple[Document, float]]:
@@ -138,7 +139,8 @@ class SearchIndex:
                 if "max expansions" not in str(error):
                     raise
                 raise QueryError(
-                    "search: more than 16,384 words begin as the phrase ends: write more of it"
+                    "search: the prefix at the end of the phrase matches more than 16,384 words. "
+                    "Use a longer prefix"
                 ) from None
             ids = [searcher.doc(address).get_first("id") for _, address in hits]
             for document, (score, _) in zip(self._collection.get_many(ids), hits):
@@ -274,12 +276,12 @@ def search(collection: QueryBase, text: str, fields: Fields | None, limit: Any) 
     """Implement Collection.search."""
     limit = plain(limit)
     if isinstance(limit, bool) or not isinstance(limit, int) or limit < 0:
-        raise QueryError(f"limit: wants a whole number, 0 or more, not {limit!r}")
+        raise QueryError(f"limit must be a non-negative integer, got {limit!r:.80}")
     if isinstance(text, str) and not text.isascii():
         try:
             text.encode()
         except UnicodeEncodeError:
-            raise QueryError("the text is not valid Unicode: it has a lone surrogate") from None
+            raise QueryError("search: the text is not valid Unicode (lone surrogate)") from None
     return _index_of(collection).search(text, fields, limit)
 
 
@@ -287,8 +289,8 @@ def _index_of(collection: QueryBase) -> SearchIndex:
     declared = _fulltext_fields(collection)
     if not declared:
         raise QueryError(
-            f"collection {collection.name!r} has no field declared with fulltext=True; declare one "
-            "in its schema"
+            f"collection {collection.name!r} has no full-text field. Declare a field with "
+            "fulltext=True in its schema"
         )
     engine: Any = collection._engine.root  # all handles share one index
     with engine.searches_lock:

@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from velocity._core.errors import QueryError
+from velocity._core.suggestions import did_you_mean
 
 FUZZY_MAX = 2  # edit distance; a greater one matches almost everything
 SLOP_MAX = 100
@@ -69,9 +70,9 @@ class QueryBuilder:
     def build(self, text: str) -> Any:
         """Parse a query string. Raises QueryError."""
         if not isinstance(text, str):
-            raise QueryError(f"search: wants text, not {type(text).__name__}")
+            raise QueryError(f"search: text must be a string, got {type(text).__name__}")
         if text.count('"') % 2:
-            raise QueryError(f'search: a quote (") is not closed in {text!r:.200}')
+            raise QueryError(f'search: unclosed quote (") in {text!r:.200}')
         occurs = {
             "": self._tantivy.Occur.Should,
             "+": self._tantivy.Occur.Must,
@@ -85,9 +86,11 @@ class QueryBuilder:
             if query is not None:
                 clauses.append((occurs[sign], query))
         if not clauses:
-            raise QueryError(f"search: there is no word in {text!r:.200}")
+            raise QueryError(f"search: text must contain at least one word, got {text!r:.200}")
         if all(occur == occurs["-"] for occur, _ in clauses):
-            raise QueryError(f"search: {text!r:.200} only says what must not be there")
+            raise QueryError(
+                f"search: text must contain a word that is not excluded, got {text!r:.200}"
+            )
         return self._tantivy.Query.boolean_query(clauses)
 
     def _clause(self, name: str, phrase: str, ending: str, word: str, wanted: bool) -> Any:
@@ -144,7 +147,9 @@ def _integer(sign: str, text: str, most: int) -> int:
     if not text:
         return 1
     if not text.isdecimal() or not 1 <= int(text) <= most:
-        raise QueryError(f"search: {sign}{text} wants a whole number of 1 to {most}")
+        raise QueryError(
+            f"search: {sign} must be followed by an integer from 1 to {most}, got {text!r:.80}"
+        )
     return int(text)
 
 
@@ -154,7 +159,7 @@ def _factor(text: str) -> float:
     except ValueError:
         factor = 0.0
     if not 0.0 < factor < math.inf:
-        raise QueryError(f"search: ^{text} wants a number above 0")
+        raise QueryError(f"search: a boost (^) must be a positive number, got {text!r:.80}")
     return factor
 
 
@@ -172,23 +177,30 @@ def chosen_fields(fields: Any, known: list[str]) -> dict[str, float]:
     if isinstance(fields, Mapping):
         for name, boost in fields.items():
             if isinstance(boost, bool) or not isinstance(boost, (int, float)):
-                raise QueryError(f"fields: {name!r} wants a number, not {boost!r}")
+                raise QueryError(
+                    f"fields: the boost of {name!r:.80} must be a number, got {boost!r:.80}"
+                )
             chosen[name] = _factor(str(boost))
     else:
         try:
             names = list(fields)
         except TypeError:
-            raise QueryError(f"fields: wants names, not {type(fields).__name__}") from None
+            raise QueryError(
+                f"fields must be a string, a list or a dict, got {type(fields).__name__}"
+            ) from None
         for each in names:
             if not isinstance(each, str):
-                raise QueryError(f"fields: wants names, not {type(each).__name__}")
+                raise QueryError(f"fields must contain only strings, got {type(each).__name__}")
             name, _, boost = each.partition("^") if each not in known else (each, "", "")
             chosen[name] = _factor(boost) if boost else 1.0
     for name in chosen:
         if name not in known:
-            raise QueryError(f"fields: {name!r} is not declared with fulltext=True; {known} are")
+            raise QueryError(
+                f"field {name!r:.80} is not declared with fulltext=True: expected one of "
+                f"{', '.join(map(repr, known))}{did_you_mean(name, known)}"
+            )
     if not chosen:
-        raise QueryError("fields: names no field")
+        raise QueryError("fields must contain at least one field")
     return chosen
 
 
